@@ -143,7 +143,8 @@ const fn error_code_of(error: KafkaError) -> u32 {
         | E::InvalidTxnState | E::TransactionCoordinatorFenced | E::IllegalGeneration
         | E::InconsistentGroupProtocol | E::RebalanceInProgress | E::NonEmptyGroup
         | E::MemberIdRequired | E::GroupMaxSizeReached | E::FencedInstanceId
-        | E::GroupSubscribedToTopic | E::FetchSessionIdNotFound | E::FencedMemberEpoch
+        | E::GroupSubscribedToTopic | E::FetchSessionIdNotFound | E::InvalidFetchSessionEpoch
+        | E::FencedMemberEpoch
         | E::UnreleasedInstanceId | E::StaleMemberEpoch | E::InvalidProducerIdMapping
         | E::ConcurrentTransactions | E::OperationNotAttempted | E::UnstableOffsetCommit
         | E::ProducerFenced | E::TransactionAbortable => 409,

@@ -80,6 +80,7 @@ const fn outcome_of_error(error: KafkaError) -> WriteOutcome {
         | E::UnsupportedEndpointType
         | E::SecurityDisabled
         | E::FetchSessionIdNotFound
+        | E::InvalidFetchSessionEpoch
         | E::ThrottlingQuotaExceeded => WriteOutcome::NothingWritten,
         other => outcome_of_coordinator_error(other),
     }

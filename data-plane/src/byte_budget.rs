@@ -123,6 +123,12 @@ impl ByteShare {
         taken.is_ok()
     }
 
+    /// Takes or gives back what makes it so many bytes; whether they were there.
+    pub fn resize(&mut self, bytes: usize) -> bool {
+        self.shrink_to(bytes);
+        self.grow(bytes - self.bytes)
+    }
+
     /// Gives back all but `left` bytes.
     pub fn shrink_to(&mut self, left: usize) {
         let given_back = self.bytes.saturating_sub(left);

@@ -19,6 +19,9 @@ use crate::readiness::Readiness;
 /// Streams of other brokers at one time; each broker has one for appends and one for fetches.
 const NODE_STREAMS_MAX: usize = 1_024;
 
+/// Memory of all fetch sessions: some 500,000 partitions. Beyond it, clients fetch without a session.
+const FETCH_SESSION_BYTES_MAX: usize = 64 * 1024 * 1024;
+
 /// What handlers share.
 #[derive(Debug)]
 pub struct App {
@@ -30,6 +33,8 @@ pub struct App {
     pub body_budget: Arc<ByteBudget>,
     /// The bound on answers with records in memory.
     pub answer_budget: Arc<ByteBudget>,
+    /// The bound on what fetch sessions of Kafka's clients remember.
+    pub fetch_session_budget: Arc<ByteBudget>,
     /// Whose clients ask where they do not say.
     pub(super) rest_compat: RestCompat,
     /// One permit for each stream of another broker.
@@ -45,6 +50,7 @@ impl App {
             metrics,
             body_budget: ByteBudget::new(bounds.body_bytes_max),
             answer_budget: ByteBudget::new(bounds.answer_bytes_max),
+            fetch_session_budget: ByteBudget::new(FETCH_SESSION_BYTES_MAX),
             rest_compat: bounds.rest_compat,
             node_streams: Arc::new(Semaphore::new(NODE_STREAMS_MAX)),
             service: OnceLock::new(),

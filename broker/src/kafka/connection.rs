@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesOrdered;
+use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt as _;
 use tokio_util::sync::CancellationToken;
 use trimaran_data_plane::partition::{Turn, TurnEnd};
@@ -37,6 +38,7 @@ pub(super) async fn converse(mut stream: ClientStream, app: Arc<App>, stop: Canc
         address,
         service,
         app,
+        fetch_session: Mutex::default(),
     };
     let mut inbox = Inbox::default();
     let mut share = context.app.body_budget.share();

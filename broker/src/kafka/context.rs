@@ -3,8 +3,10 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use trimaran_listener::Peer;
 
+use super::fetch::Session;
 use crate::http::{App, Service};
 
 /// What the answer to any request may need.
@@ -18,4 +20,6 @@ pub(super) struct Context {
     pub(super) peer: Peer,
     /// Where it asks from.
     pub(super) address: SocketAddr,
+    /// The fetch session of this connection, between two fetches.
+    pub(super) fetch_session: Mutex<Option<Session>>,
 }

@@ -1,9 +1,10 @@
 //! `Fetch` (1): record batches, as they lie in the log, by long poll over many partitions.
 //!
-//! A batch is always sent whole: the client skips what lies before its offset. Fetch sessions (KIP-227)
-//! are declined, which every client understands: each fetch names all of its partitions.
+//! A batch is always sent whole: the client skips what lies before its offset.
 
+mod asked;
 mod found;
+mod session;
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use tokio::time::Instant;
 use trimaran_api::replica::{Isolation, ReadQuery};
 use trimaran_data_plane::byte_budget::ByteShare;
 use trimaran_metadata::MetadataImage;
-use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
+use trimaran_types::limits::LONG_POLL_MS_MAX;
 use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicIdPartition};
 
 use super::Answer;
@@ -20,108 +21,18 @@ use super::context::Context;
 use super::refusal::{code, for_kafka_clients, with_disks};
 use super::request::Request;
 use super::topics::Named;
-use super::wire::{Malformed, Reader, Writer};
+use super::wire::Writer;
+pub(super) use asked::isolation_of;
+use asked::{Fetch, StartAt};
 use found::Found;
+pub(super) use session::Session;
 
-/// Most bytes of records in one answer, over which a client may ask for more: enough for eight full reads.
-const ANSWER_BYTES_MAX: usize = 8 * READ_BYTES_MAX;
 /// One answer takes this part of the free memory for answers at most. A client that reads slowly keeps its own there:
 /// however many do, there is room for others.
 const SHARE_OF_FREE: usize = 16;
 
-struct Fetch {
-    wait: Duration,
-    bytes_min: usize,
-    bytes_max: usize,
-    isolation: Isolation,
-    /// 0 is none.
-    session_id: i32,
-    topics: Vec<(Named, Vec<StartAt>)>,
-}
-
-/// Where a client wants to go on.
-#[derive(Debug, Clone)]
-struct StartAt {
-    partition: i32,
-    known_epoch: i32,
-    offset: i64,
-    bytes_max: usize,
-}
-
-fn read(mut request: Request) -> Result<Fetch, Malformed> {
-    let (version, body) = (request.version, &mut request.body);
-    if version < 15 {
-        let _replica_id = body.i32()?;
-    }
-    let wait_ms = u64::try_from(body.i32()?).unwrap_or(0);
-    let bytes_min = size(body.i32()?);
-    let bytes_max = size(body.i32()?).min(ANSWER_BYTES_MAX);
-    let isolation = isolation_of(body.i8()?);
-    let mut session_id = 0;
-    if version >= 7 {
-        session_id = body.i32()?;
-        let _session_epoch = body.i32()?;
-    }
-    let topics = body.array(|body| {
-        let topic = Named::read(body, version >= 13)?;
-        let partitions = body.array(|body| read_from(body, version))?;
-        body.tags()?;
-        Ok((topic, partitions))
-    })?;
-    if version >= 7 {
-        body.array(|body| {
-            Named::read(body, version >= 13)?;
-            body.array(Reader::i32)?;
-            body.tags()
-        })?;
-    }
-    if version >= 11 {
-        let _rack = body.string()?;
-    }
-    body.tags()?;
-    Ok(Fetch {
-        wait: Duration::from_millis(wait_ms.min(LONG_POLL_MS_MAX)),
-        // More than there is room for never comes together.
-        bytes_min: bytes_min.min(bytes_max.max(1)),
-        bytes_max,
-        isolation,
-        session_id,
-        topics,
-    })
-}
-
-/// `isolation.level` as it is sent.
-pub(super) const fn isolation_of(level: i8) -> Isolation {
-    match level {
-        1 => Isolation::ReadCommitted,
-        _ => Isolation::ReadUncommitted,
-    }
-}
-
-fn read_from(body: &mut Reader, version: i16) -> Result<StartAt, Malformed> {
-    let partition = body.i32()?;
-    let known_epoch = if version >= 9 { body.i32()? } else { -1 };
-    let offset = body.i64()?;
-    if version >= 12 {
-        let _last_fetched_epoch = body.i32()?;
-    }
-    if version >= 5 {
-        let _log_start = body.i64()?;
-    }
-    let bytes_max = size(body.i32()?);
-    body.tags()?;
-    Ok(StartAt {
-        partition,
-        known_epoch,
-        offset,
-        bytes_max,
-    })
-}
-
-/// A number of bytes; below 0 is none.
-fn size(bytes: i32) -> usize {
-    usize::try_from(bytes).unwrap_or(0)
-}
+/// The session id of a fetch that has none.
+const NO_SESSION: i32 = 0;
 
 /// Pause before too few records are read again with those that have come: an append may bring few of them.
 const GATHER_PAUSE: Duration = Duration::from_millis(5);
@@ -136,6 +47,10 @@ struct Place {
 }
 
 impl Place {
+    fn has_records(&self) -> bool {
+        self.found.as_ref().is_ok_and(|found| found.bytes() > 0)
+    }
+
     /// Gives up the records that were found; whether there were any.
     fn leave_records(&mut self) -> bool {
         let Ok(found) = &mut self.found else {
@@ -149,20 +64,22 @@ impl Place {
 }
 
 pub(super) async fn answer(context: &Context, request: Request, reply: &mut Writer) -> Answer {
-    let version = request.version;
-    let fetch = read(request)?;
-    if fetch.session_id != 0 {
-        // None was ever given out: the client begins anew.
-        write(reply, version, Err(KafkaError::FetchSessionIdNotFound), &[]);
-        return Ok(());
-    }
+    let mut fetch = asked::read(request)?;
+    let kept = context.fetch_session.lock().take();
+    let mut session = match Session::after(kept, &mut fetch, &context.app.fetch_session_budget) {
+        Ok(session) => session,
+        Err(error) => {
+            write(reply, &fetch, Err(error), &[]);
+            return Ok(());
+        }
+    };
     let image = context.service.image();
-    let mut topics: Vec<(Named, Vec<Place>)> = fetch
-        .topics
-        .iter()
+    let mut topics: Vec<(Named, Vec<Place>)> = std::mem::take(&mut fetch.topics)
+        .into_iter()
         .map(|(topic, partitions)| {
-            let places = partitions.iter().map(|from| place(&image, topic, from));
-            (topic.clone(), places.collect())
+            let places = partitions.iter().map(|from| place(&image, &topic, from));
+            let places = places.collect();
+            (topic, places)
         })
         .collect();
     let mut deadline = Instant::now() + fetch.wait;
@@ -197,7 +114,12 @@ pub(super) async fn answer(context: &Context, request: Request, reply: &mut Writ
             context.app.metrics.fetched(found.count(), found.bytes());
         }
     }
-    write(reply, version, Ok(fetch.isolation), &topics);
+    if let Some(session) = &mut session {
+        session.keep_news(&mut topics);
+    }
+    let session_id = session.as_ref().map_or(NO_SESSION, Session::id);
+    *context.fetch_session.lock() = session;
+    write(reply, &fetch, Ok(session_id), &topics);
     Ok(())
 }
 
@@ -331,21 +253,19 @@ async fn news(context: &Context, places: &[&mut Place], isolation: Isolation, de
 
 fn write(
     reply: &mut Writer,
-    version: i16,
-    result: Result<Isolation, KafkaError>,
+    fetch: &Fetch,
+    session_id: Result<i32, KafkaError>,
     topics: &[(Named, Vec<Place>)],
 ) {
     reply.i32(0);
-    if version >= 7 {
-        reply.i16(code(&result));
-        // No session.
-        reply.i32(0);
+    if fetch.version >= 7 {
+        reply.i16(code(&session_id));
+        reply.i32(session_id.unwrap_or(NO_SESSION));
     }
     reply.array(topics, |reply, (topic, places)| {
         topic.write(reply);
         reply.array(places, |reply, place| {
-            let isolation = result.unwrap_or_default();
-            write_place(reply, version, isolation, place);
+            write_place(reply, fetch.version, fetch.isolation, place);
         });
         reply.tags();
     });

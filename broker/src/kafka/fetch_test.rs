@@ -93,7 +93,7 @@ async fn an_answer_leaves_room_for_others_and_waits_for_its_own_without_records(
 }
 
 /// A client of two partitions that have these records, and its fetch.
-async fn of_two(records: &Bytes) -> (Client, FetchRequest) {
+pub(super) async fn of_two(records: &Bytes) -> (Client, FetchRequest) {
     let mut client = Client::connected().await;
     for number in [0, 1] {
         let records = records.clone();

@@ -275,8 +275,6 @@ async fn what_a_log_refuses_is_told_by_kafka_s_numbers() {
     let told = client.ask(12, &fetch(12, 99)).await;
     let found = &told.responses[0].partitions[0];
     assert_eq!(found.error_code, KafkaError::OffsetOutOfRange.code());
-    let told = client.ask(12, &fetch(12, 0).with_session_id(3)).await;
-    assert_eq!(told.error_code, KafkaError::FetchSessionIdNotFound.code());
 }
 
 #[tokio::test]

@@ -70,6 +70,8 @@ enum Unanswered {
 }
 
 #[cfg(test)]
+mod fetch_session_test;
+#[cfg(test)]
 mod fetch_test;
 #[cfg(test)]
 mod kafka_test;

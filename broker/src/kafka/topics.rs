@@ -11,7 +11,7 @@ pub(super) fn index_number(index: PartitionIndex) -> i32 {
 }
 
 /// A topic as a client names it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Named {
     Name(String),
     Id(TopicId),

@@ -90,6 +90,12 @@ impl Found {
         self.batches.iter().map(Bytes::len).sum()
     }
 
+    /// The log start, the last stable offset and the high watermark.
+    pub(super) const fn offsets(&self) -> [Offset; 3] {
+        let bounds = &self.bounds;
+        [bounds.log_start, bounds.last_stable, bounds.high_watermark]
+    }
+
     /// How many records there are.
     pub(super) fn count(&self) -> usize {
         let mut count = 0;
