@@ -3,6 +3,7 @@
 
 use std::fmt::Debug;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -27,6 +28,8 @@ pub enum Call<'a> {
     Sync,
     /// Sync the names in a directory.
     SyncDir,
+    /// Drop the bytes from one position up to another from the page cache. It cannot be refused.
+    Evict(u64, u64),
     /// A file or directory that was open is no more. It cannot be refused.
     Close,
 }
@@ -204,5 +207,12 @@ impl<R: Rule> DiskFile for Opened<Arc<dyn DiskFile>, R> {
 
     fn forget_cached(&self) {
         self.it.forget_cached();
+    }
+
+    fn evict(&self, bytes: Range<u64>) {
+        let _ = self
+            .rule
+            .on(Call::Evict(bytes.start, bytes.end), &self.path);
+        self.it.evict(bytes);
     }
 }

@@ -128,6 +128,11 @@ impl Unsynced {
         self.written
     }
 
+    /// What is in memory alone.
+    pub(crate) const fn bytes(&self) -> u64 {
+        self.written - self.synced
+    }
+
     /// A sync that began when [`Self::written`] said `written` has succeeded. Any order is fine.
     pub(crate) fn synced(&mut self, written: u64) {
         let bytes = written.saturating_sub(self.synced);
@@ -145,7 +150,7 @@ impl Unsynced {
 
     /// Whether the log is to be synced for the sake of others.
     pub(crate) fn is_much(&self) -> bool {
-        let bytes = self.written - self.synced;
+        let bytes = self.bytes();
         bytes >= self.step_bytes || (bytes > 0 && self.budget.is_used_up())
     }
 

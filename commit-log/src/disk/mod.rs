@@ -18,6 +18,7 @@ pub(crate) mod zeros;
 
 use std::fmt::Debug;
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -145,4 +146,7 @@ pub trait DiskFile: Debug + Send + Sync {
     /// Lets the system drop what it holds in memory of this file, so that the next read shows what
     /// the device has. A wish; dirty pages stay.
     fn forget_cached(&self);
+
+    /// Lets the system use the memory of these bytes, which are synced, for something else. A wish.
+    fn evict(&self, _bytes: Range<u64>) {}
 }

@@ -2,6 +2,8 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSliceMut};
+use std::num::NonZeroU64;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
@@ -186,5 +188,12 @@ impl DiskFile for RealFile {
     fn forget_cached(&self) {
         // Advice only: a file system that cannot follow it loses nothing.
         let _ = rustix::fs::fadvise(&self.0, 0, None, Advice::DontNeed);
+    }
+
+    fn evict(&self, bytes: Range<u64>) {
+        // Without a length it would mean all that follows.
+        if let Some(length) = NonZeroU64::new(bytes.end.saturating_sub(bytes.start)) {
+            let _ = rustix::fs::fadvise(&self.0, bytes.start, Some(length), Advice::DontNeed);
+        }
     }
 }

@@ -17,6 +17,7 @@ mod descriptors;
 mod dir;
 mod dump_tool;
 mod epochs;
+mod evict;
 mod faults;
 mod few_descriptors;
 mod files;

@@ -132,7 +132,10 @@ impl Owner {
     pub(super) fn flush_done(&mut self, done: Result<FlushToken, String>) {
         match done {
             Ok(token) => {
-                self.log.flushed(&token);
+                match self.role {
+                    Role::Follower(_) => self.log.flushed_as_follower(&token),
+                    _ => self.log.flushed(&token),
+                }
                 self.after_flush();
             }
             Err(cause) => self.fail(&cause),

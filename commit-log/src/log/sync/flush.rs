@@ -31,7 +31,7 @@ pub(crate) struct FlushState {
     file_end: Offset,
     /// Everything that a restart needs below it is durable, indexes and epochs included.
     pub checkpointed_end: Offset,
-    unsynced: Unsynced,
+    pub unsynced: Unsynced,
     /// How often the log was truncated. A 64-bit count does not come round.
     truncations: u64,
     sealed: Vec<Sealed>,
