@@ -27,7 +27,7 @@ const STEADY: Duration = Duration::from_millis(300);
 
 /// What happens to a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fault {
+pub(super) enum Fault {
     /// SIGKILL: its connections break.
     Killed,
     /// SIGSTOP: only the end of its session gives it away, which is made 1.5 s for this.
@@ -68,22 +68,37 @@ async fn gaps(options: &Options, partitions: u32, fault: Fault) -> Result<(Vec<f
     let mut cluster = Cluster::start(&spec).await?;
     let gaps = async {
         let (_, admin) = cluster.clients()?;
-        admin.create_topic(TOPIC, 1, 3, &[]).await?;
-        let mut left = partitions.saturating_sub(1);
-        while left > 0 {
-            let more = left.min(PARTITIONS_A_TOPIC);
-            let topic = format!("others-{left}");
-            admin.create_topic(&topic, more, 3, &[]).await?;
-            left -= more;
-        }
-        let (mut gaps, mut steps) = (Vec::new(), Steps::default());
-        for _ in 0..count {
-            gaps.push(ms(one(&mut cluster, &admin, (fault, &mut steps)).await?));
-        }
-        Ok((gaps, steps))
+        add_partitions(&admin, partitions.saturating_sub(1)).await?;
+        gaps_in(&mut cluster, fault, count).await
     };
     let gaps: Result<_> = gaps.await;
     gaps.with_context(|| cluster.report())
+}
+
+/// So many partitions of three replicas that nobody uses.
+pub(super) async fn add_partitions(admin: &Admin, mut left: u32) -> Result<()> {
+    while left > 0 {
+        let more = left.min(PARTITIONS_A_TOPIC);
+        let topic = format!("others-{left}");
+        admin.create_topic(&topic, more, 3, &[]).await?;
+        left -= more;
+    }
+    Ok(())
+}
+
+/// The gap after each of so many faults of the leader of a new partition, in milliseconds.
+pub(super) async fn gaps_in(
+    cluster: &mut Cluster,
+    fault: Fault,
+    count: usize,
+) -> Result<(Vec<f64>, Steps)> {
+    let (_, admin) = cluster.clients()?;
+    admin.create_topic(TOPIC, 1, 3, &[]).await?;
+    let (mut gaps, mut steps) = (Vec::new(), Steps::default());
+    for _ in 0..count {
+        gaps.push(ms(one(cluster, &admin, (fault, &mut steps)).await?));
+    }
+    Ok((gaps, steps))
 }
 
 async fn one(
@@ -120,7 +135,7 @@ async fn one(
 }
 
 /// Every broker is in service, and every replica in sync.
-async fn wait_until_whole(admin: &Admin) -> Result<()> {
+pub(super) async fn wait_until_whole(admin: &Admin) -> Result<()> {
     trimaran_tests::until("all replicas to be in sync", TIMEOUT, async || {
         let brokers = admin.brokers().await?;
         let is_whole =

@@ -1,11 +1,12 @@
-//! What a cluster costs that nobody uses.
+//! What a cluster costs that nobody uses: without partitions, and with many of three replicas.
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use tokio::time::{Instant, sleep};
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, Storage};
 
+use super::failover::{add_partitions, wait_until_whole};
 use super::options::Options;
 use super::report::Report;
 use super::resources::{cpu_seconds, resident_mib};
@@ -17,32 +18,37 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
     let spec = ClusterSpec::three_and_three().storage(Storage::Disk);
     let cluster = Cluster::start(&spec).await?;
     sleep(options.warm_up()).await;
-    let (began, before) = (Instant::now(), cpu_seconds(&cluster)?);
+    watch(options, &cluster, "", report).await?;
+
+    let ((_, admin), (partitions, rest)) = (cluster.clients()?, options.idle_partitions());
+    let added = async {
+        add_partitions(&admin, partitions).await?;
+        wait_until_whole(&admin).await
+    };
+    added.await.with_context(|| cluster.report())?;
+    sleep(rest).await;
+    let with = format!(", {partitions} partitions");
+    watch(options, &cluster, &with, report).await
+}
+
+async fn watch(
+    options: &Options,
+    cluster: &Cluster,
+    with: &str,
+    report: &mut Report,
+) -> Result<()> {
+    let (began, before) = (Instant::now(), cpu_seconds(cluster)?);
     sleep(options.row_length().max(Duration::from_secs(2))).await;
-    let cpu = (cpu_seconds(&cluster)? - before) / began.elapsed().as_secs_f64();
+    let cpu = (cpu_seconds(cluster)? - before) / began.elapsed().as_secs_f64();
     let largest_of = |name: fn(u32) -> NodeName| -> Result<f64> {
-        let sizes: Result<Vec<f64>> = (1..=3).map(|id| resident_mib(&cluster, name(id))).collect();
+        let sizes: Result<Vec<f64>> = (1..=3).map(|id| resident_mib(cluster, name(id))).collect();
         Ok(largest(&sizes?))
     };
-    let controller = largest_of(NodeName::Controller)?;
-    let broker = largest_of(NodeName::Broker)?;
-    report.add(
-        PART,
-        "resident memory of a controller, largest of 3".to_owned(),
-        controller,
-        "MiB",
-    );
-    report.add(
-        PART,
-        "resident memory of a broker, largest of 3".to_owned(),
-        broker,
-        "MiB",
-    );
-    report.add(
-        PART,
-        "processor time of all six together".to_owned(),
-        cpu * 100.0,
-        "% of a core",
-    );
+    let what = format!("resident memory of a controller, largest of 3{with}");
+    report.add(PART, what, largest_of(NodeName::Controller)?, "MiB");
+    let what = format!("resident memory of a broker, largest of 3{with}");
+    report.add(PART, what, largest_of(NodeName::Broker)?, "MiB");
+    let what = format!("processor time of all six together{with}");
+    report.add(PART, what, cpu * 100.0, "% of a core");
     Ok(())
 }

@@ -12,7 +12,7 @@ use super::row::Row;
 pub(crate) enum Part {
     /// From six processes' start to the first acknowledged record.
     Start,
-    /// Memory of a cluster that does nothing.
+    /// Memory and processor time of a cluster that does nothing, without partitions and with ten thousand.
     Idle,
     /// Leaders of partitions killed and paused, with few and many partitions, as a producer sees it.
     Failover,
@@ -24,7 +24,7 @@ pub(crate) enum Part {
     Kafka,
     /// Clusters of three, four and six brokers: batches written, and topics created.
     Brokers,
-    /// Single records for minutes: pauses and failed requests, synced and in memory.
+    /// Single records for minutes: pauses and failed requests, synced and in memory; then leaders are killed.
     Sustained,
     /// Consumer groups: first record, dead members, commits, rebalances, idle members, loading.
     Groups,
@@ -97,7 +97,7 @@ impl Options {
         if self.quick { 2 } else { 7 }
     }
 
-    /// Processes killed in each of the two failover parts.
+    /// Processes killed in each part that kills.
     pub(crate) const fn kills(&self) -> usize {
         if self.quick { 3 } else { 20 }
     }
@@ -138,6 +138,15 @@ impl Options {
     /// Topics of a thousand partitions that controllers know.
     pub(crate) const fn known_topics(&self) -> u32 {
         if self.quick { 2 } else { 100 }
+    }
+
+    /// Partitions of the idle cluster, and how long it is left alone before it counts as idle.
+    pub(crate) const fn idle_partitions(&self) -> (u32, Duration) {
+        match self.quick {
+            true => (100, Duration::from_secs(1)),
+            // Brokers look at each new log once, a minute after their start.
+            false => (10_000, Duration::from_secs(70)),
+        }
     }
 
     /// Topics of a thousand partitions on one broker.

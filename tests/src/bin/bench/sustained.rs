@@ -14,12 +14,13 @@ use trimaran_tests::cluster::{Cluster, ClusterSpec, Storage};
 
 use super::baseline::Baseline;
 use super::connection::Connection;
+use super::failover::{Fault, gaps_in};
 use super::options::Options;
 use super::produce::{histogram, request};
 use super::report::Report;
 use super::resources::cpu_seconds;
 use super::row::Row;
-use super::statistics::ms;
+use super::statistics::{largest, median, ms};
 
 const PART: &str = "sustained";
 const PARTITIONS: u32 = 12;
@@ -35,6 +36,8 @@ const RETENTION: [(&str, &str); 2] = [
 ];
 /// Between a failed request of a caller and its next one.
 const PAUSE: Duration = Duration::from_millis(10);
+/// The load ends by itself, whatever becomes of the kills.
+const KILLS_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// What an acknowledgement stands for, and the topic's `flush.messages` that makes it so.
 const DURABILITIES: [(&str, &str); 2] = [("synced", "1"), ("in memory", "9223372036854775807")];
@@ -77,7 +80,7 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
     for (key, value) in &options.broker_settings {
         spec = spec.broker_setting(key, value);
     }
-    let cluster = Cluster::start(&spec).await?;
+    let mut cluster = Cluster::start(&spec).await?;
     println!(
         "{} callers, a record of 1 KiB a request, acks=all, {PARTITIONS} partitions, for {} s",
         ROW.connections,
@@ -103,7 +106,29 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
             .with_context(|| cluster.report())?;
         print_and_keep(report, name, &parse_only, figures);
     }
+    let gaps = kills_under_load(options, &mut cluster).await;
+    let gaps = gaps.with_context(|| cluster.report())?;
+    let what = format!(
+        "produce gap after kill -9 of the leader under that load, p50 of {}",
+        gaps.len()
+    );
+    report.add(PART, what, median(&gaps), "ms");
+    report.add(PART, "the same, longest".to_owned(), largest(&gaps), "ms");
     Ok(())
+}
+
+/// What one more producer waits after each kill, in milliseconds, while all callers write synced records.
+async fn kills_under_load(options: &Options, cluster: &mut Cluster) -> Result<Vec<f64>> {
+    let (servers, topic) = (cluster.broker_addresses(), "sustained-kills");
+    let (_, admin) = cluster.clients()?;
+    admin.create_topic(topic, PARTITIONS, 3, &RETENTION).await?;
+    tokio::select! {
+        gaps = gaps_in(cluster, Fault::Killed, options.kills()) => Ok(gaps?.0),
+        ended = load(&servers, topic, KILLS_TIMEOUT) => {
+            ended?;
+            anyhow::bail!("the kills took longer than {} s", KILLS_TIMEOUT.as_secs())
+        }
+    }
 }
 
 fn print_and_keep(report: &mut Report, name: &str, parse_only: &Seen, (seen, cpu): (Seen, f64)) {
