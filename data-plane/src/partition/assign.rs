@@ -5,6 +5,7 @@ use std::sync::Arc;
 use trimaran_commit_log::LogConfig;
 use trimaran_replication::follower::Follower;
 use trimaran_replication::leader::{Action, Leader, LeaderSettings, LeaderStart, Suspended};
+use trimaran_replication::{CommittedState, Peers};
 use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset};
 
 use super::owner::Owner;
@@ -14,6 +15,12 @@ use super::{AssignedRole, Assignment, TopicSettings};
 /// How long the replicas of a new partition may take to be made before they leave the ISR: a topic may
 /// have thousands. One whose broker is gone leaves it at once, by the controllers.
 const MAKING_MS: u64 = 120_000;
+
+/// Whether too few are in sync, and would be even with every replica made: that takes an operator, not a moment.
+fn lacks_brokers(state: &CommittedState, peers: &Peers, min_isr: usize) -> bool {
+    let active = peers.values().filter(|peer| peer.active);
+    state.isr.len() < min_isr && active.count() < min_isr
+}
 
 impl Owner {
     /// Takes on what a newer state asks for. An older state never replaces a newer one.
@@ -37,6 +44,9 @@ impl Owner {
         if !same_epoch && !is_old {
             let is_empty = self.log.log_end() == Offset::ZERO;
             self.awaits_replicas = is_new && is_empty && role == AssignedRole::Leader;
+        }
+        if !is_old && lacks_brokers(&state, &peers, self.settings.min_isr) {
+            self.awaits_replicas = false;
         }
         let leader_settings = self.leader_settings();
         let now = self.now();

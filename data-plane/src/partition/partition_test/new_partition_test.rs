@@ -2,7 +2,7 @@
 
 use futures_util::FutureExt as _;
 use trimaran_types::replica::RequiredAcks;
-use trimaran_types::{KafkaError, LeaderEpoch, Offset};
+use trimaran_types::{KafkaError, LeaderEpoch, Offset, PartitionEpoch};
 
 use super::fixture::{Fixture, LONG, OWN, PEER, SOON, assignment, batch, fixture, kafka};
 use crate::partition::AssignedRole;
@@ -56,6 +56,24 @@ async fn a_replica_that_is_not_made_in_time_leaves_nothing_written() {
     let nothing_written = (Some(KafkaError::NotEnoughReplicas), Some("nothing-written"));
     assert_eq!(kafka(&refusal), nothing_written);
     assert_eq!(fixture.handle.status().log_end, Offset(0));
+}
+
+#[tokio::test]
+async fn nobody_waits_for_a_replica_whose_broker_is_gone() {
+    let fixture = created().await;
+    let mut held = Box::pin(fixture.append(&["a"], RequiredAcks::All));
+    assert!(held.as_mut().now_or_never().is_none());
+    let mut alone = assignment(AssignedRole::Leader, &[OWN], 0, 2);
+    alone.state.partition_epoch = PartitionEpoch(1);
+    alone.peers.get_mut(&PEER).unwrap().active = false;
+    assert!(fixture.handle.assign(alone).await);
+    for refused in [held.await, fixture.append(&["b"], RequiredAcks::All).await] {
+        let refusal = refused.unwrap_err();
+        let nothing_written = (Some(KafkaError::NotEnoughReplicas), Some("nothing-written"));
+        assert_eq!(kafka(&refusal), nothing_written);
+        let message = refusal.to_string();
+        assert!(message.contains("min.insync.replicas"), "{message}");
+    }
 }
 
 #[tokio::test]
