@@ -77,17 +77,19 @@ async fn a_follower_of_the_feed_builds_the_same_image() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_long_poll_ends_with_the_next_change_or_with_its_time() {
-    let cluster = Cluster::start(1, "").await;
+    let cluster = Cluster::start(1, "broker.session.timeout.ms = 60000").await;
+    let broker_addresses = broker_addresses(2).await;
+    // A new cluster writes its feature level by itself; behind an answered change the log is at rest.
+    cluster.join(0, 1, broker_addresses[0]).await;
     let end = cluster.applied_end(0).await;
     let began = Instant::now();
     let empty = page(&cluster, 0, &format!("from={end}&wait_ms=100")).await;
     assert!(empty.entries.is_empty() && empty.next == end && empty.snapshot.is_none());
     assert!(began.elapsed() >= Duration::from_millis(100));
 
-    let broker_addresses = broker_addresses(1).await;
     let query = format!("from={end}&wait_ms=30000");
     let waiting = page(&cluster, 0, &query);
-    let joining = cluster.join(0, 1, broker_addresses[0]);
+    let joining = cluster.join(0, 2, broker_addresses[1]);
     let (found, _) = tokio::join!(waiting, joining);
     assert_eq!(found.entries[0].index, end);
     assert!(

@@ -43,9 +43,11 @@ fn without_enough_replicas_in_sync_a_write_is_refused_and_not_written() {
             .0;
         let follower = 3 - leader;
         cluster.kill(NodeName::Broker(follower))?;
-        admin_at(cluster, leader)?
-            .wait_for_isr_without("pair", follower, TIMEOUT)
-            .await?;
+        let view = admin_at(cluster, leader)?;
+        view.wait_for_isr_without("pair", follower, TIMEOUT).await?;
+        // That is the controllers' word. The leader has heard it once it serves a topic that came later.
+        view.create_topic("later", 1, 1, &[]).await?;
+        first_offset_is(view.rest(), "later", 0).await?;
         let address = cluster.node(NodeName::Broker(leader))?.address().to_owned();
         let refused = Case::refused_write(
             "too few in-sync replicas",
