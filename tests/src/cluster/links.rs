@@ -49,7 +49,8 @@ impl Links {
             while let Ok((stream, peer)) = listener.accept().await {
                 let (cuts, configs, target) = (cuts.subscribe(), configs.clone(), target.clone());
                 tokio::spawn(async move {
-                    let from = tokio::task::spawn_blocking(move || find_owner_of(peer, &configs));
+                    let find = move || patiently(|| owner_of(peer, address, &configs));
+                    let from = tokio::task::spawn_blocking(find);
                     // Who has gone already is not let through: what it has sent may be for a link that is cut.
                     let Some(from) = from.await.ok().flatten() else {
                         return;
@@ -135,11 +136,10 @@ async fn pass_on(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut link: Link
     }
 }
 
-/// The same as [`owner_of`], looked for again for a while: the system's list of sockets may lack one while others come
-/// and go.
-fn find_owner_of(peer: SocketAddr, configs: &Path) -> Option<NodeName> {
+/// Looks again for a while: the system's list of sockets may lack one while others come and go.
+fn patiently<T>(look: impl Fn() -> Option<T>) -> Option<T> {
     (0..20).find_map(|_| {
-        let found = owner_of(peer, configs);
+        let found = look();
         if found.is_none() {
             std::thread::sleep(Duration::from_millis(10));
         }
@@ -147,9 +147,9 @@ fn find_owner_of(peer: SocketAddr, configs: &Path) -> Option<NodeName> {
     })
 }
 
-/// The node of this cluster whose process has the socket at `peer`.
-fn owner_of(peer: SocketAddr, configs: &Path) -> Option<NodeName> {
-    let inode = inode_of(peer)?;
+/// The node of this cluster whose process has connected from `peer` to `relay`.
+fn owner_of(peer: SocketAddr, relay: SocketAddr, configs: &Path) -> Option<NodeName> {
+    let inode = inode_of(peer, relay)?;
     let socket = format!("socket:[{inode}]");
     let processes = std::fs::read_dir("/proc").ok()?.flatten();
     processes.into_iter().find_map(|process| {
@@ -176,24 +176,31 @@ fn node_of(process: &Path, configs: &Path) -> Option<NodeName> {
     config.file_stem()?.to_str()?.parse().ok()
 }
 
-/// The inode of the TCP socket whose own address is `address`.
-fn inode_of(address: SocketAddr) -> Option<String> {
+/// The inode of the TCP socket from `own` to `other`. One end alone does not tell: connections to different places
+/// share ports, also with those that are closed.
+fn inode_of(own: SocketAddr, other: SocketAddr) -> Option<String> {
+    let (own, other) = (as_listed(own)?, as_listed(other)?);
+    let sockets = std::fs::read_to_string("/proc/net/tcp").ok()?;
+    sockets.lines().find_map(|line| {
+        let mut fields = line.split_whitespace().skip(1);
+        (fields.next()? == own && fields.next()? == other).then_some(())?;
+        fields.nth(6).map(str::to_owned)
+    })
+}
+
+/// An address as the system's list of sockets spells it.
+fn as_listed(address: SocketAddr) -> Option<String> {
     let SocketAddr::V4(address) = address else {
         return None;
     };
     let ip = u32::from_ne_bytes(address.ip().octets());
-    let own = format!("{ip:08X}:{:04X}", address.port());
-    let sockets = std::fs::read_to_string("/proc/net/tcp").ok()?;
-    sockets.lines().find_map(|line| {
-        let mut fields = line.split_whitespace().skip(1);
-        (fields.next()? == own).then_some(())?;
-        fields.nth(7).map(str::to_owned)
-    })
+    Some(format!("{ip:08X}:{:04X}", address.port()))
 }
 
 #[cfg(test)]
 mod tests {
     use std::net::TcpStream as StdStream;
+    use std::os::fd::AsRawFd as _;
 
     use super::*;
 
@@ -225,13 +232,14 @@ mod tests {
     }
 
     #[test]
-    fn a_socket_is_found_by_its_address() {
+    fn sockets_that_share_a_port_are_told_apart() {
         let listener = StdListener::bind("127.0.0.1:0").unwrap();
-        let client = StdStream::connect(listener.local_addr().unwrap()).unwrap();
-        let inode = inode_of(client.local_addr().unwrap()).unwrap();
-        let own = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
-        let mut links = own.filter_map(|file| file.path().read_link().ok());
-        let socket = format!("socket:[{inode}]");
-        assert!(links.any(|link| link.as_os_str() == socket.as_str()));
+        let shared = listener.local_addr().unwrap();
+        let _clients = [(); 2].map(|()| StdStream::connect(shared).unwrap());
+        for (socket, other) in &[(); 2].map(|()| listener.accept().unwrap()) {
+            let inode = patiently(|| inode_of(shared, *other)).unwrap();
+            let link = std::fs::read_link(format!("/proc/self/fd/{}", socket.as_raw_fd()));
+            assert_eq!(link.unwrap(), Path::new(&format!("socket:[{inode}]")));
+        }
     }
 }
