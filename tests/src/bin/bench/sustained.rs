@@ -51,6 +51,13 @@ struct Seen {
     took: Duration,
 }
 
+/// What one load has cost the cluster.
+struct Cost {
+    cpu_seconds: f64,
+    /// Every broker leads some partitions, so without these none was fenced.
+    leader_changes: f64,
+}
+
 /// A time without an answer to anybody.
 #[derive(Default, Clone, Copy)]
 struct Pause {
@@ -87,7 +94,7 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
         options.sustained_length().as_secs()
     );
     println!(
-        "{:>12} {:>11} {:>11} {:>9} {:>9} {:>16} {:>7} {:>14}",
+        "{:>12} {:>11} {:>11} {:>9} {:>9} {:>16} {:>7} {:>15} {:>14}",
         "",
         "requests/s",
         "% of parse",
@@ -95,6 +102,7 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
         "p99 ms",
         "longest pause ms",
         "failed",
+        "leader changes",
         "CPU us/record"
     );
     let baseline = Baseline::start().await?;
@@ -131,7 +139,7 @@ async fn kills_under_load(options: &Options, cluster: &mut Cluster) -> Result<Ve
     }
 }
 
-fn print_and_keep(report: &mut Report, name: &str, parse_only: &Seen, (seen, cpu): (Seen, f64)) {
+fn print_and_keep(report: &mut Report, name: &str, parse_only: &Seen, (seen, cost): (Seen, Cost)) {
     let failed = u32::try_from(seen.failed).map_or(f64::MAX, f64::from);
     let figures = [
         ("requests", seen.per_second(), "/s"),
@@ -148,13 +156,14 @@ fn print_and_keep(report: &mut Report, name: &str, parse_only: &Seen, (seen, cpu
             "ms",
         ),
         ("failed requests", failed, ""),
+        ("leader changes", cost.leader_changes, ""),
         (
             "processor time of all six, a record",
-            cpu / seen.answered() * 1e6,
+            cost.cpu_seconds / seen.answered() * 1e6,
             "us",
         ),
     ];
-    let widths = [11, 11, 9, 9, 16, 7, 14];
+    let widths = [11, 11, 9, 9, 16, 7, 15, 14];
     let mut line = format!("{name:>12}");
     for ((what, value, unit), width) in figures.into_iter().zip(widths) {
         let digits = if unit.is_empty() { 0 } else { 1 };
@@ -177,8 +186,8 @@ fn print_and_keep(report: &mut Report, name: &str, parse_only: &Seen, (seen, cpu
     }
 }
 
-/// One load on a topic of its own, and the processor seconds that all six took for it.
-async fn one(options: &Options, cluster: &Cluster, flush_messages: &str) -> Result<(Seen, f64)> {
+/// One load on a topic of its own.
+async fn one(options: &Options, cluster: &Cluster, flush_messages: &str) -> Result<(Seen, Cost)> {
     let servers = cluster.broker_addresses();
     let admin = Admin::new(Rest::new(cluster.http().clone(), servers.clone(), 1)?);
     let topic = format!("sustained-{}", flush_messages.len());
@@ -193,13 +202,20 @@ async fn one(options: &Options, cluster: &Cluster, flush_messages: &str) -> Resu
     load(&servers, &topic, options.warm_up()).await?;
     let before = cpu_seconds(cluster)?;
     let seen = load(&servers, &topic, options.sustained_length()).await?;
-    let cpu = cpu_seconds(cluster)? - before;
+    let cpu_seconds = cpu_seconds(cluster)? - before;
+    // Epochs begin at 0.
+    let partitions = admin.topic(&topic).await?.partitions;
+    let epochs = partitions.iter().map(|it| f64::from(it.leader_epoch.0));
+    let cost = Cost {
+        cpu_seconds,
+        leader_changes: epochs.sum(),
+    };
     let deleted = admin.try_delete(&admin.cluster_id().await?, &topic).await?;
     anyhow::ensure!(
         deleted.status == 204,
         "deleting {topic} was answered {deleted}"
     );
-    Ok((seen, cpu))
+    Ok((seen, cost))
 }
 
 /// When somebody was answered last, and the longest time until somebody was again.
