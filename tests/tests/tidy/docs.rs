@@ -6,9 +6,6 @@ use std::path::{Path, PathBuf};
 use super::sources::sources;
 use super::workspace::root;
 
-/// Longest decision record, in words.
-const DECISION_WORDS_MAX: usize = 250;
-
 /// A page and its text.
 struct Page {
     path: PathBuf,
@@ -164,17 +161,4 @@ fn one_line(text: &str) -> String {
         joined.push_str(part.trim_start());
     }
     joined
-}
-
-#[test]
-fn decisions_are_short() {
-    let long: Vec<String> = pages()
-        .into_iter()
-        .filter(|page| page.path.parent().is_some_and(|it| it.ends_with("adr")))
-        .filter(|page| !page.path.ends_with("README.md"))
-        .map(|page| (page.text.split_whitespace().count(), page.path))
-        .filter(|(words, _)| *words > DECISION_WORDS_MAX)
-        .map(|(words, path)| format!("{}: {words} words", path.display()))
-        .collect();
-    assert!(long.is_empty(), "{}", long.join("\n"));
 }

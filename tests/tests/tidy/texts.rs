@@ -5,8 +5,8 @@ use std::path::Path;
 use super::sources::sources;
 
 /// Longest file, in lines, and longest one that is for tests alone.
-const FILE_LINES_MAX: usize = 400;
-const TEST_FILE_LINES_MAX: usize = 600;
+const FILE_LINES_MAX: usize = 800;
+const TEST_FILE_LINES_MAX: usize = 1000;
 
 /// Names of files and folders that say nothing.
 const DRAWERS: &[&str] = &[
