@@ -4,6 +4,7 @@
 # verify  the gate: format, lints, documentation, house rules; writes nothing into the tree
 # fix     what a machine can put right: format and simple lints
 # test-clients   Kafka's clients at a cluster of real processes: docs/clients.md
+# conformance    the same requests to Apache Kafka and to Trimaran, compared; ARGS=--short for CI's form
 # bench   the figures, with ratios against a baseline of the same run; ARGS=--quick for a short one
 # package a release archive: programs, units, sample configuration, completion, manual pages
 # fuzz    every decoder and recovery against a fuzzer, SECONDS=60 each; prints executions per second
@@ -26,7 +27,7 @@ endif
 # The cases of property tests, the same for everybody; another number tries others.
 export PROPTEST_RNG_SEED ?= 3141592653
 
-.PHONY: run test test-clients verify fix bench package fuzz clean tools build
+.PHONY: run test test-clients conformance verify fix bench package fuzz clean tools build
 
 tools:
 	@.ci/build-tools
@@ -46,6 +47,9 @@ test: build
 
 test-clients: build
 	TRIMARAN_BIN_DIR=$(BIN) tests/clients/check $(ARGS)
+
+conformance: build
+	TRIMARAN_BIN_DIR=$(BIN) tests/conformance/check $(ARGS)
 
 verify: tools
 	cargo fmt --all --check

@@ -1,0 +1,165 @@
+"""Sends the same requests to Apache Kafka and to Trimaran, and compares the responses."""
+
+import argparse
+import contextlib
+import os
+import signal
+import sys
+import tempfile
+import time
+import traceback
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from .cases import Case, load_cases
+from .clusters import Cluster, run_kafka, run_trimaran
+from .compare import Difference, Mismatch, load_differences, mismatches, undocumented
+from .session import Session, Step
+
+PARALLEL_CASES = 4
+MISMATCHES_SHOWN_MAX = 12
+VALUE_WIDTH_MAX = 400
+
+
+@dataclass
+class Outcome:
+    """The result of one run of a case on both clusters."""
+
+    steps: list[Step]
+    errors: list[str]
+    unexpected: list[Mismatch] = field(default_factory=list)
+    deliberate: set[str] = field(default_factory=set)
+
+    def passed(self) -> bool:
+        return not self.errors and not self.unexpected
+
+
+class Runner:
+    def __init__(self, kafka: Cluster, trimaran: Cluster, differences: list[Difference], options: argparse.Namespace) -> None:
+        self.clusters = (kafka, trimaran)
+        self.differences = differences
+        self.options = options
+        theirs = kafka.api_versions()
+        self.served = {
+            api: range(max(ours.start, theirs[api].start), min(ours.stop, theirs[api].stop))
+            for api, ours in trimaran.api_versions().items()
+        }
+
+    def run(self, case: Case) -> Outcome:
+        """Repeats a case that fails, because Kafka propagates metadata and writes transaction markers asynchronously."""
+        started = time.monotonic()
+        outcomes = [self._attempt(case)]
+        while not outcomes[-1].passed() and len(outcomes) < self.options.attempts:
+            outcomes.append(self._attempt(case))
+        outcome = outcomes[-1]
+        verdict = "FAILED" if not outcome.passed() else "ok" if len(outcomes) == 1 else f"ok in attempt {len(outcomes)}"
+        lines = [f"{case.name}: {verdict} ({len(outcome.steps)} responses, {time.monotonic() - started:.1f} s)"]
+        if self.options.verbose:
+            lines += [f"  {number}. {step.title()}: {step.response}" for number, step in enumerate(outcome.steps, 1)]
+        print("\n".join(lines + _describe(outcomes[0] if outcome.passed() else outcome, self.options.verbose)), flush=True)
+        return outcome
+
+    def _attempt(self, case: Case) -> Outcome:
+        prefix, now = "c" + uuid.uuid4().hex[:11], int(time.time() * 1000)
+        seed = case.seed + self.options.seed
+        sessions = [Session(cluster, self.served, prefix, now, seed) for cluster in self.clusters]
+        with ThreadPoolExecutor() as pool:
+            traces = list(pool.map(lambda session: _execute(case, session), sessions))
+        errors = [f"on {cluster.name}: {trace}" for cluster, trace in zip(self.clusters, traces, strict=True) if trace]
+        outcome = Outcome(sessions[0].steps, errors)
+        if not outcome.steps and not errors:
+            errors.append("the case recorded nothing")
+        for mismatch in mismatches(case.name, sessions[0].steps, sessions[1].steps):
+            covering = {difference.behaviour for difference in self.differences if difference.covers(mismatch)}
+            outcome.deliberate |= covering
+            if not covering:
+                outcome.unexpected.append(mismatch)
+        return outcome
+
+
+def _execute(case: Case, session: Session) -> str | None:
+    try:
+        with contextlib.closing(session):
+            case.body(session)
+    except Exception:  # noqa: BLE001 - any exception fails this case and no other.
+        return traceback.format_exc(limit=-4)
+    return None
+
+
+def _describe(outcome: Outcome, verbose: bool) -> list[str]:
+    def short(value: object) -> str:
+        text = str(value) if not isinstance(value, str) else repr(value)
+        return text if len(text) <= VALUE_WIDTH_MAX else text[:VALUE_WIDTH_MAX] + "…"
+
+    shown = outcome.unexpected if verbose else outcome.unexpected[:MISMATCHES_SHOWN_MAX]
+    lines, previous = [], 0
+    for mismatch in shown:
+        if mismatch.step_number != previous:
+            previous = mismatch.step_number
+            request = "" if mismatch.step.request is None else f": {short(mismatch.step.request)}"
+            lines.append(f"  step {previous}, {mismatch.step.title()}{request}")
+        lines.append(f"    {mismatch.location}: Kafka {short(mismatch.kafka)}, Trimaran {short(mismatch.trimaran)}")
+    if hidden := len(outcome.unexpected) - len(shown):
+        lines.append(f"  and {hidden} more mismatches; --verbose shows all")
+    return lines + ["  " + error.replace("\n", "\n  ") for error in outcome.errors]
+
+
+def _suite_problems(runner: Runner, outcomes: list[Outcome], short: bool) -> list[str]:
+    """Checks the suite as a whole: it covers every API version, and differences.toml is current and documented."""
+    covered = {(step.api, step.version) for outcome in outcomes for step in outcome.steps}
+    problems = []
+    for api, versions in runner.served.items():
+        if missing := [version for version in versions if (api, version) not in covered]:
+            problems.append(f"no case compares {api} in the versions {missing}")
+    problems += [f"docs/clients.md lacks the row: {row}" for row in undocumented(runner.differences)]
+    if not short:
+        seen = {behaviour for outcome in outcomes for behaviour in outcome.deliberate}
+        stale = [difference.behaviour for difference in runner.differences if difference.behaviour not in seen]
+        problems += [f"differences.toml lists a difference that no case shows: {behaviour}" for behaviour in stale]
+    return problems
+
+
+def _parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="tests/conformance/check", description=__doc__)
+    parser.add_argument("filters", nargs="*", metavar="FILTER", help="run only the cases whose names contain one of these")
+    parser.add_argument("--short", action="store_true", help="omit slow cases, and run few seeds of random ones")
+    parser.add_argument("--seed", type=int, default=0, help="added to the seed of every random case")
+    parser.add_argument("--attempts", type=int, default=3, help="how often a case runs before it counts as failed")
+    parser.add_argument("--verbose", "-v", action="store_true", help="print Kafka's responses and every mismatch")
+    parser.add_argument(
+        "--kafka", metavar="HOST:PORT", default=os.environ.get("CONFORMANCE_KAFKA"), help="use this running Kafka"
+    )
+    parser.add_argument("--trimaran", metavar="HOST:PORT", help="use this running Trimaran")
+    parser.add_argument("--serve-kafka", action="store_true", help="only run Kafka, for use with --kafka")
+    return parser.parse_args()
+
+
+def main() -> int:
+    options = _parse_arguments()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    cases = [case for case in load_cases() if case.in_short_form or not options.short]
+    cases = [case for case in cases if not options.filters or any(text in case.name for text in options.filters)]
+    if not cases:
+        raise SystemExit(f"no case matches {options.filters}")
+    with contextlib.ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="conformance-")))
+        kafka_address = options.kafka or stack.enter_context(run_kafka(folder / "kafka"))
+        kafka = Cluster.connect("Kafka", kafka_address)
+        if options.serve_kafka:
+            print(f"Kafka is ready: --kafka {kafka_address}", flush=True)
+            signal.pause()
+        trimaran = Cluster.connect("Trimaran", options.trimaran or stack.enter_context(run_trimaran(folder / "trimaran")))
+        runner = Runner(kafka, trimaran, load_differences(), options)
+        outcomes = [runner.run(case) for case in cases if case.exclusive]
+        with ThreadPoolExecutor(PARALLEL_CASES) as pool:
+            outcomes += pool.map(runner.run, [case for case in cases if not case.exclusive])
+    problems = [] if options.filters else _suite_problems(runner, outcomes, options.short)
+    print(*problems, f"{sum(len(outcome.steps) for outcome in outcomes)} responses compared", sep="\n")
+    failed = sum(not outcome.passed() for outcome in outcomes)
+    print(f"conformance: {len(outcomes) - failed} passed, {failed + len(problems)} failed")
+    return int(bool(failed or problems))
+
+
+sys.exit(main())

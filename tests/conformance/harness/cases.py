@@ -1,0 +1,47 @@
+"""The `case` decorator, and the discovery of the cases in `suites/`."""
+
+import importlib
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from .session import Session
+
+Body = Callable[[Session], None]
+# How many seeds a random case runs in the short form.
+SHORT_SEEDS = 3
+
+
+@dataclass(frozen=True)
+class Case:
+    name: str
+    body: Body
+    seed: int
+    in_short_form: bool
+    exclusive: bool
+
+
+_registered: list[Case] = []
+
+
+def case(*, seeds: int = 0, slow: bool = False, exclusive: bool = False) -> Callable[[Body], Body]:
+    """Registers a case as `suite.function`.
+
+    `seeds` runs a random case that many times, as `suite.function#seed`. The short form omits `slow` cases. An `exclusive`
+    case reads or changes the state of the whole cluster, so no other case runs beside it.
+    """
+
+    def register(body: Body) -> Body:
+        name = f"{body.__module__.removeprefix('suites.')}.{body.__name__}"
+        for seed in range(seeds or 1):
+            in_short_form = not slow and seed < SHORT_SEEDS
+            _registered.append(Case(f"{name}#{seed}" if seeds else name, body, seed, in_short_form, exclusive))
+        return body
+
+    return register
+
+
+def load_cases() -> list[Case]:
+    for file in sorted((Path(__file__).parent.parent / "suites").glob("*.py")):
+        importlib.import_module(f"suites.{file.stem}")
+    return _registered

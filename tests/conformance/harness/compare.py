@@ -1,0 +1,85 @@
+"""Finds the mismatches between two recordings, and matches them with the deliberate differences."""
+
+import tomllib
+from collections.abc import Iterator
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from pathlib import Path
+from typing import Any
+
+from .session import Step
+
+DIFFERENCES = Path(__file__).parent.parent / "differences.toml"
+CLIENT_DOCS = Path(__file__).parents[3] / "docs" / "clients.md"
+ABSENT = "<absent>"
+
+
+@dataclass(frozen=True)
+class Mismatch:
+    case: str
+    step_number: int
+    step: Step
+    # The path of the field without array indexes, such as `Topics.Partitions.ErrorCode`, and the path with them.
+    field: str
+    location: str
+    kafka: Any
+    trimaran: Any
+
+
+@dataclass(frozen=True)
+class Difference:
+    """An entry of differences.toml, which explains the keys."""
+
+    behaviour: str
+    reason: str
+    match: list[dict[str, str]]
+
+    def covers(self, mismatch: Mismatch) -> bool:
+        actual = {
+            "case": mismatch.case,
+            "api": mismatch.step.api,
+            "label": mismatch.step.label,
+            "field": mismatch.field,
+            "kafka": str(mismatch.kafka),
+            "trimaran": str(mismatch.trimaran),
+        }
+        return any(all(fnmatchcase(actual[key], pattern) for key, pattern in rule.items()) for rule in self.match)
+
+    def docs_row(self) -> str:
+        return f"| {self.behaviour} | {self.reason} |"
+
+
+def load_differences() -> list[Difference]:
+    return [Difference(**entry) for entry in tomllib.loads(DIFFERENCES.read_text()).get("difference", [])]
+
+
+def undocumented(differences: list[Difference]) -> list[str]:
+    """The table rows that docs/clients.md lacks."""
+    lines = CLIENT_DOCS.read_text().splitlines()
+    return [difference.docs_row() for difference in differences if difference.docs_row() not in lines]
+
+
+def mismatches(case: str, kafka: list[Step], trimaran: list[Step]) -> Iterator[Mismatch]:
+    """Compares step by step, and stops where the two runs took different paths."""
+    for number, (expected, actual) in enumerate(zip(kafka, trimaran, strict=False), 1):
+        if expected.title() != actual.title():
+            yield Mismatch(case, number, expected, "<step>", "<step>", expected.title(), actual.title())
+            return
+        for path, left, right in _unequal(expected.response, actual.response, ()):
+            field = ".".join(part for part in path if isinstance(part, str))
+            yield Mismatch(case, number, expected, field, ".".join(map(str, path)), left, right)
+    if len(kafka) != len(trimaran):
+        common = min(len(kafka), len(trimaran))
+        extra = max(kafka, trimaran, key=len)[common]
+        yield Mismatch(case, common + 1, extra, "<steps>", "<steps>", len(kafka), len(trimaran))
+
+
+def _unequal(left: Any, right: Any, path: tuple[str | int, ...]) -> Iterator[tuple[tuple[str | int, ...], Any, Any]]:
+    if isinstance(left, dict) and isinstance(right, dict) and ("ConnectionClosed" in left) == ("ConnectionClosed" in right):
+        for name in {**left, **right}:
+            yield from _unequal(left.get(name, ABSENT), right.get(name, ABSENT), (*path, str(name)))
+    elif isinstance(left, list) and isinstance(right, list) and len(left) == len(right):
+        for index, pair in enumerate(zip(left, right, strict=True)):
+            yield from _unequal(*pair, (*path, index))
+    elif left != right:
+        yield path, left, right
