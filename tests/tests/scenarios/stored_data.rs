@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use trimaran_api::controller::{BrokersResponse, FeaturesStatus, UpdateFeaturesResponse};
 use trimaran_tests::client::{Rest, end_offset};
-use trimaran_tests::cluster::{Cluster, ClusterSpec, scenario};
+use trimaran_tests::cluster::{Cluster, ClusterSpec, find_binary, scenario};
 use trimaran_tests::until;
 use trimaran_types::{Offset, PartitionIndex};
 
@@ -36,24 +36,48 @@ struct Stored {
     value: Option<String>,
 }
 
-#[test]
-fn what_a_release_stored_and_stopped_cleanly_is_all_there() {
-    open("format-1-clean.tar.gz");
+/// What an archive of format 2 or later holds besides records, from its `state.json`.
+#[derive(Debug, Deserialize)]
+struct StoredState {
+    /// The committed offsets of each group, by `topic-partition`.
+    offsets: BTreeMap<String, BTreeMap<String, i64>>,
+    /// The values that `read_committed` consumers see in each transactional topic.
+    committed: BTreeMap<String, Vec<String>>,
+    /// The settings of each topic.
+    configs: BTreeMap<String, BTreeMap<String, String>>,
 }
 
 #[test]
-fn what_a_release_stored_until_it_was_killed_is_all_there() {
-    open("format-1-killed.tar.gz");
+fn format_1_opens_after_a_clean_stop() {
+    open(1, "clean");
 }
 
-/// Starts a cluster on the archive's data; the one of the harness only lends its book-keeping.
-fn open(archive: &'static str) {
+#[test]
+fn format_1_opens_after_a_kill() {
+    open(1, "killed");
+}
+
+#[test]
+fn format_2_opens_after_a_clean_stop() {
+    open(2, "clean");
+}
+
+#[test]
+fn format_2_opens_after_a_kill() {
+    open(2, "killed");
+}
+
+/// Starts a cluster on an archive. The empty cluster of `scenario` provides only the runtime and the
+/// limit on parallel scenarios.
+fn open(format: u16, ending: &str) {
+    let archive = &format!("format-{format}-{ending}.tar.gz");
     scenario(&ClusterSpec::new(0, 0), async |_: &mut Cluster| {
-        // The records are old: retention must not look before they are read.
-        let spec =
-            ClusterSpec::three_and_three().broker_setting("log.initial.task.delay.ms", 86_400_000);
+        // The records and offsets are old, and must not expire before they are read.
+        let spec = ClusterSpec::three_and_three()
+            .broker_setting("log.initial.task.delay.ms", 86_400_000)
+            .broker_setting("offsets.retention.minutes", i32::MAX);
         let mut cluster = Cluster::start_on(&spec, |cluster| unpack(cluster, archive)).await?;
-        let outcome = read_and_write(&mut cluster, archive).await;
+        let outcome = read_and_write(&mut cluster, archive, format).await;
         if outcome.is_err() {
             cluster.keep_folder();
         }
@@ -61,7 +85,7 @@ fn open(archive: &'static str) {
     });
 }
 
-async fn read_and_write(cluster: &mut Cluster, archive: &str) -> Result<()> {
+async fn read_and_write(cluster: &mut Cluster, archive: &str, format: u16) -> Result<()> {
     let rest = Rest::new(cluster.http().clone(), cluster.broker_addresses(), 1)?;
     let mut missing = Vec::new();
     for (place, expected) in &expected(cluster)? {
@@ -80,25 +104,71 @@ async fn read_and_write(cluster: &mut Cluster, archive: &str) -> Result<()> {
         missing.len(),
         named.join("\n  ")
     );
-    raise_level(&rest).await?;
+    if format >= 2 {
+        check_state(cluster).await?;
+    }
+    raise_level(&rest, format).await?;
     cluster.check_health()
 }
 
-/// The cluster goes on at the level of the release that stored it, until somebody raises it; then the brokers
-/// register what they could not say before.
-async fn raise_level(rest: &Rest) -> Result<()> {
+/// Checks committed offsets, the outcome of transactions, and topic settings.
+async fn check_state(cluster: &Cluster) -> Result<()> {
+    let file = cluster.path().join(UNPACKED).join("state.json");
+    let state: StoredState = serde_json::from_slice(&std::fs::read(file)?)?;
+    let (rest, admin) = cluster.clients()?;
+    let base = format!("/v3/clusters/{}", admin.cluster_id().await?);
+    for (group, expected) in &state.offsets {
+        let path = format!("{base}/consumer-groups/{group}/offsets");
+        let response: Value = until("the group's coordinator", TIMEOUT, async || {
+            rest.get(&path).await?.success().map(Some)
+        })
+        .await?;
+        let offsets = response["data"].as_array().into_iter().flatten();
+        let actual: BTreeMap<String, i64> = offsets
+            .filter_map(|offset| {
+                let topic = offset["topic_name"].as_str()?;
+                let partition = format!("{topic}-{}", offset["partition_id"]);
+                Some((partition, offset["next_offset"].as_i64()?))
+            })
+            .collect();
+        ensure!(actual == *expected, "group {group} has {response}");
+    }
+    for (topic, expected) in &state.committed {
+        let output = Command::new(find_binary("trimaran")?)
+            .args(["--server", rest.any_broker(), "consume", topic])
+            .args(["--isolation", "read_committed"])
+            .output()?;
+        let values = String::from_utf8_lossy(&output.stdout);
+        ensure!(values.lines().eq(expected), "{topic} has {output:?}");
+    }
+    for (topic, settings) in &state.configs {
+        for (name, expected) in settings {
+            let path = format!("{base}/topics/{topic}/configs/{name}");
+            let setting: Value = rest.get(&path).await?.success()?;
+            ensure!(setting["value"] == **expected, "{topic} has {setting}");
+        }
+    }
+    Ok(())
+}
+
+/// The cluster keeps the `metadata.version` of the release that stored it until an operator raises it.
+/// Brokers register their Kafka addresses from level 2 on.
+async fn raise_level(rest: &Rest, stored_level: u16) -> Result<()> {
     let path = "/v1/features";
     let status: FeaturesStatus = rest.get(path).await?.success()?;
-    ensure!(status.metadata_version.0 == 1, "{status:?}");
+    ensure!(status.metadata_version.0 == stored_level, "{status:?}");
     let addresses = async || -> Result<Vec<Option<String>>> {
         let listed: BrokersResponse = rest.get("/v1/brokers").await?.success()?;
         let brokers = listed.brokers.into_iter();
         Ok(brokers.map(|broker| broker.kafka_address).collect())
     };
     let early = addresses().await?;
-    ensure!(early.iter().all(Option::is_none), "{early:?}");
+    ensure!(
+        stored_level > 1 || early.iter().all(Option::is_none),
+        "{early:?}"
+    );
     let raised: UpdateFeaturesResponse = rest.post(path, &json!({})).await?.success()?;
-    ensure!(raised.to.0 > 1, "{raised:?}");
+    ensure!(raised.to.0 >= 2, "{raised:?}");
     until("every broker's address for Kafka", TIMEOUT, async || {
         let all_there = addresses().await?.iter().all(Option::is_some);
         Ok(all_there.then_some(()))
