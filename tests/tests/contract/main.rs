@@ -5,3 +5,4 @@
 mod answers;
 mod commands;
 mod settings;
+mod surface;

@@ -20,6 +20,9 @@ const CONTROLLER: &[&str] = &[
     "metadata.log.entries.between.snapshots=1000",
     "metadata.log.entries.kept=1000",
     "metadata.feed.cache.bytes=1048576",
+    "auto.leader.rebalance.enable=false",
+    "leader.imbalance.check.interval.seconds=60",
+    "process.roles=controller",
     "allow_insecure=true",
 ];
 
@@ -68,6 +71,23 @@ const BROKER: &[&str] = &[
     "default.replication.factor=2",
     "logging.level=warn,trimaran_broker=debug",
     "logging.format=json",
+    "listeners.kafka=127.0.0.1:9092",
+    "advertised.listeners.kafka=broker-1.example:9092",
+    "advertised.listeners=PLAINTEXT://broker-1.example:9092",
+    "process.roles=broker",
+    "broker.id=1",
+    "auto.create.topics.enable=false",
+    "group.consumer.heartbeat.interval.ms=1000",
+    "group.consumer.session.timeout.ms=30000",
+    "group.initial.rebalance.delay.ms=0",
+    "group.min.session.timeout.ms=1000",
+    "group.max.session.timeout.ms=600000",
+    "group.max.size=100",
+    "transaction.max.timeout.ms=60000",
+    "transaction.state.log.num.partitions=10",
+    "transaction.state.log.replication.factor=1",
+    "transaction.state.log.segment.bytes=1048576",
+    "transactional.id.expiration.ms=3600000",
     "allow_insecure=true",
 ];
 
