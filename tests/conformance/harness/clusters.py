@@ -20,8 +20,8 @@ from .wire import api_keys
 BROKER_IDS = (1, 2, 3)
 START_SECONDS = 240
 
-# The replication and rebalance settings are Trimaran's defaults. The short clean-up interval makes Kafka abort a transaction
-# soon after its timeout, and the long timeouts keep leaders in place on a busy machine.
+# The replication settings and the initial rebalance delay are Trimaran's defaults. The two intervals make Kafka assign
+# partitions and abort expired transactions promptly, and the long timeouts keep leaders in place on a busy machine.
 KAFKA_PROPERTIES = """process.roles=broker,controller
 node.id={id}
 log.dirs={data}
@@ -32,6 +32,7 @@ advertised.listeners=PLAINTEXT://127.0.0.1:{port}
 default.replication.factor=3
 min.insync.replicas=2
 group.initial.rebalance.delay.ms=200
+group.consumer.assignment.interval.ms=0
 transaction.abort.timed.out.transaction.cleanup.interval.ms=500
 controller.quorum.fetch.timeout.ms=20000
 broker.session.timeout.ms=60000
