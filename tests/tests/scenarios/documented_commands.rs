@@ -7,7 +7,8 @@ use trimaran_tests::cluster::{Cluster, ClusterSpec, scenario};
 use super::dev_cluster::Dev;
 
 const README: &str = include_str!("../../../README.md");
-const PAGES: [&str; 3] = [
+const PAGES: [&str; 4] = [
+    include_str!("../../../docs/concepts.md"),
     include_str!("../../../docs/operations.md"),
     include_str!("../../../docs/settings.md"),
     include_str!("../../../docs/clients.md"),
