@@ -116,7 +116,7 @@ def _suite_problems(runner: Runner, outcomes: list[Outcome], short: bool) -> lis
     problems += [f"docs/clients.md lacks the row: {row}" for row in undocumented(runner.differences)]
     if not short:
         seen = {behaviour for outcome in outcomes for behaviour in outcome.deliberate}
-        stale = [difference.behaviour for difference in runner.differences if difference.behaviour not in seen]
+        stale = [entry.behaviour for entry in runner.differences if entry.match and entry.behaviour not in seen]
         problems += [f"differences.toml lists a difference that no case shows: {behaviour}" for behaviour in stale]
     return problems
 
