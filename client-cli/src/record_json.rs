@@ -1,7 +1,7 @@
 //! A record as one line of JSON: `trimaran consume` writes it, `trimaran produce` reads it back.
 //!
-//! `key` and `value` are in the form that is read most easily; `key_type` and `value_type` say which one
-//! that is, and so what the bytes are. That there is no value, a tombstone, has no type either.
+//! `key` and `value` are in the requested form, or else the most readable one; `key_type` and `value_type` say
+//! which one that is, and so what the bytes are. That there is no value, a tombstone, has no type either.
 
 use std::borrow::Cow;
 
@@ -61,10 +61,43 @@ enum DataType {
     Binary,
 }
 
-/// The JSON form of `record`.
-pub(crate) fn json(record: &ReadRecord) -> RecordJson<'_> {
-    let (key, key_type, key_base64) = typed(record.key.as_deref());
-    let (value, value_type, value_base64) = typed(record.value.as_deref());
+/// The form in which keys or values are requested.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum DataFormat {
+    /// A string, even if the text looks like a number or other JSON.
+    Text,
+    /// The JSON value that the bytes spell.
+    Json,
+    /// The bytes in base64.
+    Binary,
+}
+
+/// The requested forms of keys and values; `None` chooses the most readable form for each record.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct DataFormats {
+    pub(crate) key: Option<DataFormat>,
+    pub(crate) value: Option<DataFormat>,
+}
+
+impl RecordJson<'_> {
+    /// `key` or `value`, if its bytes do not fit the requested form and were written in another one.
+    pub(crate) fn mismatched_part(&self, formats: DataFormats) -> Option<&'static str> {
+        let is_mismatch = |format, written| match (format, written) {
+            (Some(DataFormat::Text), Some(written)) => written != DataType::String,
+            (Some(DataFormat::Json), Some(written)) => written != DataType::Json,
+            _ => false,
+        };
+        if is_mismatch(formats.key, self.key_type) {
+            return Some("key");
+        }
+        is_mismatch(formats.value, self.value_type).then_some("value")
+    }
+}
+
+/// The JSON form of `record`. Bytes that do not fit the requested form get one that preserves them.
+pub(crate) fn json(record: &ReadRecord, formats: DataFormats) -> RecordJson<'_> {
+    let (key, key_type, key_base64) = typed(record.key.as_deref(), formats.key);
+    let (value, value_type, value_base64) = typed(record.value.as_deref(), formats.value);
     let headers = record.headers.iter().map(|(key, value)| HeaderJson {
         key,
         value: value.as_deref().map_or(Data::Null, text_or_binary),
@@ -83,11 +116,20 @@ pub(crate) fn json(record: &ReadRecord) -> RecordJson<'_> {
     }
 }
 
-fn typed(bytes: Option<&[u8]>) -> (Data<'_>, Option<DataType>, Option<String>) {
+fn typed(
+    bytes: Option<&[u8]>,
+    format: Option<DataFormat>,
+) -> (Data<'_>, Option<DataType>, Option<String>) {
     let Some(bytes) = bytes else {
         return (Data::Null, None, None);
     };
-    if let Ok(json) = serde_json::from_slice::<&RawValue>(bytes) {
+    if format == Some(DataFormat::Binary) {
+        let base64 = STANDARD.encode(bytes);
+        return (Data::Binary { base64 }, Some(DataType::Binary), None);
+    }
+    if format != Some(DataFormat::Text)
+        && let Ok(json) = serde_json::from_slice::<&RawValue>(bytes)
+    {
         let json = one_line(json);
         let is_whole = json.get().len() == bytes.len();
         let base64 = (!is_whole).then(|| STANDARD.encode(bytes));
@@ -281,7 +323,7 @@ mod tests {
         ] {
             for (key, value) in [(None, bytes), (bytes, None)] {
                 let record = record(key, value);
-                let text = serde_json::to_string(&json(&record)).unwrap();
+                let text = serde_json::to_string(&json(&record, DataFormats::default())).unwrap();
                 let what = if key.is_some() { "key" } else { "value" };
                 assert!(text.contains(&format!("\"{what}\":{form},")), "{text}");
                 assert!(text.contains(&format!("\"{what}_type\":{kind},")), "{text}");
@@ -300,6 +342,41 @@ mod tests {
                 let headers =
                     headers.map(|(key, value)| Header::new(key.clone(), value.as_deref()));
                 assert_eq!(copied.headers, headers.collect::<Vec<_>>());
+            }
+        }
+    }
+
+    #[test]
+    fn a_requested_format_decides_the_type_unless_the_bytes_do_not_fit() {
+        use DataFormat::{Binary, Json, Text};
+        for (format, bytes, form, kind, fits) in [
+            (Text, &b"01069"[..], r#""01069""#, "STRING", true),
+            (Text, b"12435", r#""12435""#, "STRING", true),
+            (Text, b" null ", r#"" null ""#, "STRING", true),
+            (Text, b"\xff", r#"{"base64":"/w=="}"#, "BINARY", false),
+            (Json, b"12435", "12435", "JSON", true),
+            (Json, b"01069", r#""01069""#, "STRING", false),
+            (Binary, b"1", r#"{"base64":"MQ=="}"#, "BINARY", true),
+            (Binary, b"", r#"{"base64":""}"#, "BINARY", true),
+        ] {
+            for (part, key, value) in [("key", Some(format), None), ("value", None, Some(format))] {
+                let formats = DataFormats { key, value };
+                let record = record(Some(bytes), Some(bytes));
+                let written = json(&record, formats);
+                assert_eq!(written.mismatched_part(formats), (!fits).then_some(part));
+                let text = serde_json::to_string(&written).unwrap();
+                assert!(text.contains(&format!(r#""{part}":{form},"#)), "{text}");
+                assert!(
+                    text.contains(&format!(r#""{part}_type":"{kind}","#)),
+                    "{text}"
+                );
+                let copied = read(&text).unwrap();
+                for datum in [copied.key, copied.value] {
+                    assert!(
+                        matches!(datum, Some(Datum::Bytes(it)) if it == bytes),
+                        "{text}"
+                    );
+                }
             }
         }
     }

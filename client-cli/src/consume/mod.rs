@@ -6,6 +6,8 @@ mod start;
 
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use clap::{Args, ValueEnum};
 use futures_util::future::join_all;
 use trimaran_api::replica::Isolation;
@@ -16,9 +18,9 @@ pub(crate) use start::{Start, time};
 
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
-use crate::output::{OutputFormat, Printer};
+use crate::output::{OutputFormat, Printer, notice};
 use crate::partition_reader::{PartitionReader, ReadRecord};
-use crate::record_json;
+use crate::record_json::{self, DataFormat, DataFormats};
 
 /// How long one read below the end waits; data is there, so this only bounds a leader change.
 const READ_WAIT: Duration = Duration::from_secs(1);
@@ -69,6 +71,14 @@ pub(crate) struct ConsumeArguments {
     /// What to write of each record.
     #[arg(long, value_enum, default_value_t = RecordFormat::Value)]
     pub(crate) format: RecordFormat,
+    /// How --format json writes keys; default: JSON if a key is valid JSON, else text, else binary. A key
+    /// that does not fit is written in a form that preserves it, and key_type names that form.
+    #[arg(long, value_enum)]
+    pub(crate) key_format: Option<DataFormat>,
+    /// How --format json writes values, with the same choices and default as --key-format. With
+    /// --format value, binary writes base64, and text and json write the bytes unchanged.
+    #[arg(long, value_enum)]
+    pub(crate) value_format: Option<DataFormat>,
 }
 
 /// Kafka's `isolation.level`.
@@ -110,9 +120,18 @@ impl ConsumeArguments {
         } else {
             RecordFormat::Value
         };
+        if self.key_format.is_some() && !is_json {
+            let message = "--key-format has no effect, because --format value writes no keys";
+            return Err(Failure::usage(message).try_next("the same with --format json"));
+        }
         let mut sink = Sink {
             printer,
             format,
+            data_formats: DataFormats {
+                key: self.key_format,
+                value: self.value_format,
+            },
+            has_reported_mismatch: false,
             left: self.count.unwrap_or(u64::MAX),
         };
         if let Some(group) = &self.group {
@@ -242,6 +261,8 @@ fn stuck(topic: &TopicName, partition: PartitionIndex, at: Offset, end: Offset) 
 struct Sink {
     printer: Printer,
     format: RecordFormat,
+    data_formats: DataFormats,
+    has_reported_mismatch: bool,
     left: u64,
 }
 
@@ -253,15 +274,34 @@ impl Sink {
             }
             self.left -= 1;
             match self.format {
-                RecordFormat::Json => self.printer.json_line(&record_json::json(record))?,
-                RecordFormat::Value => {
-                    self.printer
-                        .raw(record.value.as_deref().unwrap_or_default())?;
-                    self.printer.raw(b"\n")?;
-                }
+                RecordFormat::Json => self.write_json(record)?,
+                RecordFormat::Value => self.write_value(record)?,
             }
         }
         self.printer.flush()
+    }
+
+    fn write_json(&mut self, record: &ReadRecord) -> Result {
+        let json = record_json::json(record, self.data_formats);
+        if let Some(part) = json.mismatched_part(self.data_formats)
+            && !std::mem::replace(&mut self.has_reported_mismatch, true)
+        {
+            notice(&format!(
+                "the {part} at offset {} of partition {} does not fit --{part}-format; such {part}s \
+                 are written in the form that {part}_type names",
+                record.offset, record.partition
+            ));
+        }
+        self.printer.json_line(&json)
+    }
+
+    fn write_value(&mut self, record: &ReadRecord) -> Result {
+        let value = record.value.as_deref().unwrap_or_default();
+        if self.data_formats.value == Some(DataFormat::Binary) {
+            return self.printer.line(&STANDARD.encode(value));
+        }
+        self.printer.raw(value)?;
+        self.printer.raw(b"\n")
     }
 }
 

@@ -52,6 +52,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     }
     ensure!(from.len() == to.len(), "{} are copied", to.len());
 
+    explicit_formats_are_lossless(&rest, &admin, &server, &from).await?;
     records_stay_together(&rest, &admin, &server).await?;
 
     let table = "\u{feff}id\tname\r\n007\tMüller\r\n\r\n8\t\"a\tb\"";
@@ -79,6 +80,41 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         (&json!("8"), &Value::Null),
     ];
     ensure!(rows == expected, "{rows:?}");
+    Ok(())
+}
+
+/// `--key-format` and `--value-format` decide the types in the output, and every choice still copies all bytes.
+async fn explicit_formats_are_lossless(
+    rest: &Rest,
+    admin: &Admin,
+    server: &str,
+    original: &[Value],
+) -> Result<()> {
+    for (format, first_value) in [
+        ("text", json!("1")),
+        ("json", json!(1)),
+        ("binary", json!({ "base64": "MQ==" })),
+    ] {
+        admin.create_topic(format, 1, 1, &[]).await?;
+        let consume =
+            format!("consume from --format json --key-format {format} --value-format {format}");
+        let lines = trimaran(server, &consume.split(' ').collect::<Vec<_>>(), b"")?;
+        let first = lines
+            .split(|byte| *byte == b'\n')
+            .next()
+            .unwrap_or_default();
+        let first: Value = serde_json::from_slice(first)?;
+        ensure!(first["value"] == first_value, "{format}: {first}");
+        trimaran(server, &["produce", format], &lines)?;
+        let copy = stored(rest, format).await?;
+        ensure!(copy == original, "{format}: the copy is {copy:?}");
+    }
+    let base64 = trimaran(
+        server,
+        &["consume", "from", "-n1", "--value-format", "binary"],
+        b"",
+    )?;
+    ensure!(base64 == b"MQ==\n", "{base64:?}");
     Ok(())
 }
 

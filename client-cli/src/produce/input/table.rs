@@ -13,7 +13,7 @@ use trimaran_types::limits::RECORD_BYTES_MAX;
 
 use super::decoded::unreadable;
 use super::header_line::{HeaderLine, LineEnd};
-use super::{BadLine, Plan, Stop, Take};
+use super::{BadLine, Keys, Plan, Stop, Take};
 use crate::produce::bad_line::shown;
 
 /// Stands behind the input. Where a quote is never closed, the last field swallows it.
@@ -21,6 +21,9 @@ const END: &str = "\u{1}\u{1}\u{1}";
 
 /// Bytes that one row may take before it is given up: as with [`END`], a quote may be open.
 const ROW_BYTES_MAX: usize = 8 * RECORD_BYTES_MAX;
+
+/// The most column names that an error lists.
+const LISTED_COLUMNS_MAX: usize = 100;
 
 /// How a table is written.
 #[derive(Debug, Clone, Copy, Default)]
@@ -69,6 +72,9 @@ pub(super) fn read<B: BufRead>(
         return Ok(());
     };
     let columns = columns(&rows.fields, line)?;
+    if let Keys::Field(field) = &plan.keys {
+        check_key_column(&rows.fields, field, line)?;
+    }
     while let Some(line) = rows.next()? {
         if rows.fields.iter().any(|field| !field.trim().is_empty()) {
             let object = object(&columns, &rows.fields, line, plan)?;
@@ -147,6 +153,30 @@ fn columns(header: &StringRecord, line: u64) -> Result<Vec<Option<String>>, BadL
     }
     let quoted = |name: &&str| (!name.is_empty()).then(|| json_string(name));
     Ok(names.iter().map(quoted).collect())
+}
+
+/// Fails with the list of columns if `--key-field` names none of them.
+fn check_key_column(header: &StringRecord, field: &str, line: u64) -> Result<(), BadLine> {
+    let names = header.iter().map(str::trim).filter(|name| !name.is_empty());
+    let names: Vec<&str> = names.collect();
+    if names.contains(&field) {
+        return Ok(());
+    }
+    let listed = names.iter().take(LISTED_COLUMNS_MAX);
+    let mut listed: Vec<_> = listed.map(|name| format!("'{}'", shown(name))).collect();
+    if names.len() > listed.len() {
+        listed.push(format!("and {} more", names.len() - listed.len()));
+    }
+    Err(BadLine::Table {
+        line,
+        cause: format!(
+            "the header has no column '{}' to take the key from; its columns are {}",
+            shown(field),
+            listed.join(", ")
+        ),
+        fix: "give --key-field one of these names; if the header is further down: --skip-lines N; \
+              if the columns were not split: --delimiter",
+    })
 }
 
 fn object(
@@ -326,6 +356,22 @@ mod tests {
             );
             assert!(bad.fix().contains("--delimiter"), "{bad:?}");
         }
+    }
+
+    #[test]
+    fn an_unknown_key_field_is_reported_with_the_columns() {
+        let mut plan = Plan::of(Some(InputFormat::Csv));
+        plan.keys = Keys::Field("ID".to_owned());
+        let (found, bad) = plan.found(TABLE);
+        assert!(found.is_empty());
+        assert_eq!(
+            bad.unwrap().to_string(),
+            "line 1: the header has no column 'ID' to take the key from; its columns are 'id', \
+             'name', 'price'"
+        );
+        let wide: Vec<_> = (0..103).map(|column| format!("c{column}")).collect();
+        let (_, bad) = plan.found(&format!("{0}\n{0}\n", wide.join(",")));
+        assert!(bad.unwrap().to_string().ends_with("'c99', and 3 more"));
     }
 
     #[test]
