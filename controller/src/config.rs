@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use trimaran_config::{Address, ConfigError, Settings};
+use trimaran_listener::AllowedHost;
 use trimaran_types::{ClusterId, ControllerId};
 
 use crate::voter_address::{PORT_DEFAULT, VoterAddress};
@@ -23,6 +24,8 @@ pub struct ControllerConfig {
     pub cluster_id: Option<ClusterId>,
     /// `allow_insecure`: listen beyond loopback though there is no TLS and no authentication yet.
     pub allow_insecure: bool,
+    /// `http.allowed.hosts`: further host names under which browsers may reach the listener.
+    pub allowed_hosts: Vec<AllowedHost>,
     /// `controller.quorum.heartbeat.interval.ms`: the leader's sign of life; also how long the answer
     /// to one is waited for. Default a quarter of the election timeout, at most 250 ms.
     pub raft_heartbeat: Duration,
@@ -75,6 +78,7 @@ impl ControllerConfig {
             listen_address,
             cluster_id: settings.optional("cluster.id")?,
             allow_insecure: settings.or("allow_insecure", false)?,
+            allowed_hosts: settings.list("http.allowed.hosts")?,
             raft_heartbeat: milliseconds(
                 "controller.quorum.heartbeat.interval.ms",
                 heartbeat_ms(election_timeout),

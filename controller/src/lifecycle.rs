@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use trimaran_listener::{BindError, Limits, Listener};
+use trimaran_listener::{AllowedHost, BindError, BrowserPolicy, Limits, Listener};
 
 use crate::bootstrap::{BootstrapState, found_cluster};
 use crate::config::ControllerConfig;
@@ -149,6 +149,22 @@ impl Controller {
     }
 }
 
+/// Browsers may use the controller's own names and those in `http.allowed.hosts`, but no foreign origin.
+fn listener_limits(config: &ControllerConfig) -> Limits {
+    let own = [config.listen_address.host(), config.own_address()];
+    let own = own.into_iter().filter_map(AllowedHost::from_address);
+    let policy = BrowserPolicy {
+        origins: Vec::new(),
+        hosts: own.chain(config.allowed_hosts.iter().cloned()).collect(),
+        // Opening and closing a broker's session connection affects its fencing.
+        get_changes_state: |path| path.ends_with("/session"),
+    };
+    Limits {
+        browser_policy: Arc::new(policy),
+        ..Limits::default()
+    }
+}
+
 /// The whole life, after the listener is open.
 async fn live(
     config: ControllerConfig,
@@ -162,7 +178,7 @@ async fn live(
     let serving = tokio::spawn(trimaran_listener::serve(
         listener,
         router(Arc::clone(&app)),
-        Limits::default(),
+        listener_limits(&config),
         listener_stop.clone(),
     ));
     let result = async {

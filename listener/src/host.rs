@@ -25,12 +25,16 @@ fn is_host(value: &HeaderValue) -> bool {
     value.is_empty() || (!value.contains(&b'@') && Authority::try_from(value).is_ok())
 }
 
-/// Status 400 for it.
+/// The response to a request with an invalid `Host`.
 pub(crate) fn refusal(fault: &str) -> Response {
-    // The texts above need no escapes.
-    let body = format!(r#"{{"error_code":400,"message":"{fault}","retriable":false}}"#);
+    error_response(StatusCode::BAD_REQUEST, 400, fault)
+}
+
+/// An error in the JSON form of the API. `message` must not contain characters that JSON escapes.
+pub(crate) fn error_response(status: StatusCode, error_code: u32, message: &str) -> Response {
+    let body = format!(r#"{{"error_code":{error_code},"message":"{message}","retriable":false}}"#);
     let mut response = Response::new(Body::from(body));
-    *response.status_mut() = StatusCode::BAD_REQUEST;
+    *response.status_mut() = status;
     let json = HeaderValue::from_static("application/json");
     response.headers_mut().insert(header::CONTENT_TYPE, json);
     response

@@ -5,6 +5,7 @@
 
 mod accept;
 mod bind;
+mod browser;
 mod host;
 mod keepalive;
 mod limits;
@@ -15,6 +16,7 @@ mod streams;
 mod write_timeout;
 
 pub use bind::{BindError, bind};
+pub use browser::{AllowedHost, AllowedOrigin, BrowserPolicy};
 pub use limits::Limits;
 pub use listener::Listener;
 pub use peer::Peer;

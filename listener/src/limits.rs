@@ -1,6 +1,9 @@
 //! [`Limits`].
 
+use std::sync::Arc;
 use std::time::Duration;
+
+use crate::BrowserPolicy;
 
 /// The bounds of one listener.
 #[derive(Debug, Clone)]
@@ -24,12 +27,14 @@ pub struct Limits {
     pub linger: Duration,
     /// Time that open connections get to finish when the listener stops.
     pub drain_timeout: Duration,
+    /// The HTTP requests that web pages may send.
+    pub browser_policy: Arc<BrowserPolicy>,
 }
 
 impl Default for Limits {
     /// 4,096 connections, 75 s for a head (which is also how long an idle connection is kept),
     /// 64 KiB and 100 headers, no half-closed connections, 30 s to take a byte, no linger, 2 s to
-    /// drain.
+    /// drain, and no foreign origins or host names for browsers.
     fn default() -> Self {
         Self {
             connections_max: 4_096,
@@ -40,6 +45,7 @@ impl Default for Limits {
             write_timeout: Duration::from_secs(30),
             linger: Duration::ZERO,
             drain_timeout: Duration::from_secs(2),
+            browser_policy: Arc::default(),
         }
     }
 }

@@ -17,10 +17,11 @@ use tokio_util::sync::CancellationToken;
 use tower::Service;
 
 use crate::accept::{Connections, accept};
+use crate::browser::Admission;
 use crate::host;
 use crate::peer::Connection;
 use crate::write_timeout::WriteTimeout;
-use crate::{Limits, Listener};
+use crate::{BrowserPolicy, Limits, Listener};
 
 /// What a connection beyond the bound is told, whole.
 const OVERLOADED: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\n\
@@ -56,6 +57,7 @@ pub async fn serve(
 ) {
     let front = Arc::new(Front {
         routes,
+        browser_policy: Arc::clone(&limits.browser_policy),
         stopping: stop.clone(),
     });
     let handlers = Connections {
@@ -78,14 +80,23 @@ fn last_if(is_last: bool, mut response: Response) -> Response {
 /// and a copy of the token several locks.
 struct Front<R> {
     routes: R,
+    browser_policy: Arc<BrowserPolicy>,
     stopping: CancellationToken,
 }
 
 impl<R: Routes> Front<R> {
     async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Result<Response, Infallible> {
-        let response = match host::fault(request.version(), request.headers()) {
-            None => self.routes.clone().call(request.map(Body::new)).await?,
-            Some(fault) => host::refusal(fault),
+        let admission = match host::fault(request.version(), request.headers()) {
+            None => self.browser_policy.admit(&request),
+            Some(fault) => Admission::Respond(Box::new(host::refusal(fault))),
+        };
+        let response = match admission {
+            Admission::Serve(cors) => {
+                let mut response = self.routes.clone().call(request.map(Body::new)).await?;
+                cors.add_to(response.headers_mut());
+                response
+            }
+            Admission::Respond(response) => *response,
         };
         Ok(last_if(self.stopping.is_cancelled(), response))
     }

@@ -2,6 +2,7 @@
 //! a host exists is found out when it is used.
 
 use trimaran_config::{Address, ConfigError, InvalidAddress, Settings};
+use trimaran_listener::{AllowedHost, AllowedOrigin};
 
 const CLIENT: &str = "listeners.client";
 const CLIENT_PORT: u16 = 8082;
@@ -34,6 +35,10 @@ pub struct ListenersConfig {
     pub connections_max: usize,
     /// `allow_insecure`: listen beyond loopback although nothing is encrypted or authenticated.
     pub allow_insecure: bool,
+    /// `http.allowed.origins`: the origins whose web pages may use the client listener; default none.
+    pub allowed_origins: Vec<AllowedOrigin>,
+    /// `http.allowed.hosts`: further host names under which browsers may reach the HTTP listeners.
+    pub allowed_hosts: Vec<AllowedHost>,
 }
 
 impl ListenersConfig {
@@ -89,6 +94,8 @@ impl ListenersConfig {
             is_kafka_port_free: !is_kafka_set,
             connections_max: settings.bounded("max.connections", 4_096, 1, 1_000_000)?,
             allow_insecure: settings.or("allow_insecure", false)?,
+            allowed_origins: settings.list("http.allowed.origins")?,
+            allowed_hosts: settings.list("http.allowed.hosts")?,
         };
         listeners.check_together()?;
         Ok(listeners)

@@ -8,7 +8,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 use trimaran_config::Address;
-use trimaran_listener::{BindError, Limits, Listener, bind, serve};
+use trimaran_listener::{AllowedHost, BindError, BrowserPolicy, Limits, Listener, bind, serve};
 
 use super::Fatal;
 use super::advertised::advertised;
@@ -65,11 +65,13 @@ pub(super) async fn open(
     let limits = Limits {
         connections_max: config.connections_max,
         linger: LINGER,
+        browser_policy: Arc::new(inter_node_browser_policy(config, &addresses)),
         ..Limits::default()
     };
     // Between nodes a connection that ends is a peer that is gone.
     let for_clients = Limits {
         half_close: true,
+        browser_policy: Arc::new(client_browser_policy(config, &addresses)),
         ..limits
     };
     let run = |task, serving: BoxFuture<'static, ()>| {
@@ -93,6 +95,32 @@ pub(super) async fn open(
         kafka::serve(kafka_listener, Arc::clone(app), limits, stop.clone()).boxed(),
     );
     Ok(addresses)
+}
+
+fn client_browser_policy(config: &ListenersConfig, addresses: &Addresses) -> BrowserPolicy {
+    BrowserPolicy {
+        origins: config.allowed_origins.clone(),
+        hosts: allowed_hosts(config, [config.client.host(), &addresses.client]),
+        // A poll moves the consumer's position, and may commit it.
+        get_changes_state: |path| path.starts_with("/consumers/"),
+    }
+}
+
+/// No foreign origin may use the routes between brokers, whatever clients are allowed to do.
+fn inter_node_browser_policy(config: &ListenersConfig, addresses: &Addresses) -> BrowserPolicy {
+    BrowserPolicy {
+        origins: Vec::new(),
+        hosts: allowed_hosts(config, [config.inter_node.host(), &addresses.inter_node]),
+        get_changes_state: |path| path.starts_with("/v1/"),
+    }
+}
+
+/// The names in `http.allowed.hosts`, and those in a listener's own addresses.
+fn allowed_hosts(config: &ListenersConfig, own_addresses: [&str; 2]) -> Vec<AllowedHost> {
+    let own = own_addresses
+        .into_iter()
+        .filter_map(AllowedHost::from_address);
+    own.chain(config.allowed_hosts.iter().cloned()).collect()
 }
 
 async fn bound(

@@ -65,6 +65,8 @@ const TEXTS: &[(&str, &str)] = &[
     ("group.max.session.timeout.ms", "Longest session.timeout.ms that a member may ask for."),
     ("group.max.size", "Most members of a group."),
     ("group.min.session.timeout.ms", "Shortest session.timeout.ms that a member may ask for."),
+    ("http.allowed.hosts", "Further host names under which browsers may reach the HTTP listeners."),
+    ("http.allowed.origins", "Origins whose web pages may use the HTTP API."),
     ("initial.broker.registration.timeout.ms", "How long an earlier run of the broker may block its registration."),
     ("listeners.client", "Where the broker listens for HTTP clients."),
     ("listeners.inter_node", "Where the broker listens for other nodes."),

@@ -87,6 +87,8 @@ pub const AT_START: &[&str] = &[
     "group.max.session.timeout.ms",
     "group.max.size",
     "group.min.session.timeout.ms",
+    "http.allowed.hosts",
+    "http.allowed.origins",
     "initial.broker.registration.timeout.ms",
     "listeners.client",
     "listeners.inter_node",

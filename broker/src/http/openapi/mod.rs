@@ -28,7 +28,8 @@ static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| {
 
 /// The page runs what stands in it and asks this broker alone.
 const PAGE_POLICY: &str = "default-src 'none'; script-src 'unsafe-inline'; \
-                           style-src 'unsafe-inline'; img-src data:; connect-src 'self'";
+                           style-src 'unsafe-inline'; img-src data:; connect-src 'self'; \
+                           frame-ancestors 'none'";
 
 /// The description, for programs.
 pub(super) async fn description() -> Response {
