@@ -9,7 +9,7 @@ use trimaran_api::rest::{
     CommitBody, ConsumerOffset, ConsumerPartitions, CreateConsumerBody, CreatedConsumer,
     FetchedRecord, SubscriptionBody,
 };
-use trimaran_types::{Offset, PartitionIndex, TopicName};
+use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicName};
 
 use crate::connection::{Connection, segment};
 use crate::failure::Result;
@@ -95,12 +95,16 @@ impl<'a> GroupMember<'a> {
         self.connection.repeat(Method::POST, &path, &body).await
     }
 
-    /// Commits everything that it was given.
+    /// Commits the positions, which may lie beyond transaction markers that follow the last committed record.
     pub(crate) async fn commit_all(&self) -> Result {
         let path = format!("{}/offsets", self.path);
         let body = CommitBody::default();
-        let answer = self.connection.repeat(Method::POST, &path, &body);
-        answer.await.map(|serde::de::IgnoredAny| ())
+        match self.connection.repeat(Method::POST, &path, &body).await {
+            Ok(serde::de::IgnoredAny) => Ok(()),
+            // A partition was revoked. Its records are committed already, and its next owner skips the markers.
+            Err(failure) if failure.is_kafka(KafkaError::IllegalGeneration) => Ok(()),
+            Err(failure) => Err(failure),
+        }
     }
 
     /// How many partitions it has.

@@ -29,7 +29,7 @@ pub use coordination::{CoordinationError, partition_of_key as partition_of_group
 pub(crate) use http_consumers::HTTP_HOST;
 pub use http_consumers::{
     CommittedPosition, ConsumerName, ConsumerSettings, Interest, Moved, OffsetReset,
-    PositionToCommit, ReadPlan, ReadPosition, RecordFormat, Settled,
+    PositionToCommit, ReadPlan, ReadPosition, ReaderId, RecordFormat, Settled,
 };
 pub use inspection::GroupFacts;
 pub use members::SubscriptionChange;

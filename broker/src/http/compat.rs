@@ -51,6 +51,10 @@ pub(super) struct Expected {
     pub(super) status_is_code: bool,
     /// Whether a consumer's subscription is told with the partitions that it reads.
     pub(super) subscription_has_partitions: bool,
+    /// Whether a commit with an empty `offsets` list commits all delivered records.
+    pub(super) empty_commit_means_all: bool,
+    /// Whether a new consumer may carry Kafka consumer settings that have no effect here.
+    pub(super) accepts_extra_consumer_settings: bool,
 }
 
 impl RestCompat {
@@ -82,9 +86,11 @@ impl RestCompat {
             Self::Strimzi   => (0, true,  Latest,      100, OK),
         };
         let is_strimzi = matches!(self, Self::Strimzi);
+        let is_karapace = matches!(self, Self::Karapace);
         Expected {
             commit_step, commit_is_silent, offset_reset, read_timeout_ms, some_failed,
             status_is_code: is_strimzi, subscription_has_partitions: is_strimzi,
+            empty_commit_means_all: is_karapace, accepts_extra_consumer_settings: is_karapace,
         }
     }
 

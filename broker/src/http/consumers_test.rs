@@ -141,6 +141,106 @@ async fn offsets_are_counted_as_the_clients_of_the_field_do() {
 }
 
 #[tokio::test]
+async fn a_commit_applies_exactly_the_offsets_in_its_body() {
+    let broker = TestBroker::coordinating();
+    broker.produced(0, 0..5).await;
+    broker.produced(1, 5..9).await;
+    let manual = json!({ "auto.commit.enable": false });
+    let consumer = broker.joined("a", manual).await;
+    assert_eq!(broker.next_values(&consumer).await.len(), 9);
+    let path = format!("{consumer}/offsets");
+    let at = |partition, offset| json!([{ "topic": "t", "partition": partition, "offset": offset, "metadata": "m" }]);
+    for (body, status, expected) in [
+        (json!({ "offset": at(0, 1) }), 422, json!([])),
+        (at(0, 1)[0].clone(), 422, json!([])),
+        (json!({ "offsets": [] }), 200, json!([])),
+        (
+            json!({ "offsets": at(0, 1), "partitions": at(1, 4) }),
+            200,
+            json!([[2, "m"], [4, "m"]]),
+        ),
+        (json!({ "offsets": null }), 200, json!([[5, ""], [4, "m"]])),
+    ] {
+        let response = broker.send(Method::POST, &path, body.clone()).await;
+        assert_eq!(response.status, status, "{body}: {response:?}");
+        let committed = broker.get(&path).await.json();
+        let committed = committed["offsets"].as_array().unwrap().iter();
+        let committed: Value = committed
+            .map(|it| json!([it["offset"], it["metadata"]]))
+            .collect();
+        assert_eq!(committed, expected, "{body}");
+    }
+}
+
+#[tokio::test]
+async fn a_commit_reports_uncommitted_records_of_a_revoked_partition_once() {
+    let broker = TestBroker::coordinating();
+    broker.produced(0, 0..5).await;
+    let manual = json!({ "auto.commit.enable": false });
+    let consumer = broker.joined("a", manual).await;
+    assert_eq!(broker.next_values(&consumer).await.len(), 5);
+    let subscription = format!("{consumer}/subscription");
+    broker
+        .send(Method::POST, &subscription, json!({ "topics": ["u"] }))
+        .await;
+    let path = format!("{consumer}/offsets");
+    let rejected = broker.send(Method::POST, &path, Value::Null).await;
+    assert_eq!(
+        (rejected.status.as_u16(), rejected.error_code()),
+        (409, 40903)
+    );
+    assert!(
+        rejected.text.contains("t-0 was not committed"),
+        "{rejected:?}"
+    );
+    assert_eq!(
+        broker.send(Method::POST, &path, Value::Null).await.status,
+        200
+    );
+}
+
+#[tokio::test]
+async fn the_karapace_profile_accepts_extra_settings_and_an_empty_offset_list() {
+    let broker = TestBroker::coordinating();
+    broker.produced(0, 0..5).await;
+    let post = async |profile: &str, path: &str, body: &Value| {
+        let request = Request::post(path).header("kafka-rest-compat", profile);
+        broker
+            .ask(request.body(Body::from(body.to_string())).unwrap())
+            .await
+    };
+    let settings = json!({
+        "name": "a", "format": "json", "consumer.request.timeout.ms": 11000, "fetch.min.bytes": "1",
+        "enable.auto.commit": false, "topic.metadata.refresh.interval.ms": 100,
+        "session.timeout.ms": "45000",
+    });
+    for (profile, body, status) in [
+        ("confluent", &settings, 422),
+        ("karapace", &json!({ "formt": "json" }), 422),
+        (
+            "karapace",
+            &json!({ "auto.offset.reset": "soon", "a.b": 1 }),
+            422,
+        ),
+        ("karapace", &json!({ "fetch.min.bytes": "x" }), 400),
+        ("karapace", &settings, 200),
+    ] {
+        let created = post(profile, "/consumers/g", body).await;
+        assert_eq!(created.status, status, "{profile} {body}: {created:?}");
+    }
+    let consumer = "/consumers/g/instances/a";
+    let (subscription, offsets) = (
+        format!("{consumer}/subscription"),
+        format!("{consumer}/offsets"),
+    );
+    post("karapace", &subscription, &json!({ "topics": ["t"] })).await;
+    assert_eq!(broker.next_values(consumer).await, [0, 1, 2, 3, 4]);
+    let committed = post("karapace", &offsets, &json!({ "offsets": [] })).await;
+    assert_eq!(committed.status, 204);
+    assert_eq!(broker.get(&offsets).await.json()["offsets"][0]["offset"], 5);
+}
+
+#[tokio::test]
 async fn a_consumer_goes_on_where_it_is_told_to() {
     let broker = TestBroker::coordinating();
     broker.produced(0, 0..5).await;

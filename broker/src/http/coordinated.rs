@@ -82,6 +82,7 @@ pub(super) async fn at_coordinator(
         path_names::check(&service, &params)?;
         let body = request_body::read(&routes.app.body_budget, &parts.headers, body).await?;
         as_utf8(&mut parts.headers);
+        number_poll(&mut parts);
         let asked = Asked {
             service: &service,
             prefix: routes.prefix,
@@ -129,6 +130,20 @@ fn as_utf8(headers: &mut HeaderMap) {
         headers.insert(header::CONTENT_TYPE, essence);
     }
     headers.remove(header::CONTENT_LENGTH);
+}
+
+/// Gives a poll a random `read` number if the client sent none. If this broker retries the poll after losing the
+/// coordinator's response, the records are then delivered again instead of being acknowledged.
+fn number_poll(request: &mut Parts) {
+    let (path, query) = (request.uri.path(), request.uri.query().unwrap_or_default());
+    if request.method != Method::GET || !path.starts_with("/consumers/") {
+        return;
+    }
+    // The first `read` argument counts, so a number from the client takes precedence. Other routes ignore it.
+    let numbered = format!("{path}?{query}&read={}", rand::random::<u64>());
+    if let Ok(uri) = numbered.parse() {
+        request.uri = uri;
+    }
 }
 
 /// A request that may have to be made more than once.
@@ -349,6 +364,10 @@ pub(super) fn refusal_of(error: CoordinationError) -> ApiError {
         | E::NothingToRead
         | E::ReadElsewhere
         | E::NotAssigned { .. }
+        | E::OffsetRefused {
+            error: KafkaError::IllegalGeneration,
+            ..
+        }
         | E::Group(GroupError::MembersCommit { .. }) => Some(40903),
         _ => None,
     };
@@ -356,5 +375,27 @@ pub(super) fn refusal_of(error: CoordinationError) -> ApiError {
     match code {
         Some(code) => refusal.with_code(code),
         None => refusal,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::query::QueryArgs;
+    use super::*;
+
+    #[tokio::test]
+    async fn every_poll_gets_a_read_number_and_the_number_of_the_client_wins() {
+        let number = async |query: &str| {
+            let request =
+                axum::http::Request::get(format!("/consumers/g/instances/a/records{query}"));
+            let (mut parts, ()) = request.body(()).unwrap().into_parts();
+            number_poll(&mut parts);
+            let arguments = QueryArgs::from_request_parts(&mut parts, &())
+                .await
+                .unwrap();
+            arguments.number("read").unwrap().unwrap()
+        };
+        assert_ne!(number("").await, number("?timeout=0").await);
+        assert_eq!(number("?read=7").await, 7);
     }
 }

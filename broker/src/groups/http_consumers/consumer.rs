@@ -7,6 +7,7 @@ use tokio::sync::{Mutex, watch};
 use trimaran_coordinator::{MemberEpoch, Subscription};
 use trimaran_types::{MonotonicTime, Offset, Timestamp, TopicIdPartition};
 
+use super::position::HeldPosition;
 use super::settings::ConsumerSettings;
 
 /// What a consumer wants to read.
@@ -20,15 +21,43 @@ pub enum Interest {
     Partitions(BTreeSet<TopicIdPartition>),
 }
 
-/// Where a consumer stands in a partition that it may read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) struct HeldPosition {
-    /// The next record to give; `None` until somebody has asked where to begin.
-    pub(super) next: Option<Offset>,
-    /// Behind the last record that the client has dealt with.
-    pub(super) done: Option<Offset>,
-    /// What was kept last, as a committed offset or with the consumer.
-    pub(super) kept: Option<Offset>,
+/// Identifies the stream, or the sequence of polls, that may read for a consumer. Each new id differs from all
+/// others, so a superseded request cannot move a position, even after the coordinator has reloaded its state.
+#[derive(Debug, Clone)]
+pub struct ReaderId(Arc<ReaderKind>);
+
+/// How a client receives records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ReaderKind {
+    /// Each poll acknowledges the records of the previous one.
+    Polls,
+    /// Only a commit acknowledges records.
+    Stream,
+}
+
+impl ReaderId {
+    pub(super) fn new(kind: ReaderKind) -> Self {
+        Self(Arc::new(kind))
+    }
+
+    pub(super) fn kind(&self) -> ReaderKind {
+        *self.0
+    }
+}
+
+impl PartialEq for ReaderId {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+/// The contents of a checkpoint, between its replay and the consumer's first assignment.
+#[derive(Debug)]
+pub(super) struct Checkpoint {
+    pub(super) written_at: Timestamp,
+    pub(super) processed: BTreeMap<TopicIdPartition, Offset>,
+    /// The positions of partitions with uncommitted records; `None` if deliveries were not recorded.
+    pub(super) delivered: Option<BTreeMap<TopicIdPartition, Offset>>,
 }
 
 /// One consumer.
@@ -42,23 +71,25 @@ pub(super) struct HttpConsumer {
     pub(super) is_settled: bool,
     /// The partitions that it may read.
     pub(super) held: BTreeMap<TopicIdPartition, HeldPosition>,
-    /// Where it stood when it was last written to the log, and when that was. Looked up when a
-    /// partition comes to it.
-    pub(super) recalled: BTreeMap<TopicIdPartition, (Offset, Timestamp)>,
+    /// Partitions that a rebalance revoked while the client had uncommitted records of them, with the end of
+    /// those records. The next commit without a body reports them.
+    pub(super) revoked: BTreeMap<TopicIdPartition, Offset>,
+    /// The checkpoint from which the first assignment after a load restores the positions.
+    pub(super) restored: Option<Checkpoint>,
+    /// Whether the client commits by itself: automatic commits are off, or it has sent a commit without a body.
+    pub(super) commits_manually: bool,
     /// The last request.
     pub(super) used_at: MonotonicTime,
     /// The last heartbeat.
     pub(super) beat_at: MonotonicTime,
-    /// When its positions were kept last.
-    pub(super) kept_at: MonotonicTime,
+    /// When the periodic automatic commit and checkpoint last ran.
+    pub(super) persisted_at: MonotonicTime,
     /// One client reads at a time.
     pub(super) turn: Arc<Mutex<()>>,
-    /// The stream that gives out its records, by its number; `None` while requests do.
-    pub(super) stream: Option<u64>,
+    /// The current reader; `None` between a load and the first read after it.
+    pub(super) reader: Option<ReaderId>,
     /// The number that the last request for records had, if its client counts them.
     pub(super) read: Option<u64>,
-    /// How many streams there were.
-    pub(super) streams: u64,
     /// Grows when its partitions or positions change while somebody reads.
     pub(super) changes: watch::Sender<u64>,
 }
@@ -66,19 +97,20 @@ pub(super) struct HttpConsumer {
 impl HttpConsumer {
     pub(super) fn new(settings: ConsumerSettings, now: MonotonicTime) -> Self {
         Self {
+            commits_manually: !settings.auto_commit,
             settings,
             interest: Interest::Nothing,
             epoch: None,
             is_settled: true,
             held: BTreeMap::new(),
-            recalled: BTreeMap::new(),
+            revoked: BTreeMap::new(),
+            restored: None,
             used_at: now,
             beat_at: now,
-            kept_at: now,
+            persisted_at: now,
             turn: Arc::default(),
-            stream: None,
+            reader: Some(ReaderId::new(ReaderKind::Polls)),
             read: None,
-            streams: 0,
             changes: watch::Sender::new(0),
         }
     }
@@ -92,6 +124,16 @@ impl HttpConsumer {
     pub(super) fn session_timeout_ms(&self) -> u32 {
         let twice = self.settings.instance_timeout_ms.saturating_mul(2);
         u32::try_from(twice).unwrap_or(u32::MAX)
+    }
+
+    pub(super) fn reader_kind(&self) -> Option<ReaderKind> {
+        self.reader.as_ref().map(ReaderId::kind)
+    }
+
+    /// Whether each delivery is checkpointed before the client receives it, so that the next coordinator can
+    /// commit it. Streams and consumers that only commit automatically are spared this write.
+    pub(super) fn checkpoints_deliveries(&self) -> bool {
+        self.commits_manually && self.reader_kind() != Some(ReaderKind::Stream)
     }
 
     pub(super) fn has_changed(&self) {

@@ -6,7 +6,7 @@ use tokio::sync::watch;
 use trimaran_coordinator::Subscription;
 use trimaran_types::{TopicIdPartition, TopicPartition};
 
-use super::consumer::{HttpConsumer, Interest};
+use super::consumer::{HttpConsumer, Interest, ReaderKind};
 use super::settings::ConsumerSettings;
 use super::{ConsumerName, stored};
 use crate::coordination::CoordinationError;
@@ -42,7 +42,7 @@ impl Shard {
         }
         let consumer = HttpConsumer::new(settings, self.now);
         self.consumers.insert(name, consumer);
-        self.keep(name);
+        self.checkpoint(name);
         Ok(())
     }
 
@@ -52,8 +52,8 @@ impl Shard {
     /// There is none.
     pub fn delete_consumer(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
         self.used(name)?;
-        self.comes_back(name, None);
-        self.keep_done(name, &|_| true);
+        self.begin_read(name, ReaderKind::Polls, None);
+        self.auto_commit(name, &|_| true);
         self.remove_consumer(name);
         Ok(())
     }
@@ -84,7 +84,7 @@ impl Shard {
                 return Err(error.into());
             }
             self.settle(&name.group);
-            self.keep(name);
+            self.checkpoint(name);
         }
         self.settled(name)
     }
@@ -92,11 +92,11 @@ impl Shard {
     /// Has a consumer read nothing.
     pub fn unsubscribe(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
         self.used(name)?;
-        self.comes_back(name, None);
-        self.keep_done(name, &|_| true);
+        self.begin_read(name, ReaderKind::Polls, None);
+        self.auto_commit(name, &|_| true);
         self.leave(name);
         self.want(name, Interest::Nothing)?;
-        self.keep(name);
+        self.checkpoint(name);
         Ok(())
     }
 
@@ -112,23 +112,17 @@ impl Shard {
         if matches!(self.used(name)?.interest, Interest::Topics(_)) {
             return Err(CoordinationError::Exclusive);
         }
-        self.keep_done(name, &|_| true);
-        let held: Vec<_> = partitions
-            .iter()
-            .map(|id| (*id, self.held_position(name, *id)))
-            .collect();
+        self.auto_commit(name, &|_| true);
+        self.add_partitions(name, &partitions);
         let consumer = self.used(name)?;
         consumer.held.retain(|id, _| partitions.contains(id));
-        for (id, held_position) in held {
-            consumer.held.entry(id).or_insert(held_position);
-        }
         consumer.interest = if partitions.is_empty() {
             Interest::Nothing
         } else {
             Interest::Partitions(partitions)
         };
         consumer.has_changed();
-        self.keep(name);
+        self.checkpoint(name);
         Ok(())
     }
 
@@ -193,13 +187,14 @@ impl Shard {
         Ok(())
     }
 
-    /// Writes a consumer down as it is.
-    pub(super) fn keep(&mut self, name: &ConsumerName) {
-        let now = self.now;
+    /// Persists the consumer instance with its positions. This commits nothing for the group.
+    pub(super) fn checkpoint(&mut self, name: &ConsumerName) {
         let Some(consumer) = self.consumers.get_mut(name) else {
             return;
         };
-        consumer.kept_at = now;
+        for held in consumer.held.values_mut() {
+            held.checkpointed_offset = held.processed_offset;
+        }
         let record = stored::record(name, consumer);
         self.write(vec![record]);
     }
@@ -235,7 +230,7 @@ impl Shard {
                     instance = name.instance,
                     "an HTTP consumer expired"
                 );
-                self.keep_done(&name, &|_| true);
+                self.auto_commit(&name, &|_| true);
                 self.remove_consumer(&name);
             }
         }
@@ -250,16 +245,12 @@ impl Shard {
             let Some(consumer) = self.consumers.get_mut(&name) else {
                 continue;
             };
-            (consumer.used_at, consumer.beat_at, consumer.kept_at) = (now, now, now);
+            (consumer.used_at, consumer.beat_at, consumer.persisted_at) = (now, now, now);
             if let Interest::Partitions(partitions) = &consumer.interest {
                 let partitions = partitions.clone();
-                let held: Vec<_> = partitions
-                    .iter()
-                    .map(|id| (*id, self.held_position(&name, *id)))
-                    .collect();
-                if let Some(consumer) = self.consumers.get_mut(&name) {
-                    consumer.held.extend(held);
-                }
+                self.add_partitions(&name, &partitions);
+            } else if consumer.interest == Interest::Nothing {
+                consumer.restored = None;
             } else if let Err(error) = self.beat(&name) {
                 tracing::warn!(
                     %error,

@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 
 use trimaran_coordinator::{
-    Client, GroupError, GroupId, Heartbeat, HeartbeatReply, Leave, MemberEpoch, MemberId,
+    Client, CommittedOffset, GroupError, GroupId, Heartbeat, HeartbeatReply, Leave, MemberEpoch,
+    MemberId,
 };
 use trimaran_types::TopicIdPartition;
 
 use super::ConsumerName;
-use super::consumer::{HeldPosition, Interest};
+use super::consumer::{Checkpoint, Interest};
+use super::position::HeldPosition;
 use crate::groups::shard::Shard;
 
 /// What stands for the host of a member that speaks by requests, which may come from anywhere.
@@ -68,8 +70,8 @@ impl Shard {
                 ) if request.epoch != MemberEpoch::JOIN => {
                     if let Some(consumer) = self.consumers.get_mut(name) {
                         consumer.epoch = None;
-                        consumer.held.clear();
-                        consumer.has_changed();
+                        let lost: Vec<_> = consumer.held.keys().copied().collect();
+                        self.revoke(name, &lost);
                     }
                 }
                 Err(error) => return Err(error),
@@ -126,49 +128,69 @@ impl Shard {
             .filter(|id| !assigned.contains(id))
             .copied()
             .collect();
-        let new: Vec<_> = assigned
-            .iter()
-            .filter(|id| !consumer.held.contains_key(id))
-            .copied()
-            .collect();
         if !lost.is_empty() {
-            self.keep_done(name, &|id| lost.contains(id));
+            self.auto_commit(name, &|id| !assigned.contains(id));
+            self.revoke(name, &lost);
         }
-        let given: Vec<(TopicIdPartition, HeldPosition)> = new
-            .iter()
-            .map(|id| (*id, self.held_position(name, *id)))
-            .collect();
-        if let Some(consumer) = self.consumers.get_mut(name) {
-            for id in &lost {
-                consumer.held.remove(id);
-                consumer.recalled.remove(id);
-            }
-            consumer.held.extend(given);
-            consumer.has_changed();
-        }
+        self.add_partitions(name, &assigned);
         !lost.is_empty()
     }
 
-    /// Where a consumer begins in a partition that comes to it: where the group has come, or where it
-    /// stood itself, whichever was said last.
-    pub(super) fn held_position(&self, name: &ConsumerName, id: TopicIdPartition) -> HeldPosition {
-        let offsets = self.groups.offsets(&self.image, &name.group);
-        let committed = self.named(id).and_then(|partition| {
-            let mut of_partition = offsets.filter(|(known, _)| **known == partition);
-            of_partition
-                .next()
-                .map(|(_, committed)| (committed.next, committed.committed_at))
-        });
-        let recalled = self
-            .consumers
-            .get(name)
-            .and_then(|consumer| consumer.recalled.get(&id).copied());
-        let latest = [committed, recalled].into_iter().flatten();
-        let next = latest.max_by_key(|(_, at)| *at).map(|(next, _)| next);
-        HeldPosition {
-            next,
-            done: next,
-            kept: next,
+    /// Takes partitions from a consumer, and remembers those of which its client has uncommitted records.
+    fn revoke(&mut self, name: &ConsumerName, partitions: &[TopicIdPartition]) {
+        let Some(consumer) = self.consumers.get_mut(name) else {
+            return;
+        };
+        for id in partitions {
+            let held = consumer.held.remove(id);
+            if let Some(end) = held.and_then(|held| held.uncommitted_end()) {
+                let known = consumer.revoked.entry(*id).or_insert(end);
+                *known = end.max(*known);
+            }
+        }
+        let topics = &self.image.topics;
+        consumer
+            .revoked
+            .retain(|id, _| topics.get(id.topic_id).is_some());
+        consumer.has_changed();
+        // An older checkpoint would restore stale positions if the partitions came back.
+        self.checkpoint(name);
+    }
+
+    /// Gives a consumer those of `partitions` that it does not hold yet. They start at the group's committed
+    /// offsets, except that the first assignment after a load continues from the checkpoint.
+    pub(super) fn add_partitions(
+        &mut self,
+        name: &ConsumerName,
+        partitions: &BTreeSet<TopicIdPartition>,
+    ) {
+        let Some(consumer) = self.consumers.get_mut(name) else {
+            return;
+        };
+        let checkpoint = consumer.restored.take();
+        let mut added = partitions.clone();
+        added.retain(|id| !consumer.held.contains_key(id));
+        consumer.has_changed();
+        // The checkpoint may name partitions that were reassigned while no coordinator was running.
+        let delivered = checkpoint
+            .iter()
+            .flat_map(|it| it.delivered.iter().flatten());
+        let revoked = delivered.filter(|(id, _)| !partitions.contains(id));
+        consumer.revoked.extend(revoked);
+        if added.is_empty() {
+            return;
+        }
+        let committed = self.committed_by_id(&name.group);
+        let Some(consumer) = self.consumers.get_mut(name) else {
+            return;
+        };
+        for id in added {
+            let committed = committed.get(&id);
+            let held = match &checkpoint {
+                Some(checkpoint) => restore_position(checkpoint, id, committed),
+                None => HeldPosition::starting_at(committed.map(|it| it.next)),
+            };
+            consumer.held.insert(id, held);
         }
     }
 
@@ -178,7 +200,8 @@ impl Shard {
             return;
         };
         consumer.held.clear();
-        consumer.recalled.clear();
+        consumer.revoked.clear();
+        consumer.restored = None;
         consumer.has_changed();
         if !matches!(consumer.interest, Interest::Topics(_)) {
             return;
@@ -198,4 +221,35 @@ impl Shard {
         }
         self.settle(&name.group);
     }
+}
+
+/// Continues a partition from the checkpoint, or from the group's committed offset if that is newer.
+fn restore_position(
+    checkpoint: &Checkpoint,
+    id: TopicIdPartition,
+    committed: Option<&CommittedOffset>,
+) -> HeldPosition {
+    let mut held = HeldPosition::starting_at(committed.map(|it| it.next));
+    let processed = checkpoint.processed.get(&id).copied();
+    // Every commit of the consumer is checkpointed. A newer commit therefore comes from another consumer, or from
+    // a coordinator of an earlier release, which does not record deliveries.
+    let is_outdated =
+        processed.is_some() && committed.is_some_and(|it| it.committed_at > checkpoint.written_at);
+    if let Some(processed) = processed.filter(|_| !is_outdated) {
+        held.seek(processed);
+        held.checkpointed_offset = Some(processed);
+    }
+    match checkpoint.delivered.as_ref().filter(|_| !is_outdated) {
+        Some(delivered) => {
+            if let Some(position) = delivered.get(&id) {
+                held.position = Some(*position);
+                held.has_uncommitted_records = true;
+            }
+        }
+        None => {
+            held.is_position_uncertain = true;
+            held.has_uncommitted_records = held.processed_offset > held.committed_offset;
+        }
+    }
+    held
 }

@@ -5,14 +5,20 @@
 //! heartbeats itself, at once, so a rebalance among them is over before anybody is answered. All of it
 //! is in the groups' log, so a consumer goes on under its id wherever its group is coordinated.
 //!
-//! A client that comes back for more has dealt with what it got before. Only so far is committed
-//! without being asked to: what a client was given and never came back for is read again by another.
-//! Who reads a stream never comes back, so of a stream nothing is committed without being asked to.
+//! Two kinds of state are persisted, and must not be confused. A *commit* stores an offset for the group, and
+//! every later member sees it. A *checkpoint* stores the consumer instance with its positions, and only serves
+//! to continue that instance at another coordinator.
+//!
+//! A poll acknowledges the records of the previous poll, and automatic commits cover only acknowledged records.
+//! A stream acknowledges nothing, so its records are committed only on request.
 
 mod consumer;
 mod lifecycle;
 mod membership;
+#[cfg(test)]
+mod model_test;
 mod offsets;
+mod position;
 mod reading;
 mod settings;
 pub(super) mod stored;
@@ -24,7 +30,7 @@ use trimaran_types::MonotonicTime;
 
 use consumer::HttpConsumer;
 
-pub use consumer::Interest;
+pub use consumer::{Interest, ReaderId};
 pub use lifecycle::Settled;
 pub(crate) use membership::HTTP_HOST;
 pub use offsets::{CommittedPosition, PositionToCommit};

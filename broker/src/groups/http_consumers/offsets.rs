@@ -1,13 +1,22 @@
-//! The offsets of HTTP consumers: committed when asked to, or as their clients go on.
+//! Manual and automatic offset commits of HTTP consumers, and seeks (P-COMMIT).
 
-use trimaran_coordinator::{Committer, MemberId, OffsetCommit, OffsetToCommit};
-use trimaran_types::{Offset, TopicIdPartition, TopicPartition};
+use std::collections::{BTreeMap, BTreeSet};
+
+use trimaran_coordinator::{
+    CommittedOffset, Committer, GroupId, MemberId, OffsetCommit, OffsetToCommit,
+};
+use trimaran_types::{KafkaError, Offset, TopicIdPartition, TopicPartition};
 
 use super::ConsumerName;
-use super::consumer::{HeldPosition, Interest};
+use super::consumer::Interest;
 use crate::coordination::CoordinationError;
 use crate::groups::inspection::none_refused;
 use crate::groups::shard::Shard;
+
+/// Why a commit without a body cannot cover a partition after a failover.
+const POSITION_UNCERTAIN: &str = "the group's coordinator changed, and the new one does not know     which records were delivered; read again before you commit, or name the offsets in the body";
+/// Why a commit without a body cannot cover a partition after a rebalance.
+const PARTITION_REVOKED: &str = "a rebalance revoked the partition, so its uncommitted records will     be delivered again; the offsets of the assigned partitions were committed";
 
 /// An offset that a client wants to be committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,49 +41,81 @@ pub struct CommittedPosition {
 }
 
 impl Shard {
-    /// Commits everything that a consumer has given out.
+    /// Commits the position of every assigned partition, and so all records that were delivered.
     ///
     /// # Errors
-    /// There is no such consumer, or the group does not take it.
+    /// The consumer does not exist, the group rejects the commit, or the commit cannot cover all delivered
+    /// records because of a failover or a rebalance.
     pub fn commit_read(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
-        self.used(name)?;
-        self.all_is_done(name);
-        self.commit_done(name, &|_| true)
+        let consumer = self.used(name)?;
+        consumer.commits_manually = true;
+        let held: Vec<_> = consumer.held.iter().map(|(id, it)| (*id, *it)).collect();
+        let mut uncertain = held.iter().filter(|(_, it)| it.is_position_uncertain);
+        if let Some(partition) = uncertain.find_map(|(id, _)| self.named(*id)) {
+            return Err(incomplete_commit(partition, POSITION_UNCERTAIN));
+        }
+        let committed = self.committed_by_id(&name.group);
+        let positions = held.iter().filter_map(|(id, held)| {
+            let next = held.delivered_offset()?;
+            // Committing an unchanged offset again does not erase its metadata.
+            let unchanged = committed.get(id).filter(|it| it.next == next);
+            Some(PositionToCommit {
+                partition: self.named(*id)?,
+                next,
+                metadata: unchanged.map(|it| it.metadata.clone()).unwrap_or_default(),
+            })
+        });
+        let positions: Vec<_> = positions.collect();
+        let result = self.commit(name, &positions);
+        let result = result.and_then(|()| self.report_revoked(name));
+        self.checkpoint(name);
+        result
     }
 
-    /// Commits these offsets.
+    /// Fails, once, if the group has not committed the delivered records of a revoked partition.
+    fn report_revoked(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
+        let revoked = std::mem::take(&mut self.used(name)?.revoked);
+        if revoked.is_empty() {
+            return Ok(());
+        }
+        let committed = self.committed_by_id(&name.group);
+        let mut uncommitted = revoked
+            .into_iter()
+            .filter(|(id, end)| committed.get(id).map_or(Offset::ZERO, |it| it.next) < *end);
+        match uncommitted.find_map(|(id, _)| self.named(id)) {
+            Some(partition) => Err(incomplete_commit(partition, PARTITION_REVOKED)),
+            None => Ok(()),
+        }
+    }
+
+    /// Commits the given offsets.
     ///
     /// # Errors
-    /// There is no such consumer, a partition is not its own, or the group does not take one.
+    /// The consumer does not exist, a partition is not assigned to it, or the group rejects an offset.
     pub fn commit_positions(
         &mut self,
         name: &ConsumerName,
         positions: &[PositionToCommit],
     ) -> Result<(), CoordinationError> {
-        // Without a position, nothing below would look for the consumer.
+        // An empty list must still fail for an unknown consumer.
         self.used(name)?;
         for position in positions {
             self.held_id(name, &position.partition)?;
         }
-        let offsets = positions.iter().map(|position| {
-            let offset = OffsetToCommit {
-                next: position.next,
-                leader_epoch: None,
-                metadata: position.metadata.clone(),
-            };
-            (position.partition.clone(), offset)
-        });
-        self.commit(name, offsets.collect())?;
-        for position in positions {
-            let id = self.held_id(name, &position.partition)?;
-            if let Some(held_position) = self.used(name)?.held.get_mut(&id) {
-                held_position.kept = Some(position.next);
-                held_position.done = Some(position.next);
-                // Where nobody has said where it begins, the coordinator before has given these records out.
-                held_position.next = held_position.next.or(Some(position.next));
-            }
-        }
-        Ok(())
+        let result = self.commit(name, positions);
+        self.checkpoint(name);
+        result
+    }
+
+    /// The committed offsets of a group in topics that exist.
+    pub(super) fn committed_by_id(
+        &self,
+        group: &GroupId,
+    ) -> BTreeMap<TopicIdPartition, CommittedOffset> {
+        let offsets = self.groups.offsets(&self.image, group);
+        offsets
+            .filter_map(|(partition, offset)| Some((self.image.id_of(partition)?, offset.clone())))
+            .collect()
     }
 
     /// What the group has committed of these partitions, or of all.
@@ -113,15 +154,10 @@ impl Shard {
         let ids = ids?;
         let consumer = self.used(name)?;
         for (id, (_, next)) in ids.into_iter().zip(positions) {
-            let held_position = HeldPosition {
-                next: Some(*next),
-                done: Some(*next),
-                kept: Some(*next),
-            };
-            consumer.held.insert(id, held_position);
+            consumer.held.entry(id).or_default().seek(*next);
         }
         consumer.has_changed();
-        self.keep(name);
+        self.checkpoint(name);
         Ok(())
     }
 
@@ -139,79 +175,60 @@ impl Shard {
             })
     }
 
-    /// What was given out counts as dealt with from now on.
-    pub(super) fn all_is_done(&mut self, name: &ConsumerName) {
-        if let Some(consumer) = self.consumers.get_mut(name) {
-            for held_position in consumer.held.values_mut() {
-                held_position.done = held_position.next;
-            }
-        }
-    }
-
-    /// Commits what the client has dealt with, where it wants that without asking.
-    pub(super) fn keep_done(
+    /// Commits the processed offsets that changed in the selected partitions, if automatic commits are on.
+    pub(super) fn auto_commit(
         &mut self,
         name: &ConsumerName,
-        concerned: &dyn Fn(&TopicIdPartition) -> bool,
+        is_selected: &dyn Fn(&TopicIdPartition) -> bool,
     ) {
-        let is_wanted = self
+        let Some(consumer) = self
             .consumers
             .get(name)
-            .is_some_and(|it| it.settings.auto_commit);
-        if is_wanted && let Err(error) = self.commit_done(name, concerned) {
-            tracing::warn!(
+            .filter(|it| it.settings.auto_commit)
+        else {
+            return;
+        };
+        let changed = consumer
+            .held
+            .iter()
+            .filter(|(id, held)| is_selected(id) && held.processed_offset != held.committed_offset)
+            .filter_map(|(id, held)| self.position_to_commit(*id, held.processed_offset?));
+        let changed: Vec<_> = changed.collect();
+        if changed.is_empty() {
+            return;
+        }
+        match self.commit(name, &changed) {
+            Ok(()) => self.checkpoint(name),
+            Err(error) => tracing::warn!(
                 %error,
                 ?name,
                 "the offsets of an HTTP consumer were not committed; its group may read the last \
                  records again"
-            );
+            ),
         }
     }
 
-    fn commit_done(
-        &mut self,
-        name: &ConsumerName,
-        concerned: &dyn Fn(&TopicIdPartition) -> bool,
-    ) -> Result<(), CoordinationError> {
-        let Some(consumer) = self.consumers.get(name) else {
-            return Ok(());
-        };
-        let moved = consumer.held.iter().filter(|(id, held_position)| {
-            concerned(id)
-                && held_position.done.is_some()
-                && held_position.done != held_position.kept
-        });
-        let moved: Vec<_> = moved
-            .filter_map(|(id, held_position)| Some((*id, held_position.done?)))
-            .collect();
-        let offsets = moved.iter().filter_map(|(id, next)| {
-            let offset = OffsetToCommit {
-                next: *next,
-                leader_epoch: None,
-                metadata: String::new(),
-            };
-            Some((self.named(*id)?, offset))
-        });
-        let offsets = offsets.collect();
-        self.commit(name, offsets)?;
-        let now = self.now;
-        if let Some(consumer) = self.consumers.get_mut(name) {
-            consumer.kept_at = now;
-            for (id, next) in moved {
-                if let Some(held_position) = consumer.held.get_mut(&id) {
-                    held_position.kept = Some(next);
-                }
-            }
-        }
-        Ok(())
+    /// An offset without metadata; `None` if the topic was deleted.
+    pub(super) fn position_to_commit(
+        &self,
+        id: TopicIdPartition,
+        next: Offset,
+    ) -> Option<PositionToCommit> {
+        Some(PositionToCommit {
+            partition: self.named(id)?,
+            next,
+            metadata: String::new(),
+        })
     }
 
+    /// Commits offsets for the group, and records the accepted ones in the consumer's positions. The caller must
+    /// write a checkpoint afterwards.
     pub(super) fn commit(
         &mut self,
         name: &ConsumerName,
-        offsets: Vec<(TopicPartition, OffsetToCommit)>,
+        positions: &[PositionToCommit],
     ) -> Result<(), CoordinationError> {
-        let Some(consumer) = self.consumers.get(name).filter(|_| !offsets.is_empty()) else {
+        let Some(consumer) = self.consumers.get(name).filter(|_| !positions.is_empty()) else {
             return Ok(());
         };
         let member = MemberId::new(&name.instance).ok();
@@ -223,21 +240,48 @@ impl Shard {
             },
             _ => Committer::Standalone,
         };
+        let offsets = positions.iter().map(|position| {
+            let offset = OffsetToCommit {
+                next: position.next,
+                leader_epoch: None,
+                metadata: position.metadata.clone(),
+            };
+            (position.partition.clone(), offset)
+        });
         let request = OffsetCommit {
             group: name.group.clone(),
             committer,
-            offsets,
+            offsets: offsets.collect(),
         };
-        none_refused(self.try_decide(|groups, context| groups.commit(context, &request))?)
+        let rejected = self.try_decide(|groups, context| groups.commit(context, &request))?;
+        let rejected_partitions: BTreeSet<_> = rejected.iter().map(|it| &it.partition).collect();
+        if let Some(consumer) = self.consumers.get_mut(name) {
+            for position in positions {
+                if !rejected_partitions.contains(&position.partition)
+                    && let Some(id) = self.image.id_of(&position.partition)
+                    && let Some(held) = consumer.held.get_mut(&id)
+                {
+                    held.record_commit(position.next);
+                }
+            }
+        }
+        none_refused(rejected)
+    }
+}
+
+/// The error for a commit that does not cover all delivered records. Kafka's consumers get the same code when
+/// they commit after losing their assignment.
+fn incomplete_commit(partition: TopicPartition, cause: &str) -> CoordinationError {
+    CoordinationError::OffsetRefused {
+        partition,
+        error: KafkaError::IllegalGeneration,
+        message: cause.to_owned(),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use trimaran_api::replica::Isolation;
-    use trimaran_coordinator::GroupId;
     use trimaran_types::{PartitionIndex, TopicName};
 
     use super::super::reading::Moved;
@@ -284,7 +328,8 @@ mod tests {
         // What it has been given and not dealt with yet does not come again.
         let (from, to) = (Offset(5), Offset(9));
         let moved = Moved { id, from, next: to };
-        assert_eq!(shard.advance(&name, None, &[moved]), Ok(vec![true]));
+        let reader = shard.plan_read(&name, None).unwrap().reader;
+        assert_eq!(shard.advance(&name, &reader, &[moved]), Ok(vec![true]));
         commit(&mut shard, 7);
         assert_eq!(next(&mut shard), Some(to));
         // As with Kafka's consumers, to commit is not to seek.

@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use tokio::sync::{Mutex, watch};
-use trimaran_coordinator::OffsetToCommit;
 use trimaran_types::{Offset, TopicIdPartition, TopicName};
 
 use super::ConsumerName;
-use super::consumer::Interest;
+use super::consumer::{HttpConsumer, Interest, ReaderId, ReaderKind};
+use super::position::HeldPosition;
 use super::settings::{ConsumerSettings, OffsetReset};
 use crate::coordination::CoordinationError;
 use crate::groups::shard::Shard;
 
-/// How often what a client has dealt with is kept while it reads (Kafka's
-/// `auto.commit.interval.ms`).
-const KEEP_INTERVAL_MS: u64 = 5_000;
+/// The interval between automatic commits (Kafka's `auto.commit.interval.ms`), and between checkpoints of
+/// processed offsets that are not committed.
+const PERSIST_INTERVAL_MS: u64 = 5_000;
 
 /// What a read may read.
 #[derive(Debug)]
@@ -27,10 +27,8 @@ pub struct ReadPlan {
     pub changes: watch::Receiver<u64>,
     /// To be held while reading: one client reads at a time.
     pub turn: Arc<Mutex<()>>,
-    /// The stream that it is for, by its number; `None` for a request.
-    pub stream: Option<u64>,
-    /// Whether a request is made again, so that the first one may still be at work.
-    pub is_repetition: bool,
+    /// The reader that the plan is for.
+    pub reader: ReaderId,
 }
 
 /// A partition to read.
@@ -56,71 +54,112 @@ pub struct Moved {
 }
 
 impl Shard {
-    /// What a request for records may read now. A stream that was open ends. Under the `read` number of the
-    /// request before it is the same one, whose answer was lost, and gets the same records.
+    /// Starts a poll, and ends any open stream. A poll with the `read` number of the previous one is a retry
+    /// after a lost response, and receives the same records.
     ///
     /// # Errors
-    /// There is no such consumer, or it reads nothing.
+    /// The consumer does not exist, or has neither a subscription nor an assignment.
     pub fn plan_read(
         &mut self,
         name: &ConsumerName,
         read: Option<u64>,
     ) -> Result<ReadPlan, CoordinationError> {
         self.used(name)?;
-        let is_repetition = self.comes_back(name, read);
-        Ok(ReadPlan {
-            is_repetition,
-            ..self.plan(name)?
-        })
-    }
-
-    /// The same for a new stream, which takes the place of whoever read before.
-    pub fn open_stream(&mut self, name: &ConsumerName) -> Result<ReadPlan, CoordinationError> {
-        self.used(name)?;
-        self.comes_back(name, None);
-        let consumer = self.used(name)?;
-        consumer.streams += 1;
-        consumer.stream = Some(consumer.streams);
-        consumer.has_changed();
+        self.begin_read(name, ReaderKind::Polls, read);
         self.plan(name)
     }
 
-    /// What the same request or stream may read next.
+    /// Starts a stream, which supersedes the previous reader.
     ///
     /// # Errors
-    /// As [`Self::plan_read`]; or somebody else has begun to read.
+    /// The consumer does not exist, or has neither a subscription nor an assignment.
+    pub fn open_stream(&mut self, name: &ConsumerName) -> Result<ReadPlan, CoordinationError> {
+        self.used(name)?;
+        self.begin_read(name, ReaderKind::Stream, None);
+        self.plan(name)
+    }
+
+    /// Plans the next fetch of a poll or stream that is in progress.
+    ///
+    /// # Errors
+    /// The errors of [`Self::plan_read`], or `reader` was superseded.
     pub fn plan_on(
         &mut self,
         name: &ConsumerName,
-        stream: Option<u64>,
+        reader: &ReaderId,
     ) -> Result<ReadPlan, CoordinationError> {
-        if self.used(name)?.stream != stream {
-            return Err(CoordinationError::ReadElsewhere);
-        }
-        if stream.is_none() {
-            self.all_is_done(name);
+        let consumer = self.used_by(name, reader)?;
+        if reader.kind() == ReaderKind::Polls {
+            consumer
+                .held
+                .values_mut()
+                .for_each(HeldPosition::acknowledge);
         }
         self.plan(name)
     }
 
-    /// A client has asked anew. What requests were given it has dealt with, or it would not come back,
-    /// unless it repeats the last one. Of a stream nobody knows that: what it sent and nobody committed is
-    /// given out again. Tells whether the request is a repetition.
-    pub(super) fn comes_back(&mut self, name: &ConsumerName, read: Option<u64>) -> bool {
+    /// The consumer, if `reader` is still its reader.
+    fn used_by(
+        &mut self,
+        name: &ConsumerName,
+        reader: &ReaderId,
+    ) -> Result<&mut HttpConsumer, CoordinationError> {
+        let consumer = self.used(name)?;
+        match &consumer.reader {
+            Some(current) if current == reader => Ok(consumer),
+            Some(_) => Err(CoordinationError::ReadElsewhere),
+            // The state was reloaded during the read. This error makes the broker start the request again.
+            None => Err(CoordinationError::NotCoordinator),
+        }
+    }
+
+    /// Acknowledges the records of the previous poll, or rewinds if they may not have reached the client: after
+    /// a stream, after a failover, and on a retry.
+    pub(super) fn begin_read(&mut self, name: &ConsumerName, kind: ReaderKind, read: Option<u64>) {
         let Some(consumer) = self.consumers.get_mut(name) else {
-            return false;
+            return;
         };
-        let is_repetition = read.is_some() && read == consumer.read;
+        let is_retry = read.is_some() && read == consumer.read;
         consumer.read = read;
-        if consumer.stream.take().is_none() && !is_repetition {
-            self.all_is_done(name);
-            return false;
+        if consumer.reader_kind() == Some(ReaderKind::Polls) && !is_retry {
+            consumer
+                .held
+                .values_mut()
+                .for_each(HeldPosition::acknowledge);
+            if kind == ReaderKind::Polls {
+                return;
+            }
         }
-        for held_position in consumer.held.values_mut() {
-            held_position.next = held_position.done;
-        }
+        self.replace_reader(name, kind);
+    }
+
+    /// Rewinds after a read whose records could not be sent, so that no commit covers them.
+    ///
+    /// # Errors
+    /// The consumer does not exist, or `reader` was superseded.
+    pub fn abandon_read(
+        &mut self,
+        name: &ConsumerName,
+        reader: &ReaderId,
+    ) -> Result<(), CoordinationError> {
+        self.used_by(name, reader)?;
+        self.replace_reader(name, reader.kind());
+        Ok(())
+    }
+
+    /// Fences the current reader and rewinds to the processed offsets.
+    fn replace_reader(&mut self, name: &ConsumerName, kind: ReaderKind) {
+        let Some(consumer) = self.consumers.get_mut(name) else {
+            return;
+        };
+        let checkpointed_deliveries = consumer.checkpoints_deliveries();
+        consumer.reader = Some(ReaderId::new(kind));
+        consumer.held.values_mut().for_each(HeldPosition::rewind);
         consumer.has_changed();
-        is_repetition
+        // The last checkpoint must not claim deliveries that were undone, or that a stream will outrun.
+        if checkpointed_deliveries || consumer.checkpoints_deliveries() {
+            self.checkpoint(name);
+        }
     }
 
     fn plan(&mut self, name: &ConsumerName) -> Result<ReadPlan, CoordinationError> {
@@ -129,47 +168,38 @@ impl Shard {
         if consumer.interest == Interest::Nothing {
             return Err(CoordinationError::NothingToRead);
         }
-        let (turn, stream) = (Arc::clone(&consumer.turn), consumer.stream);
-        let is_due = now.ms_since(consumer.kept_at) >= KEEP_INTERVAL_MS;
-        let keeps_itself = !consumer.settings.auto_commit;
-        if is_due && keeps_itself {
-            self.keep_if_moved(name);
-        } else if is_due {
-            self.keep_done(name, &|_| true);
+        if now.ms_since(consumer.persisted_at) >= PERSIST_INTERVAL_MS {
+            consumer.persisted_at = now;
+            self.persist_processed_offsets(name);
         }
         let consumer = self.used(name)?;
-        let (settings, changes) = (consumer.settings.clone(), consumer.changes.subscribe());
-        let held: Vec<_> = consumer
-            .held
-            .iter()
-            .map(|(id, at)| (*id, at.next))
-            .collect();
-        let positions = held.into_iter().filter_map(|(id, next)| {
-            let topic = self.named(id)?.topic;
-            Some(ReadPosition { id, topic, next })
-        });
-        Ok(ReadPlan {
-            settings,
-            positions: positions.collect(),
-            changes,
-            turn,
-            stream,
-            is_repetition: false,
-        })
+        let mut plan = ReadPlan {
+            settings: consumer.settings.clone(),
+            positions: Vec::new(),
+            changes: consumer.changes.subscribe(),
+            turn: Arc::clone(&consumer.turn),
+            reader: consumer
+                .reader
+                .clone()
+                .ok_or(CoordinationError::NotCoordinator)?,
+        };
+        let held = consumer.held.iter().map(|(id, held)| (*id, held.position));
+        let held: Vec<_> = held.collect();
+        plan.positions
+            .extend(held.into_iter().filter_map(|(id, next)| {
+                let topic = self.named(id)?.topic;
+                Some(ReadPosition { id, topic, next })
+            }));
+        Ok(plan)
     }
 
-    /// Without commits, the positions are kept with the consumer.
-    fn keep_if_moved(&mut self, name: &ConsumerName) {
-        let Some(consumer) = self.consumers.get_mut(name) else {
-            return;
-        };
-        let mut has_moved = false;
-        for held_position in consumer.held.values_mut() {
-            has_moved |= held_position.done != held_position.kept;
-            held_position.kept = held_position.done;
-        }
-        if has_moved {
-            self.keep(name);
+    /// Commits the processed offsets if automatic commits are on, and checkpoints them if they have changed.
+    fn persist_processed_offsets(&mut self, name: &ConsumerName) {
+        self.auto_commit(name, &|_| true);
+        let has_changed = |held: &HeldPosition| held.processed_offset != held.checkpointed_offset;
+        let consumer = self.consumers.get(name);
+        if consumer.is_some_and(|it| it.held.values().any(has_changed)) {
+            self.checkpoint(name);
         }
     }
 
@@ -182,13 +212,13 @@ impl Shard {
         let unknown = consumer
             .held
             .iter()
-            .filter(|(_, held_position)| held_position.next.is_none());
+            .filter(|(_, held)| held.position.is_none());
         let unknown = unknown.map(|(id, _)| *id).collect();
         Ok((consumer.settings.clone(), unknown))
     }
 
-    /// Has a consumer begin where nobody had said so. A group that begins behind the last record
-    /// commits that: whoever takes over must not begin behind what has come since.
+    /// Sets the positions that `auto.offset.reset` has resolved, and checkpoints them. A member that starts at the
+    /// end also commits them: otherwise the next owner would skip the records that arrive in between.
     pub fn begin_at(
         &mut self,
         name: &ConsumerName,
@@ -196,70 +226,71 @@ impl Shard {
     ) -> Result<(), CoordinationError> {
         let consumer = self.used(name)?;
         let is_member = matches!(consumer.interest, Interest::Topics(_));
-        let is_kept = is_member && consumer.settings.reset == OffsetReset::Latest;
-        let mut begun = Vec::new();
+        let commits_start = is_member && consumer.settings.reset == OffsetReset::Latest;
+        let mut started = Vec::new();
         for (id, start) in starts {
-            if let Some(held_position) = consumer.held.get_mut(id)
-                && held_position.next.is_none()
+            if let Some(held) = consumer.held.get_mut(id)
+                && held.position.is_none()
             {
-                held_position.next = Some(*start);
-                held_position.done = Some(*start);
-                held_position.kept = is_kept.then_some(*start);
-                begun.push((*id, *start));
+                held.position = Some(*start);
+                held.acknowledge();
+                started.push((*id, *start));
             }
         }
-        if !is_kept {
+        if started.is_empty() {
             return Ok(());
         }
-        let offsets = begun.into_iter().filter_map(|(id, next)| {
-            let offset = OffsetToCommit {
-                next,
-                leader_epoch: None,
-                metadata: String::new(),
-            };
-            Some((self.named(id)?, offset))
-        });
-        let offsets = offsets.collect();
-        self.commit(name, offsets)
+        let to_commit = started.into_iter().filter(|_| commits_start);
+        let to_commit: Vec<_> = to_commit
+            .filter_map(|(id, start)| self.position_to_commit(id, start))
+            .collect();
+        let result = self.commit(name, &to_commit);
+        self.checkpoint(name);
+        result
     }
 
-    /// Forgets where a consumer stands in a partition: the log has no such offset any more.
-    pub fn lost_place(
+    /// Clears a position that the log no longer contains, so that `auto.offset.reset` applies again.
+    pub fn reset_out_of_range_position(
         &mut self,
         name: &ConsumerName,
         id: TopicIdPartition,
-        at: Offset,
+        position: Offset,
     ) -> Result<(), CoordinationError> {
-        if let Some(held_position) = self.used(name)?.held.get_mut(&id)
-            && held_position.next == Some(at)
+        if let Some(held) = self.used(name)?.held.get_mut(&id)
+            && held.position == Some(position)
         {
-            held_position.next = None;
+            held.position = None;
         }
         Ok(())
     }
 
-    /// Moves on over what a read is about to give out. Tells for each partition whether it may: it may
-    /// not when the partition has gone to somebody else meanwhile, the client went elsewhere, or it
-    /// reads by another stream or request than `stream`.
+    /// Advances the positions over the records that a read is about to deliver. Returns, for each partition,
+    /// whether the read may deliver them: it may not after a revocation or a seek.
+    ///
+    /// # Errors
+    /// The consumer does not exist, or `reader` was superseded.
     pub fn advance(
         &mut self,
         name: &ConsumerName,
-        stream: Option<u64>,
+        reader: &ReaderId,
         moved: &[Moved],
     ) -> Result<Vec<bool>, CoordinationError> {
-        let consumer = self.used(name)?;
-        if consumer.stream != stream {
-            return Ok(vec![false; moved.len()]);
+        let consumer = self.used_by(name, reader)?;
+        let advanced = moved
+            .iter()
+            .map(|moved| match consumer.held.get_mut(&moved.id) {
+                Some(held) if held.position == Some(moved.from) => {
+                    held.position = Some(moved.next);
+                    held.has_uncommitted_records = true;
+                    true
+                }
+                _ => false,
+            });
+        let advanced: Vec<bool> = advanced.collect();
+        if consumer.checkpoints_deliveries() && advanced.contains(&true) {
+            self.checkpoint(name);
         }
-        let held = &mut consumer.held;
-        let may = moved.iter().map(|moved| match held.get_mut(&moved.id) {
-            Some(held_position) if held_position.next == Some(moved.from) => {
-                held_position.next = Some(moved.next);
-                true
-            }
-            _ => false,
-        });
-        Ok(may.collect())
+        Ok(advanced)
     }
 
     /// A client waits for records of the consumer, or has just waited.

@@ -2,13 +2,15 @@
 //!
 //! Their keys begin with a version that Kafka does not use; its tools skip them.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use trimaran_coordinator::{EncodedRecord, GroupId, Subscription, TopicPattern};
 use trimaran_types::{
     MonotonicTime, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition, TopicName,
 };
 
-use super::consumer::{HttpConsumer, Interest};
+use super::consumer::{Checkpoint, HttpConsumer, Interest};
 use super::settings::ConsumerSettings;
 use super::{ConsumerName, HttpConsumers};
 use crate::coordination::LogRecord;
@@ -35,9 +37,37 @@ struct Value {
     /// Partitions assigned by hand.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     partitions: Option<Vec<(TopicId, PartitionIndex)>>,
-    /// Where it stood when this was written. A later commit counts more.
+    /// The processed offsets. A commit that is newer than this record takes precedence.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    positions: Vec<(TopicId, PartitionIndex, Offset)>,
+    positions: StoredOffsets,
+    /// The positions of partitions with uncommitted records. It is present only if every later delivery writes
+    /// another checkpoint. Earlier releases neither write nor read it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    delivered: Option<StoredOffsets>,
+    /// See [`HttpConsumer::revoked`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    revoked: StoredOffsets,
+}
+
+type StoredOffsets = Vec<(TopicId, PartitionIndex, Offset)>;
+
+fn encode_offsets<'a>(
+    offsets: impl Iterator<Item = (&'a TopicIdPartition, Option<Offset>)>,
+) -> StoredOffsets {
+    offsets
+        .filter_map(|(id, offset)| Some((id.topic_id, id.partition, offset?)))
+        .collect()
+}
+
+fn decode_offsets(offsets: StoredOffsets) -> BTreeMap<TopicIdPartition, Offset> {
+    let entry = |(topic_id, partition, offset)| {
+        let id = TopicIdPartition {
+            topic_id,
+            partition,
+        };
+        (id, offset)
+    };
+    offsets.into_iter().map(entry).collect()
 }
 
 impl Key {
@@ -57,7 +87,7 @@ fn key(name: &ConsumerName) -> Vec<u8> {
     bytes
 }
 
-/// A consumer as it is now.
+/// The checkpoint of a consumer.
 pub(super) fn record(name: &ConsumerName, consumer: &HttpConsumer) -> EncodedRecord {
     let (mut topics, mut topic_pattern, mut partitions) = (None, None, None);
     match &consumer.interest {
@@ -78,15 +108,18 @@ pub(super) fn record(name: &ConsumerName, consumer: &HttpConsumer) -> EncodedRec
             );
         }
     }
-    let positions = consumer.held.iter();
+    let held = || consumer.held.iter();
+    let are_deliveries_known =
+        consumer.checkpoints_deliveries() && held().all(|(_, held)| !held.is_position_uncertain);
     let value = Value {
         settings: consumer.settings.clone(),
         topics,
         topic_pattern,
         partitions,
-        positions: positions
-            .filter_map(|(id, at)| Some((id.topic_id, id.partition, at.done.or(at.next)?)))
-            .collect(),
+        positions: encode_offsets(held().map(|(id, held)| (id, held.processed_offset))),
+        delivered: are_deliveries_known
+            .then(|| encode_offsets(held().map(|(id, held)| (id, held.uncommitted_end())))),
+        revoked: encode_offsets(consumer.revoked.iter().map(|(id, end)| (id, Some(*end)))),
     };
     EncodedRecord {
         key: key(name),
@@ -147,10 +180,36 @@ impl Value {
             }
             (None, None) => Interest::Nothing,
         };
-        for (topic_id, partition, next) in self.positions {
-            let partition = id((topic_id, partition));
-            consumer.recalled.insert(partition, (next, written_at));
-        }
+        consumer.reader = None;
+        consumer.commits_manually |= self.delivered.is_some();
+        consumer.revoked = decode_offsets(self.revoked);
+        consumer.restored = Some(Checkpoint {
+            written_at,
+            processed: decode_offsets(self.positions),
+            delivered: self.delivered.map(decode_offsets),
+        });
         consumer
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::routing::fake::uuid;
+
+    #[test]
+    fn a_checkpoint_of_the_previous_release_restores_offsets_but_no_deliveries() {
+        let topic_id = serde_json::to_string(&TopicId::from_uuid(uuid(1))).unwrap();
+        let stored = format!(
+            r#"{{"format":"json","reset":"earliest","auto_commit":false,"fetch_min_bytes":null,
+                "request_timeout_ms":null,"instance_timeout_ms":300000,"topics":["t"],
+                "positions":[[{topic_id},2,7]]}}"#
+        );
+        let value: Value = serde_json::from_str(&stored).unwrap();
+        let checkpoint = value.into_consumer(Timestamp(5)).restored.unwrap();
+        let processed = checkpoint.processed.iter();
+        let processed: Vec<_> = processed.map(|(id, at)| (id.partition.0, at.0)).collect();
+        assert_eq!(processed, [(2, 7)]);
+        assert_eq!(checkpoint.delivered, None);
     }
 }

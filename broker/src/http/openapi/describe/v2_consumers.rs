@@ -125,15 +125,16 @@ fn offsets() -> Vec<Operation> {
     vec![
         of_consumer(Method::POST, "/offsets", "Commit offsets")
             .about(
-                "Without a body: everything that the consumer was given. `offsets` names the last \
-                 records that were dealt with, `partitions` the next ones to read.",
+                "Without a body, commits all records that were delivered, and returns 409 if a \
+                 rebalance or a failover prevents that. `offsets` names the last processed records, \
+                 `partitions` the next ones to read.",
             )
             .header(REST_COMPAT, compat(), COMPAT)
             .takes_as::<CommitBody>(V2_JSON, json!({ "offsets": [offset] }))
             .takes_nothing()
             .answers::<Vec<ConsumerPartitions>>(200)
             .answers_nothing(204)
-            .refuses(&[409]),
+            .refuses(&[409, 422]),
         of_consumer(Method::GET, "/offsets", "The offsets that are committed")
             .about("All of the group, or those of the partitions in the body.")
             .query("topic", json!({ "type": "string" }), "Only this topic's …")

@@ -1,12 +1,16 @@
 //! `POST /consumers/{group}`, and the end of a consumer.
 
+use std::collections::BTreeMap;
+
 use axum::http::HeaderMap;
 use axum::response::Response;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 use trimaran_api::ApiError;
 use trimaran_api::replica::Isolation;
 use trimaran_api::rest::{CreateConsumerBody, CreatedConsumer};
 
-use super::request::{self, ConsumerPath, OptionalBody, done, json};
+use super::request::{self, ConsumerPath, RawBody, done, json, parse};
 use crate::groups::{ConsumerSettings, OffsetReset, RecordFormat};
 use crate::http::RestCompat;
 use crate::http::app::ForClients;
@@ -19,6 +23,17 @@ const FETCH_BYTES_MAX: i64 = 10_000_000;
 const PATH_BYTES_MAX: usize = 32 * 1024;
 /// Least and most time without a request.
 const INSTANCE_TIMEOUT_MS: std::ops::RangeInclusive<i64> = 1_000..=86_400_000;
+/// The largest body that may carry extra settings. Parsing them takes many times the body's size in memory.
+const EXTRA_SETTINGS_BODY_BYTES_MAX: usize = 128 * 1024;
+
+/// A request from a client of Karapace.
+#[derive(Debug, Default, Deserialize)]
+struct BodyWithExtraSettings {
+    #[serde(flatten)]
+    known: CreateConsumerBody,
+    #[serde(flatten)]
+    extra: BTreeMap<String, IgnoredAny>,
+}
 
 /// Makes a consumer; it reads nothing yet.
 pub(in crate::http) async fn create(
@@ -26,13 +41,19 @@ pub(in crate::http) async fn create(
     Coordinated(coordinator): Coordinated,
     path: PathParts,
     headers: HeaderMap,
-    OptionalBody(body): OptionalBody<CreateConsumerBody>,
+    RawBody(body): RawBody,
 ) -> Result<Response, GroupRefusal> {
+    let expected = RestCompat::of(&headers)?.expected();
+    let body = if expected.accepts_extra_consumer_settings {
+        parse_with_extra_settings(&body)?
+    } else {
+        parse(&body)?
+    };
     let timeout = service.groups().config().instance_timeout;
     let settings = settings(
         &body,
         i64::try_from(timeout.as_millis()).unwrap_or(i64::MAX),
-        RestCompat::of(&headers)?.expected().offset_reset,
+        expected.offset_reset,
     )?;
     let drawn = || format!("rest-consumer-{}", uuid::Uuid::new_v4());
     let instance = body.id.or(body.name).unwrap_or_else(drawn);
@@ -45,6 +66,20 @@ pub(in crate::http) async fn create(
         base_uri: service.url(&below),
         instance_id: instance,
     })?)
+}
+
+/// Parses a body that may carry further Kafka consumer settings. Karapace ignores all of them except
+/// `topic.metadata.refresh.interval.ms`, which any value satisfies here because consumers see metadata changes
+/// at once. A field that does not look like a setting, such as a misspelled `format`, is still rejected.
+fn parse_with_extra_settings(body: &[u8]) -> Result<CreateConsumerBody, ApiError> {
+    if body.len() > EXTRA_SETTINGS_BODY_BYTES_MAX {
+        return parse(body);
+    }
+    let BodyWithExtraSettings { known, extra } = parse(body)?;
+    match extra.keys().find(|field| !field.contains(['.', '_'])) {
+        Some(field) => Err(ApiError::new(422, format!("Unrecognized field: {field}"))),
+        None => Ok(known),
+    }
 }
 
 /// Where clients find a consumer. One that none could reach is not made.

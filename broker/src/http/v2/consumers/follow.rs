@@ -19,7 +19,7 @@ use trimaran_data_plane::byte_budget::ByteShare;
 use trimaran_listener::Peer;
 
 use super::read::Reading;
-use crate::groups::{ConsumerName, CoordinatorHandle, ReadPlan};
+use crate::groups::{ConsumerName, CoordinatorHandle, ReadPlan, ReaderId};
 use crate::http::Service;
 use crate::http::answer_body::reserve_answer;
 use crate::http::app::App;
@@ -48,8 +48,7 @@ struct At {
     following: Following,
     /// What it may read next, where that is known.
     plan: Option<ReadPlan>,
-    /// Its number.
-    stream: Option<u64>,
+    reader: ReaderId,
     isolation: Isolation,
     ping_interval: Duration,
     /// The memory of the last piece, until the connection has taken it.
@@ -63,7 +62,7 @@ impl Following {
         let session = Duration::from_millis(plan.settings.instance_timeout_ms);
         let kind = self.items.content_type();
         let at = At {
-            stream: plan.stream,
+            reader: plan.reader.clone(),
             isolation: plan.settings.isolation,
             plan: Some(plan),
             ping_interval: PING_INTERVAL.min(session / 3),
@@ -110,8 +109,7 @@ impl At {
             service,
             coordinator,
             name: name.clone(),
-            stream: self.stream,
-            read: None,
+            reader: self.reader.clone(),
             format: *format,
             is_v1: false,
             isolation: self.isolation,
@@ -123,13 +121,14 @@ impl At {
             Some(plan) => plan,
             None => reading.plan().await?,
         };
-        // What follows takes the place of the array.
-        let (array, _) = reading.next_records(plan).await?;
+        let (array, array_share) = reading.next_records(plan).await?;
         if array == b"[]" {
             return Ok(Bytes::from_static(items.ping()));
         }
         let piece = items.records(&array)?;
-        self.share = Some(reserve_answer(&app.answer_budget, piece.len())?);
+        // The positions have advanced, so the piece must be sent: a commit would otherwise cover records that the
+        // client never received. If the budget is exhausted, the array's slightly smaller share stands for it.
+        self.share = Some(reserve_answer(&app.answer_budget, piece.len()).unwrap_or(array_share));
         Ok(piece.into())
     }
 }

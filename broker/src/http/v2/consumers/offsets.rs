@@ -2,12 +2,14 @@
 
 use axum::http::HeaderMap;
 use axum::response::Response;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 use trimaran_api::ApiError;
 use trimaran_api::rest::{CommitBody, CommittedOffsets, ConsumerOffset, ConsumerPartitions};
 use trimaran_types::{Offset, TopicPartition};
 
 use super::assignments::named;
-use super::request::{ConsumerPath, OptionalBody, done, json};
+use super::request::{ConsumerPath, OptionalBody, RawBody, done, json, parse};
 use crate::groups::PositionToCommit;
 use crate::http::RestCompat;
 use crate::http::coordinated::GroupRefusal;
@@ -17,43 +19,47 @@ use crate::http::query::QueryArgs;
 /// What is told of a partition without a committed offset.
 const NOTHING_COMMITTED: Offset = Offset(-1);
 
-/// Commits what the consumer was given, or what the body says.
+/// The fields that a commit of everything may have.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct CommitAllBody {
+    #[serde(rename = "offsets")]
+    _offsets: IgnoredAny,
+    #[serde(rename = "partitions")]
+    _partitions: IgnoredAny,
+}
+
+/// Commits the offsets in the body or, if there are none, all records that were delivered.
 pub(in crate::http) async fn commit(
     ConsumerPath { coordinator, name }: ConsumerPath,
     headers: HeaderMap,
-    OptionalBody(body): OptionalBody<CommitBody>,
+    RawBody(body): RawBody,
 ) -> Result<Response, GroupRefusal> {
     let expected = RestCompat::of(&headers)?.expected();
-    match body {
-        CommitBody {
-            offsets: None,
-            partitions: None,
-        } => {
-            coordinator
-                .call(move |shard| shard.commit_read(&name))
-                .await?;
-        }
-        // By the last record, as Confluent's clients count.
-        CommitBody {
-            offsets: Some(offsets),
-            ..
-        } => {
-            let positions = positions(offsets, expected.commit_step)?;
-            let commit = coordinator.call(move |shard| shard.commit_positions(&name, &positions));
-            commit.await?;
-        }
-        // By the next one, as Redpanda's do.
-        CommitBody {
-            partitions: Some(offsets),
-            ..
-        } => {
-            let positions = positions(offsets, 0)?;
-            let commit = coordinator.call(move |shard| shard.commit_positions(&name, &positions));
-            commit.await?;
-            return Ok(done());
-        }
+    let CommitBody {
+        offsets,
+        partitions,
+    } = parse(&body)?;
+    let offsets = offsets.filter(|it| !(it.is_empty() && expected.empty_commit_means_all));
+    let is_redpanda_form = offsets.is_none() && partitions.is_some();
+    if offsets.is_none() && partitions.is_none() {
+        // A misspelled field must not turn a commit of specific offsets into a commit of everything.
+        parse::<CommitAllBody>(&body)?;
+        coordinator
+            .call(move |shard| shard.commit_read(&name))
+            .await?;
+    } else {
+        // Confluent's `offsets` name the last processed record, Redpanda's `partitions` the next one.
+        let mut to_commit = positions(partitions.unwrap_or_default(), 0)?;
+        to_commit.extend(positions(
+            offsets.unwrap_or_default(),
+            expected.commit_step,
+        )?);
+        coordinator
+            .call(move |shard| shard.commit_positions(&name, &to_commit))
+            .await?;
     }
-    if expected.commit_is_silent {
+    if is_redpanda_form || expected.commit_is_silent {
         return Ok(done());
     }
     // The list of what failed.

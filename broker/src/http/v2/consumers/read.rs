@@ -16,7 +16,9 @@ use trimaran_types::limits::READ_BYTES_MAX;
 use trimaran_types::{KafkaError, Offset, TopicIdPartition};
 
 use super::starts;
-use crate::groups::{ConsumerName, CoordinatorHandle, Moved, ReadPlan, ReadPosition};
+use crate::groups::{
+    ConsumerName, CoordinationError, CoordinatorHandle, Moved, ReadPlan, ReadPosition, ReaderId,
+};
 use crate::http::Service;
 use crate::http::answer_body::reserve_answer;
 use crate::http::app::App;
@@ -30,6 +32,10 @@ const AT_ONCE: usize = 8;
 const PARTITION_BYTES_MIN: usize = 256 * 1024;
 /// Pause before partitions that cannot be read now are tried again.
 const PAUSE: Duration = Duration::from_millis(100);
+/// How long a partition that does not respond, for example on a hung disk, may delay the records of the others.
+const STALL_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long after its deadline a request that has no records yet still waits for such a partition.
+const DEADLINE_GRACE: Duration = Duration::from_secs(5);
 
 /// One request for records.
 pub(super) struct Reading<'a> {
@@ -37,10 +43,7 @@ pub(super) struct Reading<'a> {
     pub(super) service: &'a Service,
     pub(super) coordinator: &'a CoordinatorHandle,
     pub(super) name: ConsumerName,
-    /// The stream that it is for, by its number; `None` for a request.
-    pub(super) stream: Option<u64>,
-    /// The client's own number of a request.
-    pub(super) read: Option<u64>,
+    pub(super) reader: ReaderId,
     pub(super) format: EmbeddedFormat,
     /// Whether its client wants them in v1's form.
     pub(super) is_v1: bool,
@@ -75,7 +78,7 @@ impl Reading<'_> {
     ) -> Result<(Vec<u8>, ByteShare), GroupRefusal> {
         let turn = std::sync::Arc::clone(&plan.turn);
         let free = turn.try_lock();
-        let is_first = free.is_ok() && !plan.is_repetition;
+        let is_first = free.is_ok();
         let _turn = match free {
             Ok(turn) => turn,
             Err(_) => match tokio::time::timeout_at(self.deadline, turn.lock()).await {
@@ -84,8 +87,8 @@ impl Reading<'_> {
             },
         };
         if !is_first {
-            // Somebody else has read for this consumer; where it goes on is known now that this is over.
-            plan = self.plan_anew().await?;
+            // The request that held the turn may have moved the positions.
+            plan = self.plan().await?;
         }
         loop {
             if plan
@@ -118,24 +121,12 @@ impl Reading<'_> {
         }
     }
 
-    /// What it may read after somebody else has.
-    async fn plan_anew(&self) -> Result<ReadPlan, GroupRefusal> {
-        if self.stream.is_some() {
-            return self.plan().await;
-        }
-        let (name, read) = (self.name.clone(), self.read);
-        let plan = self
-            .coordinator
-            .call(move |shard| shard.plan_read(&name, read));
-        Ok(plan.await?)
-    }
-
     /// What it may read next.
     pub(super) async fn plan(&self) -> Result<ReadPlan, GroupRefusal> {
-        let (name, stream) = (self.name.clone(), self.stream);
+        let (name, reader) = (self.name.clone(), self.reader.clone());
         Ok(self
             .coordinator
-            .call(move |shard| shard.plan_on(&name, stream))
+            .call(move |shard| shard.plan_on(&name, &reader))
             .await?)
     }
 
@@ -172,11 +163,19 @@ impl Reading<'_> {
         gathered
     }
 
-    /// Takes what is there, in order, until there is enough of it.
+    /// Takes the records that are already there, until there are enough or the remaining reads stall.
     async fn take_present(&self, positions: &[(ReadPosition, Offset)], gathered: &mut Gathered) {
         let reads = self.pages(positions, Duration::ZERO);
-        let mut reads = stream::iter(reads).buffered(AT_ONCE);
-        while let Some(answered) = reads.next().await {
+        let mut reads = stream::iter(reads).buffer_unordered(AT_ONCE);
+        loop {
+            // Until the deadline, `take_next` takes over stalled reads. After it, this is their only chance.
+            let mut give_up_at = Instant::now() + STALL_TIMEOUT;
+            if gathered.bytes == 0 && give_up_at >= self.deadline {
+                give_up_at = give_up_at.max(self.deadline + DEADLINE_GRACE);
+            }
+            let Ok(Some(answered)) = tokio::time::timeout_at(give_up_at, reads.next()).await else {
+                return;
+            };
             gathered.take(answered, self.bytes_max);
             if gathered.bytes >= self.bytes_max {
                 return;
@@ -189,7 +188,8 @@ impl Reading<'_> {
         let wait = self.deadline.saturating_duration_since(Instant::now());
         let mut reads: FuturesUnordered<_> = self.pages(positions, wait).into_iter().collect();
         let before = gathered.moved.clone();
-        while let Some(answered) = reads.next().await {
+        let give_up_at = self.deadline + DEADLINE_GRACE;
+        while let Ok(Some(answered)) = tokio::time::timeout_at(give_up_at, reads.next()).await {
             gathered.take(answered, self.bytes_max);
             if gathered.moved != before {
                 break;
@@ -254,19 +254,34 @@ impl Reading<'_> {
         if gathered.moved.is_empty() {
             return Ok((json, share));
         }
-        let (name, stream) = (self.name.clone(), self.stream);
         let moved: Vec<Moved> = gathered.moved.into_values().collect();
         let ids: Vec<_> = moved.iter().map(|moved| moved.id).collect();
-        let advanced = self
-            .coordinator
-            .call(move |shard| shard.advance(&name, stream, &moved));
-        let may: BTreeMap<_, _> = ids.into_iter().zip(advanced.await?).collect();
+        let may: BTreeMap<_, _> = ids.into_iter().zip(self.advance(moved).await?).collect();
         for (id, page) in gathered.pages {
             if may.get(&id) == Some(&true) {
                 join(&mut json, &page);
             }
         }
         Ok((json, share))
+    }
+
+    /// Advances the positions. After a timeout the coordinator may still do so, although the client receives an
+    /// error instead of the records, so the read is then undone.
+    async fn advance(&self, moved: Vec<Moved>) -> Result<Vec<bool>, CoordinationError> {
+        let (name, reader) = (self.name.clone(), self.reader.clone());
+        let advanced = self
+            .coordinator
+            .call_while_wanted(move |shard| shard.advance(&name, &reader, &moved))
+            .await;
+        if matches!(advanced, Err(CoordinationError::Slow { .. })) {
+            let (name, reader) = (self.name.clone(), self.reader.clone());
+            let abandoned = self
+                .coordinator
+                .call(move |shard| shard.abandon_read(&name, &reader));
+            // A queued job runs before the client's next request, even if this call times out as well.
+            let _ = abandoned.await;
+        }
+        advanced
     }
 
     /// Begins anew in a partition whose log has no such offset any more; everything else is for the
@@ -288,7 +303,7 @@ impl Reading<'_> {
                 let name = name.clone();
                 let lost = self
                     .coordinator
-                    .call(move |shard| shard.lost_place(&name, id, next));
+                    .call(move |shard| shard.reset_out_of_range_position(&name, id, next));
                 lost.await?;
             }
         }

@@ -7,6 +7,7 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use trimaran_api::ApiError;
@@ -65,13 +66,27 @@ impl<T: DeserializeOwned + Default + Send> FromRequest<Arc<App>> for OptionalBod
     type Rejection = Refusal;
 
     async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, Refusal> {
-        let (parts, body) = request.into_parts();
-        let body = request_body::read(&app.body_budget, &parts.headers, body).await?;
-        Ok(Self(parse(&body.bytes)?))
+        let RawBody(body) = RawBody::from_request(request, app).await?;
+        Ok(Self(parse(&body)?))
     }
 }
 
-fn parse<T: DeserializeOwned + Default>(body: &[u8]) -> Result<T, ApiError> {
+/// A body that the handler parses itself.
+#[derive(Debug)]
+pub(in crate::http) struct RawBody(pub(super) Bytes);
+
+impl FromRequest<Arc<App>> for RawBody {
+    type Rejection = Refusal;
+
+    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, Refusal> {
+        let (parts, body) = request.into_parts();
+        let body = request_body::read(&app.body_budget, &parts.headers, body).await?;
+        Ok(Self(body.bytes))
+    }
+}
+
+/// Parses an optional JSON object.
+pub(super) fn parse<T: DeserializeOwned + Default>(body: &[u8]) -> Result<T, ApiError> {
     if matches!(body.trim_ascii(), b"" | b"null") {
         return Ok(T::default());
     }
