@@ -130,6 +130,8 @@ const fn error_code_of(error: KafkaError) -> u32 {
         | E::InvalidRegularExpression
         | E::UnsupportedVersion
         | E::UnsupportedEndpointType
+        | E::MismatchedEndpointType
+        | E::FetchSessionTopicIdError
         | E::SecurityDisabled
         | E::InvalidTransactionTimeout
         | E::IllegalSaslState
@@ -151,6 +153,7 @@ const fn error_code_of(error: KafkaError) -> u32 {
         E::ThrottlingQuotaExceeded => 42901,
         E::LeaderNotAvailable
         | E::NotLeaderOrFollower
+        | E::ReplicaNotAvailable
         | E::BrokerNotAvailable
         | E::NotController
         | E::CoordinatorLoadInProgress

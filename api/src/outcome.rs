@@ -78,6 +78,9 @@ const fn outcome_of_error(error: KafkaError) -> WriteOutcome {
         | E::TransactionCoordinatorFenced
         | E::UnsupportedVersion
         | E::UnsupportedEndpointType
+        | E::MismatchedEndpointType
+        | E::FetchSessionTopicIdError
+        | E::ReplicaNotAvailable
         | E::SecurityDisabled
         | E::FetchSessionIdNotFound
         | E::InvalidFetchSessionEpoch

@@ -54,6 +54,8 @@ kafka_errors! {
     RequestTimedOut = 7, "REQUEST_TIMED_OUT", true;
     /// The broker that owns the work cannot be reached.
     BrokerNotAvailable = 8, "BROKER_NOT_AVAILABLE", true;
+    /// A replica of the partition is offline; only version 0 of Metadata reports this.
+    ReplicaNotAvailable = 9, "REPLICA_NOT_AVAILABLE", true;
     /// A record or batch over the limit.
     MessageTooLarge = 10, "MESSAGE_TOO_LARGE", false;
     /// The note with a committed offset is longer than the coordinator takes.
@@ -188,6 +190,8 @@ kafka_errors! {
     InconsistentClusterId = 104, "INCONSISTENT_CLUSTER_ID", false;
     /// No such transactional id.
     TransactionalIdNotFound = 105, "TRANSACTIONAL_ID_NOT_FOUND", false;
+    /// A fetch session switched between topic names and topic ids.
+    FetchSessionTopicIdError = 106, "FETCH_SESSION_TOPIC_ID_ERROR", true;
     /// A replica that may not be in the ISR now.
     IneligibleReplica = 107, "INELIGIBLE_REPLICA", false;
     /// The change was done and deposed the caller.
@@ -200,6 +204,8 @@ kafka_errors! {
     UnsupportedAssignor = 112, "UNSUPPORTED_ASSIGNOR", false;
     /// A commit under an earlier epoch of the member.
     StaleMemberEpoch = 113, "STALE_MEMBER_EPOCH", false;
+    /// A request for controller endpoints was sent to a broker.
+    MismatchedEndpointType = 114, "MISMATCHED_ENDPOINT_TYPE", false;
     /// The cluster does not lead clients to nodes of this kind.
     UnsupportedEndpointType = 115, "UNSUPPORTED_ENDPOINT_TYPE", false;
     /// A registration that cannot be.

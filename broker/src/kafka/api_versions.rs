@@ -4,46 +4,61 @@ use std::ops::RangeInclusive;
 
 use trimaran_types::KafkaError;
 
-use super::apis::{APIS, Api, PRODUCE};
+use super::apis::{API_VERSIONS, APIS, Api, PRODUCE, api_of};
 use super::features::write_tags;
 use super::request::Head;
 use super::wire::Response;
 use super::{Answer, Context, Malformed, Reader, Request, Writer};
 
 pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    request.read(check_names)?;
-    write(reply, None, request.version);
-    write_tags(reply, &context.service.image());
-    Ok(())
-}
-
-/// The client's own name and version, which nothing depends on.
-fn check_names(body: &mut Reader, version: i16) -> Result<(), Malformed> {
-    if version >= 3 {
-        body.string()?;
-        body.string()?;
+    if request.read(has_valid_software_names)? {
+        write(reply, None, request.version, APIS);
+        write_tags(reply, &context.service.image());
+    } else {
+        write(
+            reply,
+            Some(KafkaError::InvalidRequest),
+            request.version,
+            &[],
+        );
+        reply.tags();
     }
     Ok(())
 }
 
-/// To a client that is newer than this broker: the oldest form, which it can read, with what it may use
-/// instead (KIP-511).
+/// Reads and validates the name and version of the client's software (KIP-511).
+fn has_valid_software_names(body: &mut Reader, version: i16) -> Result<bool, Malformed> {
+    if version < 3 {
+        return Ok(true);
+    }
+    let is_valid = |text: &String| {
+        let is_alphanumeric = |c: char| c.is_ascii_alphanumeric();
+        text.starts_with(is_alphanumeric)
+            && text.ends_with(is_alphanumeric)
+            && (text.chars()).all(|c| is_alphanumeric(c) || c == '-' || c == '.')
+    };
+    Ok([body.string()?, body.string()?].iter().all(is_valid))
+}
+
+/// Responds to an unsupported version in the format of version 0, with the versions that the client may retry with
+/// (KIP-511).
 pub(super) fn of_too_new(head: &Head) -> Response {
     let mut reply = Writer::response(head.correlation_id, false, false);
-    write(&mut reply, Some(KafkaError::UnsupportedVersion), 0);
+    let own = api_of(API_VERSIONS).map_or(&[][..], std::slice::from_ref);
+    write(&mut reply, Some(KafkaError::UnsupportedVersion), 0, own);
     reply.finish()
 }
 
-fn write(reply: &mut Writer, error: Option<KafkaError>, version: i16) {
+fn write(reply: &mut Writer, error: Option<KafkaError>, version: i16, apis: &[Api]) {
     reply.i16(error.map_or(0, KafkaError::code));
-    reply.structs(APIS, |reply, api| {
+    reply.structs(apis, |reply, api| {
         let versions = offered(api);
         reply.i16(api.key);
         reply.i16(*versions.start());
         reply.i16(*versions.end());
     });
     if version >= 1 {
-        // Nobody is throttled.
+        // Throttle time.
         reply.i32(0);
     }
 }

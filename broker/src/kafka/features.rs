@@ -21,6 +21,9 @@ pub(super) const ELIGIBLE_LEADER_REPLICAS: &str = "eligible.leader.replicas.vers
 /// Kafka's name of how transactions are done (KIP-890): clients go by it, and not by the versions of the keys.
 const TRANSACTIONS: &str = "transaction.version";
 
+/// The feature whose level 1 enables the consumer group protocol (KIP-848).
+const GROUPS: &str = "group.version";
+
 /// All of them, by name.
 pub(super) fn features(image: &MetadataImage) -> Vec<Feature> {
     at(image.metadata_version())
@@ -35,6 +38,7 @@ fn at(level: MetadataVersion) -> Vec<Feature> {
     };
     let mut features = vec![fixed(ELIGIBLE_LEADER_REPLICAS, 1), metadata];
     if level >= MetadataVersion::V2 {
+        features.insert(1, fixed(GROUPS, 1));
         features.push(fixed(TRANSACTIONS, Protocol::EPOCH_EACH.0.unsigned_abs()));
     }
     features

@@ -2,8 +2,10 @@
 //!
 //! A batch is always sent whole: the client skips what lies before its offset.
 
+mod admission;
 mod asked;
 mod found;
+mod response;
 mod session;
 
 use std::time::Duration;
@@ -14,15 +16,17 @@ use trimaran_api::replica::{Isolation, ReadQuery};
 use trimaran_data_plane::byte_budget::ByteShare;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::limits::LONG_POLL_MS_MAX;
-use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicIdPartition};
+use trimaran_types::{KafkaError, Offset, TopicIdPartition};
 
 use super::Answer;
 use super::context::Context;
-use super::refusal::{code, for_kafka_clients, with_disks};
+use super::leader_epoch::check_epoch;
+use super::refusal::for_kafka_clients;
 use super::request::Request;
 use super::topics::Named;
 use super::wire::Writer;
-pub(super) use asked::isolation_of;
+use admission::{DivergingEpoch, admit_all, out_of_range_error};
+pub(super) use asked::{CONSUMER_ID, isolation_of};
 use asked::{Fetch, StartAt};
 use found::Found;
 pub(super) use session::Session;
@@ -42,6 +46,8 @@ struct Place {
     id: Result<TopicIdPartition, KafkaError>,
     from: StartAt,
     found: Result<Found, KafkaError>,
+    /// Set instead of reading records if the client's log has diverged from this one.
+    diverging: Option<DivergingEpoch>,
     /// Behind the records that were found.
     next: Offset,
 }
@@ -65,11 +71,16 @@ impl Place {
 
 pub(super) async fn answer(context: &Context, request: Request, reply: &mut Writer) -> Answer {
     let mut fetch = asked::read(request)?;
-    let kept = context.fetch_session.lock().take();
-    let mut session = match Session::after(kept, &mut fetch, &context.app.fetch_session_budget) {
+    if !fetch.has_valid_isolation {
+        response::write_invalid_isolation(reply, &fetch);
+        return Ok(());
+    }
+    let budget = &context.app.fetch_session_budget;
+    let session = Session::after(&mut context.fetch_session.lock(), &mut fetch, budget);
+    let mut session = match session {
         Ok(session) => session,
         Err(error) => {
-            write(reply, &fetch, Err(error), &[]);
+            response::write_error(reply, fetch.version, error);
             return Ok(());
         }
     };
@@ -87,6 +98,7 @@ pub(super) async fn answer(context: &Context, request: Request, reply: &mut Writ
         let mut share = context.app.answer_budget.share();
         let mut places: Vec<&mut Place> =
             topics.iter_mut().flat_map(|topic| &mut topic.1).collect();
+        admit_all(context, &mut places, &fetch).await;
         let is_enough = read_all(context, &mut places, &fetch, &mut share).await;
         if is_enough || Instant::now() >= deadline {
             reply.keep(share);
@@ -118,24 +130,20 @@ pub(super) async fn answer(context: &Context, request: Request, reply: &mut Writ
         session.keep_news(&mut topics);
     }
     let session_id = session.as_ref().map_or(NO_SESSION, Session::id);
-    *context.fetch_session.lock() = session;
-    write(reply, &fetch, Ok(session_id), &topics);
+    if session.is_some() {
+        *context.fetch_session.lock() = session;
+    }
+    response::write(context, reply, &fetch, session_id, &topics);
     Ok(())
 }
 
 fn place(image: &MetadataImage, topic: &Named, from: &StartAt) -> Place {
-    let id = topic.find(image).and_then(|topic| {
-        let partition = u32::try_from(from.partition).map(PartitionIndex).ok();
-        let partition = partition.filter(|partition| topic.partition(*partition).is_some());
-        Ok(TopicIdPartition {
-            topic_id: topic.topic_id,
-            partition: partition.ok_or(KafkaError::UnknownTopicOrPartition)?,
-        })
-    });
+    let id = topic.partition(image, from.partition);
     Place {
         id,
         from: from.clone(),
         found: id.map(|_| Found::NOTHING),
+        diverging: None,
         next: Offset(from.offset),
     }
 }
@@ -152,7 +160,7 @@ async fn read_all(
     let mut bytes = 0;
     let mut is_enough = places.is_empty();
     for place in places {
-        let Ok(id) = place.id else {
+        let (Ok(id), None) = (place.id, place.diverging) else {
             is_enough = true;
             continue;
         };
@@ -171,7 +179,9 @@ async fn read_all(
         let found = found.map_err(|error| for_kafka_clients(&error));
         let known_epoch = place.from.known_epoch;
         place.found = match found {
-            Err(KafkaError::OffsetOutOfRange) => Err(not_there(context, id, known_epoch)),
+            Err(KafkaError::OffsetOutOfRange) => {
+                Err(out_of_range_error(context, id, known_epoch, fetch))
+            }
             found => found.and_then(|found| in_epoch(found, known_epoch)),
         };
         let Ok(found) = &mut place.found else {
@@ -204,28 +214,9 @@ fn query(from: &StartAt, bytes_max: usize, isolation: Isolation) -> ReadQuery {
     }
 }
 
-/// A client that knows another epoch than the leader's is told so (KIP-320).
+/// Fails a read whose client knows a different leader epoch (KIP-320).
 fn in_epoch(found: Found, known: i32) -> Result<Found, KafkaError> {
-    let epoch = found.bounds.leader_epoch.0;
-    match known {
-        -1 => Ok(found),
-        known if known < epoch => Err(KafkaError::FencedLeaderEpoch),
-        known if known > epoch => Err(KafkaError::UnknownLeaderEpoch),
-        _ => Ok(found),
-    }
-}
-
-/// What a client hears whose offset the leader does not have. If it knows another epoch, that comes first: its
-/// records may have been lost with an unclean leader, and it goes on where the two logs part. Of the offset
-/// alone it would begin anew, at the first record or behind the last.
-fn not_there(context: &Context, id: TopicIdPartition, known_epoch: i32) -> KafkaError {
-    if known_epoch < 0 {
-        return KafkaError::OffsetOutOfRange;
-    }
-    let bounds = Found::bounds(context, id);
-    let bounds = bounds.map_err(|error| for_kafka_clients(&error));
-    let in_epoch = bounds.and_then(|found| in_epoch(found, known_epoch));
-    in_epoch.err().unwrap_or(KafkaError::OffsetOutOfRange)
+    check_epoch(known, found.bounds.leader_epoch).map(|()| found)
 }
 
 /// Waits until one of the partitions has more than was found there, or is led by another broker.
@@ -240,7 +231,7 @@ async fn news(context: &Context, places: &[&mut Place], isolation: Isolation, de
             wait_ms,
             ..query(&place.from, 1, isolation)
         };
-        Some(local.read(id, query))
+        Some(local.read_replica(id, query))
     });
     let waits: Vec<_> = waits.collect();
     if waits.is_empty() {
@@ -249,55 +240,4 @@ async fn news(context: &Context, places: &[&mut Place], isolation: Isolation, de
         let (_, _, others) = select_all(waits).await;
         drop::<Vec<_>>(others);
     }
-}
-
-fn write(
-    reply: &mut Writer,
-    fetch: &Fetch,
-    session_id: Result<i32, KafkaError>,
-    topics: &[(Named, Vec<Place>)],
-) {
-    reply.i32(0);
-    if fetch.version >= 7 {
-        reply.i16(code(&session_id));
-        reply.i32(session_id.unwrap_or(NO_SESSION));
-    }
-    reply.array(topics, |reply, (topic, places)| {
-        topic.write(reply);
-        reply.array(places, |reply, place| {
-            write_place(reply, fetch.version, fetch.isolation, place);
-        });
-        reply.tags();
-    });
-    reply.tags();
-}
-
-fn write_place(reply: &mut Writer, version: i16, isolation: Isolation, place: &Place) {
-    let found = place.found.as_ref().ok();
-    let bounds = found.map(|found| &found.bounds);
-    reply.i32(place.from.partition);
-    let error = place.found.as_ref().err();
-    reply.i16(error.map_or(0, |error| with_disks(*error, version >= 6).code()));
-    reply.i64(bounds.map_or(-1, |bounds| bounds.high_watermark.0));
-    reply.i64(bounds.map_or(-1, |bounds| bounds.last_stable.0));
-    if version >= 5 {
-        reply.i64(bounds.map_or(-1, |bounds| bounds.log_start.0));
-    }
-    match isolation {
-        Isolation::ReadUncommitted => reply.no_array(),
-        Isolation::ReadCommitted => {
-            let aborted = bounds.map_or(&[][..], |bounds| &bounds.aborted);
-            reply.array(aborted, |reply, transaction| {
-                reply.i64(transaction.producer.0);
-                reply.i64(transaction.first.0);
-                reply.tags();
-            });
-        }
-    }
-    if version >= 11 {
-        // No replica is better than the leader.
-        reply.i32(-1);
-    }
-    reply.pieces(found.map_or(&[], |found| &found.batches));
-    reply.tags();
 }

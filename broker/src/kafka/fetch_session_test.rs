@@ -106,7 +106,7 @@ async fn a_fetch_that_is_not_the_next_of_its_session_is_refused() {
     );
     for (version, other_id, epoch, expected) in [
         (12, 1, 1, not_found),
-        (13, 0, 1, not_found),
+        (13, 0, 1, KafkaError::FetchSessionTopicIdError),
         (12, 0, 2, invalid_epoch),
     ] {
         let id = client

@@ -380,7 +380,9 @@ fn list_offsets(timestamp: i64) -> ListOffsetsRequest {
     let topic = ListOffsetsTopic::default()
         .with_name(name("t"))
         .with_partitions(vec![wanted]);
-    ListOffsetsRequest::default().with_topics(vec![topic])
+    ListOffsetsRequest::default()
+        .with_replica_id((-1).into())
+        .with_topics(vec![topic])
 }
 
 #[tokio::test]
@@ -428,9 +430,9 @@ async fn offsets_are_found_by_time_and_by_what_stands_for_one() {
             (-3, 0, 5),
             (-6, -1, -1),
         ] {
-            let error = match timestamp {
-                -6 => KafkaError::UnsupportedVersion.code(),
-                _ => 0,
+            let (error, offset, found_at) = match (timestamp, version) {
+                (-6, _) | (-3, ..7) => (KafkaError::UnsupportedVersion.code(), -1, -1),
+                _ => (0, offset, found_at),
             };
             let told = client.ask(version, &list_offsets(timestamp)).await;
             let found = &told.topics[0].partitions[0];

@@ -1,144 +1,221 @@
-//! `ListOffsets` (2): where a log begins and ends, and where a time lies in it.
+//! `ListOffsets` (2): the start and end offsets of a log, and the offset at a timestamp.
+//!
+//! Consumers see only committed offsets, at the leader. Any other replica id sees the whole log, and the debugging id
+//! is also served by followers.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use tokio::time::Instant;
 use trimaran_api::replica::{Isolation, OffsetAndTimestamp, TimestampQuery};
-use trimaran_types::{
-    KafkaError, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicIdPartition,
-};
+use trimaran_data_plane::partition::PartitionError;
+use trimaran_types::{KafkaError, LeaderEpoch, Offset, Timestamp, TopicIdPartition};
 
 use super::early;
-use super::fetch::isolation_of;
+use super::fetch::{CONSUMER_ID, isolation_of};
+use super::leader_epoch::{NO_EPOCH, replica_in_epoch};
 use super::topics::Named;
 use super::{Answer, Context, Malformed, Reader, Request, Writer, code, for_kafka_clients};
 
-/// What stands for a time that is none (`ListOffsetsRequest`).
-const LATEST: i64 = -1;
-const EARLIEST: i64 = -2;
-const MAX_TIMESTAMP: i64 = -3;
-const EARLIEST_LOCAL: i64 = -4;
-const LATEST_TIERED: i64 = -5;
+/// The replica id of tools that compare replicas.
+const DEBUGGING_ID: i32 = -2;
 
+/// How long a request waits for a replica that is about to lead; longer than it takes to create its log.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What the timestamp field of a request selects.
 #[derive(Debug, Clone, Copy)]
-struct Wanted {
-    partition: i32,
-    known_epoch: i32,
-    timestamp: i64,
+enum OffsetSpec {
+    Earliest,
+    Latest,
+    LatestTiered,
+    Search(TimestampQuery),
 }
 
-/// Topics with what is wanted of their partitions.
-type Topics = Vec<(Named, Vec<Wanted>)>;
+impl OffsetSpec {
+    /// Each negative value is valid from the version that introduced it.
+    const fn parse(timestamp: i64, version: i16) -> Result<Self, KafkaError> {
+        match (timestamp, version) {
+            (0.., _) => Ok(Self::Search(TimestampQuery::AtLeast(Timestamp(timestamp)))),
+            (-1, _) => Ok(Self::Latest),
+            // Without tiered storage, the earliest local offset (-4) is the earliest offset.
+            (-2, _) | (-4, 8..) => Ok(Self::Earliest),
+            (-3, 7..) => Ok(Self::Search(TimestampQuery::Max)),
+            (-5, 9..) => Ok(Self::LatestTiered),
+            _ => Err(KafkaError::UnsupportedVersion),
+        }
+    }
+}
 
-fn read(body: &mut Reader, version: i16) -> Result<(Isolation, Topics), Malformed> {
-    let _replica_id = body.i32()?;
+#[derive(Debug, Clone, Copy)]
+struct PartitionQuery {
+    current_epoch: i32,
+    /// An error if the timestamp is not supported or the request repeats the partition.
+    spec: Result<OffsetSpec, KafkaError>,
+}
+
+struct ListOffsetsRequest {
+    replica_id: i32,
+    /// `None` if the level is unknown.
+    isolation: Option<Isolation>,
+    topics: BTreeMap<Named, BTreeMap<i32, PartitionQuery>>,
+}
+
+fn read(body: &mut Reader, version: i16) -> Result<ListOffsetsRequest, Malformed> {
+    let replica_id = body.i32()?;
     let isolation = isolation_of(if version >= 2 { body.i8()? } else { 0 });
-    let topics = body.structs(|body| {
-        let topic = Named::read(body, false)?;
-        Ok((topic, body.structs(|body| read_wanted(body, version))?))
+    let mut topics: BTreeMap<Named, BTreeMap<i32, PartitionQuery>> = BTreeMap::new();
+    body.structs(|body| {
+        let partitions = topics.entry(Named::read(body, false)?).or_default();
+        body.structs(|body| {
+            let entry = partitions.entry(body.i32()?);
+            let query = PartitionQuery {
+                current_epoch: if version >= 4 { body.i32()? } else { NO_EPOCH },
+                spec: OffsetSpec::parse(body.i64()?, version),
+            };
+            let entry = entry.and_modify(|first| first.spec = Err(KafkaError::InvalidRequest));
+            entry.or_insert(query);
+            Ok(())
+        })
     })?;
+    topics.retain(|_, partitions| !partitions.is_empty());
     if version >= 10 {
         let _timeout_ms = body.i32()?;
     }
-    Ok((isolation, topics))
-}
-
-fn read_wanted(body: &mut Reader, version: i16) -> Result<Wanted, Malformed> {
-    Ok(Wanted {
-        partition: body.i32()?,
-        known_epoch: if version >= 4 { body.i32()? } else { -1 },
-        timestamp: body.i64()?,
+    Ok(ListOffsetsRequest {
+        replica_id,
+        isolation,
+        topics,
     })
 }
 
-/// For a replica that is to lead: longer than it takes to make its log.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
+/// The result for one partition.
+#[derive(Debug, Clone, Copy)]
+struct ListedOffset {
+    offset: Offset,
+    /// Only a search returns a timestamp.
+    timestamp: Option<Timestamp>,
+    /// The epoch of the record at the offset; at the end of the log, the current epoch.
+    leader_epoch: Option<LeaderEpoch>,
+}
 
-/// An offset, the timestamp that it was found by, and the leader's epoch.
-type Found = Result<(Option<OffsetAndTimestamp>, LeaderEpoch), KafkaError>;
+/// `None` if no record matches.
+type Listed = Result<Option<ListedOffset>, KafkaError>;
 
 pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
     let version = request.version;
-    let (isolation, topics) = request.read(read)?;
-    let all = topics.iter().flat_map(|(topic, partitions)| {
-        let of_topic = |wanted: &Wanted| find(context, topic, *wanted, isolation);
-        partitions.iter().map(of_topic).collect::<Vec<_>>()
-    });
-    let mut found = join_all(all).await.into_iter();
+    let request = request.read(read)?;
+    let mut pending = Vec::new();
+    for (topic, partitions) in &request.topics {
+        for (index, query) in partitions {
+            pending.push(list(context, &request, topic, *index, *query));
+        }
+    }
+    let mut results = join_all(pending).await.into_iter();
     if version >= 2 {
         reply.i32(0);
     }
-    reply.structs(&topics, |reply, (topic, partitions)| {
+    reply.structs(&request.topics, |reply, (topic, partitions)| {
         topic.write(reply);
-        reply.structs(partitions, |reply, wanted| {
-            let found = found.next().unwrap_or(Err(KafkaError::UnknownServerError));
-            let found = found.map_err(|error| as_known_before(error, version));
-            write(reply, version, wanted.partition, &found);
+        reply.structs(partitions.keys(), |reply, index| {
+            let result = results
+                .next()
+                .unwrap_or(Err(KafkaError::UnknownServerError));
+            write(reply, version, *index, result);
         });
     });
     reply.tags();
     Ok(())
 }
 
-/// Clients of before there was a name for it take it for the end, and ask again where there is no leader (KIP-207).
-const fn as_known_before(error: KafkaError, version: i16) -> KafkaError {
-    match error {
+fn write(reply: &mut Writer, version: i16, index: i32, result: Listed) {
+    let result = result.map_err(|error| match error {
+        // Older clients do not know this error, and retry only on the other one (KIP-207).
         KafkaError::OffsetNotAvailable if version < 5 => KafkaError::LeaderNotAvailable,
         error => error,
-    }
-}
-
-fn write(reply: &mut Writer, version: i16, partition: i32, found: &Found) {
-    let place = found.as_ref().ok().and_then(|(place, _)| *place);
-    reply.i32(partition);
-    reply.i16(code(found));
-    reply.i64(place.map_or(-1, |place| place.timestamp.0));
-    reply.i64(place.map_or(-1, |place| place.offset.0));
+    });
+    let listed = result.ok().flatten();
+    reply.i32(index);
+    reply.i16(code(&result));
+    reply.i64(listed.and_then(|it| it.timestamp).map_or(-1, |it| it.0));
+    reply.i64(listed.map_or(-1, |it| it.offset.0));
     if version >= 4 {
-        reply.i32(found.as_ref().map_or(-1, |(_, epoch)| epoch.0));
+        reply.i32(
+            listed
+                .and_then(|it| it.leader_epoch)
+                .map_or(NO_EPOCH, |it| it.0),
+        );
     }
 }
 
-async fn find(context: &Context, topic: &Named, wanted: Wanted, isolation: Isolation) -> Found {
-    let image = context.service.image();
-    let partition = u32::try_from(wanted.partition);
-    let id = TopicIdPartition {
-        topic_id: topic.find(&image)?.topic_id,
-        partition: PartitionIndex(partition.map_err(|_| KafkaError::UnknownTopicOrPartition)?),
-    };
-    if image.partition(id).is_none() {
-        return Err(KafkaError::UnknownTopicOrPartition);
-    }
-    let by_time = match wanted.timestamp {
-        LATEST | EARLIEST | EARLIEST_LOCAL | LATEST_TIERED => None,
-        MAX_TIMESTAMP => Some(TimestampQuery::Max),
-        // A question of newer clients, who know how to go on without an answer.
-        timestamp if timestamp < 0 => return Err(KafkaError::UnsupportedVersion),
-        timestamp => Some(TimestampQuery::AtLeast(Timestamp(timestamp))),
-    };
-    // A partition that was just added: not every client asks again where its leader does not lead yet.
+async fn list(
+    context: &Context,
+    request: &ListOffsetsRequest,
+    topic: &Named,
+    index: i32,
+    query: PartitionQuery,
+) -> Listed {
+    let isolation = request.isolation.ok_or(KafkaError::UnknownServerError)?;
+    let spec = query.spec?;
+    let id = topic.partition(&context.service.image(), index)?;
+    // Some clients do not retry when the leader of a new partition has not opened its log yet.
     early::until_led(context, id, Instant::now() + LEADER_TIMEOUT).await;
-    let asked = context.service.router().local().offsets(id, by_time);
-    let told = asked.await.map_err(|error| for_kafka_clients(&error))?;
-    let epoch = told.leader_epoch;
-    match wanted.known_epoch {
-        known if known == -1 || known == epoch.0 => {}
-        known if known < epoch.0 => return Err(KafkaError::FencedLeaderEpoch),
-        _ => return Err(KafkaError::UnknownLeaderEpoch),
+    let replica = replica_in_epoch(context, id, query.current_epoch)?;
+    if !replica.is_leader && request.replica_id != DEBUGGING_ID {
+        return Err(KafkaError::NotLeaderOrFollower);
     }
-    let without_time = |offset: Offset| OffsetAndTimestamp {
+    let isolation = (request.replica_id == CONSUMER_ID).then_some(isolation);
+    let local = context.service.router().local();
+    let (offset, timestamp) = match spec {
+        // The log start needs no proof of leadership, so it is available without controllers.
+        OffsetSpec::Earliest => (replica.offsets.log_start, None),
+        OffsetSpec::LatestTiered => return Ok(None),
+        OffsetSpec::Latest => {
+            let offset = match isolation {
+                Some(isolation) => {
+                    let offsets = local.offsets(id, None).await;
+                    offsets
+                        .map_err(|it| for_kafka_clients(&it))?
+                        .end_for(isolation)
+                }
+                None => replica.offsets.log_end,
+            };
+            return Ok(Some(ListedOffset {
+                offset,
+                timestamp: None,
+                leader_epoch: Some(replica.offsets.leader_epoch),
+            }));
+        }
+        OffsetSpec::Search(query) => {
+            let found = search(context, id, query, isolation).await;
+            match found.map_err(|it| for_kafka_clients(&it))? {
+                Some(found) => (found.offset, Some(found.timestamp)),
+                None => return Ok(None),
+            }
+        }
+    };
+    let epochs = local.leader_epochs(id);
+    let epochs = epochs.map_err(|it| for_kafka_clients(&it))?;
+    Ok(Some(ListedOffset {
         offset,
-        timestamp: Timestamp(-1),
+        timestamp,
+        leader_epoch: epochs.epoch_at(offset),
+    }))
+}
+
+/// Searches the records that are visible at `isolation`, or the whole local log if there is no level.
+async fn search(
+    context: &Context,
+    id: TopicIdPartition,
+    query: TimestampQuery,
+    isolation: Option<Isolation>,
+) -> Result<Option<OffsetAndTimestamp>, PartitionError> {
+    let local = context.service.router().local();
+    let Some(isolation) = isolation else {
+        return local.search_replica(id, query).await;
     };
-    let end = told.end_for(isolation);
-    let place = match wanted.timestamp {
-        LATEST => Some(without_time(end)),
-        EARLIEST | EARLIEST_LOCAL => Some(without_time(told.log_start)),
-        // Nothing is kept elsewhere.
-        LATEST_TIERED => None,
-        // What a reader may not see yet it does not find.
-        _ => told.found.filter(|found| found.offset < end),
-    };
-    Ok((place, epoch))
+    let offsets = local.offsets(id, Some(query)).await?;
+    let end = offsets.end_for(isolation);
+    Ok(offsets.found.filter(|found| found.offset < end))
 }

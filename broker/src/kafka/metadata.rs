@@ -1,60 +1,134 @@
 //! `Metadata` (3): the brokers, and who leads which partition.
 
+use std::collections::BTreeSet;
+
 use futures_util::future::join_all;
 use trimaran_api::controller::CreateTopicRequest;
 use trimaran_metadata::{BrokerRegistration, MetadataImage, PartitionState, TopicImage};
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, Timestamp, TopicId, TopicName};
+use uuid::Uuid;
 
-use super::topics::index_number;
+use super::topics::{Named, index_number};
 use super::{Answer, Context, Malformed, Reader, Refused, Request, Writer};
 use crate::coordination::kept_in;
 use crate::http::{create_topic, is_topic};
 use crate::wall_clock;
 
-/// No operations are named: there are no rights yet (`Integer.MIN_VALUE`).
+/// The value of an authorized-operations field that the client did not request.
 pub(super) const NO_OPERATIONS: i32 = i32::MIN;
+/// Every operation on a topic, as a bit set of Kafka's `AclOperation` codes: read, write, create, delete, alter,
+/// describe, describe configs and alter configs. Without an authorizer, all of them are allowed.
+pub(super) const TOPIC_OPERATIONS: i32 = 0b1101_1111_1000;
+/// Every operation on the cluster: create, alter, describe, cluster action, describe configs, alter configs and
+/// idempotent write.
+pub(super) const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
 
-struct Question {
-    /// `None` asks for all.
-    topics: Option<Vec<(TopicId, Option<String>)>>,
+/// A topic's id, which is nil unless the client selects by id, and its name.
+type RequestedTopic = (TopicId, Option<String>);
+
+struct MetadataRequest {
+    /// `None` requests all topics.
+    topics: Option<Vec<RequestedTopic>>,
     may_create: bool,
+    cluster_operations: i32,
+    topic_operations: i32,
 }
 
-fn read(body: &mut Reader, version: i16) -> Result<Question, Malformed> {
-    let topics = body.nullable_structs(|body| {
-        let id = if version >= 10 {
-            body.uuid()?
-        } else {
-            uuid::Uuid::nil()
-        };
-        Ok((TopicId::from_uuid(id), body.nullable_string()?))
+fn read(body: &mut Reader, version: i16) -> Result<MetadataRequest, Malformed> {
+    let topics = body.nullable_structs(|body| match version {
+        10.. => Ok((TopicId::from_uuid(body.uuid()?), body.nullable_string()?)),
+        _ => Ok((TopicId::from_uuid(Uuid::nil()), Some(body.string()?))),
     })?;
-    let may_create = if version >= 4 { body.bool()? } else { true };
-    if (8..=10).contains(&version) {
-        body.bool()?;
+    // In version 0 the list is not nullable, and an empty list requests all topics.
+    let topics = match version {
+        0 => Some(topics.ok_or(Malformed::Absent)?).filter(|topics| !topics.is_empty()),
+        _ => topics,
+    };
+    Ok(MetadataRequest {
+        topics,
+        may_create: version < 4 || body.bool()?,
+        cluster_operations: operations_if(
+            (8..=10).contains(&version) && body.bool()?,
+            CLUSTER_OPERATIONS,
+        ),
+        topic_operations: operations_if(version >= 8 && body.bool()?, TOPIC_OPERATIONS),
+    })
+}
+
+/// Returns the value of an authorized-operations field.
+pub(super) const fn operations_if(is_requested: bool, operations: i32) -> i32 {
+    if is_requested {
+        operations
+    } else {
+        NO_OPERATIONS
     }
-    if version >= 8 {
-        body.bool()?;
-    }
-    // The first version has no word for "all" but none.
-    let topics = topics.filter(|topics| version > 0 || !topics.is_empty());
-    Ok(Question { topics, may_create })
 }
 
 pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    let Question { topics, may_create } = request.read(read)?;
-    // Those that are unknown may come into being, so the image is taken behind them.
-    if let Some(topics) = &topics {
-        let named = topics.iter().filter_map(|(_, name)| name.as_deref());
-        join_all(named.map(|name| make_known(context, name, may_create))).await;
-    }
+    let version = request.version;
+    let request = request.read(read)?;
+    let selected = request
+        .topics
+        .as_deref()
+        .map(|topics| select(topics, version));
+    let selected = match selected.transpose() {
+        Ok(selected) => selected,
+        Err(error) => {
+            write_error(reply, version, &request, error);
+            return Ok(());
+        }
+    };
+    // Unknown topics may be created here, so the image is taken afterwards.
+    let names = selected.iter().flatten().filter_map(|topic| match topic {
+        Named::Name(name) => Some(name),
+        Named::Id(_) => None,
+    });
+    let lookups = names.map(|name| make_known(context, name, request.may_create));
+    join_all(lookups.collect::<Vec<_>>()).await;
     let image = context.service.image();
-    let found: Vec<Told<'_>> = match &topics {
-        None => image.topics.iter().map(Told::of).collect(),
+    let topics: Vec<TopicResult<'_>> = match &selected {
+        None => image.topics.iter().map(TopicResult::of).collect(),
         Some(topics) => topics.iter().map(|topic| find(&image, topic)).collect(),
     };
-    write(context, reply, request.version, &image, &found);
+    write_cluster(context, reply, version, &image);
+    reply.structs(&topics, |reply, topic| {
+        write_topic(reply, version, topic);
+        let partitions = topic.topic.into_iter().flat_map(TopicImage::partitions);
+        reply.structs(partitions.collect::<Vec<_>>(), |reply, partition| {
+            write_partition(reply, version, &image, partition);
+        });
+        if version >= 8 {
+            reply.i32(operations_if(
+                topic.name.is_some(),
+                request.topic_operations,
+            ));
+        }
+    });
+    write_end(reply, version, request.cluster_operations, 0);
     Ok(())
+}
+
+/// Returns the distinct topics of a request, in its order. As in Kafka, names are ignored if any topic has an id.
+fn select(topics: &[RequestedTopic], version: i16) -> Result<Vec<Named>, KafkaError> {
+    let ids = topics.iter().map(|(id, _)| *id);
+    let mut selected: Vec<Named> = ids
+        .filter(|id| !id.as_uuid().is_nil())
+        .map(Named::Id)
+        .collect();
+    let lacks_name = topics.iter().any(|(_, name)| name.is_none());
+    if version < 12 && (lacks_name || !selected.is_empty()) {
+        return Err(KafkaError::InvalidRequest);
+    }
+    if selected.is_empty() {
+        if lacks_name {
+            return Err(KafkaError::UnknownServerError);
+        }
+        let names = topics.iter().filter_map(|(_, name)| name.clone());
+        selected.extend(names.map(Named::Name));
+    }
+    let mut seen = BTreeSet::new();
+    selected.retain(|topic| seen.insert(topic.clone()));
+    Ok(selected)
 }
 
 /// Waits for a topic that the controllers know, or has it made.
@@ -88,43 +162,74 @@ async fn make_known(context: &Context, name: &str, may_create: bool) {
     }
 }
 
-/// What is told of one topic.
-struct Told<'a> {
+/// One topic in the response.
+struct TopicResult<'a> {
     error: i16,
-    id: TopicId,
-    name: Option<String>,
+    id: Uuid,
+    name: Option<&'a str>,
     topic: Option<&'a TopicImage>,
 }
 
-impl<'a> Told<'a> {
+impl<'a> TopicResult<'a> {
     fn of(topic: &'a TopicImage) -> Self {
         Self {
             error: 0,
-            id: topic.topic_id,
-            name: Some(topic.name.to_string()),
+            id: topic.topic_id.as_uuid(),
+            name: Some(topic.name.as_str()),
             topic: Some(topic),
+        }
+    }
+
+    const fn failed(error: KafkaError, id: Uuid, name: Option<&'a str>) -> Self {
+        Self {
+            error: error.code(),
+            id,
+            name,
+            topic: None,
         }
     }
 }
 
-fn find<'a>(image: &'a MetadataImage, (id, name): &(TopicId, Option<String>)) -> Told<'a> {
-    let found = match name.as_deref().map(TopicName::new) {
-        None => image.topics.get(*id).ok_or(KafkaError::UnknownTopicId),
-        Some(Err(_)) => Err(KafkaError::InvalidTopicException),
-        Some(Ok(name)) => {
-            let found = image.topics.by_name(&name);
-            found.ok_or(KafkaError::UnknownTopicOrPartition)
+fn find<'a>(image: &'a MetadataImage, topic: &'a Named) -> TopicResult<'a> {
+    let found = match topic {
+        Named::Name(name) => {
+            find_by_name(image, name).map_err(|error| (error, Uuid::nil(), Some(name.as_str())))
         }
+        Named::Id(id) => topic
+            .find(image)
+            .map_err(|error| (error, id.as_uuid(), None)),
     };
     found.map_or_else(
-        |error| Told {
-            error: error.code(),
-            id: *id,
-            name: name.clone(),
-            topic: None,
-        },
-        Told::of,
+        |(error, id, name)| TopicResult::failed(error, id, name),
+        TopicResult::of,
     )
+}
+
+/// Looks up a topic, and distinguishes an illegal name from an unknown one.
+pub(super) fn find_by_name<'a>(
+    image: &'a MetadataImage,
+    name: &str,
+) -> Result<&'a TopicImage, KafkaError> {
+    let name = TopicName::new(name).map_err(|_| KafkaError::InvalidTopicException)?;
+    let topic = image.topics.by_name(&name);
+    topic.ok_or(KafkaError::UnknownTopicOrPartition)
+}
+
+/// Whether Kafka clients can connect to a broker.
+pub(super) fn is_reachable(image: &MetadataImage, broker: BrokerId) -> bool {
+    image.brokers.get(broker).and_then(kafka_address).is_some()
+}
+
+/// Returns the replicas whose broker is unreachable or whose log directory has failed.
+pub(super) fn offline_replicas(image: &MetadataImage, state: &PartitionState) -> Vec<BrokerId> {
+    let is_online = |id: BrokerId| {
+        let placement = image.brokers.get(id).zip(state.directory_of(id));
+        placement.is_some_and(|(broker, directory)| {
+            kafka_address(broker).is_some() && broker.directories.contains(&directory)
+        })
+    };
+    let replicas = state.replicas.iter().copied();
+    replicas.filter(|id| !is_online(*id)).collect()
 }
 
 /// Where Kafka clients reach a broker that is in service.
@@ -151,13 +256,8 @@ pub(super) fn address_of(broker: &BrokerRegistration) -> Option<(&str, u16)> {
     Some((host.trim_matches(['[', ']']), port.parse().ok()?))
 }
 
-fn write(
-    context: &Context,
-    reply: &mut Writer,
-    version: i16,
-    image: &MetadataImage,
-    topics: &[Told<'_>],
-) {
+/// Writes the fields that precede the topics.
+fn write_cluster(context: &Context, reply: &mut Writer, version: i16, image: &MetadataImage) {
     if version >= 3 {
         reply.i32(0);
     }
@@ -177,41 +277,52 @@ fn write(
         reply.nullable_string(Some(&context.service.cluster_id().to_string()));
     }
     if version >= 1 {
-        // Any broker passes on what is for the controllers.
+        // Every broker forwards requests to the controllers, so this one names itself as the controller.
         reply.i32(number(context.service.broker_id()));
     }
-    reply.structs(topics, |reply, told| {
-        write_topic(reply, version, image, told)
-    });
+}
+
+/// Writes the fields that follow the topics.
+fn write_end(reply: &mut Writer, version: i16, cluster_operations: i32, error: i16) {
     if (8..=10).contains(&version) {
-        reply.i32(NO_OPERATIONS);
+        reply.i32(cluster_operations);
     }
     if version >= 13 {
-        reply.i16(0);
+        reply.i16(error);
     }
     reply.tags();
 }
 
-fn write_topic(reply: &mut Writer, version: i16, image: &MetadataImage, told: &Told<'_>) {
-    reply.i16(told.error);
-    if version >= 12 {
-        reply.nullable_string(told.name.as_deref());
-    } else {
-        reply.string(told.name.as_deref().unwrap_or_default());
-    }
+/// Rejects the whole request. Only topics with ids or without names cause this, so the version is at least 10.
+fn write_error(reply: &mut Writer, version: i16, request: &MetadataRequest, error: KafkaError) {
+    // Throttle time, brokers, cluster id and controller id.
+    reply.i32(0);
+    reply.array::<()>([], |_, ()| {});
+    reply.nullable_string(None);
+    reply.i32(-1);
+    let topics = request.topics.as_deref().unwrap_or_default();
+    reply.structs(topics, |reply, (id, name)| {
+        let name = name.as_deref().unwrap_or_default();
+        write_topic(
+            reply,
+            version,
+            &TopicResult::failed(error, id.as_uuid(), Some(name)),
+        );
+        reply.array::<()>([], |_, ()| {});
+        reply.i32(NO_OPERATIONS);
+    });
+    write_end(reply, version, NO_OPERATIONS, error.code());
+}
+
+/// Writes the fields of a topic that precede its partitions.
+fn write_topic(reply: &mut Writer, version: i16, topic: &TopicResult<'_>) {
+    reply.i16(topic.error);
+    reply.nullable_string(topic.name);
     if version >= 10 {
-        reply.uuid(told.id.as_uuid());
+        reply.uuid(topic.id);
     }
     if version >= 1 {
-        reply.bool(told.name.as_deref().and_then(kept_in).is_some());
-    }
-    let partitions = told.topic.into_iter().flat_map(TopicImage::partitions);
-    let partitions: Vec<_> = partitions.collect();
-    reply.structs(partitions, |reply, partition| {
-        write_partition(reply, version, image, partition);
-    });
-    if version >= 8 {
-        reply.i32(NO_OPERATIONS);
+        reply.bool(topic.name.and_then(kept_in).is_some());
     }
 }
 
@@ -221,11 +332,17 @@ fn write_partition(
     image: &MetadataImage,
     (partition, state): (PartitionIndex, &PartitionState),
 ) {
-    let is_reachable = |id: &BrokerId| image.brokers.get(*id).and_then(kafka_address).is_some();
-    let leader = state.leader.filter(is_reachable);
-    let error = leader.map_or(KafkaError::LeaderNotAvailable.code(), |_| 0);
-    let ids = |reply: &mut Writer, ids: &[BrokerId]| {
-        reply.array(ids, |reply, id| reply.i32(number(*id)));
+    let leader = state.leader.filter(|id| is_reachable(image, *id));
+    // Clients of version 0 look up every replica in the list of brokers, so unreachable ones are omitted.
+    let is_omitted = |id: &BrokerId| version == 0 && !is_reachable(image, *id);
+    let error = match leader {
+        None => KafkaError::LeaderNotAvailable.code(),
+        Some(_) if state.replicas.iter().any(is_omitted) => KafkaError::ReplicaNotAvailable.code(),
+        Some(_) => 0,
+    };
+    let write_ids = |reply: &mut Writer, ids: &[BrokerId]| {
+        let listed: Vec<_> = ids.iter().filter(|id| !is_omitted(id)).collect();
+        reply.array(listed, |reply, id| reply.i32(number(*id)));
     };
     reply.i16(error);
     reply.i32(index_number(partition));
@@ -233,12 +350,10 @@ fn write_partition(
     if version >= 7 {
         reply.i32(state.leader_epoch.0);
     }
-    ids(reply, &state.replicas);
-    ids(reply, &state.isr);
+    write_ids(reply, &state.replicas);
+    write_ids(reply, &state.isr);
     if version >= 5 {
-        let offline = state.replicas.iter().copied();
-        let offline: Vec<BrokerId> = offline.filter(|id| !is_reachable(id)).collect();
-        ids(reply, &offline);
+        write_ids(reply, &offline_replicas(image, state));
     }
 }
 

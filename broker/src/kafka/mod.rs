@@ -19,6 +19,7 @@ mod fetch;
 mod groups;
 mod inbox;
 mod init_producer_id;
+mod leader_epoch;
 mod list_offsets;
 mod listener;
 mod metadata;

@@ -3,25 +3,26 @@
 
 use futures_util::future::join_all;
 use trimaran_data_plane::partition::EpochEnd;
-use trimaran_types::{KafkaError, LeaderEpoch, PartitionIndex, TopicIdPartition};
+use trimaran_types::{KafkaError, LeaderEpoch};
 
+use super::leader_epoch::{NO_EPOCH, replica_in_epoch};
 use super::topics::Named;
 use super::{Answer, Context, Malformed, Reader, Request, Writer, code, for_kafka_clients};
 
 #[derive(Debug, Clone, Copy)]
-struct Wanted {
+struct EpochQuery {
     partition: i32,
-    known_epoch: i32,
+    current_epoch: i32,
     epoch: i32,
 }
 
-fn read(body: &mut Reader) -> Result<Wanted, Malformed> {
-    let wanted = Wanted {
+fn read(body: &mut Reader) -> Result<EpochQuery, Malformed> {
+    let query = EpochQuery {
         partition: body.i32()?,
-        known_epoch: body.i32()?,
+        current_epoch: body.i32()?,
         epoch: body.i32()?,
     };
-    Ok(wanted)
+    Ok(query)
 }
 
 pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
@@ -32,18 +33,18 @@ pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut 
     let topics = body.structs(|body| Ok((Named::read(body, false)?, body.structs(read)?)))?;
     body.tags()?;
     let all = topics.iter().flat_map(|(topic, partitions)| {
-        let of_topic = |wanted: &Wanted| find(context, topic, *wanted);
+        let of_topic = |query: &EpochQuery| end_of_epoch(context, topic, *query);
         partitions.iter().map(of_topic).collect::<Vec<_>>()
     });
     let mut found = join_all(all).await.into_iter();
     reply.i32(0);
     reply.structs(&topics, |reply, (topic, partitions)| {
         topic.write(reply);
-        reply.structs(partitions, |reply, wanted| {
+        reply.structs(partitions, |reply, query| {
             let found = found.next().unwrap_or(Err(KafkaError::UnknownServerError));
             let (epoch, end) = found.ok().flatten().map_or((-1, -1), |it| (it.0.0, it.1.0));
             reply.i16(code(&found));
-            reply.i32(wanted.partition);
+            reply.i32(query.partition);
             reply.i32(epoch);
             reply.i64(end);
         });
@@ -52,21 +53,16 @@ pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-async fn find(context: &Context, topic: &Named, wanted: Wanted) -> Result<EpochEnd, KafkaError> {
-    let image = context.service.image();
-    let partition = u32::try_from(wanted.partition);
-    let id = TopicIdPartition {
-        topic_id: topic.find(&image)?.topic_id,
-        partition: PartitionIndex(partition.map_err(|_| KafkaError::UnknownTopicOrPartition)?),
-    };
-    let state = image.partition(id);
-    let state = state.ok_or(KafkaError::UnknownTopicOrPartition)?;
-    match wanted.known_epoch {
-        known if known == -1 || known == state.leader_epoch.0 => {}
-        known if known < state.leader_epoch.0 => return Err(KafkaError::FencedLeaderEpoch),
-        _ => return Err(KafkaError::UnknownLeaderEpoch),
-    }
+/// Only the leader responds, whatever the replica id is. Kafka makes no exception for the debugging id here.
+async fn end_of_epoch(
+    context: &Context,
+    topic: &Named,
+    query: EpochQuery,
+) -> Result<EpochEnd, KafkaError> {
+    let id = topic.partition(&context.service.image(), query.partition)?;
+    replica_in_epoch(context, id, query.current_epoch)?;
     let local = context.service.router().local();
-    let found = local.end_of_epoch(id, LeaderEpoch(wanted.epoch)).await;
-    found.map_err(|error| for_kafka_clients(&error))
+    let end = local.end_of_epoch(id, LeaderEpoch(query.epoch)).await;
+    let end = end.map_err(|error| for_kafka_clients(&error))?;
+    Ok(end.filter(|_| query.epoch != NO_EPOCH))
 }

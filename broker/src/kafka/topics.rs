@@ -1,7 +1,7 @@
 //! How requests name topics: by name, and by id since KIP-516.
 
 use trimaran_metadata::{MetadataImage, TopicImage};
-use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicName};
+use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicIdPartition, TopicName};
 
 use super::wire::{Malformed, Reader, Writer};
 
@@ -43,6 +43,21 @@ impl Named {
             }
             Self::Id(id) => image.topics.get(*id).ok_or(KafkaError::UnknownTopicId),
         }
+    }
+
+    /// Resolves a partition of this topic, if both exist.
+    pub(super) fn partition(
+        &self,
+        image: &MetadataImage,
+        index: i32,
+    ) -> Result<TopicIdPartition, KafkaError> {
+        let topic = self.find(image)?;
+        let partition = u32::try_from(index).map(PartitionIndex).ok();
+        let partition = partition.filter(|partition| topic.partition(*partition).is_some());
+        Ok(TopicIdPartition {
+            topic_id: topic.topic_id,
+            partition: partition.ok_or(KafkaError::UnknownTopicOrPartition)?,
+        })
     }
 
     /// Whether there is such a topic, with a partition for each of these numbers that one can have.

@@ -1,6 +1,7 @@
 //! What unit tests route to: partitions in memory, and images made by hand.
 
 mod images;
+mod replica_reads;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

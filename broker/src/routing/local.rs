@@ -14,10 +14,10 @@ use trimaran_data_plane::replicas::{FollowerSession, LogDirContent};
 use trimaran_records::RecordBatch;
 use trimaran_types::{LeaderEpoch, Offset, TopicIdPartition};
 
-use super::Records;
+use super::{Records, ReplicaReads};
 
 /// The partitions that this broker holds. Each call refuses what this broker does not lead.
-pub trait LocalPartitions: Send + Sync + std::fmt::Debug + 'static {
+pub trait LocalPartitions: ReplicaReads + Send + Sync + std::fmt::Debug + 'static {
     /// Appends batches; answers when they are as safe as `acks` asks, at most after `timeout`.
     ///
     /// A refusal tells by its outcome whether something may have been written.

@@ -12,6 +12,7 @@ mod local;
 mod locate;
 mod own_replicas;
 mod remote;
+mod replica_reads;
 mod retry;
 mod router;
 
@@ -19,6 +20,7 @@ pub use error::RoutingError;
 pub use local::LocalPartitions;
 pub use locate::{Location, locate};
 pub use remote::Remote;
+pub use replica_reads::ReplicaReads;
 pub use router::PartitionRouter;
 pub use trimaran_data_plane::partition::Records;
 

@@ -40,12 +40,22 @@ impl PartitionHandle {
     /// `OFFSET_OUT_OF_RANGE` with the log's bounds; `NOT_LEADER_OR_FOLLOWER`, also
     /// when the leadership ends while the read waits; `KAFKA_STORAGE_ERROR`.
     pub async fn read(&self, query: &ReadQuery) -> Result<Records, PartitionError> {
+        self.read_as(PartitionRole::Leader, query).await
+    }
+
+    /// Reads as [`Self::read`] does, and fails with `NOT_LEADER_OR_FOLLOWER` unless the replica has `role`
+    /// throughout.
+    pub(crate) async fn read_as(
+        &self,
+        role: PartitionRole,
+        query: &ReadQuery,
+    ) -> Result<Records, PartitionError> {
         let wait = Duration::from_millis(query.wait_ms.min(LONG_POLL_MS_MAX));
         let deadline = Instant::now() + wait;
         let mut watch = self.watch();
         loop {
             let status = *watch.borrow_and_update();
-            let leader_epoch = self.check_readable(&status, query.offset)?;
+            let leader_epoch = self.check_readable(role, &status, query.offset)?;
             let end = status.end_for(query.isolation);
             let bytes = self.read_below(query, end, &status).await?;
             let bytes_end = end_of(&bytes);
@@ -91,11 +101,12 @@ impl PartitionHandle {
 
     fn check_readable(
         &self,
+        role: PartitionRole,
         status: &PartitionStatus,
         offset: Offset,
     ) -> Result<LeaderEpoch, PartitionError> {
         let leader_epoch = match (status.role, status.leader_epoch) {
-            (PartitionRole::Leader, Some(epoch)) => epoch,
+            (current, Some(epoch)) if current == role => epoch,
             (PartitionRole::Failed, _) => {
                 return Err(not_serving(self.name(), KafkaError::KafkaStorageError));
             }
@@ -125,7 +136,7 @@ impl PartitionHandle {
             return Ok(Bytes::new());
         }
         let (from, bytes_max) = (query.offset, query.bytes_max.min(READ_BYTES_MAX));
-        self.read_as_leader(status, move |log| log.read(from, end, bytes_max))
+        self.read_in_epoch(status, move |log| log.read(from, end, bytes_max))
             .await
     }
 
@@ -141,7 +152,7 @@ impl PartitionHandle {
         };
         let from = query.offset;
         let found = self
-            .read_as_leader(status, move |log| log.aborted_transactions(from, end))
+            .read_in_epoch(status, move |log| log.aborted_transactions(from, end))
             .await?;
         let aborted = found.into_iter().map(|it| Aborted {
             producer: it.producer,
@@ -151,16 +162,23 @@ impl PartitionHandle {
         Ok(aborted.collect())
     }
 
-    /// Reads while this broker leads as `status` says.
-    async fn read_as_leader<T: Send + 'static>(
+    /// Runs `read`, and discards its result if the replica's role or leader epoch no longer matches `status`.
+    async fn read_in_epoch<T: Send + 'static>(
         &self,
         status: &PartitionStatus,
         read: impl Fn(&LogReader) -> Result<T, ReadError> + Send + 'static,
     ) -> Result<T, PartitionError> {
         let found = self.read_log(read).await?;
-        // A log is truncated only after its role was shown to have changed: what was read until then is of the
-        // history that the high watermark is of.
-        if Some(self.leading()?) != status.leader_epoch {
+        // A leader's log is truncated only after its new role is published. A follower truncates committed records
+        // only after an unclean election, and publishes its lower high watermark before it appends again. In both
+        // cases an unchanged status proves that the records belong to the history that `status` describes.
+        let now = self.status();
+        if now.role == PartitionRole::Failed {
+            return Err(not_serving(self.name(), KafkaError::KafkaStorageError));
+        }
+        if (now.role, now.leader_epoch) != (status.role, status.leader_epoch)
+            || now.high_watermark < status.high_watermark
+        {
             return Err(not_serving(self.name(), KafkaError::NotLeaderOrFollower));
         }
         found.map_err(|error| self.not_read(error, status))

@@ -48,7 +48,7 @@ impl Replicas {
         }
     }
 
-    async fn search_failed(
+    pub(super) async fn search_failed(
         &self,
         handle: &PartitionHandle,
         before: Offset,
@@ -75,7 +75,7 @@ impl Replicas {
     }
 }
 
-fn search(
+pub(super) fn search(
     reader: &LogReader,
     wanted: TimestampQuery,
     before: Offset,

@@ -396,6 +396,7 @@ async fn end_of(cluster: &Cluster, isolation: i8) -> Result<i64> {
         .with_name(text(TOPIC).into())
         .with_partitions(vec![latest]);
     let request = ListOffsetsRequest::default()
+        .with_replica_id((-1).into())
         .with_isolation_level(isolation)
         .with_topics(vec![topic]);
     let servers = cluster.bootstrap_servers();

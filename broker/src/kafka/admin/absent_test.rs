@@ -17,14 +17,27 @@ async fn there_are_no_access_control_lists() {
     let mut client = Client::connected().await;
     let disabled = KafkaError::SecurityDisabled.code();
     for version in versions::<DescribeAclsRequest>() {
-        let all = DescribeAclsRequest::default().with_pattern_type_filter(1);
+        let all = DescribeAclsRequest::default()
+            .with_resource_type_filter(1)
+            .with_pattern_type_filter(1)
+            .with_operation(1)
+            .with_permission_type(1);
         let told = client.ask(version, &all).await;
         assert_eq!((told.error_code, told.resources.len()), (disabled, 0));
-        let creation = AclCreation::default().with_resource_pattern_type(3);
+        let creation = AclCreation::default()
+            .with_resource_type(2)
+            .with_resource_pattern_type(3)
+            .with_operation(3)
+            .with_permission_type(3);
         let request = CreateAclsRequest::default().with_creations(vec![creation]);
         let told = client.ask(version, &request).await;
         assert_eq!(told.results[0].error_code, disabled);
-        let filters = vec![DeleteAclsFilter::default().with_pattern_type_filter(3); 2];
+        let filter = DeleteAclsFilter::default()
+            .with_resource_type_filter(1)
+            .with_pattern_type_filter(3)
+            .with_operation(1)
+            .with_permission_type(1);
+        let filters = vec![filter; 2];
         let request = DeleteAclsRequest::default().with_filters(filters);
         let told = client.ask(version, &request).await;
         assert_eq!(told.filter_results[1].error_code, disabled);

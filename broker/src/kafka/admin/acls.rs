@@ -12,11 +12,14 @@ fn refuse(reply: &mut Writer) {
     reply.nullable_string(Some(MESSAGE));
 }
 
-/// A list entry, or what finds some: the same fields, of which a filter may leave out the texts.
+/// Reads an ACL or an ACL filter. They have the same fields, but a filter's strings are nullable.
 fn read_entry(body: &mut Reader) -> Result<(), Malformed> {
-    let _resource = (body.i8()?, body.nullable_string()?, body.i8()?);
-    let _who = (body.nullable_string()?, body.nullable_string()?);
-    let _what = (body.i8()?, body.i8()?);
+    let (resource_type, _name, pattern_type) = (body.i8()?, body.nullable_string()?, body.i8()?);
+    let (_principal, _host) = (body.nullable_string()?, body.nullable_string()?);
+    let (operation, permission) = (body.i8()?, body.i8()?);
+    if [resource_type, pattern_type, operation, permission].contains(&0) {
+        return Err(Malformed::UnknownAclElement);
+    }
     Ok(())
 }
 

@@ -197,23 +197,23 @@ async fn records_are_deleted_up_to_an_offset_or_all_of_them() {
     let records = batch(&["a", "b", "c"]).into_bytes();
     client.ask(9, &produce(9, 0, records, -1)).await;
     for version in versions::<DeleteRecordsRequest>() {
-        let cuts = [(0, 2), (0, -1), (0, -2), (9, 0)];
-        let cuts = cuts.map(|(partition, offset)| {
-            let cut = DeleteRecordsPartition::default();
-            cut.with_partition_index(partition).with_offset(offset)
-        });
-        let topic = DeleteRecordsTopic::default()
-            .with_name(name("t"))
-            .with_partitions(cuts.to_vec());
-        let request = DeleteRecordsRequest::default().with_topics(vec![topic]);
-        let told = client.ask(version, &request).await;
-        let cuts = told.topics[0].partitions.iter();
-        let cuts: Vec<_> = cuts.map(|it| (it.low_watermark, it.error_code)).collect();
-        let (range, unknown) = (
-            KafkaError::OffsetOutOfRange.code(),
-            KafkaError::UnknownTopicOrPartition.code(),
-        );
-        assert_eq!(cuts, [(2, 0), (3, 0), (-1, range), (-1, unknown)]);
+        let unknown = KafkaError::UnknownTopicOrPartition.code();
+        for (offsets, low_watermark) in [([1, 2], 2), ([1, -1], 3)] {
+            let partitions = [(0, offsets[0]), (0, offsets[1]), (9, 0)].map(|(index, offset)| {
+                let partition = DeleteRecordsPartition::default();
+                partition.with_partition_index(index).with_offset(offset)
+            });
+            let topic = DeleteRecordsTopic::default()
+                .with_name(name("t"))
+                .with_partitions(partitions.to_vec());
+            let request = DeleteRecordsRequest::default().with_topics(vec![topic]);
+            let response = client.ask(version, &request).await;
+            let results = response.topics[0].partitions.iter();
+            let results: Vec<_> = results
+                .map(|it| (it.low_watermark, it.error_code))
+                .collect();
+            assert_eq!(results, [(low_watermark, 0), (-1, unknown)]);
+        }
     }
 }
 
@@ -228,7 +228,7 @@ async fn the_cluster_is_described_to_who_asks_for_brokers() {
         assert_eq!((first.host.as_str(), first.port), ("127.0.0.1", 201));
         if version >= 1 {
             let told = client.ask(version, &request.with_endpoint_type(2)).await;
-            let error = KafkaError::UnsupportedEndpointType.code();
+            let error = KafkaError::MismatchedEndpointType.code();
             assert_eq!((told.error_code, told.brokers.len()), (error, 0));
         }
     }
@@ -329,7 +329,10 @@ async fn leaders_that_are_preferred_need_no_election() {
 #[tokio::test]
 async fn features_are_told_and_changes_of_their_levels_checked() {
     let mut client = Client::connected().await;
-    let told = client.ask(3, &ApiVersionsRequest::default()).await;
+    let request = ApiVersionsRequest::default()
+        .with_client_software_name(text("test"))
+        .with_client_software_version(text("1"));
+    let told = client.ask(3, &request).await;
     let known = told.supported_features.iter();
     let known: Vec<_> = known
         .map(|it| (it.name.as_str(), it.min_version, it.max_version))
@@ -344,7 +347,7 @@ async fn features_are_told_and_changes_of_their_levels_checked() {
     assert_eq!(levels, [(elr, 1), ("metadata.version", 1)]);
     assert!(told.finalized_features_epoch >= 0);
 
-    let wrong = KafkaError::FeatureUpdateFailed;
+    let wrong = KafkaError::InvalidUpdateVersion;
     for version in versions::<UpdateFeaturesRequest>() {
         for (name, level, downgrades, expected) in [
             ("metadata.version", 2, false, Some(GONE)),
@@ -368,7 +371,10 @@ async fn features_are_told_and_changes_of_their_levels_checked() {
                 told.error_code, expected,
                 "{name} {level}, version {version}"
             );
-            assert_eq!(told.results.len(), usize::from(version <= 1));
+            assert_eq!(
+                told.results.len(),
+                usize::from(version <= 1 && expected == 0)
+            );
         }
     }
 }

@@ -1,5 +1,7 @@
 //! `AlterPartitionReassignments` (45): replicas move to other brokers, or are called back (KIP-455).
 
+use std::collections::BTreeSet;
+
 use futures_util::future::join_all;
 use trimaran_api::controller::{ReassignRequest, Reassignment};
 use trimaran_types::KafkaError;
@@ -28,7 +30,8 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     let mut moved = move_all(context, asked.collect()).await.into_iter();
     reply.i32(0);
     if version >= 1 {
-        reply.bool(may_change_factor);
+        // Kafka echoes the flag only if the request has a topic.
+        reply.bool(may_change_factor || topics.is_empty());
     }
     reply.i16(0);
     reply.nullable_string(None);
@@ -60,6 +63,12 @@ fn reassignment(
         .as_ref()
         .filter(|to| !may_change_factor && to.len() != now)
     {
+        // An invalid assignment takes precedence over the changed replication factor.
+        let registered = to.iter().filter(|id| image.brokers.get(**id).is_some());
+        if to.is_empty() || registered.collect::<BTreeSet<_>>().len() != to.len() {
+            let message = "the replicas must be one or more distinct, registered brokers";
+            return Err(Refused::new(KafkaError::InvalidReplicaAssignment, message));
+        }
         let message = format!(
             "{topic}-{partition} has {now} replicas and would have {}, which the request rules out",
             to.len()

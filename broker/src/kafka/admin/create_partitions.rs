@@ -1,60 +1,114 @@
 //! `CreatePartitions` (37): topics grow, each by itself.
 
+use std::collections::HashMap;
+
 use futures_util::future::join_all;
 use trimaran_api::controller::AddPartitionsRequest;
+use trimaran_metadata::MetadataImage;
 use trimaran_types::{KafkaError, TopicName};
 
 use super::partitions::brokers;
 use crate::http::add_partitions;
+use crate::kafka::metadata::find_by_name;
 use crate::kafka::{Answer, Context, Malformed, Reader, Refused, Request, Writer, told};
 
-struct Wanted {
+/// The most partitions that one request may add, over all of its topics. Kafka has the same limit.
+const NEW_PARTITIONS_MAX: usize = 10_000;
+
+struct TopicExpansion {
     topic: String,
-    /// How many it is to have.
+    /// The total number of partitions afterwards.
     count: i32,
-    /// The replicas of each new one; `None` leaves them to the cluster.
+    /// The replicas of each new partition; `None` lets the controller place them.
     assignments: Option<Vec<Vec<i32>>>,
 }
 
-fn read(body: &mut Reader) -> Result<Wanted, Malformed> {
-    let wanted = Wanted {
-        topic: body.string()?,
-        count: body.i32()?,
-        assignments: body.nullable_structs(|body| body.array(Reader::i32))?,
-    };
-    Ok(wanted)
+impl TopicExpansion {
+    /// Returns how many partitions this adds according to the image; 0 if the topic is unknown or would not grow.
+    fn new_partitions(&self, image: &MetadataImage) -> usize {
+        let count = usize::try_from(self.count).unwrap_or(0);
+        let topic = find_by_name(image, &self.topic);
+        topic.map_or(0, |topic| count.saturating_sub(topic.partition_count()))
+    }
+}
+
+fn read(body: &mut Reader, _version: i16) -> Result<(Vec<TopicExpansion>, bool), Malformed> {
+    let topics = body.structs(|body| {
+        Ok(TopicExpansion {
+            topic: body.string()?,
+            count: body.i32()?,
+            assignments: body.nullable_structs(|body| body.array(Reader::i32))?,
+        })
+    })?;
+    let _timeout_ms = body.i32()?;
+    Ok((topics, body.bool()?))
 }
 
 pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    let body = &mut request.body;
-    let topics = body.structs(read)?;
-    let _timeout_ms = body.i32()?;
-    let validate_only = body.bool()?;
-    body.tags()?;
-    let grown = join_all(topics.iter().map(|it| grow(context, it, validate_only))).await;
-    reply.i32(0);
-    reply.structs(topics.iter().zip(&grown), |reply, (wanted, grown)| {
-        let (code, message) = told(grown);
-        reply.string(&wanted.topic);
-        reply.i16(code);
-        reply.nullable_string(message);
+    let (topics, validate_only) = request.read(read)?;
+    let mut occurrences: HashMap<&str, usize> = HashMap::new();
+    let mut distinct = Vec::new();
+    for expansion in &topics {
+        let count = occurrences.entry(&expansion.topic).or_default();
+        *count += 1;
+        if *count == 1 {
+            distinct.push(expansion);
+        }
+    }
+    let is_duplicate = |it: &TopicExpansion| occurrences.get(it.topic.as_str()) > Some(&1);
+    let image = context.service.image();
+    let unique = distinct.iter().filter(|it| !is_duplicate(it));
+    let total: usize = unique.map(|it| it.new_partitions(&image)).sum();
+    let results = distinct.iter().map(|expansion| async {
+        if total > NEW_PARTITIONS_MAX {
+            let message = format!(
+                "the request adds {total} partitions, and the limit is {NEW_PARTITIONS_MAX}; split it"
+            );
+            return Err(Refused::new(KafkaError::PolicyViolation, message));
+        }
+        if is_duplicate(expansion) {
+            let message = "the request names this topic more than once";
+            return Err(Refused::new(KafkaError::InvalidRequest, message));
+        }
+        expand(context, expansion, validate_only).await
     });
+    let results = join_all(results.collect::<Vec<_>>()).await;
+    reply.i32(0);
+    reply.structs(
+        distinct.iter().zip(&results),
+        |reply, (expansion, result)| {
+            let (code, message) = told(result);
+            reply.string(&expansion.topic);
+            reply.i16(code);
+            reply.nullable_string(message);
+        },
+    );
     reply.tags();
     Ok(())
 }
 
-async fn grow(context: &Context, wanted: &Wanted, validate_only: bool) -> Result<(), Refused> {
-    let name = TopicName::new(&wanted.topic).map_err(|_| {
-        let message = format!("there is no topic '{}'", wanted.topic);
+async fn expand(
+    context: &Context,
+    expansion: &TopicExpansion,
+    validate_only: bool,
+) -> Result<(), Refused> {
+    let name = TopicName::new(&expansion.topic).map_err(|_| {
+        let message = format!("there is no topic '{}'", expansion.topic);
         Refused::new(KafkaError::UnknownTopicOrPartition, message)
     })?;
-    let assignments = wanted.assignments.as_ref().map(|assignments| {
+    let assignments = expansion.assignments.as_ref().map(|assignments| {
         let replicas = assignments.iter().map(|replicas| brokers(replicas));
         replicas.collect::<Result<_, _>>()
     });
+    let assignments = match assignments.transpose() {
+        // An unknown topic or an invalid count takes precedence over a negative broker id. The controller reports
+        // those, and otherwise rejects the empty list.
+        Err(_) if expansion.new_partitions(&context.service.image()) == 0 => Some(Vec::new()),
+        assignments => assignments?,
+    };
     let request = AddPartitionsRequest {
-        partitions: wanted.count.into(),
-        assignments: assignments.transpose()?,
+        partitions: expansion.count.into(),
+        assignments,
         validate_only,
     };
     add_partitions(&context.service, &name, &request).await?;

@@ -1,67 +1,82 @@
 //! `DeleteRecords` (21): the oldest records of partitions go (KIP-107).
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::time::Instant;
 use trimaran_types::{KafkaError, Offset};
 
 use super::partitions::find;
-use crate::kafka::{Answer, Context, Reader, Request, Writer, code, for_kafka_clients};
+use crate::coordination::kept_in;
+use crate::kafka::{Answer, Context, Malformed, Reader, Request, Writer, code, for_kafka_clients};
 
-/// Stands for the high watermark.
+/// The offset that stands for the high watermark.
 const HIGH_WATERMARK: i64 = -1;
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    let body = &mut request.body;
-    let cut = |body: &mut Reader| Ok((body.i32()?, body.i64()?));
-    let topics = body.structs(|body| Ok((body.string()?, body.structs(cut)?)))?;
+/// The first offset to keep, by topic and partition. If a request repeats a partition, its last offset counts.
+type Deletions = BTreeMap<String, BTreeMap<i32, i64>>;
+
+fn read(body: &mut Reader, _version: i16) -> Result<(Deletions, Duration), Malformed> {
+    let partition = |body: &mut Reader| Ok((body.i32()?, body.i64()?));
+    let topics = body.structs(|body| Ok((body.string()?, body.structs(partition)?)))?;
+    let mut deletions = Deletions::new();
+    for (topic, partitions) in topics.into_iter().filter(|(_, it)| !it.is_empty()) {
+        deletions.entry(topic).or_default().extend(partitions);
+    }
     let timeout = Duration::from_millis(u64::try_from(body.i32()?).unwrap_or(0));
-    body.tags()?;
-    let deadline = Instant::now() + timeout.min(context.service.request_timeout());
-    let cuts = topics.iter().flat_map(|(topic, partitions)| {
-        let of_topic = |(partition, before): &(i32, i64)| {
-            delete_before(context, topic, *partition, *before, deadline)
-        };
-        partitions.iter().map(of_topic).collect::<Vec<_>>()
-    });
-    let mut cuts = join_all(cuts).await.into_iter();
+    Ok((deletions, timeout))
+}
+
+pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+    let (deletions, timeout) = request.read(read)?;
+    let timeout = timeout.min(context.service.request_timeout());
+    let mut pending = Vec::new();
+    for (topic, partitions) in &deletions {
+        for (partition, before) in partitions {
+            pending.push(delete_before(context, topic, *partition, *before, timeout));
+        }
+    }
+    let mut results = join_all(pending).await.into_iter();
     reply.i32(0);
-    reply.structs(&topics, |reply, (topic, partitions)| {
+    reply.structs(&deletions, |reply, (topic, partitions)| {
         reply.string(topic);
-        reply.structs(partitions, |reply, (partition, _)| {
-            let cut = cuts.next().unwrap_or(Err(KafkaError::UnknownServerError));
+        reply.structs(partitions.keys(), |reply, partition| {
+            let result = results
+                .next()
+                .unwrap_or(Err(KafkaError::UnknownServerError));
             reply.i32(*partition);
-            reply.i64(cut.map_or(-1, |log_start| log_start.0));
-            reply.i16(code(&cut));
+            reply.i64(result.map_or(-1, |log_start| log_start.0));
+            reply.i16(code(&result));
         });
     });
     reply.tags();
     Ok(())
 }
 
-/// Deletes what lies before an offset; the first one that is left.
+/// Deletes the records before an offset, and returns the new log start offset.
 async fn delete_before(
     context: &Context,
     topic: &str,
     partition: i32,
     before: i64,
-    deadline: Instant,
+    timeout: Duration,
 ) -> Result<Offset, KafkaError> {
     let image = context.service.image();
     let id = find(&image, topic, partition).map_err(|it| it.error)?.id();
+    if kept_in(topic).is_some() {
+        return Err(KafkaError::InvalidTopicException);
+    }
     let local = context.service.router().local();
     let before = match before {
         HIGH_WATERMARK => {
             let offsets = local.offsets(id, None).await;
             offsets.map_err(|it| for_kafka_clients(&it))?.high_watermark
         }
-        before if before < 0 => return Err(KafkaError::OffsetOutOfRange),
+        // The partition rejects this offset as out of range, after it has checked its role and cleanup policy.
+        ..0 => Offset(i64::MAX),
         before => Offset(before),
     };
-    let timeout = deadline.saturating_duration_since(Instant::now());
-    let deleted = std::sync::Arc::clone(local)
-        .delete_records(id, before, timeout)
-        .await;
+    let deleted = Arc::clone(local).delete_records(id, before, timeout).await;
     deleted.map_err(|error| for_kafka_clients(&error))
 }

@@ -1,58 +1,53 @@
 //! `DescribeCluster` (60): the brokers, and how the cluster is called.
 
-use trimaran_metadata::BrokerRegistration;
 use trimaran_types::KafkaError;
 
-use crate::kafka::metadata::{NO_OPERATIONS, address_of, kafka_address, number};
-use crate::kafka::{Answer, Context, Malformed, Reader, Request, Writer};
+use crate::kafka::metadata::{CLUSTER_OPERATIONS, address_of, number, operations_if};
+use crate::kafka::{Answer, Context, Malformed, Reader, Refused, Request, Writer, told};
 
-/// Kafka's number of what a client can be led to (`EndpointType`): brokers, or controllers, which speak
-/// no Kafka here.
+/// Kafka's `EndpointType` codes.
 const BROKERS: i8 = 1;
+const CONTROLLERS: i8 = 2;
 
-struct Question {
-    endpoints: i8,
-    with_fenced: bool,
+struct DescribeClusterRequest {
+    include_operations: bool,
+    endpoint_type: i8,
+    include_fenced: bool,
 }
 
-fn read(body: &mut Reader, version: i16) -> Result<Question, Malformed> {
-    let _with_operations = body.bool()?;
-    let question = Question {
-        endpoints: if version >= 1 { body.i8()? } else { BROKERS },
-        with_fenced: version >= 2 && body.bool()?,
-    };
-    Ok(question)
+fn read(body: &mut Reader, version: i16) -> Result<DescribeClusterRequest, Malformed> {
+    Ok(DescribeClusterRequest {
+        include_operations: body.bool()?,
+        endpoint_type: if version >= 1 { body.i8()? } else { BROKERS },
+        include_fenced: version >= 2 && body.bool()?,
+    })
 }
 
 pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
     let version = request.version;
-    let question = request.read(read)?;
-    let is_for_brokers = question.endpoints == BROKERS;
+    let request = request.read(read)?;
+    let result = check_endpoint_type(request.endpoint_type);
     let image = context.service.image();
-    let brokers = image.brokers.iter().filter(|_| is_for_brokers);
-    let brokers = brokers.filter_map(|broker: &BrokerRegistration| {
-        let address = if question.with_fenced {
-            address_of(broker)
-        } else {
-            kafka_address(broker)
-        };
-        Some((broker, address?))
-    });
-    let brokers: Vec<_> = brokers.collect();
+    let brokers = image.brokers.iter();
+    let brokers = brokers.filter(|it| result.is_ok() && (request.include_fenced || !it.fenced));
+    let brokers: Vec<_> = brokers
+        .filter_map(|it| Some((it, address_of(it)?)))
+        .collect();
+    let (code, message) = told(&result);
     reply.i32(0);
-    if is_for_brokers {
-        reply.i16(0);
-        reply.nullable_string(None);
-    } else {
-        reply.i16(KafkaError::UnsupportedEndpointType.code());
-        reply.nullable_string(Some("controllers are reached over HTTP; ask for brokers"));
-    }
+    reply.i16(code);
+    reply.nullable_string(message);
     if version >= 1 {
         reply.i8(BROKERS);
     }
-    reply.string(&context.service.cluster_id().to_string());
-    // Any broker passes on what is for the controllers.
-    reply.i32(number(context.service.broker_id()));
+    match result {
+        Ok(()) => reply.string(&context.service.cluster_id().to_string()),
+        Err(_) => reply.string(""),
+    }
+    // Every broker forwards requests to the controllers, so this one names itself if it is listed.
+    let own_id = context.service.broker_id();
+    let is_listed = brokers.iter().any(|(it, _)| it.broker_id == own_id);
+    reply.i32(if is_listed { number(own_id) } else { -1 });
     reply.structs(brokers, |reply, (broker, (host, port))| {
         reply.i32(number(broker.broker_id));
         reply.string(host);
@@ -62,7 +57,22 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
             reply.bool(broker.fenced);
         }
     });
-    reply.i32(NO_OPERATIONS);
+    let include_operations = request.include_operations && result.is_ok();
+    reply.i32(operations_if(include_operations, CLUSTER_OPERATIONS));
     reply.tags();
     Ok(())
+}
+
+fn check_endpoint_type(endpoint_type: i8) -> Result<(), Refused> {
+    match endpoint_type {
+        BROKERS => Ok(()),
+        CONTROLLERS => Err(Refused::new(
+            KafkaError::MismatchedEndpointType,
+            "this is a broker, and controllers do not serve the Kafka protocol; use bootstrap.servers",
+        )),
+        _ => Err(Refused::new(
+            KafkaError::UnsupportedEndpointType,
+            format!("unknown endpoint type {endpoint_type}; use 1 for brokers"),
+        )),
+    }
 }

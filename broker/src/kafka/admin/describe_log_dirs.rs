@@ -51,7 +51,7 @@ fn by_topic<'a>(
         wanted.is_none_or(|wanted| wanted.contains(&(name, number)))
     };
     let mut topics: BTreeMap<&str, Vec<&ReplicaInDir>> = BTreeMap::new();
-    for replica in &dir.replicas {
+    for replica in dir.replicas.iter().filter(|_| !dir.has_failed) {
         let topic = image.topics.get(replica.partition.topic_id);
         let name = topic.map(|topic| topic.name.as_str());
         if let Some(name) = name.filter(|name| is_wanted(name, replica)) {
@@ -70,7 +70,8 @@ fn write(
     let size = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
     let failure = dir.has_failed.then_some(KafkaError::KafkaStorageError);
     reply.i16(failure.map_or(0, KafkaError::code));
-    reply.string(&dir.path.to_string_lossy());
+    let path = std::path::absolute(&dir.path);
+    reply.string(&path.as_ref().unwrap_or(&dir.path).to_string_lossy());
     reply.structs(topics, |reply, (name, replicas)| {
         reply.string(name);
         reply.structs(replicas, |reply, replica| {
@@ -82,7 +83,8 @@ fn write(
         });
     });
     if version >= 4 {
-        reply.i64(dir.space.map_or(-1, |(total, _)| size(total)));
-        reply.i64(dir.space.map_or(-1, |(_, free)| size(free)));
+        let space = dir.space.filter(|_| !dir.has_failed);
+        reply.i64(space.map_or(-1, |(total, _)| size(total)));
+        reply.i64(space.map_or(-1, |(_, free)| size(free)));
     }
 }

@@ -34,13 +34,21 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     let (version, body) = (request.version, &mut request.body);
     let topics = body.structs(|body| Ok((body.string()?, body.structs(Reader::i32)?)))?;
     body.tags()?;
-    let quorum = quorum(context).await;
+    // Kafka rejects every partition unless the request names exactly the metadata partition.
+    let is_valid =
+        matches!(&topics[..], [(topic, indexes)] if topic == METADATA_TOPIC && indexes == &[0]);
+    let quorum = if is_valid {
+        quorum(context).await.map(Some)
+    } else {
+        Ok(None)
+    };
     let (code, message) = told(&quorum);
     reply.i16(code);
     if version >= 2 {
         reply.nullable_string(message);
     }
-    let quorum = quorum.as_ref().ok();
+    let topics = if quorum.is_ok() { topics } else { Vec::new() };
+    let quorum = quorum.as_ref().ok().and_then(Option::as_ref);
     write_topics(reply, version, &topics, quorum);
     if version >= 2 {
         let voters = quorum.map_or(&[][..], |quorum| &quorum.status.voters);
@@ -108,20 +116,20 @@ fn write_topics(reply: &mut Writer, version: i16, topics: &OfTopics<i32>, quorum
     reply.structs(topics, |reply, (topic, partitions)| {
         reply.string(topic);
         reply.structs(partitions, |reply, partition| {
-            let is_known = topic == METADATA_TOPIC && *partition == 0;
             let unknown = KafkaError::UnknownTopicOrPartition.code();
-            let quorum = quorum.filter(|_| is_known);
             reply.i32(*partition);
-            reply.i16(if is_known { 0 } else { unknown });
+            reply.i16(quorum.map_or(unknown, |_| 0));
             if version >= 2 {
-                reply.nullable_string(None);
+                let message = "request only partition 0 of __cluster_metadata";
+                reply.nullable_string(quorum.is_none().then_some(message));
             }
             let status = quorum.map(|quorum| &quorum.status);
-            let leader = status.and_then(|status| status.leader_id);
-            let epoch = status.map_or(-1, |status| index(status.leader_epoch));
-            reply.i32(leader.map_or(-1, |id| i32::try_from(id.0).unwrap_or(i32::MAX)));
+            let leader = status.map(|status| status.leader_id);
+            let leader = leader.map(|id| id.and_then(|id| i32::try_from(id.0).ok()).unwrap_or(-1));
+            let epoch = status.map_or(0, |status| index(status.leader_epoch));
+            reply.i32(leader.unwrap_or(0));
             reply.i32(i32::try_from(epoch).unwrap_or(i32::MAX));
-            reply.i64(status.map_or(-1, |status| index(status.high_watermark)));
+            reply.i64(status.map_or(0, |status| index(status.high_watermark)));
             let voters = quorum.map_or(&[][..], |quorum| &quorum.voters);
             let observers = quorum.map_or(&[][..], |quorum| &quorum.observers);
             reply.structs(voters, |reply, copy| write_copy(reply, version, copy));

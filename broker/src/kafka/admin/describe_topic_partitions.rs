@@ -2,17 +2,18 @@
 //! lead though they are not in sync (KIP-966).
 
 use std::collections::BTreeSet;
-use std::ops::Bound;
 
 use trimaran_metadata::{MetadataImage, PartitionState, TopicImage};
-use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicName};
+use trimaran_types::{KafkaError, PartitionIndex};
 use uuid::Uuid;
 
 use super::partitions::write_brokers;
 use crate::coordination::kept_in;
-use crate::kafka::metadata::{NO_OPERATIONS, kafka_address, number};
+use crate::kafka::metadata::{
+    TOPIC_OPERATIONS, find_by_name, is_reachable, number, offline_replicas, operations_if,
+};
 use crate::kafka::topics::index_number;
-use crate::kafka::{Answer, Context, Malformed, Reader, Request, Writer};
+use crate::kafka::{Answer, Context, Malformed, Reader, Request, Writer, code};
 
 /// Most partitions of one answer (`max.request.partition.size.limit`).
 const PARTITIONS_MAX: usize = 2_000;
@@ -24,18 +25,27 @@ struct Cursor {
     partition: i32,
 }
 
-struct Question {
-    /// None asks for all.
-    topics: BTreeSet<String>,
+struct PageRequest {
+    /// An empty list requests all topics.
+    topics: Vec<String>,
     partitions_max: usize,
-    from: Option<Cursor>,
+    cursor: Option<Cursor>,
 }
 
-fn read(body: &mut Reader) -> Result<Question, Malformed> {
+impl PageRequest {
+    /// A cursor must have a valid partition index, and its topic must be one of those requested.
+    fn has_valid_cursor(&self) -> bool {
+        self.cursor.as_ref().is_none_or(|cursor| {
+            cursor.partition >= 0 && (self.topics.is_empty() || self.topics.contains(&cursor.topic))
+        })
+    }
+}
+
+fn read(body: &mut Reader, _version: i16) -> Result<PageRequest, Malformed> {
     let topics = body.structs(Reader::string)?;
     let partitions_max = usize::try_from(body.i32()?).unwrap_or(0);
-    // A structure that may be absent begins with -1 or 1.
-    let from = if body.i8()? < 0 {
+    // A nullable structure begins with -1 or 1.
+    let cursor = if body.i8()? < 0 {
         None
     } else {
         let cursor = Cursor {
@@ -45,27 +55,35 @@ fn read(body: &mut Reader) -> Result<Question, Malformed> {
         body.tags()?;
         Some(cursor)
     };
-    body.tags()?;
-    Ok(Question {
-        topics: topics.into_iter().collect(),
+    Ok(PageRequest {
+        topics,
         partitions_max: partitions_max.clamp(1, PARTITIONS_MAX),
-        from,
+        cursor,
     })
 }
 
-/// A topic with those of its partitions that stand on this page.
-struct Told<'a> {
-    name: String,
-    topic: Option<&'a TopicImage>,
+/// A topic and those of its partitions that are on this page.
+struct TopicPage<'a> {
+    name: &'a str,
+    topic: Result<&'a TopicImage, KafkaError>,
     partitions: Vec<(PartitionIndex, &'a PartitionState)>,
 }
 
 pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    let question = read(&mut request.body)?;
+    let request = request.read(read)?;
     let image = context.service.image();
-    let (page, next) = page(&image, question);
+    let (page, next) = if request.has_valid_cursor() {
+        page(&image, &request)
+    } else {
+        let rejected = request.topics.iter().map(|name| TopicPage {
+            name,
+            topic: Err(KafkaError::InvalidRequest),
+            partitions: Vec::new(),
+        });
+        (rejected.collect(), None)
+    };
     reply.i32(0);
-    reply.structs(&page, |reply, told| write(reply, &image, told));
+    reply.structs(&page, |reply, topic| write_topic(reply, &image, topic));
     match next {
         None => reply.i8(-1),
         Some(next) => {
@@ -79,54 +97,58 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-/// The partitions from the cursor on, by topic and number, and where the next page begins.
-fn page(image: &MetadataImage, question: Question) -> (Vec<Told<'_>>, Option<Cursor>) {
-    let Question { topics, from, .. } = question;
-    let names = if topics.is_empty() {
-        image.topics.iter().map(|it| it.name.to_string()).collect()
+/// Returns the partitions from the cursor on, ordered by topic and index, and the cursor of the next page.
+fn page<'a>(
+    image: &'a MetadataImage,
+    request: &'a PageRequest,
+) -> (Vec<TopicPage<'a>>, Option<Cursor>) {
+    let names: BTreeSet<&str> = if request.topics.is_empty() {
+        image.topics.iter().map(|it| it.name.as_str()).collect()
     } else {
-        topics
+        request.topics.iter().map(String::as_str).collect()
     };
-    let first = from.as_ref().map_or("", |from| from.topic.as_str());
-    let (mut page, mut left) = (Vec::new(), question.partitions_max);
-    for name in names.range::<str, _>((Bound::Included(first), Bound::Unbounded)) {
-        let topic = TopicName::new(name).ok();
-        let topic = topic.and_then(|name| image.topics.by_name(&name));
-        let from = from.as_ref().filter(|from| from.topic == *name);
-        let start = from.map_or(0, |from| usize::try_from(from.partition).unwrap_or(0));
-        let partitions = topic.into_iter().flat_map(TopicImage::partitions);
-        let mut partitions = partitions.skip(start).peekable();
-        if left == 0 {
-            let partition = i32::try_from(start).unwrap_or(i32::MAX);
-            let topic = name.clone();
-            return (page, Some(Cursor { topic, partition }));
+    let cursor = request.cursor.as_ref();
+    let first = cursor.map_or("", |cursor| cursor.topic.as_str());
+    let (mut page, mut remaining) = (Vec::new(), request.partitions_max);
+    for &name in names.range(first..) {
+        let cursor_at = |partition| {
+            let topic = name.to_owned();
+            Some(Cursor { topic, partition })
+        };
+        if remaining == 0 {
+            return (page, cursor_at(0));
         }
-        let told: Vec<_> = partitions.by_ref().take(left).collect();
-        left -= told.len();
-        let next = partitions.peek().map(|(next, _)| index_number(*next));
-        page.push(Told {
-            name: name.clone(),
+        let topic = find_by_name(image, name);
+        let cursor = cursor.filter(|cursor| cursor.topic == name);
+        let start = cursor.map_or(0, |cursor| usize::try_from(cursor.partition).unwrap_or(0));
+        let mut rest = topic
+            .into_iter()
+            .flat_map(TopicImage::partitions)
+            .skip(start);
+        let partitions: Vec<_> = rest.by_ref().take(remaining).collect();
+        remaining -= partitions.len();
+        page.push(TopicPage {
+            name,
             topic,
-            partitions: told,
+            partitions,
         });
-        if let Some(partition) = next {
-            let topic = name.clone();
-            return (page, Some(Cursor { topic, partition }));
+        if let Some((next, _)) = rest.next() {
+            return (page, cursor_at(index_number(next)));
         }
     }
     (page, None)
 }
 
-fn write(reply: &mut Writer, image: &MetadataImage, told: &Told<'_>) {
-    let unknown = KafkaError::UnknownTopicOrPartition.code();
-    reply.i16(told.topic.map_or(unknown, |_| 0));
-    reply.nullable_string(Some(&told.name));
-    reply.uuid(told.topic.map_or(Uuid::nil(), |it| it.topic_id.as_uuid()));
-    reply.bool(kept_in(&told.name).is_some());
-    reply.structs(&told.partitions, |reply, (index, state)| {
+fn write_topic(reply: &mut Writer, image: &MetadataImage, page: &TopicPage<'_>) {
+    let is_valid_request = page.topic.err() != Some(KafkaError::InvalidRequest);
+    reply.i16(code(&page.topic));
+    reply.nullable_string(Some(page.name));
+    reply.uuid(page.topic.map_or(Uuid::nil(), |it| it.topic_id.as_uuid()));
+    reply.bool(is_valid_request && kept_in(page.name).is_some());
+    reply.structs(&page.partitions, |reply, (index, state)| {
         write_partition(reply, image, *index, state);
     });
-    reply.i32(NO_OPERATIONS);
+    reply.i32(operations_if(is_valid_request, TOPIC_OPERATIONS));
 }
 
 fn write_partition(
@@ -135,9 +157,9 @@ fn write_partition(
     index: PartitionIndex,
     state: &PartitionState,
 ) {
-    let is_reachable = |id: &BrokerId| image.brokers.get(*id).and_then(kafka_address).is_some();
-    let leader = state.leader.filter(is_reachable);
-    reply.i16(leader.map_or(KafkaError::LeaderNotAvailable.code(), |_| 0));
+    let leader = state.leader.filter(|id| is_reachable(image, *id));
+    // Unlike in Metadata, a missing leader is not an error here.
+    reply.i16(0);
     reply.i32(index_number(index));
     reply.i32(leader.map_or(-1, number));
     reply.i32(state.leader_epoch.0);
@@ -145,7 +167,5 @@ fn write_partition(
     write_brokers(reply, &state.isr);
     write_brokers(reply, &state.eligible_leader_replicas);
     write_brokers(reply, &state.last_known_eligible);
-    let offline = state.replicas.iter().copied();
-    let offline: Vec<BrokerId> = offline.filter(|id| !is_reachable(id)).collect();
-    write_brokers(reply, &offline);
+    write_brokers(reply, &offline_replicas(image, state));
 }

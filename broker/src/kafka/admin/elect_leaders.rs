@@ -1,26 +1,26 @@
 //! `ElectLeaders` (43): the preferred replicas lead again where they can (KIP-183), or partitions without a leader
 //! go on with whoever has most (KIP-460).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use trimaran_api::controller::{ElectLeadersRequest, ElectionType};
 use trimaran_metadata::{MetadataImage, PartitionState};
 use trimaran_types::{KafkaError, TopicIdPartition};
 
-use super::partitions::{Found, find};
+use super::partitions::{Found, OfTopics, find};
 use crate::http::elect_leaders;
 use crate::kafka::topics::index_number;
 use crate::kafka::{Answer, Context, Malformed, Reader, Refused, Request, Writer, told};
 
-struct Question {
+struct ElectionRequest {
     /// `None` for one that does not exist.
     election: Option<ElectionType>,
     /// `None` asks for all.
     partitions: Option<Vec<(String, Vec<i32>)>>,
 }
 
-fn read(body: &mut Reader, version: i16) -> Result<Question, Malformed> {
-    let question = Question {
+fn read(body: &mut Reader, version: i16) -> Result<ElectionRequest, Malformed> {
+    let request = ElectionRequest {
         // Kafka's numbers (`ElectionType`).
         election: match if version >= 1 { body.i8()? } else { 0 } {
             0 => Some(ElectionType::Preferred),
@@ -30,22 +30,27 @@ fn read(body: &mut Reader, version: i16) -> Result<Question, Malformed> {
         partitions: body.nullable_structs(|body| Ok((body.string()?, body.array(Reader::i32)?)))?,
     };
     let _timeout_ms = body.i32()?;
-    Ok(question)
+    Ok(request)
 }
 
-/// What became of each partition, by topic.
-type Results = BTreeMap<String, Vec<(i32, Result<(), Refused>)>>;
+/// The outcome for each partition, in the order of the request.
+type Results = OfTopics<(i32, Result<(), Refused>)>;
 
 pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
     let version = request.version;
-    let question = request.read(read)?;
-    let elected = elect(context, &question).await;
-    let results = elected
-        .as_ref()
-        .map_or_else(|_| Results::new(), Clone::clone);
+    let request = request.read(read)?;
+    let (error, results) = match elect(context, &request).await {
+        Ok(results) => (0, results),
+        // Version 0 has no top-level error code, so every partition carries the error too.
+        Err(error) => {
+            let requested = request.partitions.as_deref().unwrap_or_default();
+            let results = map_partitions(requested, |_, _| Err(error.clone()));
+            (error.error.code(), results)
+        }
+    };
     reply.i32(0);
     if version >= 1 {
-        reply.i16(told(&elected).0);
+        reply.i16(error);
     }
     reply.structs(results, |reply, (topic, partitions)| {
         reply.string(&topic);
@@ -60,44 +65,44 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-async fn elect(context: &Context, question: &Question) -> Result<Results, Refused> {
-    let Some(election) = question.election else {
+async fn elect(context: &Context, request: &ElectionRequest) -> Result<Results, Refused> {
+    if request.partitions.as_ref().is_some_and(Vec::is_empty) {
+        return Ok(Results::new());
+    }
+    let Some(election) = request.election else {
         let message = "elections are preferred (0) or unclean (1)";
         return Err(Refused::new(KafkaError::InvalidRequest, message));
     };
-    let image = context.service.image();
-    let asked = match &question.partitions {
-        Some(partitions) => partitions.clone(),
-        None => in_need(&image, election),
-    };
-    let mut results = Results::new();
-    let mut wanted = BTreeSet::new();
-    for (topic, partition) in each(&asked) {
-        let needed = find(&image, topic, partition);
-        let needed = needed.and_then(|found| check_needed(election, &found));
-        match needed {
-            Ok(id) => drop(wanted.insert(id)),
-            Err(refused) => add(&mut results, topic, partition, Err(refused)),
-        }
-    }
-    if !wanted.is_empty() {
+    let before = context.service.image();
+    let requested = request.partitions.clone();
+    let requested = requested.unwrap_or_else(|| in_need(&before, election));
+    let candidate = |topic: &str, index| check_needed(election, &find(&before, topic, index)?);
+    let candidates = each(&requested).filter_map(|(topic, index)| candidate(topic, index).ok());
+    let candidates: BTreeSet<TopicIdPartition> = candidates.collect();
+    if !candidates.is_empty() {
         let request = ElectLeadersRequest {
-            partitions: Some(wanted.iter().copied().collect()),
+            partitions: Some(candidates.into_iter().collect()),
             election_type: election,
             validate_only: false,
         };
         elect_leaders(&context.service, &request).await?;
     }
-    let image = context.service.image();
-    for (topic, partition) in each(&asked) {
-        let Ok(found) = find(&image, topic, partition) else {
-            continue;
-        };
-        if wanted.contains(&found.id()) {
-            add(&mut results, topic, partition, outcome(election, &found));
-        }
-    }
-    Ok(results)
+    let after = context.service.image();
+    Ok(map_partitions(&requested, |topic, index| {
+        candidate(topic, index)?;
+        outcome(election, &find(&after, topic, index)?)
+    }))
+}
+
+fn map_partitions(
+    topics: &[(String, Vec<i32>)],
+    result_of: impl Fn(&str, i32) -> Result<(), Refused>,
+) -> Results {
+    let results = topics.iter().map(|(topic, indexes)| {
+        let partitions = indexes.iter().map(|it| (*it, result_of(topic, *it)));
+        (topic.clone(), partitions.collect())
+    });
+    results.collect()
 }
 
 /// Whether the leader is there that was asked for.
@@ -147,11 +152,6 @@ fn each(topics: &[(String, Vec<i32>)]) -> impl Iterator<Item = (&str, i32)> {
         let partitions = partitions.iter();
         partitions.map(|partition| (topic.as_str(), *partition))
     })
-}
-
-fn add(results: &mut Results, topic: &str, partition: i32, elected: Result<(), Refused>) {
-    let of_topic = results.entry(topic.to_owned()).or_default();
-    of_topic.push((partition, elected));
 }
 
 /// The partitions that an election can change.

@@ -8,13 +8,15 @@ use crate::http::change_features;
 use crate::kafka::features::{Feature, features};
 use crate::kafka::{Answer, Context, Malformed, Reader, Refused, Request, Writer, told};
 
-/// Kafka's number of an update that may only go up (`FeatureUpdate.UpgradeType`); the others go down.
+/// Kafka's `FeatureUpdate.UpgradeType` codes.
 const UPGRADE: i8 = 1;
+const SAFE_DOWNGRADE: i8 = 2;
+const UNSAFE_DOWNGRADE: i8 = 3;
 
 struct Update {
     feature: String,
     level: i16,
-    is_downgrade: bool,
+    upgrade_type: i8,
 }
 
 struct Question {
@@ -28,9 +30,10 @@ fn read(body: &mut Reader, version: i16) -> Result<Question, Malformed> {
         Ok(Update {
             feature: body.string()?,
             level: body.i16()?,
-            is_downgrade: match version {
-                0 => body.bool()?,
-                _ => body.i8()? != UPGRADE,
+            upgrade_type: match version {
+                0 if body.bool()? => SAFE_DOWNGRADE,
+                0 => UPGRADE,
+                _ => body.i8()?,
             },
         })
     })?;
@@ -50,8 +53,9 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     reply.i16(code);
     reply.nullable_string(message);
     if version <= 1 {
-        // All are updated or none, so each has the answer of all.
-        reply.structs(&question.updates, |reply, update| {
+        // The update is atomic, so a failure is reported only at the top level.
+        let succeeded = updated.as_ref().map_or(&[][..], |()| &question.updates);
+        reply.structs(succeeded, |reply, update| {
             reply.string(&update.feature);
             reply.i16(code);
             reply.nullable_string(message);
@@ -67,30 +71,41 @@ async fn update(context: &Context, question: &Question) -> Result<(), Refused> {
         check(&known, update)?;
     }
     let is_level = |update: &&Update| update.feature == MetadataVersion::FEATURE;
-    let Some(update) = question.updates.iter().find(is_level) else {
+    let Some(update) = question.updates.iter().rfind(is_level) else {
         return Ok(());
     };
     let level = u16::try_from(update.level).map_err(|_| no_level(update))?;
     let request = UpdateFeaturesRequest {
         metadata_version: Some(MetadataVersion(level)),
-        allow_downgrade: update.is_downgrade,
+        allow_downgrade: update.upgrade_type != UPGRADE,
         validate_only: question.validate_only,
     };
-    change_features(&context.service, &request).await?;
-    Ok(())
+    let result = change_features(&context.service, &request).await;
+    match result.map_err(Refused::from) {
+        Ok(_) => Ok(()),
+        // The HTTP API uses a different error for a level that the cluster cannot take.
+        Err(error) if error.error == KafkaError::FeatureUpdateFailed => Err(refused(error.message)),
+        Err(error) => Err(error),
+    }
 }
 
 /// What this broker can tell; the controllers know the levels of all nodes.
 fn check(known: &[Feature], update: &Update) -> Result<(), Refused> {
+    if ![UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE].contains(&update.upgrade_type) {
+        return Err(refused(format!(
+            "unknown upgrade type {}; use 1 (upgrade), 2 (safe downgrade) or 3 (unsafe downgrade)",
+            update.upgrade_type
+        )));
+    }
     let Some(feature) = known.iter().find(|known| known.name == update.feature) else {
         let names: Vec<&str> = known.iter().map(|known| known.name).collect();
         let shown: String = update.feature.chars().take(64).collect();
         return Err(refused(format!(
             "there is no feature '{shown}' here, only {}",
-            names.join(" and ")
+            names.join(", ")
         )));
     };
-    if update.is_downgrade && i32::from(update.level) > i32::from(feature.level) {
+    if update.upgrade_type != UPGRADE && i32::from(update.level) > i32::from(feature.level) {
         return Err(refused(format!(
             "{} is at {}, so {} would be no downgrade",
             feature.name, feature.level, update.level
@@ -111,5 +126,5 @@ fn no_level(update: &Update) -> Refused {
 }
 
 fn refused(message: String) -> Refused {
-    Refused::new(KafkaError::FeatureUpdateFailed, message)
+    Refused::new(KafkaError::InvalidUpdateVersion, message)
 }

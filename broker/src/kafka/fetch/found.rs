@@ -43,11 +43,11 @@ impl Found {
         from: ReadQuery,
     ) -> Result<Self, PartitionError> {
         let local = context.service.router().local();
-        let mut found = Self::without_records(local.read(id, from.clone()).await?);
+        let mut found = Self::without_records(local.read_replica(id, from.clone()).await?);
         found.take_bytes();
         while let Some(next) = found.next(&from) {
             let bytes_max = next.bytes_max;
-            match local.read(id, next).await {
+            match local.read_replica(id, next).await {
                 Ok(more) if found.is_joined_by(&more, bytes_max) => found.add(more),
                 // Whatever it is, the client hears it when it asks from there on.
                 _ => break,
@@ -76,12 +76,12 @@ impl Found {
     /// No records, and where the log begins and ends as far as this broker knows, which is what a read tells, too.
     /// An answer may have it of hundreds of partitions, and the controllers may be away.
     pub(super) fn bounds(context: &Context, id: TopicIdPartition) -> Result<Self, PartitionError> {
-        let told = context.service.router().local().own_offsets(id)?;
+        let offsets = context.service.router().local().replica_state(id)?.offsets;
         Ok(Self::without_records(Records {
-            high_watermark: told.high_watermark,
-            last_stable: told.end_for(Isolation::ReadCommitted),
-            log_start: told.log_start,
-            leader_epoch: told.leader_epoch,
+            high_watermark: offsets.high_watermark,
+            last_stable: offsets.end_for(Isolation::ReadCommitted),
+            log_start: offsets.log_start,
+            leader_epoch: offsets.leader_epoch,
             ..Self::NOTHING.bounds
         }))
     }

@@ -15,7 +15,7 @@ use super::found::Found;
 use crate::kafka::topics::Named;
 
 /// Memory of a partition, with the room that a map leaves free beside it.
-const PARTITION_BYTES: usize = 128;
+const PARTITION_BYTES: usize = 144;
 /// The same of a topic without its name: mostly the smallest map.
 const TOPIC_BYTES: usize = 1024;
 
@@ -25,8 +25,8 @@ pub(in crate::kafka) struct Session {
     id: i32,
     /// That of the next fetch.
     epoch: i32,
-    /// That of all its fetches: another one may name topics in another way.
-    version: i16,
+    /// Whether its fetches identify topics by id, which cannot change during a session.
+    uses_topic_ids: bool,
     topics: BTreeMap<Named, BTreeMap<i32, Wanted>>,
     /// The last partition that had records in an answer. The next answer begins behind it, so that full answers
     /// starve no partition.
@@ -42,31 +42,45 @@ struct Wanted {
 }
 
 impl Session {
-    /// The session that there is with this fetch, which names all of its partitions afterwards. None where the
-    /// client wants none, or there is no memory for a new one.
+    /// Returns the session that `fetch` uses, taken out of `kept`, and fills `fetch` with all of its partitions.
+    /// Returns `None` if the client uses no session, the session became empty, or there is no memory for a new one.
     ///
     /// # Errors
-    /// The fetch goes on with a session that is not the `kept` one, or not in its order, or that outgrows the memory.
+    /// The session is unknown or outgrows the memory. Or the epoch or the form of topics is wrong, which leaves the
+    /// session in `kept`.
     pub(super) fn after(
-        kept: Option<Self>,
+        kept: &mut Option<Self>,
         fetch: &mut Fetch,
         budget: &Arc<ByteBudget>,
     ) -> Result<Option<Self>, KafkaError> {
+        let uses_topic_ids = fetch.version >= 13;
         match fetch.session {
-            SessionStep::Without => Ok(None),
+            SessionStep::Without { closes } => {
+                kept.take_if(|session| session.id == closes);
+                Ok(None)
+            }
             SessionStep::Begins => {
-                drop(kept);
-                let mut session = Self::new(fetch.version, budget.share());
+                *kept = None;
+                let mut session = Self::new(uses_topic_ids, budget.share());
                 Ok(session.take_in(fetch).then_some(session))
             }
             SessionStep::GoesOn { id, epoch } => {
-                let session = kept.filter(|it| it.id == id && it.version == fetch.version);
-                let mut session = session.ok_or(KafkaError::FetchSessionIdNotFound)?;
-                if epoch != session.epoch {
-                    return Err(KafkaError::InvalidFetchSessionEpoch);
+                match kept.as_ref().filter(|session| session.id == id) {
+                    None => return Err(KafkaError::FetchSessionIdNotFound),
+                    Some(session) if session.epoch != epoch => {
+                        return Err(KafkaError::InvalidFetchSessionEpoch);
+                    }
+                    Some(session) if session.uses_topic_ids != uses_topic_ids => {
+                        return Err(KafkaError::FetchSessionTopicIdError);
+                    }
+                    Some(_) => {}
                 }
-                if !session.take_in(fetch) {
-                    return Err(KafkaError::FetchSessionIdNotFound);
+                let session = kept
+                    .take()
+                    .and_then(|mut it| it.take_in(fetch).then_some(it));
+                let session = session.ok_or(KafkaError::FetchSessionIdNotFound)?;
+                if session.topics.is_empty() {
+                    return Ok(None);
                 }
                 fetch.topics = session.in_turn();
                 Ok(Some(session))
@@ -74,11 +88,11 @@ impl Session {
         }
     }
 
-    fn new(version: i16, memory: ByteShare) -> Self {
+    fn new(uses_topic_ids: bool, memory: ByteShare) -> Self {
         Self {
             id: rand::random_range(1..=i32::MAX),
             epoch: 0,
-            version,
+            uses_topic_ids,
             topics: BTreeMap::new(),
             served: None,
             memory,
@@ -94,10 +108,11 @@ impl Session {
         self.epoch = self.epoch.checked_add(1).unwrap_or(1);
         for (topic, partitions) in &fetch.topics {
             let known = self.topics.entry(topic.clone()).or_default();
-            known.extend(partitions.iter().map(|from| {
-                let (from, told) = (from.clone(), None);
-                (from.partition, Wanted { from, told })
-            }));
+            for from in partitions {
+                let told = known.get(&from.partition).and_then(|it| it.told);
+                let from = from.clone();
+                known.insert(from.partition, Wanted { from, told });
+            }
         }
         for (topic, partitions) in &fetch.forgotten {
             if let Some(known) = self.topics.get_mut(topic) {
@@ -142,7 +157,7 @@ impl Session {
                 let now = found.map(Found::offsets);
                 let wanted = known.get_mut(&place.from.partition);
                 let told = wanted.and_then(|wanted| std::mem::replace(&mut wanted.told, now));
-                told.is_none() || told != now || place.has_records()
+                told.is_none() || told != now || place.has_records() || place.diverging.is_some()
             });
             if let Some(last) = places.iter().rfind(|place| place.has_records()) {
                 self.served = Some((topic.clone(), last.from.partition));

@@ -6,6 +6,8 @@ use uuid::Uuid;
 /// Most elements of all arrays of one request: fifty times the partitions of a large cluster's busiest
 /// consumer. An element of one byte may take a hundred in memory.
 const ELEMENTS_MAX: usize = 500_000;
+/// The longest string. Kafka applies this limit in flexible versions too.
+const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
 /// Why bytes are not the message that they should be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -13,15 +15,17 @@ pub(crate) enum Malformed {
     /// They end within a field.
     #[error("the request ends within a field")]
     Truncated,
-    /// A length or a count below what "absent" is.
-    #[error("the request has a field of length {0}")]
-    Length(i64),
+    /// A string is longer than the protocol allows.
+    #[error("the request has a string of {0} bytes, and the limit is {STRING_BYTES_MAX}")]
+    StringTooLong(usize),
     /// A field that must be there is absent.
     #[error("the request lacks a field")]
     Absent,
-    /// Text that is not UTF-8.
-    #[error("the request has a text that is not UTF-8")]
-    Text,
+    /// An enumeration in an ACL or ACL filter has the value 0, which the protocol reserves for "unknown".
+    #[error(
+        "the request has an ACL with an unknown resource type, pattern type, operation or permission"
+    )]
+    UnknownAclElement,
     /// More elements than any client has to name.
     #[error("the request has more than {ELEMENTS_MAX} elements")]
     TooManyElements,
@@ -95,18 +99,14 @@ impl Reader {
         Err(Malformed::Truncated)
     }
 
-    /// A length or count, in the flexible form one more than it is; `None` for what is absent.
+    /// Decodes a length or count, which flexible versions store plus one. Any negative length means null.
     fn length(&mut self, plain: i64) -> Result<Option<usize>, Malformed> {
         let length = if self.is_flexible {
             i64::from(self.varint()?) - 1
         } else {
             plain
         };
-        match usize::try_from(length) {
-            Ok(length) => Ok(Some(length)),
-            Err(_) if length == -1 => Ok(None),
-            Err(_) => Err(Malformed::Length(length)),
-        }
+        Ok(usize::try_from(length).ok())
     }
 
     fn long_length(&mut self) -> Result<Option<usize>, Malformed> {
@@ -114,15 +114,21 @@ impl Reader {
         self.length(plain.into())
     }
 
-    /// A text, or none.
+    /// Reads a nullable string. As in Kafka, invalid UTF-8 is replaced and not rejected.
     pub(crate) fn nullable_string(&mut self) -> Result<Option<String>, Malformed> {
         let plain = if self.is_flexible { 0 } else { self.i16()? };
         let Some(length) = self.length(plain.into())? else {
             return Ok(None);
         };
-        let text = self.take(length)?;
-        let text = std::str::from_utf8(&text).map_err(|_| Malformed::Text)?;
-        Ok(Some(text.to_owned()))
+        if length > STRING_BYTES_MAX {
+            return Err(Malformed::StringTooLong(length));
+        }
+        let text = String::from_utf8_lossy(&self.take(length)?).into_owned();
+        // Replacement characters take three bytes each, and responses and records must be able to hold the string.
+        if text.len() > STRING_BYTES_MAX {
+            return Err(Malformed::StringTooLong(text.len()));
+        }
+        Ok(Some(text))
     }
 
     pub(crate) fn string(&mut self) -> Result<String, Malformed> {
@@ -181,17 +187,25 @@ impl Reader {
         self.nullable_structs(element)?.ok_or(Malformed::Absent)
     }
 
-    /// Passes over the tagged fields at the end of a structure; nothing where there are none.
+    /// Skips the tagged fields that end a structure in flexible versions.
     pub(crate) fn tags(&mut self) -> Result<(), Malformed> {
+        self.tagged_field(0).map(drop)
+    }
+
+    /// Consumes the tagged fields that end a structure, and returns a reader for the field `tag` if it is present.
+    pub(crate) fn tagged_field(&mut self, tag: u32) -> Result<Option<Self>, Malformed> {
         if !self.is_flexible {
-            return Ok(());
+            return Ok(None);
         }
+        let mut selected = None;
         for _ in 0..self.varint()? {
-            let _tag = self.varint()?;
-            let length = self.varint()?;
-            self.take(length as usize)?;
+            let (field_tag, length) = (self.varint()?, self.varint()?);
+            let field = self.take(length as usize)?;
+            if field_tag == tag {
+                selected = Some(Self::new(field, true));
+            }
         }
-        Ok(())
+        Ok(selected)
     }
 }
 
@@ -235,16 +249,23 @@ mod tests {
         );
         assert_eq!(
             reader(b"\xff\xff\xff\xfe", false).array(Reader::i8),
-            Err(Malformed::Length(-2))
+            Err(Malformed::Absent)
         );
         assert_eq!(
             reader(b"\xff\xff\xff\xff\xff\xff", true).string(),
             Err(Malformed::Truncated)
         );
-        assert_eq!(
-            reader(b"\x00\x01\xff", false).string(),
-            Err(Malformed::Text)
-        );
         assert_eq!(reader(b"\x00", true).string(), Err(Malformed::Absent));
+    }
+
+    #[test]
+    fn strings_are_decoded_leniently_and_limited_in_length() {
+        let latin_1 = reader(b"\x00\x04caf\xe9", false).string();
+        assert_eq!(latin_1.unwrap(), "caf\u{fffd}");
+        let too_long = reader(b"\x81\x80\x02", true).string();
+        assert_eq!(too_long, Err(Malformed::StringTooLong(32_768)));
+        let expanding = [&20_000_i16.to_be_bytes()[..], &[0xff; 20_000]].concat();
+        let expanded = Reader::new(expanding.into(), false).string();
+        assert_eq!(expanded, Err(Malformed::StringTooLong(60_000)));
     }
 }

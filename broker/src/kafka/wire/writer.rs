@@ -182,13 +182,15 @@ impl Writer {
         self.long_length(None);
     }
 
-    /// Tagged fields, numbered from 0, at the end of a structure; nothing where there can be none.
+    /// Writes the tagged fields that end a structure in flexible versions. A field's index is its tag, and empty
+    /// fields are omitted.
     pub(crate) fn tagged(&mut self, fields: &[Bytes]) {
         if !self.is_flexible {
             return;
         }
-        self.varint(fields.len());
-        for (tag, field) in fields.iter().enumerate() {
+        let present = fields.iter().enumerate().filter(|(_, it)| !it.is_empty());
+        self.varint(present.clone().count());
+        for (tag, field) in present {
             self.varint(tag);
             self.varint(field.len());
             self.open.put_slice(field);

@@ -23,6 +23,7 @@ use bytes::Bytes;
 use trimaran_types::limits::REPLICA_FETCH_BYTES_MAX;
 use trimaran_types::{LeaderEpoch, Offset};
 
+use crate::EpochCache;
 use crate::disk::is_unreadable;
 use crate::log::shared::Shared;
 use crate::log::tail;
@@ -124,6 +125,12 @@ impl LogReader {
     #[must_use]
     pub fn log_end(&self) -> Offset {
         self.shared.read().log_end
+    }
+
+    /// A snapshot of the log's leader epochs.
+    #[must_use]
+    pub fn epochs(&self) -> EpochCache {
+        self.shared.read().epochs.clone()
     }
 
     /// The latest leader epoch; `None` when there is none.

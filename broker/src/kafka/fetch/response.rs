@@ -1,0 +1,170 @@
+//! Encodes Fetch responses.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use trimaran_api::replica::Isolation;
+use trimaran_metadata::{MetadataImage, PartitionState};
+use trimaran_types::{BrokerId, KafkaError};
+
+use super::asked::Fetch;
+use super::found::Found;
+use super::{NO_SESSION, Place};
+use crate::kafka::metadata::{kafka_address, number};
+use crate::kafka::refusal::with_disks;
+use crate::kafka::topics::Named;
+use crate::kafka::{Context, Writer};
+
+/// The first version in which a response redirects the client to the current leader (KIP-951).
+const LEADER_HINT_VERSION: i16 = 16;
+
+/// Writes a response that rejects the whole request and lists no partitions.
+pub(super) fn write_error(reply: &mut Writer, version: i16, error: KafkaError) {
+    write_head(reply, version, error.code(), NO_SESSION);
+    reply.array::<()>([], |_, ()| {});
+    reply.tags();
+}
+
+/// Rejects an unknown isolation level as Kafka does: at the top level, and before version 13 in each partition too.
+pub(super) fn write_invalid_isolation(reply: &mut Writer, fetch: &Fetch) {
+    let error = KafkaError::UnknownServerError;
+    write_head(reply, fetch.version, error.code(), NO_SESSION);
+    let topics = if fetch.version < 13 {
+        &fetch.topics[..]
+    } else {
+        &[]
+    };
+    reply.structs(topics, |reply, (topic, partitions)| {
+        topic.write(reply);
+        reply.structs(partitions, |reply, from| {
+            write_partition(reply, fetch, from.partition, Err(error), true);
+        });
+    });
+    reply.tags();
+}
+
+pub(super) fn write(
+    context: &Context,
+    reply: &mut Writer,
+    fetch: &Fetch,
+    session_id: i32,
+    topics: &[(Named, Vec<Place>)],
+) {
+    write_head(reply, fetch.version, 0, session_id);
+    let image = context.service.image();
+    let mut leaders = BTreeSet::new();
+    reply.structs(topics, |reply, (topic, places)| {
+        topic.write(reply);
+        reply.array(places, |reply, place| {
+            let found = place.found.as_ref().map_err(|error| *error);
+            let lists_aborted = match found {
+                Ok(_) => fetch.isolation == Isolation::ReadCommitted && place.diverging.is_none(),
+                // Kafka sends an empty list for a partition that does not exist, and null with other errors.
+                Err(error) => matches!(
+                    error,
+                    KafkaError::UnknownTopicId | KafkaError::UnknownTopicOrPartition
+                ),
+            };
+            write_partition(reply, fetch, place.from.partition, found, lists_aborted);
+            let is_redirected = fetch.version >= LEADER_HINT_VERSION
+                && matches!(
+                    found,
+                    Err(KafkaError::NotLeaderOrFollower | KafkaError::FencedLeaderEpoch)
+                );
+            let id = is_redirected.then(|| topic.partition(&image, place.from.partition));
+            let state = id.and_then(|id| image.partition(id.ok()?));
+            leaders.extend(state.and_then(|state| state.leader));
+            reply.tagged(&[diverging_epoch(place), current_leader(state)]);
+        });
+    });
+    reply.tagged(&[node_endpoints(&image, &leaders)]);
+}
+
+fn write_head(reply: &mut Writer, version: i16, error: i16, session_id: i32) {
+    // Throttle time.
+    reply.i32(0);
+    if version >= 7 {
+        reply.i16(error);
+        reply.i32(session_id);
+    }
+}
+
+/// Writes a partition up to its tagged fields.
+fn write_partition(
+    reply: &mut Writer,
+    fetch: &Fetch,
+    index: i32,
+    found: Result<&Found, KafkaError>,
+    lists_aborted: bool,
+) {
+    let version = fetch.version;
+    let bounds = found.ok().map(|found| &found.bounds);
+    reply.i32(index);
+    reply.i16(
+        found
+            .err()
+            .map_or(0, |error| with_disks(error, version >= 6).code()),
+    );
+    reply.i64(bounds.map_or(-1, |bounds| bounds.high_watermark.0));
+    reply.i64(bounds.map_or(-1, |bounds| bounds.last_stable.0));
+    if version >= 5 {
+        reply.i64(bounds.map_or(-1, |bounds| bounds.log_start.0));
+    }
+    if lists_aborted {
+        let aborted = bounds.map_or(&[][..], |bounds| &bounds.aborted);
+        reply.structs(aborted, |reply, transaction| {
+            reply.i64(transaction.producer.0);
+            reply.i64(transaction.first.0);
+        });
+    } else {
+        reply.no_array();
+    }
+    if version >= 11 {
+        // The preferred read replica: the leader never redirects a consumer to a follower.
+        reply.i32(-1);
+    }
+    reply.pieces(found.map_or(&[], |found| &found.batches));
+}
+
+/// Encodes the value of a tagged field, or returns no bytes, which omits the field.
+fn tagged_field<T>(value: Option<T>, encode: impl FnOnce(&mut Writer, T)) -> Bytes {
+    value.map_or_else(Bytes::new, |value| {
+        let mut field = Writer::plain_flexible();
+        encode(&mut field, value);
+        field.into_bytes()
+    })
+}
+
+fn diverging_epoch(place: &Place) -> Bytes {
+    tagged_field(place.diverging, |field, (epoch, end)| {
+        field.i32(epoch.0);
+        field.i64(end.0);
+        field.tags();
+    })
+}
+
+fn current_leader(state: Option<&PartitionState>) -> Bytes {
+    tagged_field(state, |field, state| {
+        field.i32(state.leader.map_or(-1, number));
+        field.i32(state.leader_epoch.0);
+        field.tags();
+    })
+}
+
+fn node_endpoints(image: &MetadataImage, leaders: &BTreeSet<BrokerId>) -> Bytes {
+    let brokers = leaders.iter().filter_map(|id| image.brokers.get(*id));
+    let brokers: Vec<_> = brokers
+        .filter_map(|it| Some((it, kafka_address(it)?)))
+        .collect();
+    tagged_field(
+        (!brokers.is_empty()).then_some(brokers),
+        |field, brokers| {
+            field.structs(brokers, |field, (broker, (host, port))| {
+                field.i32(number(broker.broker_id));
+                field.string(host);
+                field.i32(port.into());
+                field.nullable_string(broker.rack.as_deref());
+            });
+        },
+    )
+}
