@@ -76,3 +76,5 @@ mod fetch_session_test;
 mod fetch_test;
 #[cfg(test)]
 mod kafka_test;
+#[cfg(test)]
+mod offline_replicas_test;

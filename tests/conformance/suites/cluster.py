@@ -74,7 +74,8 @@ def describe_topic_partitions(s: Session) -> None:
         describe(f"limit {limit}", [b.name, unknown, a.name, a.name], limit)
     for cursor in [(a.name, 2), (a.name, 3), (a.name, 99), (a.name, -1), (b.name, 0), (unknown, 0), (s.name("absent"), 0)]:
         describe("cursor", [a.name, unknown, b.name], cursor=cursor)
-    describe("illegal names", list(ILLEGAL_NAMES))
+    describe("illegal names", [name for name in ILLEGAL_NAMES if name])
+    describe("empty name", [""])
     describe("all topics", [], 2, (a.name, 0))
     describe("all topics from an unknown one", [], 1, (unknown, 0), ignore=["NextCursor"])
     describe("all topics, negative cursor", [], cursor=(a.name, -1))

@@ -73,7 +73,9 @@ pub(super) fn write(
                 );
             let id = is_redirected.then(|| topic.partition(&image, place.from.partition));
             let state = id.and_then(|id| image.partition(id.ok()?));
-            leaders.extend(state.and_then(|state| state.leader));
+            // Followers know the addresses of brokers from their own metadata.
+            let leader = state.and_then(|state| state.leader);
+            leaders.extend(leader.filter(|_| fetch.replica_id < 0));
             reply.tagged(&[diverging_epoch(place), current_leader(state)]);
         });
     });
