@@ -23,12 +23,12 @@ use bytes::Bytes;
 use trimaran_types::limits::REPLICA_FETCH_BYTES_MAX;
 use trimaran_types::{LeaderEpoch, Offset};
 
-use crate::EpochCache;
 use crate::disk::is_unreadable;
 use crate::log::shared::Shared;
 use crate::log::tail;
 use crate::segment::aborted::AbortedTransaction;
 use crate::segment::damage::Damage;
+use crate::segment::epochs::EpochCache;
 
 pub(crate) use aborted::aborted_between;
 pub(crate) use find::{end_before, find_batch};
