@@ -28,6 +28,7 @@ use crate::log::shared::Shared;
 use crate::log::tail;
 use crate::segment::aborted::AbortedTransaction;
 use crate::segment::damage::Damage;
+use crate::segment::epochs::EpochCache;
 
 pub(crate) use aborted::aborted_between;
 pub(crate) use find::{end_before, find_batch};
@@ -124,6 +125,12 @@ impl LogReader {
     #[must_use]
     pub fn log_end(&self) -> Offset {
         self.shared.read().log_end
+    }
+
+    /// A snapshot of the log's leader epochs.
+    #[must_use]
+    pub fn epochs(&self) -> EpochCache {
+        self.shared.read().epochs.clone()
     }
 
     /// The latest leader epoch; `None` when there is none.
