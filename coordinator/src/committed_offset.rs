@@ -5,7 +5,7 @@ use trimaran_types::{Offset, Timestamp, TopicId};
 /// How far a group has come in a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommittedOffset {
-    /// The next record to read.
+    /// The next record to read; negative if the client has cleared its position.
     pub next: Offset,
     /// The leader epoch of the last record that was read, where the client told it.
     pub leader_epoch: Option<i32>,

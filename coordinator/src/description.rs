@@ -85,7 +85,8 @@ pub struct MemberDescription {
     pub epoch: MemberEpoch,
     /// What it wants; empty for classic members, whose subscriptions only they understand.
     pub subscription: Subscription,
-    /// What it reads, by topic and number. Of classic members see `classic_assignment`.
+    /// Its partitions, including those that it has yet to release. For members of a classic group see
+    /// `classic_assignment`.
     pub assignment: Vec<TopicIdPartition>,
     /// What it is to read.
     pub target: Vec<TopicIdPartition>,

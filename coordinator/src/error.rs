@@ -81,6 +81,12 @@ pub enum GroupError {
         /// Where it is.
         current: MemberEpoch,
     },
+    /// A member of the consumer protocol used a request version that predates member epochs.
+    #[error("member '{member}' uses the consumer protocol and must commit with version 9 or later")]
+    CommitVersionTooOld {
+        /// The member.
+        member: MemberId,
+    },
     /// A commit without membership while the group has members.
     #[error(
         "group '{group}' has members ({members}): only they may commit; stop them to set offsets by hand"
@@ -92,7 +98,7 @@ pub enum GroupError {
         members: usize,
     },
     /// A group with members is not deleted.
-    #[error("group '{group}' has members ({members}); stop them before it is deleted")]
+    #[error("group '{group}' has members ({members}); stop them before deleting it or its offsets")]
     NonEmptyGroup {
         /// The group.
         group: GroupId,
@@ -187,6 +193,7 @@ impl GroupError {
             Self::UnreleasedInstance { .. } => KafkaError::UnreleasedInstanceId,
             Self::FencedMemberEpoch { .. } => KafkaError::FencedMemberEpoch,
             Self::StaleMemberEpoch { .. } => KafkaError::StaleMemberEpoch,
+            Self::CommitVersionTooOld { .. } => KafkaError::UnsupportedVersion,
             Self::NonEmptyGroup { .. } => KafkaError::NonEmptyGroup,
             Self::GroupFull { .. } => KafkaError::GroupMaxSizeReached,
             Self::IncompleteJoin { .. }

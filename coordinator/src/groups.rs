@@ -76,9 +76,12 @@ impl Groups {
 
     /// What holds once the record is in the log.
     pub(crate) fn apply(&mut self, record: Record) {
-        if let Fact::Offset(partition, _) = &record.fact {
+        if let Fact::Offset(partition, offset) = &record.fact {
             let place = (record.group.clone(), partition.clone());
-            self.pending_offsets.overtake(&place);
+            match offset {
+                Some(_) => self.pending_offsets.overtake(&place),
+                None => self.pending_offsets.delete(&place),
+            }
         }
         self.set(record);
     }

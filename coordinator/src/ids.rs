@@ -47,6 +47,11 @@ macro_rules! text_id {
                 Ok(Self(Arc::from(text)))
             }
 
+            /// An id exactly as a request has it, for looking something up. It may be empty or too long.
+            pub fn unchecked(text: &str) -> Self {
+                Self(Arc::from(text))
+            }
+
             /// The text.
             pub fn as_str(&self) -> &str {
                 &self.0
@@ -65,6 +70,21 @@ text_id! {
     /// The name of a group.
     GroupId, "group id"
 }
+
+impl GroupId {
+    /// Like [`Self::new`], but accepts the empty id. Old clients commit offsets under it by default, so Kafka
+    /// accepts it wherever no membership is involved.
+    ///
+    /// # Errors
+    /// The id is too long.
+    pub fn allowing_empty(text: &str) -> Result<Self, InvalidId> {
+        match Self::new(text) {
+            Err(InvalidId::Empty { .. }) => Ok(Self::unchecked(text)),
+            checked => checked,
+        }
+    }
+}
+
 text_id! {
     /// One run of one member: drawn when it starts, gone when it leaves.
     MemberId, "member id"

@@ -67,7 +67,7 @@ pub use description::{GroupDescription, GroupKind, GroupState, MemberDescription
 pub use error::GroupError;
 pub use ids::{GroupId, InstanceId, InvalidId, MemberId, TransactionalId};
 pub use member_epoch::MemberEpoch;
-pub use offset_commit::{Committer, OffsetCommit, OffsetToCommit, RefusedOffset};
+pub use offset_commit::{CommitOptions, Committer, OffsetCommit, OffsetToCommit, RefusedOffset};
 pub use pattern::{InvalidPattern, Pattern};
 pub use settings::CoordinatorSettings;
 pub use skipped_record::SkippedRecord;

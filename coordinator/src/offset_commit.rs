@@ -18,7 +18,8 @@ pub struct OffsetCommit {
 /// Who commits.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Committer {
-    /// A member, under its current epoch (or generation).
+    /// A client that identifies itself as a member. With a negative epoch it may commit to a group without
+    /// members, whatever its id.
     Member {
         /// The member.
         member: MemberId,
@@ -32,10 +33,29 @@ pub enum Committer {
     Standalone,
 }
 
+impl Committer {
+    /// Whether the client claims no epoch or generation.
+    pub(crate) fn is_outside_epochs(&self) -> bool {
+        match self {
+            Self::Member { epoch, .. } => *epoch < MemberEpoch::JOIN,
+            Self::Standalone => true,
+        }
+    }
+}
+
+/// What distinguishes commits that use an old version of the `OffsetCommit` request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct CommitOptions {
+    /// Replaces `offsets.retention.minutes` for these offsets, counted from the commit (versions 2 to 4).
+    pub retention_ms: Option<i64>,
+    /// Whether the version cannot report a stale member epoch (before version 9).
+    pub predates_member_epochs: bool,
+}
+
 /// One partition's offset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetToCommit {
-    /// The next record to read.
+    /// The next record to read. A negative offset is stored, and means that the group has no position.
     pub next: Offset,
     /// The leader epoch of the last record that was read, if known.
     pub leader_epoch: Option<i32>,

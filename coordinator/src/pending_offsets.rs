@@ -1,6 +1,6 @@
 //! [`PendingOffsets`]: offsets of transactions that have not ended.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use trimaran_types::{ProducerEpoch, ProducerId, TopicPartition};
 
@@ -15,6 +15,9 @@ pub(crate) struct OpenTransaction {
     pub(crate) epoch: ProducerEpoch,
     /// With the place of each in the log's order.
     offsets: BTreeMap<Place, (u64, CommittedOffset)>,
+    /// Partitions for which a later commit has replaced this transaction's offset. Kafka reports them as
+    /// unstable until the transaction ends.
+    superseded: BTreeSet<Place>,
 }
 
 /// Offsets that count once their transactions are committed. Of several for one partition the one that was
@@ -43,12 +46,21 @@ impl PendingOffsets {
         let open = self.open.entry(producer).or_insert(OpenTransaction {
             epoch,
             offsets: BTreeMap::new(),
+            superseded: BTreeSet::new(),
         });
         open.epoch = epoch;
         open.offsets.insert(place, (self.written, offset));
     }
 
-    /// An offset was written, or deleted, outside of transactions.
+    /// An offset was deleted, which also discards what open transactions have written for it.
+    pub(crate) fn delete(&mut self, place: &Place) {
+        for open in self.open.values_mut() {
+            open.offsets.remove(place);
+            open.superseded.remove(place);
+        }
+    }
+
+    /// An offset was written outside of transactions.
     pub(crate) fn overtake(&mut self, place: &Place) {
         self.written += 1;
         self.forget_before(self.written, place);
@@ -59,6 +71,7 @@ impl PendingOffsets {
         for open in self.open.values_mut() {
             if open.offsets.get(place).is_some_and(|(at, _)| *at < order) {
                 open.offsets.remove(place);
+                open.superseded.insert(place.clone());
             }
         }
     }
@@ -73,6 +86,12 @@ impl PendingOffsets {
     pub(crate) fn has(&self, place: &Place) -> bool {
         let mut open = self.open.values();
         open.any(|open| open.offsets.contains_key(place))
+    }
+
+    /// The partitions for which an open transaction has written an offset.
+    pub(crate) fn unstable(&self) -> impl Iterator<Item = &Place> {
+        let open = self.open.values();
+        open.flat_map(|open| open.offsets.keys().chain(&open.superseded))
     }
 
     /// Every offset that may yet count.

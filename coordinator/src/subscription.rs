@@ -12,7 +12,7 @@ use crate::{InvalidPattern, Pattern};
 pub struct Subscription {
     /// By name.
     pub names: BTreeSet<TopicName>,
-    /// Whatever matches, except for the cluster's own topics.
+    /// Every topic that matches.
     pub pattern: Option<TopicPattern>,
 }
 
@@ -43,26 +43,51 @@ impl Subscription {
     }
 }
 
-/// A pattern of topic names. The cluster's own topics match none.
+/// A pattern of topic names. Its syntax and scope depend on the API through which it arrived.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TopicPattern(Pattern);
+pub struct TopicPattern {
+    pattern: Pattern,
+    is_from_heartbeat: bool,
+}
 
 impl TopicPattern {
-    /// Reads a pattern.
+    /// Compiles the pattern of an HTTP consumer. As in the REST Proxy, it matches no internal topic.
+    ///
+    /// The syntax is that of the `regex` crate, which is close to the Java syntax that the REST Proxy uses.
+    /// A pattern that the crate rejects is read as RE2, which adds `\Q…\E`.
     ///
     /// # Errors
-    /// When it is too long or cannot be read.
+    /// The pattern is invalid or too large.
     pub fn new(text: &str) -> Result<Self, InvalidPattern> {
-        Pattern::new(text).map(Self)
+        Ok(Self {
+            pattern: Pattern::native(text).or_else(|_| Pattern::new(text))?,
+            is_from_heartbeat: false,
+        })
     }
 
-    /// The pattern as it was given.
+    /// Compiles the pattern of a `ConsumerGroupHeartbeat` request. As in Kafka, the syntax is that of RE2/J,
+    /// and internal topics can match.
+    ///
+    /// # Errors
+    /// The pattern is invalid or too large.
+    pub fn from_heartbeat(text: &str) -> Result<Self, InvalidPattern> {
+        Ok(Self {
+            pattern: Pattern::new(text)?,
+            is_from_heartbeat: true,
+        })
+    }
+
+    pub(crate) const fn is_from_heartbeat(&self) -> bool {
+        self.is_from_heartbeat
+    }
+
+    /// The pattern as the client sent it.
     pub fn as_str(&self) -> &str {
-        self.0.as_str()
+        self.pattern.as_str()
     }
 
-    /// Whether the topic is one of those that are meant.
+    /// Whether the subscription includes the topic.
     pub fn matches(&self, topic: &TopicName) -> bool {
-        !topic.is_internal() && self.0.matches(topic.as_str())
+        (self.is_from_heartbeat || !topic.is_internal()) && self.pattern.matches(topic.as_str())
     }
 }

@@ -180,13 +180,15 @@ impl Clients {
             panic!("{name} is not in");
         };
         let request = ClassicLeave {
-            group: group("g"),
-            member: Some(joined.member),
+            member: joined.member,
             instance: None,
         };
         let context = context(&self.world.image, self.world.now);
-        let left = self.world.coordinator.classic_leave(context, &request);
-        self.world.append(left.unwrap());
+        let left = self
+            .world
+            .coordinator
+            .classic_leave(context, &group("g"), &[request]);
+        assert_eq!(self.world.append(left), [Ok(())]);
         self.deliver();
     }
 

@@ -7,8 +7,6 @@ use serde::{Deserialize, Serialize};
 use crate::limits::TOPIC_NAME_LENGTH_MAX;
 
 /// A legal topic name: 1 to 249 of `[a-zA-Z0-9._-]`, and neither `.` nor `..`.
-///
-/// Names that start with two underscores belong to the cluster itself.
 #[cfg_attr(
     feature = "schema",
     derive(schemars::JsonSchema),
@@ -70,9 +68,10 @@ impl TopicName {
         &self.0
     }
 
-    /// Whether the topic belongs to the cluster itself (`__consumer_offsets` and its like).
+    /// Whether coordinators store their state in this topic. Other names that start with two underscores,
+    /// such as those of Debezium's heartbeat topics, belong to users.
     pub fn is_internal(&self) -> bool {
-        self.0.starts_with("__")
+        matches!(self.as_str(), "__consumer_offsets" | "__transaction_state")
     }
 
     /// The name with `.` read as `_`: two topics with one such key collide in metric names, so

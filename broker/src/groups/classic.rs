@@ -4,8 +4,8 @@ use std::collections::HashMap;
 
 use tokio::sync::oneshot;
 use trimaran_coordinator::{
-    ClassicAnswer, ClassicJoin, ClassicLeave, ClassicSender, ClassicSync, Joined, OffsetCommit,
-    RefusedOffset, Synced, WaiterId, Woken,
+    ClassicAnswer, ClassicJoin, ClassicLeave, ClassicSender, ClassicSync, CommitOptions,
+    GroupError, GroupId, Joined, OffsetCommit, RefusedOffset, Synced, WaiterId, Woken,
 };
 
 use super::CoordinatorHandle;
@@ -61,7 +61,14 @@ impl CoordinatorHandle {
         let answer = self.call_while_wanted(|shard| {
             shard.wait(request, |shard, waiter, request| {
                 let request = ClassicJoin { waiter, ..request };
-                shard.try_decide(|groups, context| groups.join(context, &request))?;
+                let joined = shard.try_decide(|groups, context| groups.join(context, &request));
+                if let Err(
+                    GroupError::MemberIdRequired { .. } | GroupError::NoCommonProtocol { .. },
+                ) = joined
+                {
+                    shard.create_group(&request.group);
+                }
+                joined?;
                 shard.settle(&request.group);
                 Ok(())
             })
@@ -97,7 +104,7 @@ impl Shard {
     fn wait<R>(
         &mut self,
         request: R,
-        ask: impl FnOnce(&mut Self, WaiterId, R) -> Result<(), trimaran_coordinator::GroupError>,
+        ask: impl FnOnce(&mut Self, WaiterId, R) -> Result<(), GroupError>,
     ) -> Result<oneshot::Receiver<Answer>, CoordinationError> {
         let (waiter, answer) = self.waiters.begin();
         if let Err(refusal) = ask(self, waiter, request) {
@@ -115,21 +122,34 @@ impl Shard {
         Ok(self.try_decide(|groups, context| groups.classic_heartbeat(context, sender))?)
     }
 
-    /// A member leaves a classic group.
-    pub fn classic_leave(&mut self, request: &ClassicLeave) -> Result<(), CoordinationError> {
-        self.try_decide(|groups, context| groups.classic_leave(context, request))?;
-        self.settle(&request.group);
-        Ok(())
+    /// Removes the members of a `LeaveGroup` request, and returns a result for each.
+    pub fn classic_leave(
+        &mut self,
+        group: &GroupId,
+        members: &[ClassicLeave],
+    ) -> Vec<Result<(), GroupError>> {
+        let results = self.decide(|groups, context| groups.classic_leave(context, group, members));
+        self.settle(group);
+        results
     }
 
-    /// Remembers offsets; tells those that were not taken.
+    /// Commits the offsets of an `OffsetCommit` request, and returns those that were rejected individually.
     ///
     /// # Errors
-    /// The group's refusal of all.
+    /// The sender may not commit.
     pub fn commit_offsets(
         &mut self,
         request: &OffsetCommit,
+        options: CommitOptions,
     ) -> Result<Vec<RefusedOffset>, CoordinationError> {
-        Ok(self.try_decide(|groups, context| groups.commit(context, request))?)
+        let rejected =
+            self.try_decide(|groups, context| groups.commit_with(context, request, options))?;
+        self.create_group(&request.group);
+        Ok(rejected)
+    }
+
+    /// Kafka's clients expect a group to exist from its first commit or join, even if it has no offsets.
+    pub(super) fn create_group(&mut self, group: &GroupId) {
+        self.decide(|groups, _| groups.create_group(group));
     }
 }

@@ -16,7 +16,7 @@ use crate::coordination::CoordinationError;
 pub struct GroupFacts {
     /// Its members and its state.
     pub description: GroupDescription,
-    /// Its committed offsets.
+    /// Its committed positions; negative offsets are left out.
     pub offsets: BTreeMap<TopicPartition, CommittedOffset>,
 }
 
@@ -50,17 +50,21 @@ impl Shard {
         })
     }
 
+    /// The committed positions of a group. A partition with a negative offset has none.
     pub(super) fn offsets_of(&self, group: &GroupId) -> BTreeMap<TopicPartition, CommittedOffset> {
-        self.committed(group, None)
+        let offsets = self.groups.offsets(&self.image, group);
+        offsets
+            .map(|(partition, offset)| (partition.clone(), offset.clone()))
+            .collect()
     }
 
-    /// How far a group has come in these partitions, or in all; nothing where there is no such group.
+    /// The offsets of these partitions, or of all, exactly as they were committed: negative ones included.
     pub fn committed(
         &self,
         group: &GroupId,
         wanted: Option<&BTreeSet<TopicPartition>>,
     ) -> BTreeMap<TopicPartition, CommittedOffset> {
-        let offsets = self.groups.offsets(&self.image, group);
+        let offsets = self.groups.stored_offsets(&self.image, group);
         offsets
             .filter(|(partition, _)| wanted.is_none_or(|wanted| wanted.contains(partition)))
             .map(|(partition, offset)| (partition.clone(), offset.clone()))
@@ -107,7 +111,7 @@ impl Shard {
         group: &GroupId,
         partitions: Option<Vec<TopicPartition>>,
     ) -> Result<(), CoordinationError> {
-        let all = || self.offsets_of(group).into_keys().collect();
+        let all = || self.committed(group, None).into_keys().collect();
         let partitions = partitions.unwrap_or_else(all);
         none_refused(self.delete_some_offsets(group, &partitions)?)
     }

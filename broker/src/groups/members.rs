@@ -34,8 +34,10 @@ impl Shard {
             });
         }
         let mut reply = self.try_decide(|groups, context| groups.heartbeat(context, &request))?;
+        let written = self.written.len();
         self.settle(&request.group);
-        if !reply.settled {
+        // HTTP consumers may just have released the partitions that this member waits for.
+        if !reply.settled && self.written.len() > written {
             let again = Heartbeat {
                 epoch: reply.epoch,
                 subscription: None,

@@ -74,6 +74,7 @@ impl Shard {
         let decision = self
             .groups
             .commit_in_transaction(context, writer, request)?;
+        self.create_group(&request.group);
         if !decision.records.is_empty() {
             self.written
                 .push(Written::InTransaction(writer, decision.records));

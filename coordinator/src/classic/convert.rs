@@ -5,14 +5,14 @@ use trimaran_metadata::MetadataImage;
 use trimaran_types::TopicPartition;
 
 use super::group::{ClassicGroup, ClassicMember, Phase};
-use crate::consumer::{ConsumerGroup, Current, MemberMetadata, MemberState};
+use crate::consumer::{ConsumerGroup, Current, MemberMetadata};
 use crate::records::{
-    Fact, GroupEpoch, MemberSubscription, Partitions, assigned, assignment_bytes,
+    Fact, GroupEpoch, MemberSubscription, Partitions, assigned, assignment_bytes, has_user_data,
 };
 use crate::{MemberEpoch, Subscription};
 
 /// What the log has to say of a classic group's members, for the group to go on with an assignment that is
-/// computed here. `None` where they are no consumers, or do not use consumers' words.
+/// computed here. `None` if they are not consumers, or if their assignor adds data that would be lost.
 pub(crate) fn to_computed(group: &ClassicGroup, image: &MetadataImage) -> Option<Vec<Fact>> {
     if group.protocol_type != "consumer" {
         return None;
@@ -24,6 +24,9 @@ pub(crate) fn to_computed(group: &ClassicGroup, image: &MetadataImage) -> Option
     for (id, member) in &group.members {
         let (_, said) = member.protocols.first()?;
         let wish = MemberSubscription::read(said)?;
+        if has_user_data(&member.assignment) {
+            return None;
+        }
         // Who has joined and not been given anything yet says itself what it holds.
         let held = if member.assignment.is_empty() {
             wish.held.clone()
@@ -69,9 +72,8 @@ fn holding(assigned: Partitions, epoch: i32) -> Current {
     Current {
         epoch: MemberEpoch(epoch),
         previous_epoch: MemberEpoch(epoch),
-        state: MemberState::Stable,
         assigned,
-        releasing: Partitions::new(),
+        ..Current::joining()
     }
 }
 

@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use trimaran_types::{MonotonicTime, Timestamp};
+use trimaran_types::{MonotonicTime, Timestamp, TopicName};
 
 use super::messages::{Joined, Synced, WaiterId};
-use crate::records::{ClassicGroupValue, ClassicMemberValue};
+use crate::records::{ClassicGroupValue, ClassicMemberValue, MemberSubscription};
 use crate::{Client, GroupState, InstanceId, MemberId};
 
 /// Members wait for each other for so long at the least, whatever they ask for.
@@ -158,24 +158,26 @@ impl ClassicGroup {
             .map(|(id, _)| id)
     }
 
-    /// Whether somebody with these protocols could take part: one of them is known to all, `but` for
-    /// whoever it replaces.
-    pub(crate) fn supports(
-        &self,
-        protocol_type: &str,
-        protocols: &[(String, Vec<u8>)],
-        but: Option<&MemberId>,
-    ) -> bool {
-        let mut others = self
-            .members
-            .iter()
-            .filter(|(id, _)| Some(*id) != but)
-            .peekable();
-        others.peek().is_none()
-            || self.protocol_type == protocol_type
-                && protocols
-                    .iter()
-                    .any(|(name, _)| others.clone().all(|(_, member)| member.knows(name)))
+    /// Whether a member with these protocols can join: all current members must support one of them.
+    pub(crate) fn supports(&self, protocol_type: &str, protocols: &[(String, Vec<u8>)]) -> bool {
+        let has_same_type = self.members.is_empty() || self.protocol_type == protocol_type;
+        let is_shared = |name: &str| self.members.values().all(|member| member.knows(name));
+        !protocol_type.is_empty()
+            && has_same_type
+            && protocols.iter().any(|(name, _)| is_shared(name))
+    }
+
+    pub(super) fn clear_assignments(&mut self) {
+        for member in self.members.values_mut() {
+            member.assignment.clear();
+        }
+    }
+
+    /// The topics in the members' subscriptions, for a group of consumers.
+    pub(crate) fn subscribed_topics(&self) -> BTreeSet<TopicName> {
+        let protocols = self.members.values().flat_map(|member| &member.protocols);
+        let subscriptions = protocols.filter_map(|(_, bytes)| MemberSubscription::read(bytes));
+        subscriptions.flat_map(|it| it.topics).collect()
     }
 
     /// The protocol that most members like best, among those that all know.

@@ -10,24 +10,15 @@ use crate::{CoordinatorSettings, GroupError, InstanceId, MemberId};
 
 /// Takes a join. When it is not refused, its answer comes once a generation has begun.
 pub(crate) fn join(step: &mut Step<'_, '_>, request: &ClassicJoin) -> Result<(), GroupError> {
-    check_timeout(step.settings, request)?;
     let holder = request
         .instance
         .as_ref()
         .and_then(|it| step.group.holder(it))
         .cloned();
-    let replaced = request
-        .member
-        .is_none()
-        .then_some(holder.as_ref())
-        .flatten();
-    let sender = replaced.or(request.member.as_ref());
-    let fits = !request.protocols.is_empty()
-        && !request.protocol_type.is_empty()
-        && step
-            .group
-            .supports(&request.protocol_type, &request.protocols, sender);
-    if !fits {
+    if !step
+        .group
+        .supports(&request.protocol_type, &request.protocols)
+    {
         return Err(GroupError::NoCommonProtocol {
             group: step.id.clone(),
         });
@@ -89,7 +80,7 @@ fn join_as(
     member: &MemberId,
     instance: Option<&InstanceId>,
 ) -> Result<(), GroupError> {
-    if step.group.expected.contains(member) {
+    if instance.is_none() && step.group.expected.contains(member) {
         admit(step, request, member)?;
         return Ok(());
     }
@@ -129,6 +120,7 @@ fn admit(
     step.group.expected.remove(member);
     if step.group.members.is_empty() {
         step.group.protocol_type.clone_from(&request.protocol_type);
+        step.group.leader = Some(member.clone());
     }
     wait_for_the_others(step, request, member);
     Ok(())
@@ -138,16 +130,18 @@ fn admit(
 fn wait_for_the_others(step: &mut Step<'_, '_>, request: &ClassicJoin, member: &MemberId) {
     let is_new = !step.group.members.contains_key(member);
     let error = step.rebalancing();
+    let (mut instance, mut assignment) = (request.instance.clone(), Vec::new());
     if let Some(mut before) = step.group.members.remove(member) {
         step.refuse_waiting(&mut before, &error);
+        (instance, assignment) = (before.instance, before.assignment);
     }
     let joining = ClassicMember {
-        instance: request.instance.clone(),
+        instance,
         client: request.client.clone(),
         session_timeout_ms: request.session_timeout_ms,
         rebalance_timeout_ms: request.rebalance_timeout_ms,
         protocols: request.protocols.clone(),
-        assignment: Vec::new(),
+        assignment,
         joining: Some(request.waiter),
         syncing: None,
         synced: false,
@@ -171,11 +165,11 @@ fn wait_for_the_others(step: &mut Step<'_, '_>, request: &ClassicJoin, member: &
     }
 }
 
-/// Whether two subscriptions name the same topics. Beside these they have the generation and the partitions
-/// of their time.
+/// Whether a restarted member needs no new assignment. Only a consumer's topics count: the other fields of its
+/// subscription change with every restart, and the metadata of other protocols is opaque.
 fn want_the_same(before: &[u8], now: &[u8]) -> bool {
-    let topics = |said: &[u8]| MemberSubscription::read(said).map(|wish| wish.topics);
-    before == now || topics(before).is_some_and(|before| Some(before) == topics(now))
+    let topics = |metadata: &[u8]| MemberSubscription::read(metadata).map(|it| it.topics);
+    topics(before) == topics(now)
 }
 
 /// The next run of a static member takes the place of the last one. If it wants the same, nobody else

@@ -1,54 +1,13 @@
-//! Members of classic groups go, or are taken for dead.
+//! [`remove`]: members of a classic group leave or time out.
 
 use super::group::Phase;
-use super::messages::ClassicLeave;
 use super::rebalance::{complete_if_all_joined, rebalance};
 use super::step::Step;
+use crate::MemberId;
 use crate::timers::Timer;
-use crate::{GroupError, MemberId};
 
-/// Takes a member's leave.
-pub(crate) fn leave(step: &mut Step<'_, '_>, request: &ClassicLeave) -> Result<(), GroupError> {
-    let member = match (&request.member, &request.instance) {
-        (Some(member), instance) => {
-            step.check_instance(member, instance.as_ref())?;
-            member.clone()
-        }
-        (None, Some(instance)) => {
-            let unknown = || GroupError::UnknownInstance {
-                group: step.id.clone(),
-                instance: instance.clone(),
-            };
-            step.group.holder(instance).ok_or_else(unknown)?.clone()
-        }
-        (None, None) => {
-            return Err(GroupError::IncompleteJoin {
-                missing: "its member id",
-            });
-        }
-    };
-    let is_known =
-        step.group.members.contains_key(&member) || step.group.expected.contains(&member);
-    if !is_known {
-        return Err(step.unknown_member(&member));
-    }
-    remove(step, &[member]);
-    Ok(())
-}
-
-/// Members were silent for too long.
-pub(crate) fn session_ended(step: &mut Step<'_, '_>, members: &[MemberId]) {
-    let is_known = |member: &&MemberId| {
-        step.group.members.contains_key(*member) || step.group.expected.contains(*member)
-    };
-    let known: Vec<MemberId> = members.iter().filter(is_known).cloned().collect();
-    if !known.is_empty() {
-        remove(step, &known);
-    }
-}
-
-/// Removes members; the others join again.
-pub(super) fn remove(step: &mut Step<'_, '_>, members: &[MemberId]) {
+/// Removes members, and ids that were issued but not used yet. The remaining members have to rejoin.
+pub(crate) fn remove(step: &mut Step<'_, '_>, members: &[MemberId]) {
     let mut was_in = false;
     for id in members {
         step.timers

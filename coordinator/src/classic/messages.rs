@@ -111,13 +111,11 @@ pub struct ClassicSender {
     pub generation: i32,
 }
 
-/// A member goes, or an operator sends it away (`LeaveGroup`).
+/// One member in a `LeaveGroup` request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClassicLeave {
-    /// The group.
-    pub group: GroupId,
-    /// The member; a static one may be named by its lasting name alone.
-    pub member: Option<MemberId>,
-    /// Its lasting name, if it has one.
+    /// The member id. It is empty if an operator removes a static member by its instance id.
+    pub member: MemberId,
+    /// The instance id of a static member.
     pub instance: Option<InstanceId>,
 }

@@ -21,7 +21,7 @@ mod classic_test;
 pub(crate) use convert::{from_computed, names, to_computed};
 pub(crate) use group::ClassicGroup;
 pub(crate) use join::{check_timeout, join};
-pub(crate) use leave::{leave, session_ended};
+pub(crate) use leave::remove;
 pub use messages::{
     ClassicAnswer, ClassicJoin, ClassicLeave, ClassicSender, ClassicSync, Joined, Synced, WaiterId,
     Woken,

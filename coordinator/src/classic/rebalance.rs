@@ -21,6 +21,10 @@ pub(super) fn rebalance(step: &mut Step<'_, '_>) {
             step.begin_session(&id);
         }
     }
+    if step.group.phase == Phase::Syncing {
+        // The assignments are two generations old by now.
+        step.group.clear_assignments();
+    }
     let is_new = step.group.phase == Phase::Empty;
     let delay = if is_new {
         step.settings.classic_join_delay_ms

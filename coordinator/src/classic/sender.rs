@@ -44,7 +44,12 @@ impl Step<'_, '_> {
 }
 
 impl ClassicGroup {
-    fn check_sender(&self, id: &GroupId, sender: &ClassicSender) -> Result<(), GroupError> {
+    /// Checks that the sender is a member of the current generation.
+    pub(crate) fn check_sender(
+        &self,
+        id: &GroupId,
+        sender: &ClassicSender,
+    ) -> Result<(), GroupError> {
         self.check_instance(id, &sender.member, sender.instance.as_ref())?;
         if !self.members.contains_key(&sender.member) {
             let (group, member) = (id.clone(), sender.member.clone());

@@ -34,6 +34,8 @@ pub(crate) fn sync(step: &mut Step<'_, '_>, request: &ClassicSync) -> Result<(),
         step.answer(before, Err(error));
     }
     if step.group.phase == Phase::Syncing && step.group.leader.as_ref() == Some(id) {
+        // A member that the leader omits must not keep the assignment of an earlier generation.
+        step.group.clear_assignments();
         for (member, assignment) in &request.assignments {
             if let Some(member) = step.group.members.get_mut(member) {
                 member.assignment.clone_from(assignment);

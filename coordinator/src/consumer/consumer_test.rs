@@ -31,13 +31,13 @@ fn the_first_member_gets_everything_in_one_reply() {
     let reply = world.join("a", &["flights"]);
     assert_eq!(
         (reply.epoch, reply.assignment.len(), reply.settled),
-        (MemberEpoch(1), 6, true)
+        (MemberEpoch(2), 6, true)
     );
     assert_eq!(state(&world), GroupState::Stable);
     let again = world.beat("a").unwrap();
     assert_eq!(
         (again.epoch, again.assignment_changed),
-        (MemberEpoch(1), false)
+        (MemberEpoch(2), false)
     );
     assert_eq!(world.log.len(), 1, "an idle heartbeat writes nothing");
 }
@@ -57,11 +57,11 @@ fn a_partition_changes_hands_only_after_it_was_released() {
     let told = world.beat("a").unwrap();
     assert_eq!(
         (told.epoch, told.assignment.len(), told.settled),
-        (MemberEpoch(1), 3, false)
+        (MemberEpoch(2), 3, false)
     );
     assert_eq!(world.beat("b").unwrap().assignment.len(), 0);
     let released = world.beat("a").unwrap();
-    assert_eq!((released.epoch, released.settled), (MemberEpoch(2), true));
+    assert_eq!((released.epoch, released.settled), (MemberEpoch(3), true));
     assert_eq!(
         world.coordinator.members_to_move(&group("g")),
         [member("b")]
@@ -106,7 +106,7 @@ fn who_does_not_release_in_time_is_removed() {
     for _ in 0..6 {
         world.send(&stubborn).expect("it is alive");
         world.beat("b").unwrap();
-        stubborn.epoch = MemberEpoch(1);
+        stubborn.epoch = MemberEpoch(2);
         world.pass(10_000);
     }
     assert!(matches!(
@@ -153,7 +153,7 @@ fn epochs_fence_members() {
         Err(GroupError::FencedMemberEpoch { .. })
     ));
     world
-        .send(&at(1))
+        .send(&at(2))
         .expect("the reply with the epoch may have been lost");
     let everything = (0..6).map(|number| TopicIdPartition {
         topic_id: world.topic_id("flights"),
@@ -161,7 +161,7 @@ fn epochs_fence_members() {
     });
     let late = Heartbeat {
         owned: Some(everything.collect()),
-        ..at(1)
+        ..at(2)
     };
     assert!(matches!(
         world.send(&late),
@@ -232,10 +232,10 @@ fn a_static_member_comes_back_to_its_partitions() {
     world.leave(&away).unwrap();
     world.beat("b").unwrap();
     let second = world.send(&join("a-2")).unwrap();
-    assert_eq!((second.epoch, second.assignment.len()), (MemberEpoch(2), 3));
+    assert_eq!((second.epoch, second.assignment.len()), (MemberEpoch(3), 3));
     assert_eq!(world.clients[&member("b")].owned.len(), 3);
     let fenced = Heartbeat {
-        epoch: MemberEpoch(2),
+        epoch: MemberEpoch(3),
         ..join("a-1")
     };
     assert!(matches!(
@@ -295,4 +295,28 @@ fn most_members_choose_the_assignor_and_a_full_group_takes_no_more() {
         limit: 2,
     };
     assert_eq!(world.send(&range("c")), Err(full));
+}
+
+#[test]
+fn a_change_of_the_preferred_assignor_starts_a_rebalance() {
+    let mut world = World::new(&[("x", 3)]);
+    let before = world.join("a", &["x"]).epoch;
+    let request = Heartbeat {
+        assignor: Some(AssignorName::Range),
+        ..world.next_heartbeat("a")
+    };
+    assert_eq!(world.send(&request).unwrap().epoch.0, before.0 + 1);
+}
+
+#[test]
+fn unsubscribing_revokes_partitions_even_during_another_revocation() {
+    let mut world = World::new(&[("x", 2), ("y", 1)]);
+    world.join("a", &["x", "y"]);
+    world.join("b", &["x"]);
+    let mut request = world.next_heartbeat("a");
+    assert_eq!(world.send(&request).unwrap().assignment.len(), 2);
+    request.subscription = Some(names(&["x"]));
+    let assignment = world.send(&request).unwrap().assignment;
+    let topics: Vec<_> = assignment.iter().map(|it| it.topic_id).collect();
+    assert_eq!(topics, [world.topic_id("x")]);
 }

@@ -80,19 +80,8 @@ impl ConsumerGroup {
 
     /// Whether a member other than `than` may be reading the partition.
     pub(crate) fn is_held_by_another(&self, partition: &TopicIdPartition, than: &MemberId) -> bool {
-        self.other_holder(partition, than).is_some()
-    }
-
-    /// The member other than `than` that may be reading the partition.
-    pub(crate) fn other_holder(
-        &self,
-        partition: &TopicIdPartition,
-        than: &MemberId,
-    ) -> Option<&MemberId> {
-        self.current
-            .iter()
-            .find(|(id, current)| *id != than && current.holds(partition))
-            .map(|(id, _)| id)
+        let mut members = self.current.iter();
+        members.any(|(id, current)| id != than && current.holds(partition))
     }
 
     /// Whether a member wants the topic.

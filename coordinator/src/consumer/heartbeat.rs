@@ -4,7 +4,7 @@ use trimaran_types::TopicIdPartition;
 
 use super::messages::{Heartbeat, HeartbeatReply};
 use super::reconcile::{self, Target};
-use super::target::assign_partitions;
+use super::target::{assign_partitions, preferred_assignor};
 use super::{ConsumerGroup, Current, MemberMetadata};
 use crate::groups::Changes;
 use crate::records::{Fact, Partitions};
@@ -35,9 +35,7 @@ pub(crate) fn heartbeat(
     let entry = admit(changes, settings, request)?;
     let group = changes.consumer(&request.group);
     let introduction = Introduction::of(group, request, &entry, classic)?;
-    let Heartbeat {
-        group: id, member, ..
-    } = request;
+    let id = &request.group;
     if changes
         .group(id)
         .is_some_and(|group| group.classic.is_some())
@@ -45,17 +43,44 @@ pub(crate) fn heartbeat(
         changes.write(id, Fact::Classic(None));
     }
     let wants_other_topics = introduction.wants_other_topics;
+    let assignor = |changes: &Changes<'_>| changes.consumer(id).map(preferred_assignor);
+    // Counting the members' preferences takes time, so it is done only if this member's can have changed.
+    let assignor_before = introduction.metadata.as_ref().map(|_| assignor(changes));
     introduction.write(changes, request);
+    let has_new_assignor = assignor_before.is_some_and(|before| before != assignor(changes));
     let group = changes.consumer(id);
     let is_behind = group.is_some_and(|group| group.epoch() > group.target_epoch());
-    if wants_other_topics || is_behind {
+    if wants_other_topics || has_new_assignor || is_behind {
         assign_partitions(changes, context, id);
     }
+    let reply = reconcile_member(
+        changes,
+        context,
+        settings,
+        request,
+        &entry,
+        wants_other_topics,
+    );
+    Ok(reply)
+}
+
+/// Moves the member one step towards its target assignment.
+fn reconcile_member(
+    changes: &mut Changes<'_>,
+    context: Context<'_>,
+    settings: &CoordinatorSettings,
+    request: &Heartbeat,
+    entry: &Entry,
+    has_new_subscription: bool,
+) -> HeartbeatReply {
+    let Heartbeat {
+        group: id, member, ..
+    } = request;
     let nobody = ConsumerGroup::default();
     let group = changes.consumer(id).unwrap_or(&nobody);
     let before = group.current.get(member).cloned();
-    let start = match (&entry, &before) {
-        (Entry::Known, Some(current)) => current.clone(),
+    let start = match (entry, &before) {
+        (Entry::Known | Entry::Joins, Some(current)) => current.clone(),
         _ => Current::joining(),
     };
     let target = Target {
@@ -68,7 +93,13 @@ pub(crate) fn heartbeat(
         Entry::Joins | Entry::TakesOver(_) => Some(&[][..]),
     };
     let held = |partition: &TopicIdPartition| group.is_held_by_another(partition, member);
-    let current = reconcile::next(&start, target, owned, held);
+    let mut current = reconcile::next(&start, target, owned, held);
+    if has_new_subscription && let Some(metadata) = group.members.get(member) {
+        reconcile::revoke_unsubscribed(&mut current, |partition| {
+            let topic = context.image.topics.get(partition.topic_id);
+            topic.is_some_and(|topic| metadata.subscription.includes(&topic.name))
+        });
+    }
     let settled = current.is_settled(target.epoch);
     let interval_ms = settings.heartbeat_interval_ms;
     let reply = HeartbeatReply {
@@ -85,7 +116,7 @@ pub(crate) fn heartbeat(
     if before.as_ref() != Some(&current) {
         changes.write(id, Fact::Current(member.clone(), Some(current)));
     }
-    Ok(reply)
+    reply
 }
 
 fn admit(
@@ -147,11 +178,10 @@ fn take_over(
     instance: &InstanceId,
     holder: &MemberId,
 ) -> Result<Entry, GroupError> {
-    if group
-        .current
-        .get(holder)
-        .is_some_and(|current| current.epoch == MemberEpoch::AWAY)
-    {
+    let current = group.current.get(holder);
+    let has_left = current.is_some_and(|current| current.epoch == MemberEpoch::AWAY);
+    // A static member of the classic protocol does not announce that it shuts down.
+    if has_left || group.is_classic(holder) {
         return Ok(Entry::TakesOver(holder.clone()));
     }
     Err(GroupError::UnreleasedInstance {
@@ -272,7 +302,7 @@ fn introduced(
             .ok_or_else(|| missing("its rebalance timeout"))?,
         session_timeout_ms: request
             .session_timeout_ms
-            .or_else(|| before?.session_timeout_ms),
+            .or_else(|| before.filter(|it| it.classic.is_none())?.session_timeout_ms),
         assignor: request.assignor.or_else(|| before?.assignor),
         classic: None,
     })

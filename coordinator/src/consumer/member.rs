@@ -1,5 +1,7 @@
 //! A member of a consumer group: who it is, and what it holds.
 
+use std::collections::BTreeMap;
+
 use trimaran_types::TopicIdPartition;
 
 use crate::records::Partitions;
@@ -32,6 +34,9 @@ pub(crate) enum MemberState {
     Waiting,
 }
 
+/// For each partition of a member, the member epoch at which it was assigned.
+pub(crate) type AssignmentEpochs = BTreeMap<TopicIdPartition, MemberEpoch>;
+
 /// What a member holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Current {
@@ -43,6 +48,8 @@ pub(crate) struct Current {
     pub(crate) assigned: Partitions,
     /// What it has to release, and may still be reading.
     pub(crate) releasing: Partitions,
+    /// Covers `assigned` and `releasing`. Records of older releases leave it empty.
+    pub(crate) assignment_epochs: AssignmentEpochs,
 }
 
 impl Current {
@@ -54,6 +61,7 @@ impl Current {
             state: MemberState::Stable,
             assigned: Partitions::new(),
             releasing: Partitions::new(),
+            assignment_epochs: AssignmentEpochs::new(),
         }
     }
 
@@ -70,6 +78,14 @@ impl Current {
     /// Whether the member may be reading the partition.
     pub(crate) fn holds(&self, partition: &TopicIdPartition) -> bool {
         self.assigned.contains(partition) || self.releasing.contains(partition)
+    }
+
+    /// The epoch since which the member has held the partition without interruption (KIP-1251), or `None`
+    /// if it does not hold it. If the log does not say, the current epoch is the safe assumption.
+    pub(crate) fn assignment_epoch(&self, partition: &TopicIdPartition) -> Option<MemberEpoch> {
+        let recorded = self.assignment_epochs.get(partition).copied();
+        self.holds(partition)
+            .then(|| recorded.unwrap_or(self.epoch))
     }
 
     /// Whether nothing is left to do for the target of this epoch.

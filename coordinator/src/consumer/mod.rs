@@ -19,6 +19,6 @@ mod consumer_test;
 pub(crate) use group::ConsumerGroup;
 pub(crate) use heartbeat::heartbeat;
 pub(crate) use leave::{leave, remove_members};
-pub(crate) use member::{Current, MemberMetadata, MemberState};
+pub(crate) use member::{AssignmentEpochs, Current, MemberMetadata, MemberState};
 pub use messages::{Heartbeat, HeartbeatReply, Leave};
 pub(crate) use target::{preferred_assignor, refresh};

@@ -28,71 +28,64 @@ pub(super) fn next(
     match current.state {
         MemberState::Stable if current.epoch.0 == target.epoch => current.clone(),
         MemberState::Releasing if still_owns(&current.releasing, owned) => current.clone(),
-        // It has released what it had to. Its epoch moves on even if there is more to release, so that
-        // commits for what it gave away are refused.
-        MemberState::Releasing => step(
-            current,
-            MemberEpoch(current.epoch.0.saturating_add(1)),
-            target,
-            owned,
-            held,
-        ),
-        MemberState::Stable | MemberState::Waiting => {
-            step(current, current.epoch, target, owned, held)
+        MemberState::Stable | MemberState::Releasing | MemberState::Waiting => {
+            step(current, target, owned, held)
         }
     }
 }
 
+/// Revokes what the target takes away. Only when that is released does the member move to the target's epoch
+/// and receive those of its new partitions that are free.
 fn step(
     current: &Current,
-    epoch: MemberEpoch,
     target: Target<'_>,
     owned: Option<&[TopicIdPartition]>,
     held: impl Fn(&TopicIdPartition) -> bool,
 ) -> Current {
-    let previous_epoch = |new: MemberEpoch| {
-        if new == current.epoch {
-            current.previous_epoch
-        } else {
-            current.epoch
-        }
-    };
-    let (mut assigned, releasing): (Partitions, Partitions) = current
+    let (kept, revoked): (Partitions, Partitions) = current
         .assigned
         .iter()
         .partition(|partition| target.partitions.contains(partition));
-    if still_owns(&releasing, owned) {
-        let state = MemberState::Releasing;
-        return Current {
-            epoch,
-            previous_epoch: previous_epoch(epoch),
-            state,
-            assigned,
-            releasing,
-        };
-    }
-    let mut waits = false;
-    for partition in target.partitions {
-        if assigned.contains(partition) {
-            continue;
-        }
-        if held(partition) {
-            waits = true;
-        } else {
-            assigned.insert(*partition);
+    let mut next = Current {
+        epoch: current.epoch,
+        previous_epoch: current.epoch,
+        assigned: kept,
+        ..Current::joining()
+    };
+    if still_owns(&revoked, owned) {
+        next.state = MemberState::Releasing;
+        next.releasing = revoked;
+    } else {
+        next.epoch = MemberEpoch(target.epoch);
+        for partition in target.partitions {
+            if !next.assigned.contains(partition) && held(partition) {
+                next.state = MemberState::Waiting;
+            } else {
+                next.assigned.insert(*partition);
+            }
         }
     }
-    let epoch = MemberEpoch(target.epoch);
-    Current {
-        epoch,
-        previous_epoch: previous_epoch(epoch),
-        state: if waits {
-            MemberState::Waiting
-        } else {
-            MemberState::Stable
-        },
-        assigned,
-        releasing: Partitions::new(),
+    for partition in next.assigned.iter().chain(&next.releasing) {
+        // A partition that was released and is now assigned again counts as new.
+        let is_kept = current.assigned.contains(partition);
+        let since = current.assignment_epoch(partition).filter(|_| is_kept);
+        next.assignment_epochs
+            .insert(*partition, since.unwrap_or(next.epoch));
+    }
+    next
+}
+
+/// Revokes the partitions of topics that the member has unsubscribed from. It applies to a member that is
+/// still releasing other partitions, whose assignment [`next`] leaves unchanged.
+pub(super) fn revoke_unsubscribed(
+    current: &mut Current,
+    is_subscribed: impl Fn(&TopicIdPartition) -> bool,
+) {
+    if current.state == MemberState::Releasing {
+        let (kept, revoked): (Partitions, Partitions) =
+            current.assigned.iter().partition(|it| is_subscribed(it));
+        current.assigned = kept;
+        current.releasing.extend(revoked);
     }
 }
 

@@ -11,6 +11,9 @@ use crate::groups::Changes;
 use crate::records::{Fact, GroupEpoch, Partitions, SubscribedTopic, SubscribedTopics};
 use crate::{AssignorName, Context, GroupId, MemberId, Subscription};
 
+/// The epoch of a group before its first member joins, as in Kafka.
+const INITIAL_EPOCH: i32 = 1;
+
 /// Shares out anew if the topics that the group reads are not those of the last time, or if that was
 /// never finished.
 pub(crate) fn refresh(changes: &mut Changes<'_>, context: Context<'_>, id: &GroupId) {
@@ -32,7 +35,7 @@ pub(super) fn assign_partitions(changes: &mut Changes<'_>, context: Context<'_>,
     let group = changes.consumer(id).unwrap_or(&nobody);
     let topics = subscribed_topics(group, context.image);
     let topics = (group.topics.as_ref() != Some(&topics)).then_some(topics);
-    let epoch = group.epoch().saturating_add(1);
+    let epoch = group.epoch().max(INITIAL_EPOCH).saturating_add(1);
     let empty_since = group.members.is_empty().then_some(context.wall);
     let targets = new_targets(group, context.image);
     if let Some(topics) = topics {

@@ -1,15 +1,18 @@
 //! Groups whose leader computes who reads what: the requests of the older protocol.
 
+use std::collections::BTreeSet;
+
 use trimaran_types::MonotonicTime;
 
 use super::Coordinator;
 use crate::classic::{self, ClassicGroup, Step};
 use crate::groups::Changes;
-use crate::offsets::forget_membership;
+use crate::instance::check_instance;
+use crate::offsets::{CommitKind, forget_membership};
 use crate::timers::Timer;
 use crate::{
     ClassicJoin, ClassicLeave, ClassicSender, ClassicSync, Committer, Context, Decision,
-    GroupError, GroupId,
+    GroupError, GroupId, MemberId,
 };
 
 impl Coordinator {
@@ -23,6 +26,7 @@ impl Coordinator {
         request: &ClassicJoin,
     ) -> Result<Decision<()>, GroupError> {
         let id = &request.group;
+        classic::check_timeout(&self.settings, request)?;
         if self.is_computed(id) {
             return self.join_computed(context, request);
         }
@@ -31,8 +35,7 @@ impl Coordinator {
                 let (group, member) = (id.clone(), member.clone());
                 return Err(GroupError::UnknownMember { group, member });
             }
-            self.classic
-                .insert(id.clone(), ClassicGroup::new(&request.protocol_type));
+            self.classic.insert(id.clone(), ClassicGroup::new(""));
         }
         let joined = self.step(context, id, |step| {
             classic::join(step, request)?;
@@ -76,20 +79,54 @@ impl Coordinator {
         })
     }
 
-    /// A member leaves a classic group.
+    /// Removes members from a group of either protocol in one rebalance (`LeaveGroup`). The reply has a result
+    /// for each of them.
     pub fn classic_leave(
         &mut self,
         context: Context<'_>,
-        request: &ClassicLeave,
-    ) -> Result<Decision<()>, GroupError> {
-        if self.is_computed(&request.group) {
-            return self.leave_computed(context, request);
+        id: &GroupId,
+        requests: &[ClassicLeave],
+    ) -> Decision<Vec<Result<(), GroupError>>> {
+        let resolved: Vec<_> = requests
+            .iter()
+            .map(|it| self.resolve_leaver(id, it))
+            .collect();
+        let members: BTreeSet<MemberId> = resolved.iter().flatten().cloned().collect();
+        let mut decision = Decision::nothing();
+        if !members.is_empty() {
+            decision = self.remove_members(context, id, members.into_iter().collect());
         }
-        let left = self.step(context, &request.group, |step| {
-            classic::leave(step, request)
+        Decision {
+            reply: resolved.into_iter().map(|it| it.map(drop)).collect(),
+            records: decision.records,
+            woken: decision.woken,
+            rebalances: decision.rebalances,
+        }
+    }
+
+    /// Finds the member that an entry of a `LeaveGroup` request refers to.
+    fn resolve_leaver(&self, id: &GroupId, request: &ClassicLeave) -> Result<MemberId, GroupError> {
+        let ClassicLeave { member, instance } = request;
+        let classic = self.classic.get(id);
+        let consumer = self.groups.get(id).map(|group| &group.consumer);
+        if classic.is_some_and(|group| group.expected.contains(member)) {
+            return Ok(member.clone());
+        }
+        let holder = instance.as_ref().and_then(|instance| match classic {
+            Some(group) => group.holder(instance),
+            None => consumer?.holder(instance),
         });
-        self.drop_unused(&request.group);
-        left
+        let member = holder
+            .filter(|_| member.as_str().is_empty())
+            .unwrap_or(member);
+        check_instance(id, member, instance.as_ref(), |_| holder)?;
+        if classic.is_some_and(|group| group.members.contains_key(member))
+            || consumer.is_some_and(|group| group.members.contains_key(member))
+        {
+            return Ok(member.clone());
+        }
+        let (group, member) = (id.clone(), member.clone());
+        Err(GroupError::UnknownMember { group, member })
     }
 
     pub(super) fn step(
@@ -140,6 +177,7 @@ impl Coordinator {
         context: Context<'_>,
         id: &GroupId,
         committer: &Committer,
+        kind: CommitKind,
     ) -> Option<Result<(), GroupError>> {
         let group = self.classic.get(id)?;
         let members = group.members.len();
@@ -149,11 +187,8 @@ impl Coordinator {
             instance,
         } = committer
         else {
-            let refused = GroupError::MembersCommit {
-                group: id.clone(),
-                members,
-            };
-            return Some(if members == 0 { Ok(()) } else { Err(refused) });
+            let group = id.clone();
+            return Some(Err(GroupError::MembersCommit { group, members }));
         };
         let sender = ClassicSender {
             group: id.clone(),
@@ -161,6 +196,11 @@ impl Coordinator {
             instance: instance.clone(),
             generation: epoch.0,
         };
+        if kind == CommitKind::Transactional {
+            // The producer commits independently of the consumer's rebalance, and proves nothing about the
+            // consumer being alive.
+            return Some(group.check_sender(id, &sender));
+        }
         let checked = classic::check_committer(group, id, &sender);
         if checked.is_ok() {
             // Who commits is alive. That the others may be joining again, its next heartbeat tells it.

@@ -52,7 +52,7 @@ fn describe_consumer(id: &GroupId, group: &ConsumerGroup) -> GroupDescription {
             epoch: current.map_or(MemberEpoch::JOIN, |current| current.epoch),
             subscription: metadata.subscription.clone(),
             assignment: current
-                .map(|current| vector(&current.assigned))
+                .map(|current| vector(&(&current.assigned | &current.releasing)))
                 .unwrap_or_default(),
             target: vector(group.target(member)),
             is_classic: metadata.classic.is_some(),
@@ -89,7 +89,11 @@ fn describe_classic(id: &GroupId, group: &ClassicGroup) -> GroupDescription {
     GroupDescription {
         group: id.clone(),
         state: group.state(),
-        kind: GroupKind::Classic,
+        kind: if group.protocol_type.is_empty() {
+            GroupKind::Simple
+        } else {
+            GroupKind::Classic
+        },
         epoch: group.generation,
         target_epoch: group.generation,
         protocol_type: group.protocol_type.clone(),

@@ -74,22 +74,22 @@ impl Coordinator {
         members.get(member).map(|member| &member.subscription)
     }
 
-    /// Whether a member may read offsets under the epoch that it names. Of classic groups anybody may.
+    /// Checks that a member may fetch offsets under this epoch. Only consumer-protocol groups restrict that.
     ///
     /// # Errors
-    /// When it is no member, or at another epoch.
+    /// The member is unknown, or at another epoch.
     pub fn check_member(
         &self,
         id: &GroupId,
         member: &MemberId,
         epoch: MemberEpoch,
     ) -> Result<(), GroupError> {
-        if self.classic.contains_key(id) {
-            return Ok(());
+        match self.groups.get(id).map(|group| &group.consumer) {
+            Some(group) if group.exists() && !self.classic.contains_key(id) => {
+                crate::offsets::check_epoch(group, id, member, epoch)
+            }
+            _ => Ok(()),
         }
-        let unknown = || GroupError::UnknownGroup { group: id.clone() };
-        let group = self.groups.get(id).ok_or_else(unknown)?;
-        crate::offsets::check_epoch(&group.consumer, id, member, epoch)
     }
 
     pub(super) fn current(&self, group: &GroupId, member: &MemberId) -> Option<&Current> {

@@ -7,20 +7,16 @@
 use trimaran_types::MonotonicTime;
 
 use super::Coordinator;
-use crate::classic::{self, check_timeout, names};
+use crate::classic::{self, names};
 use crate::consumer::{self, ConsumerGroup, Current, MemberState};
 use crate::groups::Changes;
 use crate::offsets::forget_membership;
-use crate::records::{Fact, MemberSubscription, assignment_bytes};
+use crate::records::{Fact, MemberSubscription, assignment_for};
 use crate::timers::Timer;
 use crate::{
-    ClassicAnswer, ClassicJoin, ClassicLeave, ClassicSender, ClassicSync, Context, Decision,
-    GroupError, GroupId, Heartbeat, Joined, Leave, MemberEpoch, MemberId, Subscription, Synced,
-    Woken,
+    ClassicAnswer, ClassicJoin, ClassicSender, ClassicSync, Context, Decision, GroupError, GroupId,
+    Heartbeat, Joined, MemberEpoch, MemberId, Subscription, Synced, Woken,
 };
-
-/// Told to be the leader: no member's id, so that none computes an assignment.
-const COORDINATOR: &str = "coordinator";
 
 impl Coordinator {
     /// Whether the group has members whose assignment is computed here.
@@ -49,11 +45,8 @@ impl Coordinator {
             return Ok(Vec::new());
         };
         if request.epoch != MemberEpoch::JOIN {
-            // It was silent while the group went back to the classic protocol, and may join again.
-            return Err(GroupError::UnknownMember {
-                group: id.clone(),
-                member: request.member.clone(),
-            });
+            // Only a member that joins can convert the group.
+            return Err(GroupError::UnknownGroup { group: id.clone() });
         }
         let facts = classic::to_computed(group, context.image).ok_or_else(|| {
             GroupError::OtherProtocol {
@@ -121,12 +114,14 @@ impl Coordinator {
         context: Context<'_>,
         request: &ClassicJoin,
     ) -> Result<Decision<()>, GroupError> {
-        check_timeout(&self.settings, request)?;
         let id = &request.group;
         let no_common = || GroupError::NoCommonProtocol { group: id.clone() };
         let (protocol, said) = request.protocols.first().ok_or_else(no_common)?;
         let wish = MemberSubscription::read(said).ok_or_else(no_common)?;
         let group = self.computed(id).ok_or_else(no_common)?;
+        if request.protocol_type != "consumer" || !shares_protocol(group, request) {
+            return Err(no_common());
+        }
         let holder = request.instance.as_ref().and_then(|it| group.holder(it));
         let member = match (&request.member, &request.instance) {
             (Some(member), instance) => {
@@ -139,9 +134,6 @@ impl Coordinator {
             }
             (None, _) => request.fresh_member.clone(),
         };
-        if request.protocol_type != "consumer" || !shares_protocol(group, request, &member) {
-            return Err(no_common());
-        }
         let before = group.current.get(&member).cloned();
         let replaced = holder.filter(|holder| **holder != member).and_then(|it| {
             let current = group.current.get(it)?;
@@ -165,7 +157,8 @@ impl Coordinator {
             generation: reply.epoch.0,
             protocol_type: request.protocol_type.clone(),
             protocol: protocol.clone(),
-            leader: MemberId::new(COORDINATOR).expect("a legal id"),
+            // No member leads, so none computes an assignment.
+            leader: MemberId::unchecked(""),
             skips_assignment: false,
             members: Vec::new(),
         };
@@ -185,6 +178,15 @@ impl Coordinator {
         let ClassicSender { group, member, .. } = &request.sender;
         let current = self.check_sender(&request.sender)?.clone();
         let target_epoch = self.computed(group).map_or(0, ConsumerGroup::target_epoch);
+        let metadata = self.computed(group).and_then(|it| it.members.get(member));
+        let joined_with = metadata.and_then(|it| it.classic.as_ref()?.first());
+        let (protocol, subscription) = joined_with.cloned().unwrap_or_default();
+        let differs =
+            |sent: &Option<String>, actual: &str| sent.as_ref().is_some_and(|it| it != actual);
+        if differs(&request.protocol_type, "consumer") || differs(&request.protocol, &protocol) {
+            let group = group.clone();
+            return Err(GroupError::NoCommonProtocol { group });
+        }
         if current.state != MemberState::Releasing && current.epoch.0 != target_epoch {
             return Err(GroupError::RebalanceInProgress {
                 group: group.clone(),
@@ -194,7 +196,7 @@ impl Coordinator {
         let synced = Synced {
             protocol_type: request.protocol_type.clone().unwrap_or_default(),
             protocol: request.protocol.clone().unwrap_or_default(),
-            assignment: assignment_bytes(&names(context.image, &current.assigned)),
+            assignment: assignment_for(&subscription, &names(context.image, &current.assigned)),
         };
         let mut decision = Decision::nothing();
         decision.woken.push(Woken {
@@ -228,34 +230,6 @@ impl Coordinator {
         })
     }
 
-    /// A member leaves by the classic protocol.
-    pub(super) fn leave_computed(
-        &mut self,
-        context: Context<'_>,
-        request: &ClassicLeave,
-    ) -> Result<Decision<()>, GroupError> {
-        let ClassicLeave {
-            group,
-            member,
-            instance,
-        } = request;
-        let holder = instance.as_ref().and_then(|instance| {
-            let known = self.computed(group)?;
-            known.holder(instance).cloned()
-        });
-        let member = member.clone().or(holder);
-        let member = member.ok_or(GroupError::IncompleteJoin {
-            missing: "its member id",
-        })?;
-        let leave = Leave {
-            group: group.clone(),
-            member,
-            instance: instance.clone(),
-            returns: false,
-        };
-        self.leave(context, &leave)
-    }
-
     /// What a member holds that acts in its own generation.
     fn check_sender(&self, sender: &ClassicSender) -> Result<&Current, GroupError> {
         let ClassicSender { group, member, .. } = sender;
@@ -265,7 +239,11 @@ impl Coordinator {
         };
         let known = self.computed(group).ok_or_else(unknown)?;
         known.check_instance(group, member, sender.instance.as_ref())?;
-        let current = known.current.get(member).ok_or_else(unknown)?;
+        let current = known
+            .current
+            .get(member)
+            .filter(|_| known.is_classic(member));
+        let current = current.ok_or_else(unknown)?;
         if current.epoch.0 == sender.generation {
             return Ok(current);
         }
@@ -277,17 +255,12 @@ impl Coordinator {
     }
 }
 
-/// Whether one of the member's protocols is known to all others that speak the classic protocol: they may be
-/// left alone again.
-fn shares_protocol(group: &ConsumerGroup, request: &ClassicJoin, member: &MemberId) -> bool {
-    let others = group.members.iter().filter(|(id, _)| *id != member);
-    let others: Vec<_> = others
-        .filter_map(|(_, other)| other.classic.as_ref())
-        .collect();
+/// Whether all classic members support one of the request's protocols. The group needs a common protocol when
+/// it becomes a classic group again.
+fn shares_protocol(group: &ConsumerGroup, request: &ClassicJoin) -> bool {
+    let supported = || group.members.values().filter_map(|it| it.classic.as_ref());
     request.protocols.iter().any(|(name, _)| {
-        others
-            .iter()
-            .all(|known| known.iter().any(|(other, _)| other == name))
+        supported().all(|protocols| protocols.iter().any(|(other, _)| other == name))
     })
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::test_clients::{At, ClassicClient, Clients};
 use crate::test_world::{group, joining, member};
-use crate::{Committer, GroupError, GroupKind, Leave, MemberEpoch};
+use crate::{Committer, GroupError, GroupKind, InstanceId, Leave, MemberEpoch};
 
 /// Both kinds of clients of one group.
 struct Mixed {
@@ -108,8 +108,9 @@ fn there_and_back(keeps: bool, dies_in: usize) {
         Ok(Vec::new())
     );
     group_of.settle(&[2, 2, 2]);
-    let late = group_of.clients.world.commit(by(epoch), read.clone(), 1);
-    assert!(late.is_err(), "a commit of an earlier generation was taken");
+    let lost = group_of.clients.classic["b"].reads[0].clone();
+    let late = group_of.clients.world.commit(by(epoch), lost, 1);
+    assert!(matches!(late, Err(GroupError::IllegalGeneration { .. })));
     group_of.clients.leave("a");
     group_of.clients.world.join("new-2", &["x"]);
     group_of.clients.come("c", keeps);
@@ -153,13 +154,13 @@ fn the_coordinator_may_die_in_every_round_of_the_change() {
 }
 
 #[test]
-fn who_comes_back_after_the_group_has_a_leader_again_joins_anew() {
+fn only_a_joining_member_converts_a_classic_group() {
     let mut group_of = with(&["a"], false, 0);
     group_of.settle(&[6]);
     let mut late = joining("new", &["x"]);
     late.epoch = MemberEpoch(3);
     let refused = group_of.clients.world.send(&late);
-    assert!(matches!(refused, Err(GroupError::UnknownMember { .. })));
+    assert!(matches!(refused, Err(GroupError::UnknownGroup { .. })));
     assert_eq!(group_of.kind(), GroupKind::Classic);
     late.epoch = MemberEpoch::JOIN;
     assert!(group_of.clients.world.send(&late).is_ok());
@@ -178,4 +179,19 @@ fn a_refused_member_does_not_change_the_group() {
         (group_of.kind(), group_of.clients.world.log.len()),
         (GroupKind::Classic, written)
     );
+}
+
+#[test]
+fn a_static_classic_member_restarts_with_the_consumer_protocol() {
+    let mut group_of = with(&["a"], false, 0);
+    let instance = Some(InstanceId::new("one").unwrap());
+    let mut join = group_of.clients.request("a", None);
+    join.instance.clone_from(&instance);
+    group_of.clients.join("a", &join);
+    group_of.settle(&[6]);
+    let mut restarted = joining("new", &["x"]);
+    restarted.instance = instance;
+    let reply = group_of.clients.world.send(&restarted).unwrap();
+    assert_eq!(reply.assignment.len(), 6);
+    assert_eq!(group_of.clients.described().members.len(), 1);
 }

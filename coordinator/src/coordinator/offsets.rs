@@ -1,24 +1,50 @@
 //! Committed offsets, and groups as a whole.
 
 use trimaran_metadata::MetadataImage;
-use trimaran_types::TopicPartition;
+use trimaran_types::{Offset, TopicName, TopicPartition};
 
 use super::Coordinator;
+use crate::classic::ClassicGroup;
 use crate::groups::Changes;
+use crate::offsets::{self, CommitKind};
+use crate::records::{ClassicGroupValue, Fact};
 use crate::{
-    CommittedOffset, Context, Decision, GroupError, GroupId, OffsetCommit, RefusedOffset, offsets,
+    CommitOptions, CommittedOffset, Committer, Context, Decision, GroupError, GroupId,
+    OffsetCommit, RefusedOffset,
 };
 
 impl Coordinator {
-    /// Remembers how far a group has come. The reply lists what was not taken.
+    /// Commits offsets. The reply lists those that were rejected individually.
+    ///
+    /// # Errors
+    /// The sender may not commit; no offset is stored.
     pub fn commit(
         &mut self,
         context: Context<'_>,
         request: &OffsetCommit,
     ) -> Result<Decision<Vec<RefusedOffset>>, GroupError> {
-        self.check_committer(context, request)?;
+        self.commit_with(context, request, CommitOptions::default())
+    }
+
+    /// [`Self::commit`] with the options of an old request version.
+    ///
+    /// # Errors
+    /// The sender may not commit; no offset is stored.
+    pub fn commit_with(
+        &mut self,
+        context: Context<'_>,
+        request: &OffsetCommit,
+        options: CommitOptions,
+    ) -> Result<Decision<Vec<RefusedOffset>>, GroupError> {
+        let kind = if options.predates_member_epochs {
+            CommitKind::PredatesMemberEpochs
+        } else {
+            CommitKind::Plain
+        };
+        self.check_committer(context, request, kind)?;
         let mut changes = Changes::new(&mut self.groups);
-        let reply = offsets::commit(&mut changes, context, &self.settings, request);
+        let (settings, retention_ms) = (&self.settings, options.retention_ms);
+        let reply = offsets::commit(&mut changes, context, settings, request, retention_ms);
         Ok(changes.decide(reply))
     }
 
@@ -26,18 +52,55 @@ impl Coordinator {
         &mut self,
         context: Context<'_>,
         request: &OffsetCommit,
+        kind: CommitKind,
     ) -> Result<(), GroupError> {
         let OffsetCommit {
-            group, committer, ..
+            group: id,
+            committer,
+            ..
         } = request;
-        self.check_classic_committer(context, group, committer)
-            .unwrap_or_else(|| offsets::check_committer(self.groups.get(group), group, committer))
+        let is_empty = self.classic_members(id) == 0 && !self.is_computed(id);
+        // Before KIP-447, transactional producers did not know their consumer's member id.
+        let is_old_producer =
+            kind == CommitKind::Transactional && *committer == Committer::Standalone;
+        if is_old_producer || is_empty && committer.is_outside_epochs() {
+            return Ok(());
+        }
+        if let Some(checked) = self.check_classic_committer(context, id, committer, kind) {
+            return checked;
+        }
+        let unknown = || GroupError::UnknownGroup { group: id.clone() };
+        let group = &self.groups.get(id).ok_or_else(unknown)?.consumer;
+        offsets::check_consumer_commit(group, context, &self.settings, request, kind)
     }
 
-    /// Every committed offset of a group, by topic and number; none where there is no such group.
+    /// Records an empty classic group unless the log already has a record of the group itself. The group
+    /// then exists even without committed offsets, until it is deleted or expires.
+    pub fn create_group(&mut self, id: &GroupId) -> Decision<()> {
+        let mut changes = Changes::new(&mut self.groups);
+        let group = changes.group(id);
+        if group.is_none_or(|group| group.classic.is_none() && !group.consumer.exists()) {
+            changes.write(id, Fact::Classic(Some(ClassicGroupValue::default())));
+        }
+        changes.decide(())
+    }
+
+    /// The positions that a group has committed, in the order of topics and partitions.
+    ///
+    /// Negative offsets are left out: clients commit them to say that they have no position.
+    pub fn offsets<'a>(
+        &'a self,
+        image: &'a MetadataImage,
+        group: &GroupId,
+    ) -> impl Iterator<Item = (&'a TopicPartition, &'a CommittedOffset)> {
+        let stored = self.stored_offsets(image, group);
+        stored.filter(|(_, offset)| offset.next >= Offset::ZERO)
+    }
+
+    /// Every committed offset of a group, negative ones included; none if there is no such group.
     ///
     /// An offset of an earlier topic of the same name is left out.
-    pub fn offsets<'a>(
+    pub fn stored_offsets<'a>(
         &'a self,
         image: &'a MetadataImage,
         group: &GroupId,
@@ -58,14 +121,27 @@ impl Coordinator {
     /// Forgets offsets. The reply lists those of topics that the group reads, which stay.
     ///
     /// # Errors
-    /// When there is no such group.
+    /// The group does not exist, or it has members that are not consumers.
     pub fn delete_offsets(
         &mut self,
         group: &GroupId,
         partitions: &[TopicPartition],
     ) -> Result<Decision<Vec<RefusedOffset>>, GroupError> {
+        let (classic, members) = (self.classic.get(group), self.classic_members(group));
+        if classic.is_none() && self.groups.get(group).is_none() {
+            let group = group.clone();
+            return Err(GroupError::UnknownGroup { group });
+        }
+        if members > 0 && classic.is_some_and(|classic| classic.protocol_type != "consumer") {
+            let group = group.clone();
+            return Err(GroupError::NonEmptyGroup { group, members });
+        }
+        // The log does not have the members of a generation whose assignment is still missing.
+        let topics = classic.map(ClassicGroup::subscribed_topics);
+        let is_subscribed =
+            |topic: &TopicName| topics.as_ref().is_some_and(|it| it.contains(topic));
         let mut changes = Changes::new(&mut self.groups);
-        let reply = offsets::delete_offsets(&mut changes, group, partitions)?;
+        let reply = offsets::delete_offsets(&mut changes, group, partitions, is_subscribed);
         Ok(changes.decide(reply))
     }
 
@@ -84,7 +160,7 @@ impl Coordinator {
         let mut changes = Changes::new(&mut self.groups);
         offsets::delete_group(&mut changes, group)?;
         let decision = changes.decide(());
-        self.drop_unused(group);
+        self.classic.remove(group);
         Ok(decision)
     }
 }

@@ -41,7 +41,7 @@ impl Coordinator {
             decision.extend(self.act(context, &group, act));
         }
         for (group, members) in due.gone {
-            decision.extend(self.give_up(context, &group, members));
+            decision.extend(self.remove_members(context, &group, members));
         }
         if due.offsets {
             let mut changes = Changes::new(&mut self.groups);
@@ -69,10 +69,6 @@ impl Coordinator {
                 Some(Timer::Joins(group)) => due.late.push((group, classic::joins_are_due)),
                 Some(Timer::Syncs(group)) => due.late.push((group, classic::syncs_are_due)),
                 Some(Timer::Session(group, member) | Timer::Release(group, member)) => {
-                    self.timers
-                        .clear(&Timer::Session(group.clone(), member.clone()));
-                    self.timers
-                        .clear(&Timer::Release(group.clone(), member.clone()));
                     due.gone.entry(group).or_default().push(member);
                 }
             }
@@ -80,16 +76,21 @@ impl Coordinator {
         due
     }
 
-    fn give_up(
+    /// Removes members that left or timed out from a group of either protocol.
+    pub(super) fn remove_members(
         &mut self,
         context: Context<'_>,
         group: &GroupId,
         mut members: Vec<MemberId>,
     ) -> Decision<()> {
+        for member in &members {
+            self.timers
+                .clear(&Timer::Session(group.clone(), member.clone()));
+            self.timers
+                .clear(&Timer::Release(group.clone(), member.clone()));
+        }
         if self.classic.contains_key(group) {
-            let decision = self.act(context, group, |step| {
-                classic::session_ended(step, &members)
-            });
+            let decision = self.act(context, group, |step| classic::remove(step, &members));
             self.drop_unused(group);
             return decision;
         }

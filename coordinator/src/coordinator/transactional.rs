@@ -7,10 +7,11 @@ use trimaran_types::{ProducerId, TopicPartition};
 
 use super::Coordinator;
 use crate::groups::Changes;
+use crate::offsets::CommitKind;
 use crate::records::Record;
 use crate::{
-    Committer, Context, Decision, GroupError, GroupId, OffsetCommit, ProducerIdentity,
-    RefusedOffset, SkippedRecord, offsets,
+    Context, Decision, GroupError, GroupId, OffsetCommit, ProducerIdentity, RefusedOffset,
+    SkippedRecord, offsets,
 };
 
 impl Coordinator {
@@ -26,11 +27,9 @@ impl Coordinator {
         writer: ProducerIdentity,
         request: &OffsetCommit,
     ) -> Result<Decision<Vec<RefusedOffset>>, GroupError> {
-        if request.committer != Committer::Standalone {
-            self.check_committer(context, request)?;
-        }
+        self.check_committer(context, request, CommitKind::Transactional)?;
         let mut changes = Changes::in_transaction(&mut self.groups, writer);
-        let reply = offsets::commit(&mut changes, context, &self.settings, request);
+        let reply = offsets::commit(&mut changes, context, &self.settings, request, None);
         Ok(changes.decide(reply))
     }
 
@@ -57,10 +56,10 @@ impl Coordinator {
         Ok(())
     }
 
-    /// The partitions of a group for which a transaction may yet bring another offset.
+    /// The partitions of a group for which an open transaction has written an offset.
     pub fn pending_offsets_of(&self, group: &GroupId) -> BTreeSet<TopicPartition> {
-        let pending_offsets = self.groups.pending_offsets.iter();
-        let of_group = pending_offsets.filter(|((of, _), _)| of == group);
-        of_group.map(|((_, place), _)| place.clone()).collect()
+        let unstable = self.groups.pending_offsets.unstable();
+        let of_group = unstable.filter(|(id, _)| id == group);
+        of_group.map(|(_, partition)| partition.clone()).collect()
     }
 }

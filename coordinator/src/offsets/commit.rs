@@ -1,145 +1,67 @@
-//! [`commit`]: remembers how far a group has come.
+//! [`commit`]: stores the offsets of a commit whose sender has been validated.
 
-use trimaran_types::{KafkaError, Offset, TopicPartition};
+use trimaran_types::{KafkaError, Timestamp, TopicIdPartition, TopicPartition};
 
-use crate::consumer::ConsumerGroup;
-use crate::groups::{Changes, Group};
+use crate::groups::Changes;
 use crate::records::Fact;
 use crate::{
-    CommittedOffset, Committer, Context, CoordinatorSettings, GroupError, GroupId, MemberEpoch,
-    MemberId, OffsetCommit, OffsetToCommit, RefusedOffset,
+    CommittedOffset, Context, CoordinatorSettings, OffsetCommit, OffsetToCommit, RefusedOffset,
 };
 
-/// Takes offsets of somebody who may commit. Says which were not taken.
+/// Stores the valid offsets of a request, and returns the others with their errors.
 pub(crate) fn commit(
     changes: &mut Changes<'_>,
     context: Context<'_>,
     settings: &CoordinatorSettings,
     request: &OffsetCommit,
+    retention_ms: Option<i64>,
 ) -> Vec<RefusedOffset> {
-    let id = &request.group;
-    let mut refused = Vec::new();
+    // The record format reserves negative times for "no expiry of its own".
+    let expires_at = retention_ms.map(|ms| Timestamp(context.wall.0.saturating_add(ms).max(0)));
+    let mut rejected = Vec::new();
     for (partition, offset) in &request.offsets {
-        let group = changes.consumer(id);
-        let check = check_offset(
-            group,
-            context,
-            settings,
-            &request.committer,
-            partition,
-            offset,
-        );
-        if let Err((error, message)) = check {
-            refused.push(RefusedOffset {
-                partition: partition.clone(),
-                error,
-                message,
-            });
-            continue;
-        }
-        let committed = CommittedOffset {
-            next: offset.next,
-            leader_epoch: offset.leader_epoch,
-            metadata: offset.metadata.clone(),
-            committed_at: context.wall,
-            expires_at: None,
-            topic_id: context
-                .image
-                .topics
-                .by_name(&partition.topic)
-                .map(|topic| topic.topic_id),
-        };
-        changes.write(id, Fact::Offset(partition.clone(), Some(committed)));
-    }
-    refused
-}
-
-/// Whether a group whose assignment is computed here, or one without members, lets this committer.
-pub(crate) fn check_committer(
-    group: Option<&Group>,
-    id: &GroupId,
-    committer: &Committer,
-) -> Result<(), GroupError> {
-    let members = group.map_or(0, Group::member_count);
-    match committer {
-        Committer::Standalone if members == 0 => Ok(()),
-        Committer::Standalone => Err(GroupError::MembersCommit {
-            group: id.clone(),
-            members,
-        }),
-        Committer::Member {
-            member,
-            epoch,
-            instance,
-        } => {
-            let unknown = || GroupError::UnknownGroup { group: id.clone() };
-            let group = &group.ok_or_else(unknown)?.consumer;
-            group.check_instance(id, member, instance.as_ref())?;
-            check_epoch(group, id, member, *epoch)
+        match check_offset(context, settings, partition, offset) {
+            Ok(id) => {
+                let committed = CommittedOffset {
+                    next: offset.next,
+                    leader_epoch: offset.leader_epoch,
+                    metadata: offset.metadata.clone(),
+                    committed_at: context.wall,
+                    expires_at,
+                    // The record version that has an expiry time has no topic id.
+                    topic_id: expires_at.is_none().then_some(id.topic_id),
+                };
+                let fact = Fact::Offset(partition.clone(), Some(committed));
+                changes.write(&request.group, fact);
+            }
+            Err(rejection) => rejected.push(rejection),
         }
     }
+    rejected
 }
 
-/// Whether the member is at this epoch.
-pub(crate) fn check_epoch(
-    group: &ConsumerGroup,
-    id: &GroupId,
-    member: &MemberId,
-    sent: MemberEpoch,
-) -> Result<(), GroupError> {
-    match group.current.get(member) {
-        None => Err(GroupError::UnknownMember {
-            group: id.clone(),
-            member: member.clone(),
-        }),
-        Some(current) if current.epoch == sent => Ok(()),
-        Some(current) if group.is_classic(member) => Err(GroupError::IllegalGeneration {
-            group: id.clone(),
-            sent: sent.0,
-            current: current.epoch.0,
-        }),
-        Some(current) => Err(GroupError::StaleMemberEpoch {
-            member: member.clone(),
-            sent,
-            current: current.epoch,
-        }),
-    }
-}
-
-fn check_offset(
-    group: Option<&ConsumerGroup>,
+/// The checks that reject one offset without affecting the others of the request.
+pub(super) fn check_offset(
     context: Context<'_>,
     settings: &CoordinatorSettings,
-    committer: &Committer,
     partition: &TopicPartition,
     offset: &OffsetToCommit,
-) -> Result<(), (KafkaError, String)> {
-    let topic = context.image.topics.by_name(&partition.topic);
-    let Some(topic) = topic.filter(|topic| topic.partition(partition.partition).is_some()) else {
+) -> Result<TopicIdPartition, RefusedOffset> {
+    let rejection = |error, message| RefusedOffset {
+        partition: partition.clone(),
+        error,
+        message,
+    };
+    let Some(id) = context.image.id_of(partition) else {
         let message = format!("there is no partition {partition}");
-        return Err((KafkaError::UnknownTopicOrPartition, message));
+        return Err(rejection(KafkaError::UnknownTopicOrPartition, message));
     };
-    if offset.next < Offset::ZERO {
-        let message = format!("{} is not an offset", offset.next);
-        return Err((KafkaError::OffsetOutOfRange, message));
-    }
-    let (length, limit) = (offset.metadata.len(), settings.offset_metadata_bytes_max);
+    // Despite the setting's name, Kafka measures the metadata in UTF-16 code units.
+    let length = offset.metadata.encode_utf16().count();
+    let limit = settings.offset_metadata_bytes_max;
     if length > limit {
-        let message = format!("the metadata has {length} bytes, the limit is {limit}");
-        return Err((KafkaError::OffsetMetadataTooLarge, message));
+        let message = format!("the metadata has {length} characters, the limit is {limit}");
+        return Err(rejection(KafkaError::OffsetMetadataTooLarge, message));
     }
-    let Committer::Member { member, .. } = committer else {
-        return Ok(());
-    };
-    let place = trimaran_types::TopicIdPartition {
-        topic_id: topic.topic_id,
-        partition: partition.partition,
-    };
-    match group.and_then(|group| group.other_holder(&place, member)) {
-        None => Ok(()),
-        Some(holder) => {
-            let message = format!("{partition} now belongs to member '{holder}'");
-            Err((KafkaError::StaleMemberEpoch, message))
-        }
-    }
+    Ok(id)
 }

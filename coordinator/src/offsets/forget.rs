@@ -9,31 +9,31 @@ use crate::pending_offsets::Place;
 use crate::records::Fact;
 use crate::{CommittedOffset, GroupError, GroupId, RefusedOffset};
 
-/// Forgets offsets, except for those of topics that members read.
+/// Deletes committed and pending offsets, and returns those that stay because `is_subscribed` to their topic.
 pub(crate) fn delete_offsets(
     changes: &mut Changes<'_>,
     id: &GroupId,
     partitions: &[TopicPartition],
-) -> Result<Vec<RefusedOffset>, GroupError> {
-    let unknown = || GroupError::UnknownGroup { group: id.clone() };
-    changes.group(id).ok_or_else(unknown)?;
-    let mut refused = Vec::new();
+    is_subscribed: impl Fn(&TopicName) -> bool,
+) -> Vec<RefusedOffset> {
+    let mut rejected = Vec::new();
     for partition in partitions {
-        // The last offset of a group without members takes the group with it.
-        let Some(group) = changes.group(id) else {
-            break;
-        };
-        if group.reads(&partition.topic) {
-            refused.push(RefusedOffset {
+        let (group, topic) = (changes.group(id), &partition.topic);
+        if is_subscribed(topic) || group.is_some_and(|group| group.reads(topic)) {
+            rejected.push(RefusedOffset {
                 partition: partition.clone(),
                 error: KafkaError::GroupSubscribedToTopic,
-                message: format!("group '{id}' reads {}; its offsets stay", partition.topic),
+                message: format!("group '{id}' is subscribed to {topic}; stop its members first"),
             });
-        } else if group.offsets.contains_key(partition) {
+        } else if group.is_some_and(|group| group.offsets.contains_key(partition))
+            || changes
+                .pending_offsets()
+                .has(&(id.clone(), partition.clone()))
+        {
             changes.write(id, Fact::Offset(partition.clone(), None));
         }
     }
-    Ok(refused)
+    rejected
 }
 
 /// Forgets a group without members.

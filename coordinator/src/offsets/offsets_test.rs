@@ -1,13 +1,13 @@
 //! Who may commit, what is kept, and for how long.
 
-use trimaran_types::{KafkaError, PartitionIndex, Timestamp, TopicIdPartition};
+use trimaran_types::{KafkaError, Timestamp};
 
 use crate::test_world::{World, group, member, partition};
 use crate::{Committer, GroupError, GroupKind, Leave, MemberEpoch};
 
-const DAY: u64 = 24 * 60 * 60 * 1_000;
+pub(super) const DAY: u64 = 24 * 60 * 60 * 1_000;
 
-fn by(id: &str, epoch: i32) -> Committer {
+pub(super) fn by(id: &str, epoch: i32) -> Committer {
     Committer::Member {
         member: member(id),
         epoch: MemberEpoch(epoch),
@@ -29,7 +29,7 @@ fn members_commit_under_their_epoch_and_nobody_else_does() {
     let mut world = World::new(&[("flights", 2)]);
     let flight = || partition("flights", 0);
     assert!(matches!(
-        world.commit(by("a", 1), flight(), 5),
+        world.commit(by("a", 2), flight(), 5),
         Err(GroupError::UnknownGroup { .. })
     ));
     assert_eq!(
@@ -46,8 +46,8 @@ fn members_commit_under_their_epoch_and_nobody_else_does() {
         Some(5),
         "a group keeps what it had"
     );
-    assert_eq!(world.commit(by("a", 1), flight(), 7), Ok(Vec::new()));
-    let stale = world.commit(by("a", 0), flight(), 6);
+    assert_eq!(world.commit(by("a", 2), flight(), 7), Ok(Vec::new()));
+    let stale = world.commit(by("a", 1), flight(), 6);
     assert!(matches!(stale, Err(GroupError::StaleMemberEpoch { .. })));
     let unknown = world.commit(by("b", 1), flight(), 6);
     assert!(matches!(unknown, Err(GroupError::UnknownMember { .. })));
@@ -74,37 +74,7 @@ fn what_cannot_be_committed_is_refused_one_by_one() {
     let unknown = Some(KafkaError::UnknownTopicOrPartition);
     assert_eq!(refusal(partition("hotels", 0), 1), unknown);
     assert_eq!(refusal(partition("flights", 2), 1), unknown);
-    assert_eq!(
-        refusal(partition("flights", 1), -1),
-        Some(KafkaError::OffsetOutOfRange)
-    );
     assert_eq!(refusal(partition("flights", 1), 1), None);
-}
-
-#[test]
-fn a_partition_that_went_to_another_member_is_out_of_reach() {
-    let mut world = World::new(&[("flights", 2)]);
-    world.join("a", &["flights"]);
-    world.join("b", &["flights"]);
-    world.settle();
-    let topic_id = world.topic_id("flights");
-    let is_with_b = |number: &u32| {
-        let place = TopicIdPartition {
-            topic_id,
-            partition: PartitionIndex(*number),
-        };
-        world.clients[&member("b")].owned.contains(&place)
-    };
-    let lost = (0..2).find(is_with_b).unwrap();
-    let epoch = world.clients[&member("a")].epoch;
-    let refused = world
-        .commit(by("a", epoch), partition("flights", lost), 9)
-        .unwrap();
-    assert_eq!(refused[0].error, KafkaError::StaleMemberEpoch);
-    assert_eq!(
-        world.commit(by("a", epoch), partition("flights", 1 - lost), 9),
-        Ok(Vec::new())
-    );
 }
 
 #[test]
@@ -115,7 +85,7 @@ fn offsets_outlive_the_last_member_by_the_retention() {
         .unwrap();
     world.join("a", &["flights"]);
     world
-        .commit(by("a", 1), partition("flights", 0), 5)
+        .commit(by("a", 2), partition("flights", 0), 5)
         .unwrap();
     for _ in 0..20 * 48 {
         world.pass(DAY / 48 / 60);

@@ -6,10 +6,11 @@
 //! 4 topics          topic id, name, partitions i32, racks (always empty here)
 //! 5 member          instance id?, rack?, client id, client host, topic names, pattern?,
 //!                   rebalance timeout i32, assignor?; tagged: 0 of who speaks the classic protocol,
-//!                   1000 session timeout i32
+//!                   1000 session timeout i32, 1001 the pattern of a Kafka client
 //! 6 target epoch    epoch i32
 //! 7 target          topic id, partitions i32
-//! 8 assignment      epoch i32, previous epoch i32, state i8, held, to be released
+//! 8 assignment      epoch i32, previous epoch i32, state i8, held, to be released;
+//!                   tagged in each topic: 0 the assignment epochs of its partitions
 //! ```
 //! Tags from 1000 on are our own; Kafka skips them. Every structure ends with its tagged fields.
 
@@ -18,12 +19,14 @@ use trimaran_types::{PartitionIndex, Timestamp, TopicIdPartition, TopicName};
 use super::reader::{Malformed, Reader};
 use super::writer::Writer;
 use super::{GroupEpoch, Partitions, SubscribedTopic, SubscribedTopics};
-use crate::consumer::{Current, MemberMetadata, MemberState};
-use crate::{AssignorName, Client, InstanceId, MemberEpoch, Subscription, TopicPattern};
+use crate::consumer::{AssignmentEpochs, Current, MemberMetadata, MemberState};
+use crate::{AssignorName, Client, InstanceId, MemberEpoch, Pattern, Subscription, TopicPattern};
 
 const EMPTY_SINCE: u32 = 1000;
 const CLASSIC: u32 = 0;
 const SESSION_TIMEOUT: u32 = 1000;
+const HEARTBEAT_PATTERN: u32 = 1001;
+const ASSIGNMENT_EPOCHS: u32 = 0;
 
 /// How a member's state is written; frozen.
 const STATES: [(MemberState, i8); 3] = [
@@ -106,13 +109,11 @@ pub(super) fn encode_member(member: &MemberMetadata) -> Vec<u8> {
     for name in &member.subscription.names {
         writer.compact_string(name.as_str());
     }
-    writer.compact_nullable_string(
-        member
-            .subscription
-            .pattern
-            .as_ref()
-            .map(TopicPattern::as_str),
-    );
+    let pattern = member.subscription.pattern.as_ref();
+    let heartbeat_pattern = pattern.filter(|pattern| pattern.is_from_heartbeat());
+    // Older releases skip the whole record if the `regex` crate rejects this field.
+    let is_portable = |text: &&str| heartbeat_pattern.is_none() || Pattern::native(text).is_ok();
+    writer.compact_nullable_string(pattern.map(TopicPattern::as_str).filter(is_portable));
     writer.u32(member.rebalance_timeout_ms);
     writer.compact_nullable_string(member.assignor.map(AssignorName::as_str));
     let session_timeout = member.session_timeout_ms.map(|ms| {
@@ -122,7 +123,16 @@ pub(super) fn encode_member(member: &MemberMetadata) -> Vec<u8> {
             None => (SESSION_TIMEOUT, ms.to_be_bytes().to_vec()),
         }
     });
-    writer.tagged(session_timeout.as_slice());
+    let heartbeat_pattern = heartbeat_pattern.map(|pattern| {
+        let mut field = Writer::default();
+        field.compact_string(pattern.as_str());
+        (HEARTBEAT_PATTERN, field.finish())
+    });
+    let tags: Vec<_> = session_timeout
+        .into_iter()
+        .chain(heartbeat_pattern)
+        .collect();
+    writer.tagged(&tags);
     writer.finish()
 }
 
@@ -175,17 +185,16 @@ pub(super) fn member(version: i16, value: &mut Reader<'_>) -> Result<MemberMetad
             .names
             .insert(topic_name(value.compact_string()?)?);
     }
-    subscription.pattern = value
-        .compact_nullable_string()?
-        .filter(|pattern| !pattern.is_empty())
-        .map(|pattern| TopicPattern::new(pattern).map_err(|_| Malformed::Field("pattern")))
-        .transpose()?;
+    let pattern = value.compact_nullable_string()?;
+    let mut heartbeat_pattern = None;
     let rebalance_timeout_ms = u32::try_from(value.i32()?).unwrap_or_default();
     let assignor = value.compact_nullable_string()?.and_then(AssignorName::of);
     let (mut session_timeout_ms, mut protocols) = (None, None);
     value.tagged(|tag, mut field| {
         if tag == SESSION_TIMEOUT {
             session_timeout_ms = u32::try_from(field.i32()?).ok();
+        } else if tag == HEARTBEAT_PATTERN {
+            heartbeat_pattern = Some(field.compact_string()?);
         } else if tag == CLASSIC
             && let Some((ms, known)) = classic(field)?
         {
@@ -193,6 +202,13 @@ pub(super) fn member(version: i16, value: &mut Reader<'_>) -> Result<MemberMetad
         }
         Ok(())
     })?;
+    let pattern = match heartbeat_pattern {
+        Some(text) => Some(TopicPattern::from_heartbeat(text)),
+        None => pattern.filter(|it| !it.is_empty()).map(TopicPattern::new),
+    };
+    subscription.pattern = pattern
+        .transpose()
+        .map_err(|_| Malformed::Field("pattern"))?;
     Ok(MemberMetadata {
         instance,
         rack,
@@ -219,14 +235,14 @@ pub(super) fn target_epoch(version: i16, value: &mut Reader<'_>) -> Result<i32, 
 
 pub(super) fn encode_target(target: &Partitions) -> Vec<u8> {
     let mut writer = Writer::version(0);
-    write_partitions(&mut writer, target);
+    write_partitions(&mut writer, target, &AssignmentEpochs::new());
     writer.tagged(&[]);
     writer.finish()
 }
 
 pub(super) fn target(version: i16, value: &mut Reader<'_>) -> Result<Partitions, Malformed> {
     expect_zero(version)?;
-    partitions(value)
+    partitions(value, &mut AssignmentEpochs::new())
 }
 
 pub(super) fn encode_current(current: &Current) -> Vec<u8> {
@@ -235,8 +251,8 @@ pub(super) fn encode_current(current: &Current) -> Vec<u8> {
     writer.i32(current.previous_epoch.0);
     let state = STATES.iter().find(|(state, _)| *state == current.state);
     writer.i8(state.map_or(0, |(_, number)| *number));
-    write_partitions(&mut writer, &current.assigned);
-    write_partitions(&mut writer, &current.releasing);
+    write_partitions(&mut writer, &current.assigned, &current.assignment_epochs);
+    write_partitions(&mut writer, &current.releasing, &current.assignment_epochs);
     writer.tagged(&[]);
     writer.finish()
 }
@@ -247,16 +263,18 @@ pub(super) fn current(version: i16, value: &mut Reader<'_>) -> Result<Current, M
     let previous_epoch = MemberEpoch(value.i32()?);
     let number = value.i8()?;
     let state = STATES.iter().find(|(_, known)| *known == number);
+    let mut assignment_epochs = AssignmentEpochs::new();
     Ok(Current {
         epoch,
         previous_epoch,
         state: state.ok_or(Malformed::Field("state"))?.0,
-        assigned: partitions(value)?,
-        releasing: partitions(value)?,
+        assigned: partitions(value, &mut assignment_epochs)?,
+        releasing: partitions(value, &mut assignment_epochs)?,
+        assignment_epochs,
     })
 }
 
-fn write_partitions(writer: &mut Writer, partitions: &Partitions) {
+fn write_partitions(writer: &mut Writer, partitions: &Partitions, epochs: &AssignmentEpochs) {
     let topics: Vec<_> = partitions
         .iter()
         .collect::<Vec<_>>()
@@ -270,23 +288,46 @@ fn write_partitions(writer: &mut Writer, partitions: &Partitions) {
         for partition in &topic {
             writer.u32(partition.partition.0);
         }
-        writer.tagged(&[]);
+        let epochs: Option<Vec<_>> = topic.iter().map(|it| epochs.get(it)).collect();
+        let field = epochs.map(|epochs| {
+            let mut field = Writer::default();
+            field.compact_length(epochs.len());
+            for epoch in epochs {
+                field.i32(epoch.0);
+            }
+            (ASSIGNMENT_EPOCHS, field.finish())
+        });
+        writer.tagged(field.as_slice());
     }
 }
 
-fn partitions(value: &mut Reader<'_>) -> Result<Partitions, Malformed> {
+/// Reads partitions, and adds their assignment epochs to `epochs` if the record has them.
+fn partitions(
+    value: &mut Reader<'_>,
+    epochs: &mut AssignmentEpochs,
+) -> Result<Partitions, Malformed> {
     let mut partitions = Partitions::new();
     for _ in 0..value.compact_length()? {
         let topic_id = value.topic_id()?.ok_or(Malformed::Field("topic id"))?;
+        let mut of_topic = Vec::new();
         for _ in 0..value.compact_length()? {
             let number = value.i32()?;
             let number = u32::try_from(number).map_err(|_| Malformed::Field("partition"))?;
-            partitions.insert(TopicIdPartition {
+            of_topic.push(TopicIdPartition {
                 topic_id,
                 partition: PartitionIndex(number),
             });
         }
-        skip_tags(value)?;
+        value.tagged(|tag, mut field| {
+            if tag == ASSIGNMENT_EPOCHS && field.compact_nullable_length()? == Some(of_topic.len())
+            {
+                for partition in &of_topic {
+                    epochs.insert(*partition, MemberEpoch(field.i32()?));
+                }
+            }
+            Ok(())
+        })?;
+        partitions.extend(of_topic);
     }
     Ok(partitions)
 }

@@ -14,6 +14,9 @@ use trimaran_types::{PartitionIndex, TopicName, TopicPartition};
 use super::reader::{Malformed, Reader};
 use super::writer::Writer;
 
+/// The newest version of subscriptions and assignments.
+const VERSION_MAX: i16 = 3;
+
 /// What a member wants, and what it says to hold.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct MemberSubscription {
@@ -32,7 +35,8 @@ impl MemberSubscription {
         let version = said.i16()?;
         let mut wish = Self::default();
         for _ in 0..said.array_length()? {
-            wish.topics.insert(name(said.string()?)?);
+            // An illegal name is a topic that does not exist, and does not invalidate the subscription.
+            wish.topics.extend(TopicName::new(said.string()?).ok());
         }
         said.nullable_bytes()?;
         if version >= 1 {
@@ -53,6 +57,25 @@ pub(crate) fn assigned(bytes: &[u8]) -> Option<Vec<TopicPartition>> {
     let mut said = Reader::new(bytes);
     said.i16().ok()?;
     partitions(&mut said).ok()
+}
+
+/// Whether an assignment carries data of its assignor in addition to the partitions.
+pub(crate) fn has_user_data(assignment: &[u8]) -> bool {
+    let user_data = || {
+        let mut reader = Reader::new(assignment);
+        reader.i16()?;
+        partitions(&mut reader)?;
+        reader.nullable_bytes()
+    };
+    user_data().is_ok_and(|data| data.is_some_and(|data| !data.is_empty()))
+}
+
+/// An assignment in the version of the member's subscription. All versions have the same fields.
+pub(crate) fn assignment_for(subscription: &[u8], partitions: &[TopicPartition]) -> Vec<u8> {
+    let version = Reader::new(subscription).i16().unwrap_or_default();
+    let mut bytes = assignment_bytes(partitions);
+    bytes[..2].copy_from_slice(&version.clamp(0, VERSION_MAX).to_be_bytes());
+    bytes
 }
 
 /// An assignment; the partitions come by topic.
@@ -127,6 +150,13 @@ mod tests {
             );
             assert_eq!(MemberSubscription::read(&bytes[..bytes.len() - 1]), None);
         }
+    }
+
+    #[test]
+    fn an_illegal_topic_name_does_not_invalidate_a_subscription() {
+        let bytes = b"\0\0\0\0\0\x02\0\x01#\0\x01x\xff\xff\xff\xff";
+        let subscription = MemberSubscription::read(bytes).unwrap();
+        assert_eq!(subscription.topics, BTreeSet::from([topic("x")]));
     }
 
     #[test]

@@ -22,7 +22,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use trimaran_types::{Timestamp, TopicId, TopicIdPartition, TopicName, TopicPartition};
 
 pub(crate) use self::classic_group::{ClassicGroupValue, ClassicMemberValue};
-pub(crate) use self::consumer_protocol::{MemberSubscription, assigned, assignment_bytes};
+pub(crate) use self::consumer_protocol::{
+    MemberSubscription, assigned, assignment_bytes, assignment_for, has_user_data,
+};
 use self::reader::{Malformed, Reader};
 use crate::consumer::{Current, MemberMetadata};
 use crate::{CommittedOffset, EncodedRecord, GroupId, MemberId, SkippedRecord};
@@ -144,7 +146,8 @@ impl Record {
         mut key: Reader<'_>,
         value: Option<Reader<'_>>,
     ) -> Result<Self, Malformed> {
-        let group = GroupId::new(key.string()?).map_err(|_| Malformed::Field("group"))?;
+        let group =
+            GroupId::allowing_empty(key.string()?).map_err(|_| Malformed::Field("group"))?;
         let mut member = || MemberId::new(key.string()?).map_err(|_| Malformed::Field("member id"));
         let fact = match version {
             0 | 1 => Fact::Offset(offset::partition(&mut key)?, read(value, offset::decode)?),

@@ -86,7 +86,7 @@ pub(super) fn decode(version: i16, value: &mut Reader<'_>) -> Result<CommittedOf
     }
     Ok(CommittedOffset {
         next,
-        leader_epoch: leader_epoch.filter(|epoch| *epoch >= 0),
+        leader_epoch: leader_epoch.filter(|epoch| *epoch != -1),
         metadata: metadata.to_owned(),
         committed_at,
         expires_at: expires_at.filter(|at| *at >= 0).map(Timestamp),

@@ -154,6 +154,12 @@ fn expected(name: &str) -> Record {
         state: MemberState::Releasing,
         assigned: [at(0, 0), at(0, 200)].into(),
         releasing: [at(1, 1)].into(),
+        assignment_epochs: match name {
+            "current-epochs" => [(at(0, 0), 4), (at(0, 200), 9), (at(1, 1), 7)]
+                .map(|(partition, epoch)| (partition, MemberEpoch(epoch)))
+                .into(),
+            _ => [].into(),
+        },
     };
     let fact = match name {
         "offset-tombstone" => Fact::Offset(partition("flights", 3), None),
@@ -166,7 +172,7 @@ fn expected(name: &str) -> Record {
         "topics" => Fact::Topics(Some([(topic("flights"), flights)].into())),
         "target-epoch" => Fact::TargetEpoch(Some(9)),
         "target" => Fact::Target(member("m-1"), Some([at(0, 0), at(0, 200), at(1, 1)].into())),
-        "current" => Fact::Current(member("m-1"), Some(current)),
+        "current" | "current-epochs" => Fact::Current(member("m-1"), Some(current)),
         _ => Fact::Member(member("m-1"), Some(metadata(name))),
     };
     let id = if name.starts_with("offset") {
@@ -183,13 +189,36 @@ fn expected(name: &str) -> Record {
 #[test]
 fn kafkas_records_are_read_and_ours_are_its_own() {
     let golden = golden();
-    assert_eq!(golden.len(), 18);
+    assert_eq!(golden.len(), 19);
     for (name, encoded) in golden {
         let record = Record::decode(&encoded.key, encoded.value.as_deref());
         assert_eq!(record, Ok(expected(name)), "{name}");
         if !OLD.contains(&name) {
             assert_eq!(expected(name).encode(), encoded, "{name}");
         }
+    }
+}
+
+#[test]
+fn a_heartbeat_pattern_is_restored_and_older_releases_can_read_its_record() {
+    for (text, pattern_field) in [("f.*", Some("f.*")), (r"\Qf.\E.*", None)] {
+        let record = |pattern| {
+            let mut value = metadata("member");
+            value.subscription.pattern = pattern;
+            let fact = Fact::Member(member("m-1"), Some(value));
+            Record {
+                group: group("g"),
+                fact,
+            }
+        };
+        let written = record(Some(TopicPattern::from_heartbeat(text).unwrap()));
+        let encoded = written.encode();
+        let value = encoded.value.unwrap();
+        assert_eq!(Record::decode(&encoded.key, Some(&value)), Ok(written));
+        // Older releases skip the tagged fields, which start at the last byte of a record without any.
+        let old = record(pattern_field.map(|it| TopicPattern::new(it).unwrap()));
+        let old = old.encode().value.unwrap();
+        assert!(value.starts_with(&old[..old.len() - 1]), "{text}");
     }
 }
 

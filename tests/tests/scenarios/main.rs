@@ -28,6 +28,7 @@ mod lost_replica;
 mod many_new_partitions;
 mod members_at_random;
 mod metrics_documented;
+mod negative_offsets;
 mod no_fault;
 mod old_records_go;
 mod partition_leader_killed;

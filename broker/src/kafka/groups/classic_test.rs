@@ -105,6 +105,8 @@ impl Member {
             .with_group_id(group(&self.group))
             .with_generation_id(self.generation)
             .with_member_id(self.id.clone())
+            .with_protocol_type(Some(text("consumer")))
+            .with_protocol_name(Some(text("range")))
             .with_assignments(assignments.collect())
     }
 
@@ -327,15 +329,12 @@ async fn a_coordinator_is_found() {
             (place.node_id, place.port, place.error_code),
             (BrokerId(1), 201, 0)
         );
-        assert_eq!(
-            found(0, "").await.error_code,
-            KafkaError::InvalidGroupId.code()
-        );
+        assert_eq!(found(0, "").await.error_code, 0);
         if version >= 1 {
             let place = found(1, "tx").await;
             assert_eq!((place.node_id, place.error_code), (BrokerId(1), 0));
             let invalid = KafkaError::InvalidRequest.code();
-            assert_eq!(found(1, "").await.error_code, invalid);
+            assert_eq!(found(1, "").await.error_code, 0);
             assert_eq!(found(2, "share").await.error_code, invalid);
         }
     }
@@ -356,7 +355,7 @@ async fn operators_see_groups_and_clear_them_away() {
         let one = &told.members[0];
         assert_eq!(
             (&*one.client_id, &*one.client_host),
-            ("a test", "127.0.0.1")
+            ("a test", "/127.0.0.1")
         );
         assert_eq!(&*one.member_assignment, b"all");
         assert!(!one.member_metadata.is_empty());

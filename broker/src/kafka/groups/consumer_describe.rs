@@ -6,8 +6,7 @@ use trimaran_metadata::MetadataImage;
 use trimaran_types::{KafkaError, TopicName};
 
 use super::assignment::write_named;
-use super::coordinator;
-use crate::kafka::metadata::NO_OPERATIONS;
+use super::{authorized_operations, client_host, coordinator};
 use crate::kafka::{Answer, Context, Reader, Refused, Request, Writer, told};
 
 /// Which protocol a member speaks (`MemberType`).
@@ -17,7 +16,7 @@ const CONSUMER: i8 = 1;
 pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
     let (version, body) = (request.version, &mut request.body);
     let names = body.array(Reader::string)?;
-    let _with_operations = body.bool()?;
+    let include_operations = body.bool()?;
     body.tags()?;
     let groups = join_all(names.iter().map(|name| describe(context, name))).await;
     let image = context.service.image();
@@ -36,7 +35,7 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
         reply.structs(members, |reply, member| {
             write_member(reply, version, &image, member);
         });
-        reply.i32(NO_OPERATIONS);
+        reply.i32(authorized_operations(include_operations && group.is_some()));
     });
     reply.tags();
     Ok(())
@@ -76,11 +75,11 @@ fn write_member(
     reply.nullable_string(member.rack.as_deref());
     reply.i32(member.epoch.0);
     reply.string(&member.client.id);
-    reply.string(&member.client.host);
+    reply.string(&client_host(&member.client));
     let names: Vec<&TopicName> = member.subscription.names.iter().collect();
     reply.array(names, |reply, name| reply.string(name.as_str()));
     let pattern = member.subscription.pattern.as_ref();
-    reply.nullable_string(pattern.map(|pattern| pattern.as_str()));
+    reply.string(pattern.map_or("", |pattern| pattern.as_str()));
     write_named(reply, image, &member.assignment);
     write_named(reply, image, &member.target);
     if version >= 1 {

@@ -1,10 +1,8 @@
 //! `ConsumerGroupHeartbeat` (68): members of groups whose assignment is computed here (KIP-848) join, say
 //! what they hold, and leave.
 
-use std::collections::BTreeSet;
-
 use trimaran_coordinator::{
-    AssignorName, GroupId, Heartbeat, HeartbeatReply, Leave, MemberEpoch, MemberId, TopicPattern,
+    AssignorName, GroupError, Heartbeat, HeartbeatReply, Leave, MemberEpoch, MemberId, TopicPattern,
 };
 use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicIdPartition, TopicName};
 
@@ -26,7 +24,8 @@ struct Beat {
     /// Empty is none.
     pattern: Option<String>,
     assignor: Option<String>,
-    owned: Option<Vec<TopicIdPartition>>,
+    /// One element for each topic.
+    owned: Option<Vec<Vec<TopicIdPartition>>>,
 }
 
 fn read(body: &mut Reader, version: i16) -> Result<Beat, Malformed> {
@@ -44,7 +43,7 @@ fn read(body: &mut Reader, version: i16) -> Result<Beat, Malformed> {
             None
         },
         assignor: body.nullable_string()?,
-        owned: body.nullable_structs(read_owned)?.map(|it| it.concat()),
+        owned: body.nullable_structs(read_owned)?,
     };
     Ok(beat)
 }
@@ -68,31 +67,84 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     if beat.member.is_empty() && request.version == 0 && beat.epoch == MemberEpoch::JOIN {
         beat.member = uuid::Uuid::new_v4().to_string();
     }
-    let is_full = beat.epoch == MemberEpoch::JOIN || beat.owned.is_some() && beat.names.is_some();
+    // A client sends all fields after it has missed a response, so it needs the assignment again.
+    let is_full =
+        beat.has_subscription() && beat.owned.is_some() && beat.rebalance_timeout_ms != -1;
     let (member, epoch) = (beat.member.clone(), beat.epoch);
-    let heard = if epoch < MemberEpoch::JOIN {
-        leave(context, &beat).await.map(|()| None)
-    } else {
-        self::beat(context, &request, beat).await.map(Some)
+    let result = match validate(&beat) {
+        Err(error) => Err(error),
+        Ok(_) if epoch < MemberEpoch::JOIN => leave(context, &beat).await.map(|()| None),
+        Ok(assignor) => self::beat(context, &request, beat, assignor)
+            .await
+            .map(Some),
     };
-    let (code, message) = told(&heard);
-    let heard = heard.as_ref().ok().and_then(Option::as_ref);
+    let (code, message) = told(&result);
     reply.i32(0);
     reply.i16(code);
     reply.nullable_string(message);
-    reply.nullable_string(Some(&member));
-    reply.i32(heard.map_or(epoch, |heard| heard.epoch).0);
-    let interval = heard.map_or(0, |heard| heard.heartbeat_interval_ms);
+    reply.nullable_string(result.is_ok().then_some(member.as_str()));
+    reply.i32(match &result {
+        Ok(Some(response)) => response.epoch.0,
+        Ok(None) => epoch.0,
+        Err(_) => 0,
+    });
+    let response = result.ok().flatten();
+    let interval = response.as_ref().map_or(0, |it| it.heartbeat_interval_ms);
     reply.i32(i32::try_from(interval).unwrap_or(i32::MAX));
-    match heard.filter(|heard| is_full || heard.assignment_changed) {
+    match response.filter(|response| is_full || response.assignment_changed) {
         None => reply.i8(-1),
-        Some(heard) => {
+        Some(response) => {
             reply.i8(1);
-            write_ids(reply, &heard.assignment);
+            write_ids(reply, &response.assignment);
         }
     }
     reply.tags();
     Ok(())
+}
+
+impl Beat {
+    const fn has_subscription(&self) -> bool {
+        self.names.is_some() || self.pattern.is_some()
+    }
+}
+
+/// The checks that need no group state. Returns the assignor that the member asks for.
+fn validate(beat: &Beat) -> Result<Option<AssignorName>, Refused> {
+    let is_blank = |text: &str| text.chars().all(|character| character <= ' ');
+    let is_join = beat.epoch == MemberEpoch::JOIN;
+    let owns_nothing = beat.owned.as_ref().is_some_and(Vec::is_empty);
+    #[rustfmt::skip]
+    let violations = [
+        (is_blank(&beat.member), "the member id is empty"),
+        (is_blank(&beat.group), "the group id is empty"),
+        (beat.instance.as_deref().is_some_and(is_blank), "the instance id is empty"),
+        (beat.rack.as_deref().is_some_and(is_blank), "the rack id is empty"),
+        (is_join && beat.rebalance_timeout_ms == -1, "a joining member must send its rebalance timeout"),
+        (is_join && !owns_nothing, "a joining member must send an empty list of partitions"),
+        (is_join && !beat.has_subscription(), "a joining member must send what it subscribes to"),
+        (beat.epoch == MemberEpoch::AWAY && beat.instance.is_none(), "epoch -2 needs an instance id"),
+        (beat.epoch < MemberEpoch::AWAY, "the member epoch is below -2"),
+    ];
+    if let Some((_, message)) = violations.into_iter().find(|(applies, _)| *applies) {
+        return Err(Refused::new(KafkaError::InvalidRequest, message));
+    }
+    let assignor = beat.assignor.as_deref().map(|name| {
+        AssignorName::of(name).ok_or_else(|| {
+            let known = AssignorName::ALL.map(AssignorName::as_str).join(", ");
+            let message = format!("assignor '{name}' is unknown; expected one of {known}");
+            Refused::new(KafkaError::UnsupportedAssignor, message)
+        })
+    });
+    assignor.transpose()
+}
+
+/// For this request, a classic group that cannot be converted is a group that does not exist.
+fn heartbeat_error(error: &CoordinationError) -> Refused {
+    let code = match error {
+        CoordinationError::Group(GroupError::OtherProtocol { .. }) => KafkaError::GroupIdNotFound,
+        error => error.for_operators(),
+    };
+    Refused::new(code, error.to_string())
 }
 
 impl From<CoordinationError> for Refused {
@@ -122,33 +174,20 @@ async fn leave(context: &Context, beat: &Beat) -> Result<(), Refused> {
         instance: instance(beat.instance.as_deref()).map_err(elsewhere)?,
         returns: beat.epoch == MemberEpoch::AWAY,
     };
-    Ok(handle
-        .call(move |shard| shard.member_leaves(&leave))
-        .await?)
+    let left = handle.call(move |shard| shard.member_leaves(&leave));
+    left.await.map_err(|error| heartbeat_error(&error))
 }
 
-async fn beat(context: &Context, request: &Request, beat: Beat) -> Result<HeartbeatReply, Refused> {
-    let (group, handle) = coordinator(context, &beat.group).map_err(elsewhere)?;
-    let change = change(beat.names.as_deref(), beat.pattern.as_deref())?;
-    let heartbeat = heartbeat(context, request, group, beat)?;
-    let heard = handle.call(move |shard| shard.member_beats(heartbeat, change));
-    Ok(heard.await?)
-}
-
-fn heartbeat(
+async fn beat(
     context: &Context,
     request: &Request,
-    group: GroupId,
     beat: Beat,
-) -> Result<Heartbeat, Refused> {
-    let assignor = beat.assignor.map(|name| {
-        AssignorName::of(&name).ok_or_else(|| {
-            let known = AssignorName::ALL.map(AssignorName::as_str).join(", ");
-            let message = format!("assignor '{name}' is unknown; expected one of {known}");
-            Refused::new(KafkaError::UnsupportedAssignor, message)
-        })
-    });
-    Ok(Heartbeat {
+    assignor: Option<AssignorName>,
+) -> Result<HeartbeatReply, Refused> {
+    let (group, handle) = coordinator(context, &beat.group).map_err(elsewhere)?;
+    let change = subscription_change(&beat)?;
+    let timeout_ms = Some(beat.rebalance_timeout_ms).filter(|ms| *ms != -1);
+    let heartbeat = Heartbeat {
         group,
         member: member(&beat.member)?,
         epoch: beat.epoch,
@@ -156,29 +195,27 @@ fn heartbeat(
         rack: beat.rack,
         client: client(context, request),
         subscription: None,
-        owned: beat.owned,
-        rebalance_timeout_ms: u32::try_from(beat.rebalance_timeout_ms).ok(),
+        owned: beat.owned.map(|topics| topics.concat()),
+        rebalance_timeout_ms: timeout_ms.map(|ms| u32::try_from(ms).unwrap_or_default()),
         session_timeout_ms: None,
-        assignor: assignor.transpose()?,
-    })
+        assignor,
+    };
+    let response = handle.call(move |shard| shard.member_beats(heartbeat, change));
+    response.await.map_err(|error| heartbeat_error(&error))
 }
 
-fn change(names: Option<&[String]>, pattern: Option<&str>) -> Result<SubscriptionChange, Refused> {
-    let name = |name: &String| {
-        TopicName::new(name)
-            .map_err(|error| Refused::new(KafkaError::InvalidTopicException, error.to_string()))
-    };
-    let names = names.map(|names| names.iter().map(name).collect::<Result<BTreeSet<_>, _>>());
-    let compile = |text: &str| {
-        TopicPattern::new(text)
-            .map_err(|error| Refused::new(KafkaError::InvalidRegularExpression, error.to_string()))
-    };
-    let pattern = pattern.map(|text| match text {
-        "" => Ok(None),
-        text => compile(text).map(Some),
+fn subscription_change(beat: &Beat) -> Result<SubscriptionChange, Refused> {
+    // An illegal name is a topic that does not exist. It never will, so the subscription need not keep it.
+    let names = beat.names.as_ref().map(|names| {
+        let legal = names.iter().filter_map(|name| TopicName::new(name).ok());
+        legal.collect()
     });
-    Ok(SubscriptionChange {
-        names: names.transpose()?,
-        pattern: pattern.transpose()?,
-    })
+    let pattern = beat.pattern.as_deref().map(|text| match text {
+        "" => Ok(None),
+        text => TopicPattern::from_heartbeat(text).map(Some),
+    });
+    let pattern = pattern
+        .transpose()
+        .map_err(|error| Refused::new(KafkaError::InvalidRegularExpression, error.to_string()))?;
+    Ok(SubscriptionChange { names, pattern })
 }

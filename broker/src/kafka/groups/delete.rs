@@ -1,13 +1,17 @@
 //! `DeleteGroups` (42): groups without members, each by itself.
 
+use std::collections::BTreeSet;
+
 use futures_util::future::join_all;
 use trimaran_types::KafkaError;
 
-use super::coordinator;
+use super::coordinator_allowing_empty_id;
 use crate::kafka::{Answer, Context, Reader, Request, Writer, code};
 
 pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    let names = request.read(|body, _| body.array(Reader::string))?;
+    let mut names = request.read(|body, _| body.array(Reader::string))?;
+    let mut seen = BTreeSet::new();
+    names.retain(|name| seen.insert(name.clone()));
     let deleted = join_all(names.iter().map(|name| delete(context, name))).await;
     reply.i32(0);
     reply.structs(names.iter().zip(&deleted), |reply, (name, deleted)| {
@@ -19,7 +23,7 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
 }
 
 async fn delete(context: &Context, name: &str) -> Result<(), KafkaError> {
-    let (group, handle) = coordinator(context, name)?;
+    let (group, handle) = coordinator_allowing_empty_id(context, name)?;
     let deleted = handle.call(move |shard| shard.delete_group(&group));
     deleted.await.map_err(|error| error.for_operators())
 }

@@ -4,22 +4,19 @@
 //! that know no newer question see them, too.
 
 use futures_util::future::join_all;
-use trimaran_coordinator::{GroupDescription, GroupError, GroupState};
+use trimaran_coordinator::{GroupDescription, GroupError, GroupKind, GroupState};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::KafkaError;
 
 use super::assignment::in_classic_words;
-use super::coordinator;
+use super::{authorized_operations, client_host, coordinator_allowing_empty_id};
 use crate::groups::CoordinationError;
-use crate::kafka::metadata::NO_OPERATIONS;
 use crate::kafka::{Answer, Context, Reader, Request, Writer, code};
 
 pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
     let (version, body) = (request.version, &mut request.body);
     let names = body.array(Reader::string)?;
-    if version >= 3 {
-        let _with_operations = body.bool()?;
-    }
+    let include_operations = version >= 3 && body.bool()?;
     body.tags()?;
     let groups = join_all(names.iter().map(|name| describe(context, name))).await;
     let image = context.service.image();
@@ -29,14 +26,15 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     reply.structs(names.iter().zip(&groups), |reply, (name, group)| {
         reply.i16(code(group));
         reply.string(name);
-        write(
-            reply,
-            version,
-            &image,
-            group.as_ref().ok().and_then(Option::as_ref),
-        );
+        reply.string(match group {
+            Ok(Some(group)) => classic_state(group.state).as_str(),
+            Ok(None) => GroupState::Dead.as_str(),
+            Err(_) => "",
+        });
+        let description = group.as_ref().ok().and_then(Option::as_ref);
+        write(reply, version, &image, description);
         if version >= 3 {
-            reply.i32(NO_OPERATIONS);
+            reply.i32(authorized_operations(include_operations && group.is_ok()));
         }
     });
     reply.tags();
@@ -45,7 +43,7 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
 
 /// `None` where there is no such group, which is no error here.
 async fn describe(context: &Context, name: &str) -> Result<Option<GroupDescription>, KafkaError> {
-    let (group, handle) = coordinator(context, name)?;
+    let (group, handle) = coordinator_allowing_empty_id(context, name)?;
     match handle.call(move |shard| shard.group(&group)).await {
         Ok(group) => Ok(Some(group.description)),
         Err(CoordinationError::Group(GroupError::UnknownGroup { .. })) => Ok(None),
@@ -68,10 +66,11 @@ fn write(
     image: &MetadataImage,
     group: Option<&GroupDescription>,
 ) {
-    let state = group.map_or(GroupState::Dead, |group| classic_state(group.state));
-    reply.string(state.as_str());
+    // While a classic group rebalances, its protocol and the members' metadata for it are undecided.
+    let current =
+        group.filter(|it| it.kind == GroupKind::Consumer || it.state == GroupState::Stable);
     reply.string(group.map_or("", |group| &group.protocol_type));
-    reply.string(group.map_or("", |group| &group.assignor));
+    reply.string(current.map_or("", |group| &group.assignor));
     let members = group.map_or(&[][..], |group| &group.members);
     reply.structs(members, |reply, member| {
         reply.string(member.member.as_str());
@@ -79,9 +78,9 @@ fn write(
             reply.nullable_string(member.instance.as_ref().map(|instance| instance.as_str()));
         }
         reply.string(&member.client.id);
-        reply.string(&member.client.host);
+        reply.string(&client_host(&member.client));
         let (subscription, assignment) = in_classic_words(image, member);
-        reply.bytes(subscription);
+        reply.bytes(current.map(|_| subscription).unwrap_or_default());
         reply.bytes(assignment);
     });
 }

@@ -2,7 +2,6 @@
 //! topic that holds them all.
 
 use futures_util::future::join_all;
-use trimaran_coordinator::{GroupId, TransactionalId};
 use trimaran_types::{BrokerId, KafkaError};
 
 use crate::coordination::Coordinator;
@@ -71,16 +70,8 @@ fn write_place(reply: &mut Writer, found: &Result<Place, Refused>) {
 async fn find(context: &Context, kind: i8, key: &str) -> Result<Place, Refused> {
     let service = &context.service;
     let broker = match kind {
-        GROUP => {
-            GroupId::new(key)
-                .map_err(|error| Refused::new(KafkaError::InvalidGroupId, error.to_string()))?;
-            broker_of(service, service.groups().find(key).await?)
-        }
-        TRANSACTION => {
-            TransactionalId::new(key)
-                .map_err(|error| Refused::new(KafkaError::InvalidRequest, error.to_string()))?;
-            broker_of(service, service.transactions().find(key).await?)
-        }
+        GROUP => broker_of(service, service.groups().find(key).await?),
+        TRANSACTION => broker_of(service, service.transactions().find(key).await?),
         _ => {
             let message = format!(
                 "coordinator type {kind} is unknown: expected 0 (group) or 1 (transaction)"

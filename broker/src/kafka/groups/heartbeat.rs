@@ -20,7 +20,7 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
 
 async fn beat(context: &Context, sender: &Sender) -> Result<(), KafkaError> {
     let (group, handle) = coordinator(context, &sender.group)?;
-    let sender = sender.of(group)?;
+    let sender = sender.of(group);
     let heard = handle.call(move |shard| shard.classic_heartbeat(&sender));
     heard.await.map_err(|error| error.for_members())
 }

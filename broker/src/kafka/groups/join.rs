@@ -4,7 +4,7 @@ use trimaran_coordinator::{ClassicJoin, GroupError, Joined, MemberId, WaiterId};
 use trimaran_types::KafkaError;
 
 use super::sender::instance;
-use super::{client, coordinator};
+use super::{CLIENT_ID_BYTES_MAX, client, coordinator};
 use crate::groups::CoordinationError;
 use crate::kafka::{Answer, Context, Malformed, Reader, Request, Unanswered, Writer, code};
 
@@ -60,9 +60,12 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     let joining = context.peer.while_open(join(context, &request, asked));
     let joined = joining.await.ok_or(Unanswered::NotWanted)?;
     let joined = joined.map_err(|refused| {
-        member = refused
-            .given
-            .map_or(member.clone(), |given| given.to_string());
+        if let Some(given) = refused.given {
+            member = given.to_string();
+        } else if refused.error == KafkaError::NotCoordinator {
+            // Kafka does not echo the member id with this error.
+            member.clear();
+        }
         refused.error
     });
     write(reply, request.version, &member, &joined);
@@ -98,7 +101,9 @@ async fn join(context: &Context, request: &Request, asked: Join) -> Result<Joine
     let (group, handle) = coordinator(context, &asked.group)?;
     let client = client(context, request);
     let ms = |ms| u32::try_from(ms).unwrap_or_default();
-    let fresh_member = format!("{}-{}", client.id, uuid::Uuid::new_v4());
+    let prefix = asked.instance.as_ref().unwrap_or(&client.id);
+    let prefix = &prefix[..prefix.floor_char_boundary(CLIENT_ID_BYTES_MAX)];
+    let fresh_member = format!("{prefix}-{}", uuid::Uuid::new_v4());
     let member = Some(asked.member.as_str()).filter(|member| !member.is_empty());
     let id = |text: &str| MemberId::new(text).map_err(|_| KafkaError::UnknownMemberId);
     let join = ClassicJoin {

@@ -30,10 +30,11 @@ impl Wanted {
     }
 
     fn includes(&self, group: &GroupDescription) -> bool {
-        let has = |words: &[String], word: &str| {
-            words.is_empty() || words.iter().any(|it| it.eq_ignore_ascii_case(word))
-        };
-        has(&self.states, group.state.as_str()) && has(&self.kinds, kind(group))
+        // Kafka trims the states, but not the types.
+        let is_state = |it: &String| it.trim().eq_ignore_ascii_case(group.state.as_str());
+        let is_kind = |it: &String| it.eq_ignore_ascii_case(kind(group));
+        (self.states.is_empty() || self.states.iter().any(is_state))
+            && (self.kinds.is_empty() || self.kinds.iter().any(is_kind))
     }
 }
 

@@ -21,7 +21,6 @@ mod sender;
 pub(super) mod sync;
 
 pub(crate) use assignment::from_classic_words;
-pub(super) use offset_commit::committer;
 pub(super) use sender::Sender;
 
 #[cfg(test)]
@@ -33,19 +32,52 @@ use trimaran_coordinator::{Client, GroupError, GroupId};
 use trimaran_types::{KafkaError, PartitionIndex, TopicName, TopicPartition};
 
 use crate::groups::{CoordinationError, CoordinatorHandle};
+use crate::kafka::metadata::NO_OPERATIONS;
 use crate::kafka::{Context, Request};
 
 /// Longest name of a client that is kept.
 const CLIENT_ID_BYTES_MAX: usize = 255;
 
-/// A group, and its coordinator if that is here.
+/// What a client may do with a group while there are no ACLs: the bits of the operations `READ` (3),
+/// `DELETE` (6), `DESCRIBE` (8), `DESCRIBE_CONFIGS` (10) and `ALTER_CONFIGS` (11).
+const ALL_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
+
+/// Validates a group id, and returns the group's coordinator if it runs on this broker.
 pub(super) fn coordinator(
     context: &Context,
     group: &str,
 ) -> Result<(GroupId, CoordinatorHandle), KafkaError> {
-    let id = GroupId::new(group).map_err(|_| KafkaError::InvalidGroupId)?;
+    if group.is_empty() {
+        return Err(KafkaError::InvalidGroupId);
+    }
+    coordinator_allowing_empty_id(context, group)
+}
+
+/// [`coordinator`] for the requests in which Kafka accepts the empty group id.
+fn coordinator_allowing_empty_id(
+    context: &Context,
+    group: &str,
+) -> Result<(GroupId, CoordinatorHandle), KafkaError> {
+    let id = GroupId::allowing_empty(group).map_err(|_| KafkaError::InvalidGroupId)?;
     let handle = context.service.groups().here(group);
     Ok((id, handle.ok_or(KafkaError::NotCoordinator)?))
+}
+
+/// The `AuthorizedOperations` field of a described group.
+const fn authorized_operations(is_included: bool) -> i32 {
+    if is_included {
+        ALL_OPERATIONS
+    } else {
+        NO_OPERATIONS
+    }
+}
+
+/// A member's address in the form that Kafka reports, with a leading slash.
+fn client_host(client: &Client) -> String {
+    match client.host.parse::<std::net::IpAddr>() {
+        Ok(address) => format!("/{address}"),
+        Err(_) => client.host.clone(),
+    }
 }
 
 /// Who a member says it is.
@@ -75,6 +107,14 @@ impl CoordinationError {
             // Of a group that is gone nobody is a member: they join again.
             Self::Group(GroupError::UnknownGroup { .. }) => KafkaError::UnknownMemberId,
             error => error.kafka(),
+        }
+    }
+
+    /// The error of a commit whose request version cannot report an unknown group.
+    pub(super) fn for_old_commits(&self) -> KafkaError {
+        match self {
+            Self::Group(GroupError::UnknownGroup { .. }) => KafkaError::IllegalGeneration,
+            error => error.for_members(),
         }
     }
 

@@ -1,61 +1,72 @@
-//! `OffsetCommit` (8): how far a group has come.
+//! `OffsetCommit` (8): stores a group's positions.
 
-use trimaran_coordinator::{Committer, GroupId, MemberEpoch, OffsetCommit, OffsetToCommit};
-use trimaran_types::KafkaError;
+use trimaran_coordinator::{CommitOptions, OffsetCommit, OffsetToCommit};
+use trimaran_types::TopicPartition;
 
-use super::coordinator;
-use super::named_offsets::{self, ByTopic, Refusals, by_partition, refusals};
+use super::coordinator_allowing_empty_id;
+use super::named_offsets::{self, ByTopic, Refusals, RequestedPartitions};
 use super::sender::Sender;
 use crate::kafka::{Answer, Context, Malformed, Reader, Request, Writer};
 
-/// The versions in which a client may say how long its offsets are kept. It is the cluster's to say, as all
-/// clients since have it.
+/// The versions in which a client can set the retention of its offsets.
 const WITH_RETENTION: std::ops::RangeInclusive<i16> = 2..=4;
+/// The first version that knows `STALE_MEMBER_EPOCH` and `GROUP_ID_NOT_FOUND` (KIP-848).
+const MEMBER_EPOCH_FROM: i16 = 9;
 
-fn read(body: &mut Reader, version: i16) -> Result<(Sender, ByTopic<OffsetToCommit>), Malformed> {
+struct CommitRequest {
+    sender: Sender,
+    options: CommitOptions,
+    topics: ByTopic<OffsetToCommit>,
+}
+
+fn read(body: &mut Reader, version: i16) -> Result<CommitRequest, Malformed> {
     let sender = Sender::read(body, version >= 7)?;
-    if WITH_RETENTION.contains(&version) {
-        let _retention_ms = body.i64()?;
-    }
-    let topics = named_offsets::read(body, version >= 6)?;
-    Ok((sender, topics))
+    let retention_ms = WITH_RETENTION.contains(&version).then(|| body.i64());
+    let options = CommitOptions {
+        retention_ms: retention_ms.transpose()?.filter(|ms| *ms != -1),
+        predates_member_epochs: version < MEMBER_EPOCH_FROM,
+    };
+    Ok(CommitRequest {
+        sender,
+        options,
+        topics: named_offsets::read(body, version >= 6)?,
+    })
 }
 
 pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    let (sender, topics) = request.read(read)?;
-    let refusals = commit(context, &sender, &topics).await;
+    let commit_request = request.read(read)?;
+    let image = context.service.image();
+    let partitions = RequestedPartitions::new(&commit_request.topics, &image);
+    let refusals = commit(context, &commit_request, partitions.existing()).await;
     if request.version >= 3 {
         reply.i32(0);
     }
-    named_offsets::write(reply, &topics, &refusals);
+    partitions.write_results(reply, &refusals);
     reply.tags();
     Ok(())
 }
 
-async fn commit(context: &Context, sender: &Sender, topics: &ByTopic<OffsetToCommit>) -> Refusals {
-    let (group, handle) = coordinator(context, &sender.group)?;
-    let commit = OffsetCommit {
-        committer: committer(sender, &group)?,
-        group,
-        offsets: by_partition(topics),
-    };
-    let refused = handle.call(move |shard| shard.commit_offsets(&commit));
-    let refused = refused.await.map_err(|error| error.for_members())?;
-    Ok(refusals(refused))
-}
-
-/// Consumers that choose their partitions themselves, and tools, belong to no generation.
-pub(in crate::kafka) fn committer(
-    sender: &Sender,
-    group: &GroupId,
-) -> Result<Committer, KafkaError> {
-    if sender.generation < 0 && sender.member.is_empty() {
-        return Ok(Committer::Standalone);
+async fn commit(
+    context: &Context,
+    request: &CommitRequest,
+    offsets: Vec<(TopicPartition, OffsetToCommit)>,
+) -> Refusals {
+    if offsets.is_empty() {
+        return Ok(Vec::new());
     }
-    let sender = sender.of(group.clone())?;
-    Ok(Committer::Member {
-        member: sender.member,
-        epoch: MemberEpoch(sender.generation),
-        instance: sender.instance,
+    let (group, handle) = coordinator_allowing_empty_id(context, &request.sender.group)?;
+    let (committer, options) = (request.sender.committer(), request.options);
+    let commit = OffsetCommit {
+        group,
+        committer,
+        offsets,
+    };
+    let rejected = handle.call(move |shard| shard.commit_offsets(&commit, options));
+    rejected.await.map_err(|error| {
+        if options.predates_member_epochs {
+            error.for_old_commits()
+        } else {
+            error.for_operators()
+        }
     })
 }

@@ -1,7 +1,9 @@
 //! `OffsetDelete` (47): forgets how far a group has come, except where it reads.
 
+use trimaran_types::TopicPartition;
+
 use super::coordinator;
-use super::named_offsets::{self, ByTopic, Refusals, by_partition, refusals};
+use super::named_offsets::{Refusals, RequestedPartitions};
 use crate::kafka::{Answer, Context, Reader, Request, Writer, code};
 
 pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
@@ -11,18 +13,23 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
         let numbers = |body: &mut Reader| Ok((body.i32()?, ()));
         Ok((body.string()?, body.array(numbers)?))
     })?;
-    let refused = delete(context, &group, &topics).await;
-    reply.i16(code(&refused));
+    let image = context.service.image();
+    let partitions = RequestedPartitions::new(&topics, &image);
+    let refusals = delete(context, &group, partitions.existing()).await;
+    reply.i16(code(&refusals));
     reply.i32(0);
-    named_offsets::write(reply, &topics, &Ok(refused.unwrap_or_default()));
+    if refusals.is_ok() {
+        partitions.write_results(reply, &refusals);
+    } else {
+        // After an error of the whole group, the array of topics is empty.
+        reply.i32(0);
+    }
     Ok(())
 }
 
-async fn delete(context: &Context, group: &str, topics: &ByTopic<()>) -> Refusals {
+async fn delete(context: &Context, group: &str, partitions: Vec<(TopicPartition, ())>) -> Refusals {
     let (group, handle) = coordinator(context, group)?;
-    let named = by_partition(topics).into_iter();
-    let partitions: Vec<_> = named.map(|(partition, ())| partition).collect();
-    let refused = handle.call(move |shard| shard.delete_some_offsets(&group, &partitions));
-    let refused = refused.await.map_err(|error| error.for_operators())?;
-    Ok(refusals(refused))
+    let partitions: Vec<_> = partitions.into_iter().map(|(it, ())| it).collect();
+    let rejected = handle.call(move |shard| shard.delete_some_offsets(&group, &partitions));
+    rejected.await.map_err(|error| error.for_operators())
 }

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use trimaran_coordinator::{CommittedOffset, MemberEpoch, MemberId};
 use trimaran_types::{KafkaError, TopicPartition};
 
-use super::{coordinator, partition};
+use super::{coordinator_allowing_empty_id, partition};
 use crate::kafka::topics::index_number;
 use crate::kafka::{Answer, Context, Malformed, Reader, Request, Writer, code};
 
@@ -48,7 +48,7 @@ fn read(body: &mut Reader, version: i16) -> Result<(Vec<Question>, bool), Malfor
             let mut member = None;
             if version >= 9 {
                 let (id, epoch) = (body.nullable_string()?, body.i32()?);
-                member = id.filter(|_| epoch >= 0).map(|id| (id, epoch));
+                member = (id.is_some() || epoch >= 0).then(|| (id.unwrap_or_default(), epoch));
             }
             let topics = read_topics(body)?;
             Ok(Question {
@@ -91,12 +91,9 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
 }
 
 async fn find(context: &Context, question: &Question, stable_only: bool) -> Found {
-    let (group, handle) = coordinator(context, &question.group)?;
-    let member = question.member.as_ref().map(|(id, epoch)| {
-        let id = MemberId::new(id).map_err(|_| KafkaError::UnknownMemberId)?;
-        Ok((id, MemberEpoch(*epoch)))
-    });
-    let member = member.transpose()?;
+    let (group, handle) = coordinator_allowing_empty_id(context, &question.group)?;
+    let member = question.member.as_ref();
+    let member = member.map(|(id, epoch)| (MemberId::unchecked(id), MemberEpoch(*epoch)));
     let wanted = question.topics.as_ref().map(|topics| {
         let named = topics.iter().flat_map(|(topic, numbers)| {
             let of_topic = |number: &i32| partition(topic, *number);

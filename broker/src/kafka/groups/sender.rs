@@ -1,6 +1,6 @@
 //! [`Sender`]: how a member says who it is.
 
-use trimaran_coordinator::{ClassicSender, GroupId, InstanceId, MemberId};
+use trimaran_coordinator::{ClassicSender, Committer, GroupId, InstanceId, MemberEpoch, MemberId};
 use trimaran_types::KafkaError;
 
 use crate::kafka::{Malformed, Reader};
@@ -30,13 +30,26 @@ impl Sender {
         })
     }
 
-    pub(super) fn of(&self, group: GroupId) -> Result<ClassicSender, KafkaError> {
-        Ok(ClassicSender {
+    /// An invalid id needs no check here, because it matches no member.
+    pub(super) fn of(&self, group: GroupId) -> ClassicSender {
+        ClassicSender {
             group,
-            member: MemberId::new(&self.member).map_err(|_| KafkaError::UnknownMemberId)?,
-            instance: instance(self.instance.as_deref())?,
+            member: MemberId::unchecked(&self.member),
+            instance: self.instance.as_deref().map(InstanceId::unchecked),
             generation: self.generation,
-        })
+        }
+    }
+
+    /// Tools, and classic consumers that assign partitions manually, send neither a generation nor an id.
+    pub(in crate::kafka) fn committer(&self) -> Committer {
+        if self.generation < 0 && self.member.is_empty() && self.instance.is_none() {
+            return Committer::Standalone;
+        }
+        Committer::Member {
+            member: MemberId::unchecked(&self.member),
+            epoch: MemberEpoch(self.generation),
+            instance: self.instance.as_deref().map(InstanceId::unchecked),
+        }
     }
 }
 

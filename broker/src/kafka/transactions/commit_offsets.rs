@@ -2,13 +2,13 @@
 
 use trimaran_api::replica::TransactionPartition;
 use trimaran_coordinator::{OffsetCommit, OffsetToCommit, ProducerIdentity};
-use trimaran_types::KafkaError;
+use trimaran_types::{KafkaError, TopicPartition};
 
 use super::add_offsets::groups_place;
 use super::{as_known_before, read_identity};
 use crate::groups::CommitInTransaction;
-use crate::kafka::groups::named_offsets::{self, ByTopic, Refusals, by_partition, refusals};
-use crate::kafka::groups::{Sender, committer, coordinator};
+use crate::kafka::groups::named_offsets::{self, ByTopic, Refusals, RequestedPartitions};
+use crate::kafka::groups::{Sender, coordinator};
 use crate::kafka::{Answer, Context, Malformed, Reader, Request, Writer};
 use crate::transactions::take_part;
 
@@ -52,20 +52,30 @@ fn read(body: &mut Reader, version: i16) -> Result<Commit, Malformed> {
 pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
     let version = request.version;
     let asked = request.read(read)?;
-    let refusals = commit(context, version, &asked).await;
+    let image = context.service.image();
+    let partitions = RequestedPartitions::new(&asked.topics, &image);
+    let refusals = commit(context, version, &asked, partitions.existing()).await;
     let refusals = refusals.map_err(|error| as_known_before(error, version >= 2));
     reply.i32(0);
-    named_offsets::write(reply, &asked.topics, &refusals);
+    partitions.write_results(reply, &refusals);
     reply.tags();
     Ok(())
 }
 
-async fn commit(context: &Context, version: i16, asked: &Commit) -> Refusals {
+async fn commit(
+    context: &Context,
+    version: i16,
+    asked: &Commit,
+    offsets: Vec<(TopicPartition, OffsetToCommit)>,
+) -> Refusals {
+    if offsets.is_empty() {
+        return Ok(Vec::new());
+    }
     let (group, handle) = coordinator(context, &asked.sender.group)?;
     let request = OffsetCommit {
-        committer: committer(&asked.sender, &group)?,
+        committer: asked.sender.committer(),
         group,
-        offsets: by_partition(&asked.topics),
+        offsets,
     };
     let (writer, mut checked) = (asked.writer, None);
     loop {
@@ -73,12 +83,8 @@ async fn commit(context: &Context, version: i16, asked: &Commit) -> Refusals {
         let written =
             handle.call(move |shard| shard.commit_in_transaction(writer, &request, checked));
         let written = written.await;
-        match written.map_err(|error| as_known_to_producers(error.for_members()))? {
-            CommitInTransaction::Written(refused) => {
-                let refused = refusals(refused).into_iter();
-                let known = refused.map(|(place, error)| (place, as_known_to_producers(error)));
-                return Ok(known.collect());
-            }
+        match written.map_err(|error| as_known_to_producers(error.for_old_commits()))? {
+            CommitInTransaction::Written(rejected) => return Ok(rejected),
             CommitInTransaction::Unchecked(ended) => {
                 check(context, version, asked).await?;
                 checked = Some(ended);
@@ -87,12 +93,10 @@ async fn commit(context: &Context, version: i16, asked: &Commit) -> Refusals {
     }
 }
 
-/// After this one a producer aborts its transaction and goes on; what members hear is its end.
+/// A producer treats `STALE_MEMBER_EPOCH` as fatal, but aborts and continues after `ILLEGAL_GENERATION`.
 const fn as_known_to_producers(error: KafkaError) -> KafkaError {
     match error {
-        KafkaError::StaleMemberEpoch | KafkaError::RebalanceInProgress => {
-            KafkaError::IllegalGeneration
-        }
+        KafkaError::StaleMemberEpoch => KafkaError::IllegalGeneration,
         error => error,
     }
 }

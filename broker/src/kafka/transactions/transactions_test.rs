@@ -233,8 +233,8 @@ async fn offsets_count_when_their_transaction_is_committed() {
 async fn a_producer_hears_of_its_groups_next_generation_as_it_can_bear() {
     let mut client = Client::of(TestBroker::coordinating()).await;
     let me = initialize(&mut client, 4, "tx").await.1;
-    // The first one has all partitions, so the second one may not commit any in its own epoch either.
-    for (member, behind) in [("a", 1), ("b", 0)] {
+    // The epoch of "a" precedes its assignment, and that of "b" has not been reached.
+    for (member, behind) in [("a", 1), ("b", -1)] {
         let join = ConsumerGroupHeartbeatRequest::default()
             .with_group_id(GroupId(text("g")))
             .with_member_id(text(member))
