@@ -24,7 +24,8 @@ pub fn topic_compression(image: &MetadataImage, topic: &TopicName) -> TopicCompr
     // -1 asks for the default, too.
     let gzip = set("compression.gzip.level").and_then(|level| level.parse().ok());
     let zstd = set("compression.zstd.level").and_then(|level| level.parse().ok());
-    wanted.with_levels(gzip, zstd)
+    let lz4 = set("compression.lz4.level").and_then(|level| level.parse().ok());
+    wanted.with_levels(gzip, zstd).with_lz4_level(lz4)
 }
 
 /// The batches as the topic wants them.
@@ -100,6 +101,9 @@ mod tests {
             ];
             assert_eq!(of(&configs), gzip(expected));
         }
+        let lz4 = [("compression.type", "lz4"), ("compression.lz4.level", "12")];
+        let high = TopicCompression::Codec(Codec::Lz4High { level: 12 });
+        assert_eq!(of(&lz4), high);
         let zstd = [
             ("compression.type", "zstd"),
             ("compression.zstd.level", "-5"),

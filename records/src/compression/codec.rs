@@ -3,7 +3,7 @@
 use crate::Compression;
 
 use super::error::CompressError;
-use super::{gzip, lz4, snappy, zstd};
+use super::{gzip, lz4, lz4_high, snappy, zstd};
 
 /// A codec and, where it has levels, how hard it tries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -17,6 +17,11 @@ pub enum Codec {
     Snappy,
     /// One LZ4 frame of independent blocks of 64 KiB.
     Lz4,
+    /// The same LZ4 frame, written by the slower high-compression mode.
+    Lz4High {
+        /// `compression.lz4.level`, from 1 to 17.
+        level: u32,
+    },
     /// Zstandard, one frame that tells its size.
     Zstd {
         /// `compression.zstd.level`; what lies outside is taken as the nearest one.
@@ -51,7 +56,7 @@ impl Codec {
         match self {
             Self::Gzip { .. } => Compression::Gzip,
             Self::Snappy => Compression::Snappy,
-            Self::Lz4 => Compression::Lz4,
+            Self::Lz4 | Self::Lz4High { .. } => Compression::Lz4,
             Self::Zstd { .. } => Compression::Zstd,
         }
     }
@@ -65,6 +70,9 @@ impl Codec {
             Self::Gzip { level } => gzip::compress(plain, level),
             Self::Snappy => snappy::compress(plain),
             Self::Lz4 => lz4::compress(plain),
+            Self::Lz4High { level } => {
+                lz4_high::compress(plain, level).map_err(|error| error.to_string())
+            }
             Self::Zstd { level } => zstd::compress(plain, level),
         };
         result.map_err(|cause| CompressError::Failed {

@@ -66,6 +66,17 @@ impl TopicCompression {
         }
     }
 
+    /// Applies `compression.lz4.level`. As in Kafka, the default level 9 selects the fast compressor.
+    #[must_use]
+    pub const fn with_lz4_level(self, level: Option<u32>) -> Self {
+        match (self, level) {
+            (Self::Codec(Codec::Lz4), Some(level)) if level != 9 => {
+                Self::Codec(Codec::Lz4High { level })
+            }
+            _ => self,
+        }
+    }
+
     /// Whether a batch may stay as it is.
     pub fn suits(self, batch: &RecordBatch) -> bool {
         let compression = batch.header().attributes.compression();

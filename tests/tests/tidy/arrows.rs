@@ -39,6 +39,7 @@ const RULES: &[Rule] = &[
             "thiserror",
             "crc-fast",
             "flate2",
+            "lz4",
             "lz4_flex",
             "twox-hash",
             "snap",
