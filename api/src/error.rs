@@ -121,6 +121,7 @@ const fn error_code_of(error: KafkaError) -> u32 {
         | E::InvalidConfig
         | E::InvalidRequest
         | E::PolicyViolation
+        | E::TopicDeletionDisabled
         | E::InvalidRecord
         | E::InvalidRegistration
         | E::OffsetMetadataTooLarge

@@ -61,7 +61,7 @@ pub struct BrokerConfig {
     pub log_scrub: LogScrubConfig,
     /// What it logs.
     pub logging: LoggingConfig,
-    /// What was set of all this, in the file or on the command line, by name and as it was written.
+    /// What was set of all this, in the file or on the command line, by name, without units.
     pub set: BTreeMap<String, String>,
     /// What holds where nothing is set, by name; on this machine.
     pub defaults: BTreeMap<String, String>,
@@ -108,6 +108,8 @@ pub struct TopicDefaults {
     /// `auto.create.topics.enable`: whether a topic comes into being when a Kafka client asks for it;
     /// default true. REST never makes one unasked.
     pub auto_create: bool,
+    /// `delete.topic.enable`: whether this broker accepts requests to delete topics; default true.
+    pub delete_enabled: bool,
 }
 
 /// What is logged, and how.
@@ -168,21 +170,21 @@ impl BrokerConfig {
         let request_timeout = ms(&settings, "request.timeout.ms", 30_000, 100, 600_000)?;
         let mut config = Self {
             broker_id: BrokerId(settings.required("node.id", "it names this broker")?),
-            rack: checked::rack(&settings)?,
+            rack: settings.optional("broker.rack")?,
             logs: LogsConfig::from_settings(&settings)?,
             controllers: addresses::controllers(&settings)?,
             listeners: ListenersConfig::from_settings(&settings)?,
             session: session(&settings)?,
             replication: ReplicationConfig {
-                lag_time_max: ms(&settings, "replica.lag.time.max.ms", 20_000, 100, DAY_MS)?,
-                lag_bytes_max: settings.bounded(
+                lag_time_max: ms(&settings, "replica.lag.time.max.ms", 20_000, 100, NEVER_MS)?,
+                lag_bytes_max: settings.limit(
                     "replica.lag.bytes.max",
                     16 * MIB as u64,
                     64 * 1024,
                     64 * 1024 * MIB as u64,
                 )?,
                 fetch_wait_max: ms(&settings, "replica.fetch.wait.max.ms", 500, 1, 60_000)?,
-                append_bytes_max: settings.bounded(
+                append_bytes_max: settings.limit(
                     "queued.append.max.bytes",
                     64 * MIB,
                     16 * MIB,
@@ -191,13 +193,8 @@ impl BrokerConfig {
             },
             requests: RequestsConfig {
                 timeout: request_timeout,
-                body_bytes_max: settings.bounded(
-                    "queued.max.request.bytes",
-                    256 * MIB,
-                    16 * MIB,
-                    64 * 1024 * MIB,
-                )?,
-                answer_bytes_max: settings.bounded(
+                body_bytes_max: request_bytes_max(&settings)?,
+                answer_bytes_max: settings.limit(
                     "queued.max.response.bytes",
                     256 * MIB,
                     32 * MIB,
@@ -215,6 +212,7 @@ impl BrokerConfig {
                 partitions: settings.bounded("num.partitions", 1, 1, 10_000)?,
                 replication_factor: checked::factor(&settings, "default.replication.factor")?,
                 auto_create: settings.or("auto.create.topics.enable", true)?,
+                delete_enabled: settings.or("delete.topic.enable", true)?,
             },
             groups: groups::from_settings(&settings, request_timeout)?,
             transactions: transactions::from_settings(&settings, request_timeout)?,
@@ -228,6 +226,11 @@ impl BrokerConfig {
             defaults: settings.defaults(),
         };
         config.set = settings.finish()?;
+        if config.logs.is_retention_unlimited {
+            // Topics inherit the value under this name, whichever unit the file uses.
+            let retention = config.set.entry("log.retention.ms".to_owned());
+            retention.or_insert_with(|| "-1".to_owned());
+        }
         Ok(config)
     }
 }
@@ -242,6 +245,17 @@ fn network_threads_default() -> usize {
 
 const MIB: usize = 1024 * 1024;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
+/// Ten years: the upper bound of times that Kafka lets an operator set to "never".
+const NEVER_MS: u64 = 10 * 365 * DAY_MS;
+
+/// `queued.max.request.bytes`. In Kafka, -1 and 0 mean unlimited; here they select the largest budget.
+fn request_bytes_max(settings: &Settings) -> Result<usize, ConfigError> {
+    let (key, largest) = ("queued.max.request.bytes", 64 * 1024 * MIB);
+    match settings.limit(key, 256 * MIB, 16 * MIB, largest) {
+        Err(_) if matches!(settings.peek(key), Some("-1" | "0")) => Ok(largest),
+        result => result,
+    }
+}
 
 fn ms(
     settings: &Settings,
@@ -251,7 +265,7 @@ fn ms(
     high: u64,
 ) -> Result<Duration, ConfigError> {
     settings
-        .bounded(key, default, low, high)
+        .limit(key, default, low, high)
         .map(Duration::from_millis)
 }
 
@@ -264,7 +278,7 @@ fn session(settings: &Settings) -> Result<SessionConfig, ConfigError> {
             "initial.broker.registration.timeout.ms",
             60_000,
             100,
-            DAY_MS,
+            NEVER_MS,
         )?,
         shutdown_timeout: ms(
             settings,

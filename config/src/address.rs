@@ -73,6 +73,18 @@ impl Address {
         Ok(address)
     }
 
+    /// An address to advertise. Like [`Address::to_reach`], but the host may be empty, as in Kafka's
+    /// `PLAINTEXT://:9092`; the node then fills in its default host.
+    ///
+    /// # Errors
+    /// [`InvalidAddress`].
+    pub fn to_advertise(text: &str, port: u16) -> Result<Self, InvalidAddress> {
+        match without_scheme(text)?.strip_prefix(':').map(str::parse) {
+            Some(Ok(port)) => Ok(Self::new("", port)),
+            _ => Self::to_reach(text, port),
+        }
+    }
+
     fn new(host: &str, port: u16) -> Self {
         let host = host.to_owned();
         Self { host, port }
@@ -83,7 +95,8 @@ impl Address {
         Self::new(&self.host, port)
     }
 
-    /// The host: a name, an IP address without brackets, or `*`.
+    /// The host: a name, an IP address without brackets, or `*`. It is empty in an advertised address that
+    /// gives only a port.
     pub fn host(&self) -> &str {
         &self.host
     }

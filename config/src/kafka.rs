@@ -25,17 +25,15 @@ const NO_ZOOKEEPER: &str =
 
 /// By name; one that ends with a dot stands for all that begin so. The first that fits counts.
 const NAMES: &[(&str, Here)] = &[
-    (
-        "advertised.host.name",
-        Called("advertised.listeners.client"),
-    ),
-    ("advertised.port", Called("advertised.listeners.client")),
+    ("advertised.host.name", Called("advertised.listeners.kafka")),
+    ("advertised.port", Called("advertised.listeners.kafka")),
     ("auto.create.topics.enable", OfBrokers),
     (
         "bootstrap.servers",
         Called("controller.quorum.bootstrap.servers"),
     ),
     ("compression.gzip.level", OfTopics),
+    ("compression.lz4.level", OfTopics),
     ("compression.type", OfTopics),
     ("compression.zstd.level", OfTopics),
     (
@@ -57,7 +55,7 @@ const NAMES: &[(&str, Here)] = &[
     ("group.max.size", OfBrokers),
     ("group.min.session.timeout.ms", OfBrokers),
     ("group.", Nothing),
-    ("host.name", Called("listeners.client")),
+    ("host.name", Called("listeners.kafka")),
     ("log.cleaner.delete.retention.ms", OfTopics),
     ("log.cleaner.max.compaction.lag.ms", OfTopics),
     ("log.cleaner.min.cleanable.ratio", OfTopics),
@@ -67,10 +65,12 @@ const NAMES: &[(&str, Here)] = &[
     ("log.flush.interval.ms", OfTopics),
     ("log.index.interval.bytes", OfTopics),
     ("log.index.size.max.bytes", OfTopics),
+    ("log.local.retention.", OfTopics),
     ("log.message.timestamp.after.max.ms", OfTopics),
     ("log.message.timestamp.before.max.ms", OfTopics),
     ("log.message.timestamp.type", OfTopics),
     ("log.preallocate", OfTopics),
+    ("log.remote.copy.lag.", OfTopics),
     ("log.retention.bytes", OfTopics),
     ("log.retention.check.interval.ms", OfBrokers),
     (
@@ -91,6 +91,7 @@ const NAMES: &[(&str, Here)] = &[
     ("log.roll.ms", OfTopics),
     ("log.segment.bytes", OfTopics),
     ("log.segment.delete.delay.ms", OfTopics),
+    ("max.decompressed.message.bytes", OfTopics),
     ("message.max.bytes", OfTopics),
     (
         "metadata.log.max.record.bytes.between.snapshots",
@@ -105,12 +106,14 @@ const NAMES: &[(&str, Here)] = &[
     ("num.network.threads", OfBrokers),
     ("num.partitions", OfBrokers),
     ("num.recovery.threads.per.data.dir", OfBrokers),
+    ("offset.metadata.max.bytes", OfBrokers),
+    ("offsets.retention.check.interval.ms", OfBrokers),
     ("offsets.retention.minutes", OfBrokers),
     ("offsets.topic.num.partitions", OfBrokers),
     ("offsets.topic.replication.factor", OfBrokers),
     ("offsets.topic.segment.bytes", OfBrokers),
     ("offsets.", Nothing),
-    ("port", Called("listeners.client")),
+    ("port", Called("listeners.kafka")),
     ("queued.max.requests", Called("queued.max.request.bytes")),
     ("sasl.", Instead(NO_TLS)),
     (
@@ -138,7 +141,6 @@ const NAMES: &[(&str, Here)] = &[
     ("connections.max.idle.ms", Nothing),
     ("controlled.shutdown.enable", Nothing),
     ("controller.listener.names", Nothing),
-    ("delete.topic.enable", Nothing),
     ("inter.broker.", Nothing),
     ("leader.imbalance.per.broker.percentage", Nothing),
     (
@@ -193,10 +195,12 @@ mod tests {
 
     #[test]
     fn kafkas_names_lead_somewhere() {
-        let advice =
-            |key, value| advice(key, value, |name| name.starts_with("listeners.")).unwrap();
+        let advice = |key, value| advice(key, value, |name| name.contains("listeners.")).unwrap();
         for (key, value, expected) in [
-            ("port", "9092", "'listeners.client'"),
+            ("port", "9092", "'listeners.kafka'"),
+            ("host.name", "h", "'listeners.kafka'"),
+            ("advertised.port", "9092", "'advertised.listeners.kafka'"),
+            ("advertised.host.name", "h", "'advertised.listeners.kafka'"),
             (
                 "log.retention.hours",
                 "168",

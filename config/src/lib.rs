@@ -14,6 +14,7 @@ mod properties;
 mod settings;
 mod text;
 mod unit;
+mod unlimited;
 mod values;
 
 pub use address::{Address, InvalidAddress};

@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::path::Path;
 use std::str::FromStr;
 
-use crate::{ConfigError, UnknownKey, kafka, text, unit, values};
+use crate::{ConfigError, UnknownKey, kafka, text, unit, unlimited, values};
 
 /// The settings of one node, before they have types.
 ///
@@ -20,6 +20,8 @@ pub struct Settings {
     asked: RefCell<BTreeSet<String>>,
     /// What holds where a key is not set, of those that were asked for with a default.
     defaults: RefCell<BTreeMap<String, String>>,
+    /// The plain form of each value that was written with a unit or in upper case.
+    normalised: RefCell<BTreeMap<String, String>>,
 }
 
 impl Settings {
@@ -42,12 +44,26 @@ impl Settings {
     pub fn parse(text: &str, overrides: &[(String, String)]) -> Result<Self, ConfigError> {
         let mut values = values::read(text)?;
         values.extend(overrides.iter().cloned());
+        // -1 is Kafka's default of `broker.id`, and leaves the id to `node.id`.
+        values.retain(|key, value| (key.as_str(), value.trim()) != ("broker.id", "-1"));
         Ok(Self {
             values,
             overridden: overrides.iter().map(|(key, _)| key.clone()).collect(),
             asked: RefCell::default(),
             defaults: RefCell::default(),
+            normalised: RefCell::default(),
         })
+    }
+
+    /// Treats each of `keys` as not set if its value is empty.
+    pub fn unset_if_empty(&mut self, keys: &[&str]) {
+        self.values
+            .retain(|key, value| !(value.trim().is_empty() && keys.contains(&key.as_str())));
+    }
+
+    /// The value of `key` as written. Unlike [`Settings::optional`], this does not make the key known.
+    pub fn peek(&self, key: &str) -> Option<&str> {
+        self.values.get(key).map(|value| value.trim())
     }
 
     /// Takes the value of `kafkas`, Kafka's name for it, as that of `ours`; `convert` gives the value in
@@ -135,8 +151,12 @@ impl Settings {
         };
         let plain = text.trim();
         let read = plain.parse().or_else(|error: T::Err| {
-            let meant = unit::plain(key, plain).and_then(|plain| plain.parse().ok());
-            meant.ok_or(error)
+            let Some(plain) = unit::plain(key, plain) else {
+                return Err(error);
+            };
+            let value = plain.parse().ok().ok_or(error)?;
+            self.normalised.borrow_mut().insert(key.to_owned(), plain);
+            Ok(value)
         });
         read.map(Some).map_err(|error| ConfigError::Value {
             key: key.to_owned(),
@@ -151,9 +171,14 @@ impl Settings {
         T: FromStr + Display,
         T::Err: Display + 'static,
     {
+        self.record_default(key, &default);
+        Ok(self.optional(key)?.unwrap_or(default))
+    }
+
+    /// Records a default that the caller computes, for [`Settings::defaults`].
+    pub fn record_default(&self, key: &str, default: &impl Display) {
         let mut defaults = self.defaults.borrow_mut();
         defaults.insert(key.to_owned(), default.to_string());
-        Ok(self.optional(key)?.unwrap_or(default))
     }
 
     /// What holds where a key is not set, by key, of those that were asked for so far.
@@ -170,18 +195,47 @@ impl Settings {
         T: FromStr + PartialOrd + Display,
         T::Err: Display + 'static,
     {
+        self.record_default(key, &default);
+        Ok(self.optional_bounded(key, low, high)?.unwrap_or(default))
+    }
+
+    /// The value of `key`, if it is set, within `low..=high`.
+    ///
+    /// # Errors
+    /// The value is not a `T`, or is out of bounds.
+    pub fn optional_bounded<T>(&self, key: &str, low: T, high: T) -> Result<Option<T>, ConfigError>
+    where
+        T: FromStr + PartialOrd + Display,
+        T::Err: Display + 'static,
+    {
         let outside = |value| ConfigError::Value {
             key: key.to_owned(),
             value,
             cause: format!("must lie between {low} and {high}"),
         };
-        match self.or(key, default) {
-            Ok(value) if value < low || value > high => Err(outside(value.to_string())),
-            // A number that a `T` cannot hold, -1 perhaps.
+        match self.optional::<T>(key) {
+            Ok(Some(value)) if value < low || value > high => Err(outside(value.to_string())),
+            // A number that a `T` cannot hold, such as -1.
             Err(ConfigError::Value { value, .. }) if value.trim().parse::<i128>().is_ok() => {
                 Err(outside(value))
             }
             value => value,
+        }
+    }
+
+    /// Reads a limit or a timeout like [`Settings::bounded`], but also accepts Java's largest `int` and
+    /// `long`, Kafka's spellings of "unlimited". Above `high`, they count as `high`.
+    ///
+    /// # Errors
+    /// The value is not a `T`, or is another number that is out of bounds.
+    pub fn limit<T>(&self, key: &str, default: T, low: T, high: T) -> Result<T, ConfigError>
+    where
+        T: FromStr + PartialOrd + Display + Copy,
+        T::Err: Display + 'static,
+    {
+        match self.bounded(key, default, low, high) {
+            Err(_) if self.peek(key).is_some_and(unlimited::is_max_value) => Ok(high),
+            result => result,
         }
     }
 
@@ -225,12 +279,17 @@ impl Settings {
             .collect()
     }
 
-    /// Refuses the keys that were set and never asked for. The others come back with their text.
+    /// Returns the known keys that are set, with their values in the plain form that Kafka's tools parse:
+    /// `10s` is returned as `10000`.
     ///
     /// # Errors
-    /// All of them, each with what Kafka's setting is here, or with its nearest neighbour.
-    pub fn finish(self) -> Result<BTreeMap<String, String>, ConfigError> {
+    /// Lists every unknown key with its counterpart here or its nearest neighbour. A Kafka setting whose
+    /// value only turns a limit or a feature off is not an error.
+    pub fn finish(mut self) -> Result<BTreeMap<String, String>, ConfigError> {
         let asked = self.asked.into_inner();
+        self.values
+            .retain(|key, value| asked.contains(key) || !unlimited::turns_off(key, value));
+        self.values.extend(self.normalised.into_inner());
         let unknown = |(key, value): (&String, &String)| UnknownKey {
             key: key.clone(),
             advice: kafka::advice(key, value, |name| asked.contains(name)).or_else(|| {
@@ -330,6 +389,26 @@ mod tests {
             .unwrap_err()
             .to_string();
         assert_eq!(error, "'c' is missing: says where");
+    }
+
+    #[test]
+    fn max_values_count_as_the_upper_bound_of_limits_only() {
+        let text = "int=2147483647\nlong=9223372036854775807\nother=2147483646\n";
+        let settings = Settings::parse(text, &[]).unwrap();
+        assert_eq!(settings.limit("int", 1_u32, 1, 9), Ok(9));
+        assert_eq!(settings.limit("long", 1_u32, 1, 9), Ok(9));
+        assert_eq!(settings.limit("int", 1, 1, u64::MAX), Ok(2_147_483_647));
+        assert!(settings.limit("other", 1_u32, 1, 9).is_err());
+        assert!(settings.bounded("int", 1_u32, 1, 9).is_err());
+    }
+
+    #[test]
+    fn finish_returns_values_without_units() {
+        let settings = Settings::parse("a.ms=10s\nb.enable=True\n", &[]).unwrap();
+        assert_eq!(settings.or("a.ms", 1_u64), Ok(10_000));
+        assert_eq!(settings.or("b.enable", false), Ok(true));
+        let values: Vec<String> = settings.finish().unwrap().into_values().collect();
+        assert_eq!(values, ["10000", "true"]);
     }
 
     #[test]

@@ -34,6 +34,8 @@ pub struct ControllerConfig {
     /// `leader.imbalance.check.interval.seconds`: how often leaderships go back to the preferred
     /// replicas; default 300. None where `auto.leader.rebalance.enable` is false.
     pub leader_check_interval: Option<Duration>,
+    /// `delete.topic.enable`: whether this controller deletes topics while it is active. Default true.
+    pub delete_topic_enabled: bool,
     /// `controller.request.timeout.ms`: how long a change may wait for its commit. Default 30 s.
     pub request_timeout: Duration,
     /// `metadata.log.entries.between.snapshots`: default 20,000.
@@ -59,7 +61,7 @@ impl ControllerConfig {
             settings.required("metadata.log.dir", "says where the metadata log lives")?;
         let milliseconds = |key, default, low, high| {
             settings
-                .bounded::<u64>(key, default, low, high)
+                .limit::<u64>(key, default, low, high)
                 .map(Duration::from_millis)
         };
         let election_timeout = milliseconds(
@@ -84,6 +86,7 @@ impl ControllerConfig {
             election_timeout,
             broker_session_timeout: milliseconds("broker.session.timeout.ms", 9_000, 100, 600_000)?,
             leader_check_interval: leader_check_interval(&settings)?,
+            delete_topic_enabled: settings.or("delete.topic.enable", true)?,
             request_timeout: milliseconds("controller.request.timeout.ms", 30_000, 100, 600_000)?,
             snapshot_every_entries: settings.bounded(
                 "metadata.log.entries.between.snapshots",
@@ -132,11 +135,13 @@ impl ControllerConfig {
 
 fn leader_check_interval(settings: &Settings) -> Result<Option<Duration>, ConfigError> {
     let key = "leader.imbalance.check.interval.seconds";
-    let interval = Duration::from_secs(settings.bounded(key, 300, 1, 7 * 24 * 60 * 60)?);
+    let interval = Duration::from_secs(settings.limit(key, 300, 1, CHECK_INTERVAL_SECONDS_MAX)?);
     let is_enabled = settings.or("auto.leader.rebalance.enable", true)?;
     Ok(is_enabled.then_some(interval))
 }
 
+/// Ten years, which stands for Kafka's "never".
+const CHECK_INTERVAL_SECONDS_MAX: u64 = 10 * 365 * 24 * 60 * 60;
 const ELECTION_TIMEOUT_MS: u64 = 1_000;
 
 /// The sign of life where only the election timeout is set: several must fit into it.
@@ -147,6 +152,13 @@ fn heartbeat_ms(election_timeout: Duration) -> u64 {
 
 /// Takes settings of Kafka's that are the same here under another name.
 fn translate(settings: &mut Settings) -> Result<(), ConfigError> {
+    settings.unset_if_empty(&[
+        "cluster.id",
+        "listeners",
+        "log.dir",
+        "log.dirs",
+        "metadata.log.dir",
+    ]);
     let same = |value: &str| Ok(value.to_owned());
     settings.also_called("broker.id", "node.id", same)?;
     match settings.optional::<String>("process.roles")? {
@@ -247,6 +259,23 @@ mod tests {
         let wildcard = SMALLEST.replace("2@127.0.0.1:2", "2@0.0.0.0:2");
         let error = read(&wildcard).unwrap_err().to_string();
         assert!(error.contains("cannot reach a node at 0.0.0.0"), "{error}");
+    }
+
+    #[test]
+    fn unlimited_and_empty_values_are_accepted() {
+        let config = read(
+            "node.id=2\nbroker.id=-1\ncontroller.quorum.voters=2@127.0.0.1:2\nlog.dirs=/data\n\
+             metadata.log.dir=\ncontroller.quorum.bootstrap.servers=\nbroker.rack=\nlisteners=\n\
+             leader.imbalance.check.interval.seconds=9223372036854775807\n\
+             max.connections=2147483647\nqueued.max.request.bytes=-1\ndelete.topic.enable=false\n",
+        )
+        .unwrap();
+        assert_eq!(config.metadata_directory, PathBuf::from("/data"));
+        assert_eq!(config.listen_address.to_string(), "127.0.0.1:2");
+        let never = Duration::from_secs(CHECK_INTERVAL_SECONDS_MAX);
+        assert_eq!(config.leader_check_interval, Some(never));
+        assert!(!config.delete_topic_enabled);
+        assert!(read(SMALLEST).unwrap().delete_topic_enabled);
     }
 
     #[test]

@@ -142,6 +142,8 @@ kafka_errors! {
     FetchSessionIdNotFound = 70, "FETCH_SESSION_ID_NOT_FOUND", true;
     /// A fetch is not the next one of its session.
     InvalidFetchSessionEpoch = 71, "INVALID_FETCH_SESSION_EPOCH", true;
+    /// `delete.topic.enable` is false.
+    TopicDeletionDisabled = 73, "TOPIC_DELETION_DISABLED", false;
     /// A leader epoch older than the current one.
     FencedLeaderEpoch = 74, "FENCED_LEADER_EPOCH", true;
     /// A leader epoch that this broker has not heard of yet.

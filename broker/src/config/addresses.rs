@@ -10,6 +10,8 @@ const INTER_NODE_PORT: u16 = 8083;
 const KAFKA: &str = "listeners.kafka";
 const KAFKA_PORT: u16 = 9092;
 const CONTROLLER_PORT: u16 = 9093;
+/// Kafka's default, which leaves the number of connections to the limit on open files.
+const CONNECTIONS_MAX: usize = 2_147_483_647;
 
 /// The listeners of a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,7 +48,9 @@ impl ListenersConfig {
         let kafka: Option<String> = settings.optional(KAFKA)?;
         let is_kafka_set = kafka.is_some();
         let kafka = kafka
-            .map(|_| listening(KAFKA, "", KAFKA_PORT))
+            .map(|text| {
+                Address::to_listen(&text, KAFKA_PORT).map_err(|error| refused(KAFKA, &text, &error))
+            })
             .transpose()?;
         let beside = |default: &str, port| match &kafka {
             Some(kafka) if !is_local(kafka) => kafka.with_port(port).to_string(),
@@ -58,15 +62,17 @@ impl ListenersConfig {
         let advertised = |key, port| {
             let text: Option<String> = settings.optional(key)?;
             let read = text.map(|text| {
-                Address::to_reach(&text, port).map_err(|error| refused(key, &text, &error))
+                Address::to_advertise(&text, port).map_err(|error| refused(key, &text, &error))
             });
             read.transpose()
         };
-        let kafka = kafka.unwrap_or_else(|| match client.port() {
-            // Whoever has a free port drawn for REST wants one here, too.
+        let kafka_default = match client.port() {
+            // An ephemeral port for REST implies an ephemeral port for Kafka's protocol.
             0 => client.clone(),
             _ => client.with_port(KAFKA_PORT),
-        });
+        };
+        settings.record_default(KAFKA, &kafka_default);
+        let kafka = kafka.unwrap_or(kafka_default);
         let advertised_client = advertised("advertised.listeners.client", client.port())?;
         let advertised_kafka = match advertised("advertised.listeners.kafka", kafka.port())? {
             None if !is_kafka_set => {
@@ -87,7 +93,7 @@ impl ListenersConfig {
             inter_node,
             kafka,
             is_kafka_port_free: !is_kafka_set,
-            connections_max: settings.bounded("max.connections", 4_096, 1, 1_000_000)?,
+            connections_max: settings.limit("max.connections", 4_096, 1, CONNECTIONS_MAX)?,
             allow_insecure: settings.or("allow_insecure", false)?,
         };
         listeners.check_together()?;

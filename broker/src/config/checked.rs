@@ -8,26 +8,7 @@ use crate::logging;
 
 /// A number of replicas that a topic can have, or no key.
 pub(super) fn factor(settings: &Settings, key: &str) -> Result<Option<i64>, ConfigError> {
-    if settings.optional::<i64>(key)?.is_none() {
-        return Ok(None);
-    }
-    settings
-        .bounded(key, 1, 1, i64::from(REPLICATION_FACTOR_MAX))
-        .map(Some)
-}
-
-/// `broker.rack`: a name, or no key.
-pub(super) fn rack(settings: &Settings) -> Result<Option<String>, ConfigError> {
-    let key = "broker.rack";
-    let rack: Option<String> = settings.optional(key)?;
-    match rack {
-        Some(rack) if rack.trim().is_empty() => Err(ConfigError::Value {
-            key: key.to_owned(),
-            value: rack,
-            cause: "a rack has a name; leave the key out where there are none".to_owned(),
-        }),
-        rack => Ok(rack),
-    }
+    settings.optional_bounded(key, 1, i64::from(REPLICATION_FACTOR_MAX))
 }
 
 /// `logging.level`: one that would not silence the log by mistake.

@@ -59,7 +59,7 @@ fn each_mistake_names_its_key_and_its_cure() {
             "trimaran config set log.segment.bytes=1",
         ),
         ("logging.format = 'xml'", "expected 'text' or 'json'"),
-        ("max.connections = 0", "between 1 and 1000000"),
+        ("max.connections = 0", "between 1 and 2147483647"),
         ("num.network.threads = 0", "between 1 and 1024"),
         ("allow_insecure = 'maybe'", "'allow_insecure' = 'maybe'"),
         (
@@ -75,7 +75,18 @@ fn each_mistake_names_its_key_and_its_cure() {
         ("default.replication.factor = 0", "between 1 and 100"),
         ("logging.level = 'lots'", "expected error, warn, info"),
         ("logging.level = 'info,broker=lots'", "'logging.level'"),
-        ("broker.rack = ' '", "a rack has a name"),
+        ("port = 9092", "here it is 'listeners.kafka'"),
+        ("queued.max.request.bytes = -2", "must lie between"),
+        ("num.partitions = 2147483647", "between 1 and 10000"),
+        ("num.partitions = ''", "expected a whole number"),
+        ("max.connections.per.ip = 10", "unknown key"),
+        ("authorizer.class.name = 'x'", "no authentication"),
+        // An empty policy means unlimited retention, so it must not count as unset.
+        ("log.cleanup.policy = ''", "trimaran config set"),
+        (
+            "log.retention.hours = -1\nlog.retention.ms = 5",
+            "trimaran config set log.retention.ms=5",
+        ),
     ];
     for (line, part) in table {
         let error = read(line).unwrap_err();
@@ -197,4 +208,36 @@ fn a_log_directory_and_some_controller_are_needed() {
     let settings = Settings::parse(&both("'/a,/b'"), &[]).unwrap();
     let several = BrokerConfig::from_settings(settings).unwrap().logs.dirs;
     assert_eq!(several, [Path::new("/a"), Path::new("/b")]);
+}
+
+#[test]
+fn unlimited_values_select_the_upper_bound() {
+    let config = read(
+        "max.connections = 2147483647\nqueued.max.request.bytes = -1\ngroup.max.size = 2147483647\n\
+         group.max.session.timeout.ms = 2147483647\nrequest.timeout.ms = 2147483647\n\
+         log.retention.check.interval.ms = 9223372036854775807\nlog.retention.hours = -1\n\
+         max.connection.creation.rate = 2147483647\nlog.retention.bytes = -1\n",
+    )
+    .unwrap();
+    assert_eq!(config.listeners.connections_max, 2_147_483_647);
+    assert_eq!(config.requests.body_bytes_max, 64 << 30);
+    assert_eq!(config.requests.timeout, Duration::from_secs(600));
+    let groups = &config.groups.groups;
+    assert_eq!(groups.group_size_max, 10_000);
+    assert_eq!(groups.classic_session_timeout_max_ms, 2_147_483_647);
+    let never = Duration::from_millis(NEVER_MS);
+    assert_eq!(config.logs.retention_check_interval, never);
+    assert_eq!(config.logs.log_defaults().retention_ms, None);
+    assert!(read("").unwrap().logs.log_defaults().retention_ms.is_some());
+}
+
+#[test]
+fn empty_values_leave_settings_unset() {
+    let empty = "broker.rack = ''\nlog.dir = ''\ncontroller.quorum.voters = ''\nbroker.id = -1\n\
+                 advertised.listeners = ''\nmetric.reporters = ''\n\
+                 authorizer.class.name = ''\nssl.keystore.location = ''\n";
+    assert_eq!(read(empty), read(""));
+    let config = read("advertised.listeners = 'PLAINTEXT://:19092'").unwrap();
+    let advertised = config.listeners.advertised_kafka.unwrap();
+    assert_eq!((advertised.host(), advertised.port()), ("", 19092));
 }

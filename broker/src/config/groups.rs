@@ -5,7 +5,7 @@ use std::time::Duration;
 use trimaran_config::{ConfigError, Settings};
 use trimaran_coordinator::CoordinatorSettings;
 
-use super::{DAY_MS, MIB, checked, ms};
+use super::{DAY_MS, MIB, NEVER_MS, checked, ms};
 use crate::coordination::InternalTopicConfig;
 use crate::groups::{GroupsConfig, OFFSETS_TOPIC};
 
@@ -18,6 +18,9 @@ const HOUR_MS: u32 = 60 * 60 * 1000;
 /// Most members of a group, whose assignment is one record.
 const MEMBERS_MAX: usize = 10_000;
 
+/// The longest string of Kafka's protocol, which bounds the metadata of a committed offset.
+const METADATA_BYTES_MAX: usize = 32_767;
+
 /// The longest that the creation of an internal topic is waited for.
 pub(super) const CREATION_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -28,7 +31,7 @@ pub(super) fn from_settings(
 ) -> Result<GroupsConfig, ConfigError> {
     let defaults = CoordinatorSettings::default();
     let minutes = defaults.offsets_retention_ms / 60_000;
-    let minutes: u64 = settings.bounded(
+    let minutes: u64 = settings.limit(
         "offsets.retention.minutes",
         minutes,
         1,
@@ -40,15 +43,27 @@ pub(super) fn from_settings(
             creation_timeout: request_timeout.min(CREATION_TIMEOUT),
             partitions: settings.bounded("offsets.topic.num.partitions", 50, 1, 10_000)?,
             replication_factor: checked::factor(settings, "offsets.topic.replication.factor")?,
-            segment_bytes: settings.bounded(
+            segment_bytes: settings.limit(
                 "offsets.topic.segment.bytes",
                 100 * MIB as u64,
                 MIB as u64,
-                1024 * MIB as u64,
+                i32::MAX.unsigned_abs().into(),
             )?,
         },
         groups: CoordinatorSettings {
             offsets_retention_ms: minutes * 60_000,
+            offsets_check_interval_ms: settings.limit(
+                "offsets.retention.check.interval.ms",
+                defaults.offsets_check_interval_ms,
+                1,
+                NEVER_MS,
+            )?,
+            offset_metadata_bytes_max: settings.limit(
+                "offset.metadata.max.bytes",
+                defaults.offset_metadata_bytes_max,
+                0,
+                METADATA_BYTES_MAX,
+            )?,
             ..bounds_of_groups(settings)?
         },
         instance_timeout: ms(
@@ -63,7 +78,7 @@ pub(super) fn from_settings(
 
 fn bounds_of_groups(settings: &Settings) -> Result<CoordinatorSettings, ConfigError> {
     let defaults = CoordinatorSettings::default();
-    let ms = |key, default: u32, low| settings.bounded(key, default, low, HOUR_MS);
+    let ms = |key, default: u32, low| settings.limit(key, default, low, HOUR_MS);
     let least = defaults.classic_session_timeout_min_ms;
     let least = ms("group.min.session.timeout.ms", least, 1)?;
     let most = defaults.classic_session_timeout_max_ms.max(least);
@@ -78,14 +93,19 @@ fn bounds_of_groups(settings: &Settings) -> Result<CoordinatorSettings, ConfigEr
             defaults.heartbeat_interval_ms,
             10,
         )?,
-        group_size_max: settings.bounded(
+        group_size_max: settings.limit(
             "group.max.size",
             defaults.group_size_max,
             1,
             MEMBERS_MAX,
         )?,
         classic_session_timeout_min_ms: least,
-        classic_session_timeout_max_ms: ms("group.max.session.timeout.ms", most, least)?,
+        classic_session_timeout_max_ms: settings.limit(
+            "group.max.session.timeout.ms",
+            most,
+            least,
+            i32::MAX.unsigned_abs(),
+        )?,
         classic_join_delay_ms: settings.bounded(
             "group.initial.rebalance.delay.ms",
             defaults.classic_join_delay_ms,

@@ -2,8 +2,21 @@
 
 use trimaran_config::{ConfigError, Settings};
 
+/// Settings that an empty value leaves unset.
+const UNSET_IF_EMPTY: &[&str] = &[
+    "advertised.listeners.client",
+    "advertised.listeners.inter_node",
+    "advertised.listeners.kafka",
+    "broker.rack",
+    "controller.quorum.bootstrap.servers",
+    "controller.quorum.voters",
+    "log.dir",
+    "log.dirs",
+];
+
 /// Takes them for ours.
 pub(super) fn translate(settings: &mut Settings) -> Result<(), ConfigError> {
+    settings.unset_if_empty(UNSET_IF_EMPTY);
     let same = |value: &str| Ok(value.to_owned());
     settings.also_called("broker.id", "node.id", same)?;
     settings.also_called("log.dir", "log.dirs", same)?;
@@ -21,6 +34,7 @@ pub(super) fn translate(settings: &mut Settings) -> Result<(), ConfigError> {
             ["advertised.listeners.client", "advertised.listeners.kafka"],
         )
     })?;
+    settings.record_default("process.roles", &"broker");
     match settings.optional::<String>("process.roles")? {
         Some(roles) if roles.trim() != "broker" => Err(ConfigError::Value {
             key: "process.roles".to_owned(),

@@ -8,7 +8,7 @@ use trimaran_commit_log::{
 };
 use trimaran_config::{ConfigError, Settings};
 
-use super::{DAY_MS, ms};
+use super::{DAY_MS, NEVER_MS, ms};
 
 /// Where the logs lie, and how they are kept.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,15 +29,22 @@ pub struct LogsConfig {
     pub producer_id_expiration: Duration,
     /// `log.initial.task.delay.ms`: when that happens first after the start; default 30,000.
     pub initial_task_delay: Duration,
+    /// `log.retention.ms=-1`: records do not expire unless their topic or the cluster sets a retention
+    /// time.
+    pub is_retention_unlimited: bool,
 }
 
 impl LogsConfig {
     /// The settings of a log whose topic says nothing.
     pub fn log_defaults(&self) -> LogConfig {
         let expiration_ms = self.producer_id_expiration.as_millis();
+        let defaults = LogConfig::default();
         LogConfig {
             producer_id_expiration_ms: u64::try_from(expiration_ms).unwrap_or(u64::MAX),
-            ..LogConfig::default()
+            retention_ms: defaults
+                .retention_ms
+                .filter(|_| !self.is_retention_unlimited),
+            ..defaults
         }
     }
 
@@ -51,7 +58,7 @@ impl LogsConfig {
                 "log.retention.check.interval.ms",
                 300_000,
                 1,
-                DAY_MS,
+                NEVER_MS,
             )?,
             producer_id_expiration: ms(
                 settings,
@@ -61,9 +68,27 @@ impl LogsConfig {
                 // An int in Kafka.
                 i32::MAX.unsigned_abs().into(),
             )?,
-            initial_task_delay: ms(settings, "log.initial.task.delay.ms", 30_000, 0, DAY_MS)?,
+            initial_task_delay: ms(settings, "log.initial.task.delay.ms", 30_000, 0, NEVER_MS)?,
+            is_retention_unlimited: is_retention_unlimited(settings)?,
         })
     }
+}
+
+/// Whether the file sets unlimited retention, the only retention time that it may set. Any other time
+/// remains an unknown key, whose error explains how to set it for the cluster.
+fn is_retention_unlimited(settings: &Settings) -> Result<bool, ConfigError> {
+    let mut is_unlimited = false;
+    for (key, max_value) in [
+        ("log.retention.hours", i64::from(i32::MAX)),
+        ("log.retention.minutes", i64::from(i32::MAX)),
+        ("log.retention.ms", i64::MAX),
+    ] {
+        let time = settings.peek(key).and_then(|text| text.parse::<i64>().ok());
+        if time.is_some_and(|time| time == -1 || time == max_value) {
+            is_unlimited = settings.optional::<i64>(key)?.is_some();
+        }
+    }
+    Ok(is_unlimited)
 }
 
 fn journal(settings: &Settings) -> Result<Option<JournalLimits>, ConfigError> {

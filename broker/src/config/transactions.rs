@@ -26,22 +26,22 @@ pub(super) fn from_settings(
                 settings,
                 "transaction.state.log.replication.factor",
             )?,
-            segment_bytes: settings.bounded(
+            segment_bytes: settings.limit(
                 "transaction.state.log.segment.bytes",
                 100 * MIB as u64,
                 MIB as u64,
-                1024 * MIB as u64,
+                i32::MAX.unsigned_abs().into(),
             )?,
             creation_timeout: request_timeout.min(CREATION_TIMEOUT),
         },
         transactions: TransactionSettings {
-            timeout_max_ms: settings.bounded(
+            timeout_max_ms: settings.limit(
                 "transaction.max.timeout.ms",
                 defaults.timeout_max_ms,
                 1,
                 ms_max,
             )?,
-            id_expiration_ms: settings.bounded(
+            id_expiration_ms: settings.limit(
                 "transactional.id.expiration.ms",
                 defaults.id_expiration_ms,
                 1,

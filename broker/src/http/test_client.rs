@@ -31,6 +31,13 @@ use crate::transactions::{
     TransactionsConfig,
 };
 
+const TOPIC_DEFAULTS: TopicDefaults = TopicDefaults {
+    partitions: 1,
+    replication_factor: None,
+    auto_create: true,
+    delete_enabled: true,
+};
+
 fn groups_config() -> GroupsConfig {
     GroupsConfig {
         topic: InternalTopicConfig {
@@ -166,11 +173,7 @@ impl TestBroker {
             router,
             controllers,
             requests,
-            topic_defaults: TopicDefaults {
-                partitions: 1,
-                replication_factor: None,
-                auto_create: true,
-            },
+            topic_defaults: TOPIC_DEFAULTS,
             client_address: "127.0.0.1:8082".to_owned(),
             file_settings: std::collections::BTreeMap::from([(
                 "node.id".to_owned(),

@@ -62,14 +62,33 @@ struct Deleted {
     topic_id: TopicId,
 }
 
-/// Deletes a topic; answered when that is committed.
-pub(crate) async fn delete_topic(service: &Service, name: &TopicName) -> Result<(), ApiError> {
-    let below = paths::fill(paths::TOPIC, &[name]);
+/// Rejects the deletion of topics if this broker has `delete.topic.enable=false`.
+fn check_deletion_enabled(service: &Service) -> Result<(), ApiError> {
+    if service.topic_defaults().delete_enabled {
+        return Ok(());
+    }
+    let message = format!(
+        "topic deletion is disabled: delete.topic.enable is false in the configuration file of broker {}",
+        service.broker_id()
+    );
+    Err(ApiError::kafka(KafkaError::TopicDeletionDisabled, message))
+}
+
+/// Deletes a topic, and returns its id when the deletion is committed. With `expected_id`, a newer topic
+/// of the same name is left alone.
+pub(crate) async fn delete_topic(
+    service: &Service,
+    name: &TopicName,
+    expected_id: Option<TopicId>,
+) -> Result<TopicId, ApiError> {
+    check_deletion_enabled(service)?;
+    let query = expected_id.map(|id| format!("?topic_id={id}"));
+    let below = paths::fill(paths::TOPIC, &[name]) + &query.unwrap_or_default();
     let deleted: Deleted =
         admin::change(service, |http, base| http.delete(format!("{base}{below}"))).await?;
     let is_gone = |image: &MetadataImage| image.topics.get(deleted.topic_id).is_none();
     service.until_known(is_gone).await;
-    Ok(())
+    Ok(deleted.topic_id)
 }
 
 /// The topic has these `new` partitions from here on; that this broker can serve them is only waited for

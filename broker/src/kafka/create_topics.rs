@@ -1,36 +1,40 @@
-//! `CreateTopics` (19): each topic by itself; the controllers decide.
+//! `CreateTopics` (19): each topic succeeds or fails by itself. From version 5 the response contains the
+//! effective settings of each new topic (KIP-525).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 use trimaran_api::controller::{ConfigEntry, CreateTopicRequest, TopicStatus};
+use trimaran_types::limits::TOPIC_PARTITIONS_MAX;
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex};
 
+use super::admin::describe_configs::{source_id, topic_value};
 use super::{Answer, Context, Malformed, Reader, Refused, Request, Writer, told};
-use crate::http::create_topic;
+use crate::http::setting_values::TopicInheritance;
+use crate::http::{Service, create_topic};
 
-/// A topic as its creator wants it.
-struct Wanted {
+/// The name under which Kafka's tools address the metadata log.
+const METADATA_TOPIC: &str = "__cluster_metadata";
+/// As a number of partitions or replicas, selects the default.
+const USE_DEFAULT: i64 = -1;
+
+/// One topic of the request.
+struct NewTopic {
     name: String,
-    /// -1 leaves the number to the cluster.
-    partitions: i32,
-    replication_factor: i16,
+    partitions: i64,
+    replication_factor: i64,
     assignments: Vec<(i32, Vec<i32>)>,
-    configs: Vec<ConfigEntry>,
+    configs: Vec<(String, Option<String>)>,
 }
 
-fn read(body: &mut Reader) -> Result<Wanted, Malformed> {
-    let wanted = Wanted {
+fn read(body: &mut Reader) -> Result<NewTopic, Malformed> {
+    Ok(NewTopic {
         name: body.string()?,
-        partitions: body.i32()?,
-        replication_factor: body.i16()?,
+        partitions: body.i32()?.into(),
+        replication_factor: body.i16()?.into(),
         assignments: body.structs(|body| Ok((body.i32()?, body.array(Reader::i32)?)))?,
-        configs: body.structs(|body| {
-            let (name, value) = (body.string()?, body.nullable_string()?);
-            Ok(ConfigEntry { name, value })
-        })?,
-    };
-    Ok(wanted)
+        configs: body.structs(|body| Ok((body.string()?, body.nullable_string()?)))?,
+    })
 }
 
 pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
@@ -39,98 +43,195 @@ pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut 
     let _timeout_ms = body.i32()?;
     let validate_only = body.bool()?;
     body.tags()?;
-    let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
-    let mut seen = BTreeSet::new();
-    let twice: BTreeSet<&String> = names.iter().filter(|name| !seen.insert(*name)).collect();
-    let twice = &twice;
-    let created = topics.into_iter().map(|topic| async move {
-        if twice.contains(&topic.name) {
-            let message = "the request names this topic twice";
-            return Err(Refused::new(KafkaError::InvalidRequest, message));
-        }
-        let request = request_of(context, topic, validate_only)?;
-        Ok(create_topic(&context.service, &request).await?)
+    let service = &*context.service;
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for topic in &topics {
+        *counts.entry(&topic.name).or_default() += 1;
+    }
+    // The response has one entry for each name.
+    let distinct: Vec<(&NewTopic, usize)> = topics
+        .iter()
+        .filter_map(|topic| Some((topic, counts.remove(topic.name.as_str())?)))
+        .collect();
+    let unique = distinct.iter().filter(|(_, count)| *count == 1);
+    let size = &check_request_size(service, unique.map(|(topic, _)| *topic));
+    let results = distinct.iter().map(|&(topic, count)| async move {
+        size.clone()?;
+        check_name(topic, count)?;
+        create(service, topic, validate_only).await
     });
-    let created = join_all(created).await;
+    let results = join_all(results).await;
     reply.i32(0);
-    reply.structs(names.iter().zip(&created), |reply, (name, created)| {
-        write(reply, version, name, created);
+    reply.structs(distinct.iter().zip(&results), |reply, it| {
+        let ((topic, _), result) = it;
+        write(reply, version, service, topic, result);
     });
     reply.tags();
     Ok(())
 }
 
-fn request_of(
-    context: &Context,
-    topic: Wanted,
-    validate_only: bool,
-) -> Result<CreateTopicRequest, Refused> {
-    let assignments = assignments(&topic.assignments)?;
-    let is_assigned = assignments.is_some();
-    let default = context.service.counts_of_new_topic();
-    // Beside a list, -1 is the only count that says nothing else.
-    let count = |said: i64, default: Option<i64>| match said {
-        -1 if is_assigned => None,
-        -1 => default,
-        said => Some(said),
+/// Like Kafka, rejects the whole request if it would create more than 10,000 partitions.
+fn check_request_size<'a>(
+    service: &Service,
+    topics: impl Iterator<Item = &'a NewTopic>,
+) -> Result<(), Refused> {
+    let image = service.image();
+    let default = image.broker_config(service.broker_id(), "num.partitions");
+    let default = default.and_then(|count| count.parse().ok());
+    let default = default.unwrap_or(service.topic_defaults().partitions);
+    let partitions = topics.map(|topic| match (topic.assignments.len(), topic.partitions) {
+        (0, USE_DEFAULT) => default,
+        (0, partitions) => partitions.max(0),
+        (assigned, _) => i64::try_from(assigned).unwrap_or(i64::MAX),
+    });
+    let total = partitions.fold(0, i64::saturating_add);
+    if total <= TOPIC_PARTITIONS_MAX.into() {
+        return Ok(());
+    }
+    let message = format!(
+        "the request has {total} partitions; one request can create at most {TOPIC_PARTITIONS_MAX}"
+    );
+    Err(Refused::new(KafkaError::PolicyViolation, message))
+}
+
+/// `count` is the number of times that the request lists the topic.
+fn check_name(topic: &NewTopic, count: usize) -> Result<(), Refused> {
+    let message = if count > 1 {
+        "the request lists this topic more than once"
+    } else if topic.name == METADATA_TOPIC {
+        "this name is reserved for the metadata log"
+    } else {
+        return Ok(());
     };
-    Ok(CreateTopicRequest {
-        name: topic.name,
-        partitions: count(topic.partitions.into(), default.partitions),
-        replication_factor: count(topic.replication_factor.into(), default.replication_factor),
-        assignments,
-        configs: topic.configs,
+    Err(Refused::new(KafkaError::InvalidRequest, message))
+}
+
+async fn create(
+    service: &Service,
+    topic: &NewTopic,
+    validate_only: bool,
+) -> Result<TopicStatus, Refused> {
+    let configs = topic
+        .settings()
+        .into_iter()
+        .map(|(name, value)| ConfigEntry {
+            name: name.to_owned(),
+            value: Some(value.to_owned()),
+        });
+    let mut request = CreateTopicRequest {
+        name: topic.name.clone(),
+        partitions: Some(1),
+        replication_factor: None,
+        assignments: None,
+        configs: configs.collect(),
         validate_only,
-    })
+    };
+    let assignments = match topic.check_values().and_then(|()| topic.assignments()) {
+        Ok(assignments) => assignments,
+        Err(error) => {
+            // Errors in the name and in the settings take precedence, and the controllers check those.
+            request.validate_only = true;
+            create_topic(service, &request).await?;
+            return Err(error);
+        }
+    };
+    let defaults = service.counts_of_new_topic();
+    let count = |requested: i64, default: Option<i64>| match requested {
+        USE_DEFAULT if assignments.is_some() => None,
+        USE_DEFAULT => default,
+        requested => Some(requested),
+    };
+    request.partitions = count(topic.partitions, defaults.partitions);
+    request.replication_factor = count(topic.replication_factor, defaults.replication_factor);
+    request.assignments = assignments;
+    Ok(create_topic(service, &request).await?)
 }
 
 type Assignments = BTreeMap<PartitionIndex, Vec<BrokerId>>;
 
-fn assignments(sent: &[(i32, Vec<i32>)]) -> Result<Option<Assignments>, Refused> {
-    let number = |number: i32| {
-        u32::try_from(number).map_err(|_| {
-            let message =
-                format!("{number} in an assignment is neither a partition nor a broker id");
-            Refused::new(KafkaError::InvalidReplicaAssignment, message)
-        })
-    };
-    let mut assignments = Assignments::new();
-    for (partition, brokers) in sent {
-        let brokers = brokers.iter().map(|id| Ok(BrokerId(number(*id)?)));
-        let brokers = brokers.collect::<Result<_, Refused>>()?;
-        assignments.insert(PartitionIndex(number(*partition)?), brokers);
+impl NewTopic {
+    /// The settings that have a value. If a name is repeated, its last value counts.
+    fn settings(&self) -> BTreeMap<&str, &str> {
+        let configs = self.configs.iter();
+        let with_value =
+            configs.filter_map(|(name, value)| Some((name.as_str(), value.as_deref()?)));
+        with_value.collect()
     }
-    Ok(Some(assignments).filter(|assignments| !assignments.is_empty()))
+
+    fn check_values(&self) -> Result<(), Refused> {
+        match self.configs.iter().find(|(_, value)| value.is_none()) {
+            Some((name, _)) => {
+                let message = format!("'{name:.64}' has a null value; omit it to use the default");
+                Err(Refused::new(KafkaError::InvalidConfig, message))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// The manual assignment, or `None` if the controllers place the replicas.
+    fn assignments(&self) -> Result<Option<Assignments>, Refused> {
+        if self.assignments.is_empty() {
+            return Ok(None);
+        }
+        if (self.partitions, self.replication_factor) != (USE_DEFAULT, USE_DEFAULT) {
+            let message = "with a manual assignment, the number of partitions and the replication \
+                           factor must be -1";
+            return Err(Refused::new(KafkaError::InvalidRequest, message));
+        }
+        let invalid = |message| Refused::new(KafkaError::InvalidReplicaAssignment, message);
+        let unsigned = |number: i32| {
+            let message = || format!("{number} is neither a partition nor a broker id");
+            u32::try_from(number).map_err(|_| invalid(message()))
+        };
+        let mut assignments = Assignments::new();
+        for (partition, brokers) in &self.assignments {
+            let brokers = brokers.iter().map(|id| unsigned(*id).map(BrokerId));
+            let brokers = brokers.collect::<Result<_, Refused>>()?;
+            let index = PartitionIndex(unsigned(*partition)?);
+            if assignments.insert(index, brokers).is_some() {
+                return Err(invalid(format!("partition {partition} is assigned twice")));
+            }
+        }
+        Ok(Some(assignments))
+    }
 }
 
-fn write(reply: &mut Writer, version: i16, name: &str, created: &Result<TopicStatus, Refused>) {
-    let (code, message) = told(created);
-    let topic = created.as_ref().ok();
-    reply.string(name);
+fn write(
+    reply: &mut Writer,
+    version: i16,
+    service: &Service,
+    topic: &NewTopic,
+    result: &Result<TopicStatus, Refused>,
+) {
+    let (code, message) = told(result);
+    let created = result.as_ref().ok();
+    reply.string(&topic.name);
     if version >= 7 {
-        let id = topic.map(|topic| topic.topic_id.as_uuid());
+        let id = created.map(|created| created.topic_id.as_uuid());
         reply.uuid(id.unwrap_or_default());
     }
     reply.i16(code);
     reply.nullable_string(message);
-    if version >= 5 {
-        let partitions = topic.map(|topic| topic.partitions.len());
-        let replicas = topic.and_then(|topic| Some(topic.partitions.first()?.replicas.len()));
-        let number = |count: Option<usize>| count.and_then(|count| i16::try_from(count).ok());
-        reply.i32(number(partitions).unwrap_or(-1).into());
-        reply.i16(number(replicas).unwrap_or(-1));
-        match topic {
-            Some(topic) => reply.structs(&topic.configs, |reply, (name, value)| {
-                reply.string(name);
-                reply.nullable_string(Some(value));
-                reply.bool(false);
-                reply.i8(SOURCE_TOPIC);
-                reply.bool(false);
-            }),
-            None => reply.no_array(),
-        }
+    if version < 5 {
+        return;
     }
+    let partitions = created.map(|created| created.partitions.len());
+    let replicas = created.and_then(|created| Some(created.partitions.first()?.replicas.len()));
+    let number = |count: Option<usize>| count.and_then(|count| i16::try_from(count).ok());
+    reply.i32(number(partitions).unwrap_or(-1).into());
+    reply.i16(number(replicas).unwrap_or(-1));
+    let inheritance = TopicInheritance {
+        image: &service.image(),
+        broker: None,
+        file: service.file_settings(),
+    };
+    // Kafka returns the topic's own values as the request spelled them.
+    let settings = created.map(|_| inheritance.resolve(topic.settings().into_iter()));
+    reply.structs(&settings.unwrap_or_default(), |reply, setting| {
+        reply.string(&setting.name);
+        reply.string(topic_value(setting));
+        reply.bool(setting.is_read_only);
+        reply.i8(source_id(setting.source));
+        reply.bool(setting.is_sensitive);
+    });
 }
-
-/// Where a setting comes from: it was set for this topic (`DescribeConfigsResponse.ConfigSource`).
-const SOURCE_TOPIC: i8 = 1;

@@ -1,46 +1,65 @@
-//! `DeleteTopics` (20): each topic by itself, by name or by id; the controllers decide.
+//! `DeleteTopics` (20): deletes topics by name or, from version 6, by id. Each topic succeeds or fails by
+//! itself, and a topic that the request lists more than once is not deleted.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use trimaran_types::{KafkaError, TopicId, TopicName};
+use uuid::Uuid;
 
 use super::{Answer, Context, Malformed, Reader, Refused, Request, Writer, told};
-use crate::http::delete_topic;
+use crate::http::{Service, delete_topic};
 
-/// A name, or an id alone.
-struct Named {
+/// The first version whose clients know `TOPIC_DELETION_DISABLED`.
+const DELETION_DISABLED_FROM: i16 = 3;
+/// How long a request waits for an unknown topic id, which another broker may have just returned.
+const METADATA_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A topic as the request and the response identify it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct TopicRef {
     name: Option<String>,
-    id: TopicId,
+    id: Option<TopicId>,
 }
 
-fn read(body: &mut Reader, version: i16) -> Result<Vec<Named>, Malformed> {
+/// The outcome for one topic.
+type TopicResult = (TopicRef, Result<(), Refused>);
+
+fn read(body: &mut Reader, version: i16) -> Result<Vec<TopicRef>, Malformed> {
     let topics = body.array(|body| {
         if version < 6 {
-            return Ok(Named {
-                name: Some(body.string()?),
-                id: TopicId::from_uuid(uuid::Uuid::nil()),
-            });
+            let name = Some(body.string()?);
+            return Ok(TopicRef { name, id: None });
         }
-        let name = body.nullable_string()?;
-        let id = TopicId::from_uuid(body.uuid()?);
+        let (name, id) = (body.nullable_string()?, body.uuid()?);
         body.tags()?;
-        Ok(Named { name, id })
+        let id = (!id.is_nil()).then(|| TopicId::from_uuid(id));
+        Ok(TopicRef { name, id })
     })?;
     let _timeout_ms = body.i32()?;
     Ok(topics)
 }
 
 pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    let topics = request.read(read)?;
-    let deleted = join_all(topics.iter().map(|topic| delete(context, topic))).await;
-    let version = request.version;
+    let (topics, version) = (request.read(read)?, request.version);
+    let results = if context.service.topic_defaults().delete_enabled {
+        delete_all(&context.service, topics).await
+    } else {
+        let message = "topic deletion is disabled: this broker has delete.topic.enable=false";
+        let error = Refused::new(KafkaError::TopicDeletionDisabled, message);
+        let rejected = topics.into_iter().map(|topic| (topic, Err(error.clone())));
+        rejected.collect()
+    };
     reply.i32(0);
-    reply.structs(topics.iter().zip(&deleted), |reply, (topic, deleted)| {
-        let (code, message) = told(deleted);
-        let name = deleted.as_ref().map(TopicName::as_str).ok();
-        let name = topic.name.as_deref().or(name);
-        reply.nullable_string(name);
+    reply.structs(&results, |reply, (topic, result)| {
+        let (mut code, message) = told(result);
+        if code == KafkaError::TopicDeletionDisabled.code() && version < DELETION_DISABLED_FROM {
+            code = KafkaError::InvalidRequest.code();
+        }
+        reply.nullable_string(topic.name.as_deref());
         if version >= 6 {
-            reply.uuid(topic.id.as_uuid());
+            reply.uuid(topic.id.map_or(Uuid::nil(), |id| id.as_uuid()));
         }
         reply.i16(code);
         if version >= 5 {
@@ -51,19 +70,76 @@ pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-async fn delete(context: &Context, topic: &Named) -> Result<TopicName, Refused> {
-    let name = match &topic.name {
-        Some(name) => TopicName::new(name).map_err(|_| {
-            let message = format!("there is no topic '{name}'");
-            Refused::new(KafkaError::UnknownTopicOrPartition, message)
-        })?,
-        None => {
-            let image = context.service.image();
-            let found = image.topics.get(topic.id).map(|topic| topic.name.clone());
-            let message = format!("no topic has the id {}", topic.id);
-            found.ok_or_else(|| Refused::new(KafkaError::UnknownTopicId, message))?
-        }
+async fn delete_all(service: &Service, topics: Vec<TopicRef>) -> Vec<TopicResult> {
+    let mut results = Vec::new();
+    let mut reject = |topic, message| {
+        results.push((
+            topic,
+            Err(Refused::new(KafkaError::InvalidRequest, message)),
+        ));
     };
-    delete_topic(&context.service, &name).await?;
-    Ok(name)
+    let mut counts: BTreeMap<TopicRef, usize> = BTreeMap::new();
+    for topic in topics {
+        if topic.name.is_some() == topic.id.is_some() {
+            reject(topic, "specify either the name or the id of a topic");
+        } else {
+            *counts.entry(topic).or_default() += 1;
+        }
+    }
+    let ids: BTreeSet<TopicId> = counts.keys().filter_map(|topic| topic.id).collect();
+    wait_for_topics(service, &ids).await;
+    let mut deletions = BTreeSet::new();
+    for (topic, count) in counts {
+        if count > 1 {
+            reject(topic, "the request lists this topic more than once");
+        } else {
+            deletions.insert(topic);
+        }
+    }
+    let image = service.image();
+    for topic in ids.iter().filter_map(|id| image.topics.get(*id)) {
+        let (name, id) = (Some(topic.name.to_string()), Some(topic.topic_id));
+        let by_name = TopicRef { name, id: None };
+        if deletions.remove(&by_name) {
+            deletions.remove(&TopicRef { name: None, id });
+            let message = "the request lists this topic both by name and by id";
+            reject(TopicRef { id, ..by_name }, message);
+        }
+    }
+    let deletions = deletions.into_iter().map(|topic| async move {
+        match delete(service, &topic).await {
+            Ok(deleted) => (deleted, Ok(())),
+            Err(error) => (topic, Err(error)),
+        }
+    });
+    results.extend(join_all(deletions).await);
+    results
+}
+
+/// Waits briefly for this broker's metadata to contain all `ids`.
+async fn wait_for_topics(service: &Service, ids: &BTreeSet<TopicId>) {
+    let mut images = service.images();
+    let known = images.wait_for(|image| ids.iter().all(|id| image.topics.get(*id).is_some()));
+    // An id that is still missing is reported as unknown.
+    let _ = tokio::time::timeout(METADATA_TIMEOUT, known).await;
+}
+
+/// Deletes one topic, and returns both its name and its id.
+async fn delete(service: &Service, topic: &TopicRef) -> Result<TopicRef, Refused> {
+    let name = match topic.id {
+        Some(id) => {
+            let image = service.image();
+            let name = image.topics.get(id).map(|topic| topic.name.clone());
+            let message = format!("no topic has the id {id}");
+            name.ok_or_else(|| Refused::new(KafkaError::UnknownTopicId, message))?
+        }
+        None => TopicName::new(topic.name.as_deref().unwrap_or_default()).map_err(|cause| {
+            Refused::new(KafkaError::UnknownTopicOrPartition, cause.to_string())
+        })?,
+    };
+    let id = delete_topic(service, &name, topic.id).await?;
+    Ok(TopicRef {
+        name: Some(name.to_string()),
+        id: Some(id),
+    })
 }

@@ -19,13 +19,14 @@ pub(super) async fn advertised(
     bound: SocketAddr,
     controllers: &[String],
 ) -> Result<String, Fatal> {
-    let address = match said(configured, listening, bound) {
+    let with_host = configured.filter(|address| !address.host().is_empty());
+    let address = match said(with_host, listening, bound) {
         Some(address) => address,
         None => own(bound, controllers).await?,
     };
-    let address = match address.port() {
+    let address = match configured.unwrap_or(&address).port() {
         0 => address.with_port(bound.port()),
-        _ => address,
+        port => address.with_port(port),
     };
     Ok(address.to_string())
 }
@@ -125,6 +126,20 @@ mod tests {
             assert_eq!(shown.as_deref(), expected, "{listening}");
             let other = listen("outside:9");
             assert_eq!(said(Some(&other)), Some(other.clone()));
+        }
+    }
+
+    #[tokio::test]
+    async fn an_advertised_address_without_a_host_gets_the_default_host() {
+        let listening = Address::to_listen("localhost:5", 9092).unwrap();
+        let bound = "127.0.0.1:5".parse().unwrap();
+        for (text, expected) in [
+            ("PLAINTEXT://:19092", "127.0.0.1:19092"),
+            ("PLAINTEXT://:0", "127.0.0.1:5"),
+        ] {
+            let configured = Address::to_advertise(text, 9092).unwrap();
+            let address = advertised(Some(&configured), &listening, bound, &[]).await;
+            assert_eq!(address.unwrap(), expected);
         }
     }
 

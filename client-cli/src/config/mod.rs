@@ -112,7 +112,7 @@ fn missing(owner: &Owner, name: &str) -> Failure {
     let failure = Failure::failed(format!("there is no setting '{name}' here"));
     let same = match owner {
         Owner::Topic(_) => topic_setting_of_cluster(name).map(|setting| setting.name),
-        _ => topic_setting(name).map(|setting| setting.cluster_name),
+        _ => topic_setting(name).and_then(|setting| setting.cluster_name),
     };
     match same {
         Some(same) => failure.try_next(format!("{same}, as it is called here")),

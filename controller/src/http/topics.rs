@@ -48,14 +48,32 @@ async fn about_topic<F: Future<Output = Answer>>(
     on_leader(app, request, ADMIN_WAIT, |call| handle(call, name.clone())).await
 }
 
-/// Deletes a topic; answered when that is committed.
+/// The query of a deletion.
+#[derive(Debug, Deserialize)]
+pub(super) struct DeleteQuery {
+    /// The topic is deleted only if it has this id.
+    topic_id: Option<TopicId>,
+}
+
+/// Deletes a topic, and responds when the deletion is committed.
 pub(super) async fn delete(
     State(app): State<Arc<App>>,
     Path(topic): Path<String>,
+    query: Result<Query<DeleteQuery>, QueryRejection>,
     request: Request,
 ) -> Answer {
+    let Query(DeleteQuery { topic_id }) = query.map_err(|error| {
+        ApiError::kafka(KafkaError::InvalidRequest, query_words(&error.body_text())).with_code(400)
+    })?;
     about_topic(&app, &topic, request, |call, name| async move {
-        let decided = call.propose(Confirm::Quorum, move |view| delete_topic(view, &name));
+        if !call.node.config().delete_topic_enabled {
+            let message = "topic deletion is disabled: delete.topic.enable is false in the \
+                           configuration file of the active controller";
+            return Err(ApiError::kafka(KafkaError::TopicDeletionDisabled, message).into());
+        }
+        let decided = call.propose(Confirm::Quorum, move |view| {
+            delete_topic(view, &name, topic_id)
+        });
         let topic_id = decided.await?;
         call.answer(&serde_json::json!({"topic_id": topic_id}))
     })

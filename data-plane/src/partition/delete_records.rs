@@ -107,7 +107,7 @@ impl Owner {
                 return Err(not_serving(&self.name, KafkaError::NotLeaderOrFollower));
             }
         };
-        if !self.settings.log.deletes {
+        if self.settings.log.compacted && !self.settings.log.deletes {
             return Err(PartitionError::NotDeletable { partition });
         }
         let log_start = self.log.log_start();

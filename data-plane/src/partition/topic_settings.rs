@@ -86,7 +86,7 @@ impl TopicSettings {
 pub fn batch_bytes_max(image: &MetadataImage, topic: &TopicName) -> usize {
     let defaults = LogConfig::default();
     let log = LogConfig {
-        segment_bytes: number(image.effective_config(topic, "segment.bytes"))
+        segment_bytes: segment_bytes(|key| image.effective_config(topic, key))
             .unwrap_or(defaults.segment_bytes),
         batch_bytes_max: number(image.effective_config(topic, "max.message.bytes"))
             .unwrap_or(defaults.batch_bytes_max),
@@ -104,6 +104,10 @@ pub fn honoured_value<'a>(set: impl Fn(&str) -> Option<&'a str>, key: &str) -> O
         let honoured = largest_batch(&log);
         return (number::<usize>(wanted)? != honoured).then_some(honoured as u64);
     }
+    if key == "internal.segment.bytes" {
+        wanted?;
+        return (number(wanted) != Some(log.segment_bytes)).then_some(log.segment_bytes);
+    }
     let bounds = bounded.iter().find(|bounds| bounds.name == key)?;
     Some(bounds.value.clamp(bounds.min, bounds.max))
 }
@@ -116,14 +120,15 @@ fn largest_batch(log: &LogConfig) -> usize {
 /// How a log is kept by the values that `set` gives for a topic's settings.
 fn log_config<'a>(defaults: &LogConfig, set: impl Fn(&str) -> Option<&'a str>) -> LogConfig {
     LogConfig {
-        segment_bytes: number(set("segment.bytes")).unwrap_or(defaults.segment_bytes),
+        segment_bytes: segment_bytes(&set).unwrap_or(defaults.segment_bytes),
         segment_ms: number(set("segment.ms")).unwrap_or(defaults.segment_ms),
         index_interval_bytes: number(set("index.interval.bytes"))
             .unwrap_or(defaults.index_interval_bytes),
         index_bytes_max: number(set("segment.index.bytes")).unwrap_or(defaults.index_bytes_max),
         batch_bytes_max: number(set("max.message.bytes")).unwrap_or(defaults.batch_bytes_max),
         flush_messages: number(set("flush.messages")).unwrap_or(defaults.flush_messages),
-        flush_ms: number(set("flush.ms")),
+        // Kafka's spelling of "never" needs no timer.
+        flush_ms: number(set("flush.ms")).filter(|ms| *ms < i64::MAX.unsigned_abs()),
         timestamp_type: match set("message.timestamp.type") {
             Some("LogAppendTime") => TimestampType::LogAppendTime,
             _ => TimestampType::CreateTime,
@@ -140,6 +145,12 @@ fn log_config<'a>(defaults: &LogConfig, set: impl Fn(&str) -> Option<&'a str>) -
         preallocate: number(set("preallocate")).unwrap_or(defaults.preallocate),
         ..defaults.clone()
     }
+}
+
+/// The segment size that is set: `internal.segment.bytes` overrides `segment.bytes`.
+fn segment_bytes<'a>(set: impl Fn(&str) -> Option<&'a str>) -> Option<u64> {
+    let internal = limit(set("internal.segment.bytes")).map(Option::unwrap_or_default);
+    internal.or_else(|| number(set("segment.bytes")))
 }
 
 /// Whether a `cleanup.policy` names this one; `None` where it is not set.
@@ -299,6 +310,24 @@ mod tests {
         assert_eq!(of("segment.bytes", "14"), Some(1024));
         assert_eq!(of("segment.bytes", "1048576"), None);
         assert_eq!(of("retention.bytes", "-5"), None);
+    }
+
+    #[test]
+    fn an_empty_cleanup_policy_neither_deletes_nor_compacts() {
+        let (_, _, settings) = with(&[("cleanup.policy", "")]);
+        assert!(!settings.log.deletes && !settings.log.compacted);
+    }
+
+    #[test]
+    fn internal_segment_bytes_overrides_segment_bytes() {
+        for (value, expected, honoured) in [("4096", 4096, None), ("-1", 1024, Some(1024))] {
+            let key = "internal.segment.bytes";
+            let (image, name, settings) = with(&[("segment.bytes", "2000000"), (key, value)]);
+            assert_eq!(settings.log.segment_bytes, expected);
+            assert_eq!(batch_bytes_max(&image, &name) as u64, expected);
+            let set = |key: &str| image.effective_config(&name, key);
+            assert_eq!(honoured_value(set, key), honoured);
+        }
     }
 
     #[test]

@@ -32,7 +32,8 @@ pub(crate) enum ConfigResource {
 
 /// The name under which brokers have the default of a topic's setting.
 fn cluster_key(topic_key: &str) -> &str {
-    topic_setting(topic_key).map_or(topic_key, |setting| setting.cluster_name)
+    let cluster_name = topic_setting(topic_key).and_then(|setting| setting.cluster_name);
+    cluster_name.unwrap_or(topic_key)
 }
 
 impl ConfigsImage {

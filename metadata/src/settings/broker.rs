@@ -25,13 +25,19 @@ const fn own(name: &'static str, low: i64, high: i64, reach: Reach) -> BrokerSet
     }
 }
 
-const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
-
-/// Kafka's setting that keeps new replicas off a broker (KIP-1066). Of its values, only the one for all log
-/// directories is known here.
+/// Kafka's setting that keeps new replicas off a broker (KIP-1066). Only `*` (all log directories) and
+/// the empty list are supported.
 pub const CORDONED: BrokerSetting = BrokerSetting {
     name: "cordoned.log.dirs",
-    values: Values::OneOf(&[ALL_LOG_DIRS]),
+    values: Values::ListOf(&[ALL_LOG_DIRS]),
+    reach: Reach::OneBroker,
+    topic_setting: None,
+};
+
+/// The I/O limit of compaction. Configuration files accept the same values.
+pub const CLEANER_RATE: BrokerSetting = BrokerSetting {
+    name: "log.cleaner.io.max.bytes.per.second",
+    values: Values::Rate { low: 1024 },
     reach: Reach::OneBroker,
     topic_setting: None,
 };
@@ -47,8 +53,8 @@ const OTHERS: &[BrokerSetting] = &[
     own("default.replication.factor", 1, 100, Reach::WholeCluster),
     own("follower.replication.throttled.rate", 100 * 1024, i64::MAX, Reach::OneBroker),
     own("leader.replication.throttled.rate", 100 * 1024, i64::MAX, Reach::OneBroker),
-    own("log.cleaner.backoff.ms", 10, DAY_MS, Reach::OneBroker),
-    own("log.cleaner.io.max.bytes.per.second", 1024, i64::MAX, Reach::OneBroker),
+    own("log.cleaner.backoff.ms", 10, i64::MAX, Reach::OneBroker),
+    CLEANER_RATE,
     own("num.partitions", 1, 10_000, Reach::WholeCluster),
     own("producer.id.expiration.ms", 1, i32::MAX as i64, Reach::OneBroker),
 ];
@@ -81,6 +87,7 @@ pub const AT_START: &[&str] = &[
     "consumer.instance.timeout.ms",
     "controlled.shutdown.timeout.ms",
     "controller.quorum.bootstrap.servers",
+    "delete.topic.enable",
     "group.consumer.heartbeat.interval.ms",
     "group.consumer.session.timeout.ms",
     "group.initial.rebalance.delay.ms",
@@ -107,6 +114,8 @@ pub const AT_START: &[&str] = &[
     "node.id",
     "num.network.threads",
     "num.recovery.threads.per.data.dir",
+    "offset.metadata.max.bytes",
+    "offsets.retention.check.interval.ms",
     "offsets.retention.minutes",
     "offsets.topic.num.partitions",
     "offsets.topic.replication.factor",
@@ -128,24 +137,24 @@ pub const AT_START: &[&str] = &[
 
 /// Every setting that brokers take up while they run.
 pub fn broker_settings() -> impl Iterator<Item = BrokerSetting> {
-    let defaults = TOPIC_SETTINGS.iter().map(BrokerSetting::default_of);
+    let defaults = TOPIC_SETTINGS.iter().filter_map(BrokerSetting::default_of);
     defaults.chain(OTHERS.iter().copied())
 }
 
 /// The setting of this name.
 pub fn broker_setting(name: &str) -> Option<BrokerSetting> {
-    let default = topic_setting_of_cluster(name).map(BrokerSetting::default_of);
+    let default = topic_setting_of_cluster(name).and_then(BrokerSetting::default_of);
     default.or_else(|| OTHERS.iter().find(|setting| setting.name == name).copied())
 }
 
 impl BrokerSetting {
-    const fn default_of(setting: &'static TopicSetting) -> Self {
-        Self {
-            name: setting.cluster_name,
+    fn default_of(setting: &'static TopicSetting) -> Option<Self> {
+        Some(Self {
+            name: setting.cluster_name?,
             values: setting.values,
             reach: setting.reach,
             topic_setting: Some(setting),
-        }
+        })
     }
 }
 

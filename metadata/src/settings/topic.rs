@@ -7,15 +7,22 @@ use super::{Reach, Values};
 pub struct TopicSetting {
     /// Its name on a topic.
     pub name: &'static str,
-    /// The name of its default for all topics, a setting of brokers (Kafka's
-    /// `ServerTopicConfigSynonyms`).
-    pub cluster_name: &'static str,
+    /// The broker setting that holds its default (Kafka's `ServerTopicConfigSynonyms`); `None` if it can
+    /// be set only on a topic.
+    pub cluster_name: Option<&'static str>,
     /// What it may be.
     pub values: Values,
     /// What holds where nothing is set; `None` where there is no bound then.
     pub default: Option<&'static str>,
     /// For whom the default can be set.
     pub reach: Reach,
+}
+
+impl TopicSetting {
+    /// Internal settings are listed only for topics that set them, as in Kafka.
+    pub fn is_internal(&self) -> bool {
+        self.name.starts_with("internal.")
+    }
 }
 
 const INT_MAX: i64 = i32::MAX as i64;
@@ -38,7 +45,7 @@ const fn own(
 ) -> TopicSetting {
     TopicSetting {
         name,
-        cluster_name,
+        cluster_name: Some(cluster_name),
         values,
         default,
         reach: Reach::OneBroker,
@@ -58,28 +65,51 @@ const fn shared(
     }
 }
 
+/// A setting that has no broker-level default.
+const fn topic_only(
+    name: &'static str,
+    values: Values,
+    default: Option<&'static str>,
+) -> TopicSetting {
+    TopicSetting {
+        cluster_name: None,
+        ..shared(name, name, values, default)
+    }
+}
+
 const CODECS: Values =
     Values::OneOf(&["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"]);
-const GZIP_LEVELS: Values = Values::OneOf(&["-1", "1", "2", "3", "4", "5", "6", "7", "8", "9"]);
+const GZIP_LEVELS: Values = Values::Level { low: 1, high: 9 };
+const NO_TIERED_STORAGE: Values = Values::Disabled("there is no tiered storage");
 const POLICIES: Values = Values::ListOf(&["delete", "compact"]);
 const TIMES: Values = Values::OneOf(&["CreateTime", "LogAppendTime"]);
 
-/// Every setting of a topic, by name.
+/// Every topic setting of Kafka 4.4 (`LogConfig`), sorted by name.
 ///
-/// A bound that Kafka takes and a log here cannot use is taken, too: the log uses the nearest that it
-/// can.
+/// A value that Kafka accepts and a log cannot use is accepted too: the log uses the nearest usable
+/// value. The `local.*` and `remote.*` settings take effect only with tiered storage, and
+/// `errors.deadletterqueue.group.enable` only with share groups; they are stored and reported, as in a
+/// Kafka cluster without those features.
 #[rustfmt::skip]
 pub const TOPIC_SETTINGS: &[TopicSetting] = &[
     shared("cleanup.policy", "log.cleanup.policy", POLICIES, Some("delete")),
     shared("compression.gzip.level", "compression.gzip.level", GZIP_LEVELS, Some("-1")),
+    shared("compression.lz4.level", "compression.lz4.level", int(1, 17), Some("9")),
     shared("compression.type", "compression.type", CODECS, Some("producer")),
     shared("compression.zstd.level", "compression.zstd.level", int(-131_072, 22), Some("3")),
     own("delete.retention.ms", "log.cleaner.delete.retention.ms", from(0), Some("86400000")),
+    topic_only("errors.deadletterqueue.group.enable", Values::Boolean, Some("false")),
     own("file.delete.delay.ms", "log.segment.delete.delay.ms", from(0), Some("60000")),
     shared("flush.messages", "log.flush.interval.messages", from(1), Some("1")),
     own("flush.ms", "log.flush.interval.ms", from(0), None),
+    topic_only("follower.replication.throttled.replicas", Values::Replicas, Some("")),
     own("index.interval.bytes", "log.index.interval.bytes", int(0, INT_MAX), Some("4096")),
+    topic_only("internal.segment.bytes", int(-INT_MAX - 1, INT_MAX), None),
+    topic_only("leader.replication.throttled.replicas", Values::Replicas, Some("")),
+    own("local.retention.bytes", "log.local.retention.bytes", from(-2), Some("-2")),
+    own("local.retention.ms", "log.local.retention.ms", from(-2), Some("-2")),
     shared("max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms", from(1), Some("9223372036854775807")),
+    shared("max.decompressed.message.bytes", "max.decompressed.message.bytes", int(1, INT_MAX - 8), Some("2147483639")),
     shared("max.message.bytes", "message.max.bytes", int(0, INT_MAX), Some("9437184")),
     shared("message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms", from(0), Some("3600000")),
     shared("message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms", from(0), Some("9223372036854775807")),
@@ -88,6 +118,11 @@ pub const TOPIC_SETTINGS: &[TopicSetting] = &[
     shared("min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms", from(0), Some("0")),
     shared("min.insync.replicas", "min.insync.replicas", int(1, INT_MAX), Some("2")),
     own("preallocate", "log.preallocate", Values::Boolean, Some("true")),
+    own("remote.copy.lag.bytes", "log.remote.copy.lag.bytes", from(-1), Some("-1")),
+    own("remote.copy.lag.ms", "log.remote.copy.lag.ms", from(-1), Some("0")),
+    topic_only("remote.log.copy.disable", Values::Boolean, Some("false")),
+    topic_only("remote.log.delete.on.disable", Values::Boolean, Some("false")),
+    topic_only("remote.storage.enable", NO_TIERED_STORAGE, Some("false")),
     own("retention.bytes", "log.retention.bytes", from(i64::MIN), Some("-1")),
     own("retention.ms", "log.retention.ms", from(-1), Some("604800000")),
     shared("segment.bytes", "log.segment.bytes", int(14, INT_MAX), Some("1073741824")),
@@ -107,7 +142,7 @@ pub fn topic_setting(name: &str) -> Option<&'static TopicSetting> {
 pub fn topic_setting_of_cluster(cluster_name: &str) -> Option<&'static TopicSetting> {
     TOPIC_SETTINGS
         .iter()
-        .find(|setting| setting.cluster_name == cluster_name)
+        .find(|setting| setting.cluster_name == Some(cluster_name))
 }
 
 #[cfg(test)]
@@ -119,8 +154,9 @@ mod tests {
     fn every_setting_is_found_by_both_names_and_may_have_its_default() {
         for setting in TOPIC_SETTINGS {
             assert_eq!(topic_setting(setting.name), Some(setting));
-            let of_cluster = topic_setting_of_cluster(setting.cluster_name);
-            assert_eq!(of_cluster, Some(setting));
+            if let Some(cluster_name) = setting.cluster_name {
+                assert_eq!(topic_setting_of_cluster(cluster_name), Some(setting));
+            }
             if let Some(default) = setting.default {
                 assert_eq!(setting.values.kept_form(default).as_deref(), Ok(default));
             }

@@ -13,14 +13,30 @@ pub enum Values {
         /// The largest.
         high: i64,
     },
+    /// A compression level within these bounds, or -1 for the codec's default.
+    Level {
+        /// The lowest level.
+        low: i64,
+        /// The highest level.
+        high: i64,
+    },
     /// A number from 0 to 1.
     Ratio,
-    /// `true` or `false`, however it is written.
+    /// Bytes per second, a `double` in Kafka. The value is stored as an integer of at most `i64::MAX`.
+    Rate {
+        /// The lowest rate.
+        low: i64,
+    },
+    /// `true` or `false`, in any case.
     Boolean,
+    /// A boolean that must be `false`, for the given reason.
+    Disabled(&'static str),
     /// One of these.
     OneOf(&'static [&'static str]),
-    /// One or several of these, with commas between them.
+    /// Any number of these, separated by commas. The list may be empty.
     ListOf(&'static [&'static str]),
+    /// `*`, or a list of `partition:broker` pairs, which may be empty.
+    Replicas,
 }
 
 /// A value that a setting cannot have.
@@ -52,11 +68,23 @@ impl Values {
                 }
                 Err(_) => None,
             },
-            Self::Ratio => {
-                let ratio = text.parse::<f64>().ok();
-                let is_one = ratio.is_some_and(|ratio| (0.0..=1.0).contains(&ratio));
-                is_one.then(|| text.to_owned())
+            Self::Level { low, high } => {
+                let level = text.parse::<i64>().ok();
+                let level = level.filter(|level| *level == -1 || (*low..=*high).contains(level));
+                level.map(|level| level.to_string())
             }
+            Self::Ratio => {
+                let ratio = parse_double(text).filter(|ratio| (0.0..=1.0).contains(ratio));
+                ratio.map(format_ratio)
+            }
+            Self::Rate { low } => {
+                let rate = parse_rate(text).filter(|rate| rate >= low);
+                rate.map(|rate| rate.to_string())
+            }
+            Self::Disabled(_) => text
+                .eq_ignore_ascii_case("false")
+                .then(|| "false".to_owned()),
+            Self::Replicas => replicas(text),
             Self::Boolean => {
                 let text = text.to_ascii_lowercase();
                 matches!(text.as_str(), "true" | "false").then_some(text)
@@ -76,7 +104,11 @@ impl Values {
     fn expected(&self) -> String {
         match self {
             Self::Integer { .. } => "a whole number".to_owned(),
+            Self::Level { low, high } => format!("{low} to {high}, or -1"),
             Self::Ratio => "0 to 1".to_owned(),
+            Self::Rate { low } => format!("a number of at least {low}"),
+            Self::Disabled(reason) => format!("'false': {reason}"),
+            Self::Replicas => "'*', or partition:broker pairs such as 0:1,0:2".to_owned(),
             Self::Boolean => "'true' or 'false'".to_owned(),
             Self::OneOf(values) => format!("'{}'", values.join("' or '")),
             Self::ListOf(values) => {
@@ -86,8 +118,51 @@ impl Values {
     }
 }
 
-/// The parts in the order given, each once.
+/// Parses a decimal number like Java's `Double.parseDouble`, which allows a type suffix such as `0.5d`.
+fn parse_double(text: &str) -> Option<f64> {
+    let number = text.strip_suffix(['d', 'D', 'f', 'F']).unwrap_or(text);
+    number.parse().ok().filter(|number: &f64| !number.is_nan())
+}
+
+/// Formats a number from 0 to 1 like Java's `Double.toString`: `1.0`, `0.001`, `1.0E-4`.
+fn format_ratio(ratio: f64) -> String {
+    if ratio == 0.0 || ratio >= 0.001 {
+        return format!("{ratio:?}");
+    }
+    let scientific = format!("{ratio:E}");
+    if scientific.contains('.') {
+        scientific
+    } else {
+        scientific.replace('E', ".0E")
+    }
+}
+
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "the cast saturates, which turns Kafka's unlimited rate into i64::MAX"
+)]
+fn parse_rate(text: &str) -> Option<i64> {
+    let integer = text.parse().ok();
+    integer.or_else(|| parse_double(text).map(|rate| rate as i64))
+}
+
+/// Validates a replica list like Kafka's `ThrottledReplicaListValidator`, which allows empty elements.
+fn replicas(text: &str) -> Option<String> {
+    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
+    let is_replica = |element: &&str| match element.split_once(':') {
+        Some((partition, broker)) => is_number(partition) && is_number(broker),
+        None => element.is_empty(),
+    };
+    let elements: Vec<&str> = text.split(',').map(str::trim).collect();
+    let is_valid = elements.iter().all(is_replica) || elements.concat() == "*";
+    is_valid.then(|| elements.join(","))
+}
+
+/// The elements in the given order, without duplicates.
 fn list(values: &[&str], text: &str) -> Option<String> {
+    if text.is_empty() {
+        return Some(String::new());
+    }
     let mut parts: Vec<&str> = Vec::new();
     for part in text.split(',').map(str::trim) {
         if !values.contains(&part) {
@@ -105,6 +180,8 @@ mod tests {
     use super::*;
 
     const POLICIES: Values = Values::ListOf(&["compact", "delete"]);
+    const LEVELS: Values = Values::Level { low: 1, high: 9 };
+    const RATE: Values = Values::Rate { low: 1024 };
     const SMALL: Values = Values::Integer { low: -1, high: 9 };
 
     #[test]
@@ -120,6 +197,21 @@ mod tests {
             (POLICIES, "compact, delete", "compact,delete"),
             (POLICIES, " delete ,compact ", "delete,compact"),
             (POLICIES, "delete,delete", "delete"),
+            (POLICIES, " ", ""),
+            (LEVELS, "+05", "5"),
+            (LEVELS, "-1", "-1"),
+            (Values::Ratio, "1", "1.0"),
+            (Values::Ratio, "0", "0.0"),
+            (Values::Ratio, ".25d", "0.25"),
+            (Values::Ratio, "1e-3", "0.001"),
+            (Values::Ratio, "0.0001", "1.0E-4"),
+            (Values::Ratio, "0.00025", "2.5E-4"),
+            (RATE, "1.0E7", "10000000"),
+            (RATE, "1.7976931348623157E308", "9223372036854775807"),
+            (Values::Disabled("no"), "False", "false"),
+            (Values::Replicas, "0:1, 12:3,", "0:1,12:3,"),
+            (Values::Replicas, " * ", "*"),
+            (Values::Replicas, "", ""),
         ] {
             assert_eq!(values.kept_form(written).as_deref(), Ok(kept), "{written}");
         }
@@ -134,6 +226,18 @@ mod tests {
             (SMALL, "1.0", "'1.0', expected a whole number"),
             (Values::Ratio, "1.01", "'1.01', expected 0 to 1"),
             (Values::Ratio, "NaN", "'NaN', expected 0 to 1"),
+            (LEVELS, "0", "'0', expected 1 to 9, or -1"),
+            (RATE, "1e3", "'1e3', expected a number of at least 1024"),
+            (
+                Values::Disabled("no"),
+                "true",
+                "'true', expected 'false': no",
+            ),
+            (
+                Values::Replicas,
+                "*,0:1",
+                "'*,0:1', expected '*', or partition:broker pairs such as 0:1,0:2",
+            ),
             (Values::Boolean, "yes", "'yes', expected 'true' or 'false'"),
             (Values::OneOf(&["a", "b"]), "A", "'A', expected 'a' or 'b'"),
             (

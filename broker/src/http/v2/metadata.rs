@@ -7,13 +7,12 @@ use trimaran_api::rest::{BrokersV2, PartitionV2, ReplicaV2, TopicV2};
 use trimaran_metadata::PartitionState;
 use trimaran_types::{PartitionIndex, TopicName};
 
-use super::topic_configs;
 use crate::coordination::kept_in;
 use crate::http::app::ForClients;
 use crate::http::content_type::V2;
 use crate::http::path_names::{PathParts, partition_index, topic_name};
 use crate::http::topic_lookup::{self, FoundTopic, UNKNOWN_TOPIC};
-use crate::http::{Answer, Refusal};
+use crate::http::{Answer, Refusal, setting_values};
 
 /// The names of all topics but those that coordinators keep, which Kafka does not list either.
 pub(in crate::http) async fn topics(ForClients(service): ForClients) -> Response {
@@ -29,8 +28,9 @@ pub(in crate::http) async fn topics(ForClients(service): ForClients) -> Response
 pub(in crate::http) async fn topic(ForClients(service): ForClients, path: PathParts) -> Answer {
     let name = topic_name(path.at(0))?;
     let found = topic_lookup::topic(&service, &name, UNKNOWN_TOPIC).await?;
+    let settings = setting_values::of_topic(&service, found.image(), &name).into_iter();
     Ok(answer(&TopicV2 {
-        configs: topic_configs::effective(found.image(), &name),
+        configs: settings.map(|it| (it.name, it.value)).collect(),
         partitions: all_described(&found),
         name,
     }))

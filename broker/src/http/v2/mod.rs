@@ -12,7 +12,6 @@ mod produce_body;
 mod record_json;
 mod records;
 mod time_query;
-pub(in crate::http) mod topic_configs;
 
 pub(super) use messages::messages;
 pub(super) use metadata::{brokers, partition, partitions, topic, topics};

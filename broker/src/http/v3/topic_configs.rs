@@ -36,7 +36,7 @@ pub(in crate::http) async fn of_all_topics(asked: ClusterPath) -> Answer {
 pub(in crate::http) async fn config(asked: ClusterPath) -> Answer {
     let (name, found) = topics::found(&asked).await?;
     let key = asked.path.at(2);
-    let mut all = setting_values::of_topic(found.image(), &name).into_iter();
+    let mut all = setting_values::of_topic(&asked.service, found.image(), &name).into_iter();
     let Some(setting) = all.find(|setting| setting.name == key) else {
         let shown: String = key.chars().take(64).collect();
         let message = format!("Config {shown} cannot be found for TOPIC {name}.");
@@ -51,7 +51,7 @@ fn all_of(
     image: &MetadataImage,
     topic: &TopicName,
 ) -> impl Iterator<Item = TopicConfigData> {
-    let settings = setting_values::of_topic(image, topic).into_iter();
+    let settings = setting_values::of_topic(service, image, topic).into_iter();
     settings.map(|setting| described(service, topic, setting))
 }
 

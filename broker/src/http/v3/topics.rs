@@ -44,7 +44,7 @@ pub(super) async fn found(asked: &ClusterPath) -> Result<(TopicName, FoundTopic)
 /// Deletes a topic; answered when that is committed.
 pub(in crate::http) async fn delete(asked: ClusterPath) -> Answer {
     let name = topic_name(asked.path.at(1))?;
-    delete_topic(&asked.service, &name).await?;
+    delete_topic(&asked.service, &name, None).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

@@ -6,10 +6,9 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 use trimaran_api::controller::ConfigEntry;
 use trimaran_metadata::MetadataImage;
-use trimaran_types::KafkaError;
 
 use super::config_resource::{
-    ConfigResource, Owner, check_names, check_once, repeated, write_altered,
+    ConfigResource, Owner, check_names, check_no_null, check_once, repeated, write_altered,
 };
 use crate::kafka::{Answer, Context, Malformed, Reader, Refused, Request, Writer};
 
@@ -32,9 +31,11 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
         async move {
             check_once(repeated, resource)?;
             check_names(wanted.iter().map(|(name, _)| name.as_str()))?;
-            let owner = resource.owner(context).await?;
-            let entries = entries(&context.service.image(), &owner, wanted)?;
-            Ok(owner.alter(context, entries, validate_only).await?)
+            let nulls = wanted.iter().filter(|(_, value)| value.is_none());
+            check_no_null(nulls.map(|(name, _)| name))?;
+            let owner = resource.owner_to_alter(context).await?;
+            let entries = entries(&context.service.image(), &owner, wanted);
+            owner.alter(context, entries, validate_only).await
         }
     });
     let altered: Vec<Result<(), Refused>> = join_all(altered).await;
@@ -43,27 +44,16 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
 }
 
 /// The changes that lead from what is set to what is wanted.
-fn entries(
-    image: &MetadataImage,
-    owner: &Owner,
-    wanted: &Wanted,
-) -> Result<Vec<ConfigEntry>, Refused> {
+fn entries(image: &MetadataImage, owner: &Owner, wanted: &Wanted) -> Vec<ConfigEntry> {
     let unset = |(name, _): (&str, &str)| (name.to_owned(), None);
     let mut entries: BTreeMap<String, Option<String>> = match owner {
         Owner::Topic(name) => image.configs.topic(name).map(unset).collect(),
         Owner::Broker(id) => image.configs.broker(*id).map(unset).collect(),
         Owner::AllBrokers => image.configs.cluster().map(unset).collect(),
     };
-    for (name, value) in wanted {
-        if value.is_none() {
-            let message =
-                format!("'{name}' has no value; what is left out goes back to its default");
-            return Err(Refused::new(KafkaError::InvalidRequest, message));
-        }
-        entries.insert(name.clone(), value.clone());
-    }
+    entries.extend(wanted.iter().cloned());
     let entries = entries.into_iter();
-    Ok(entries
+    entries
         .map(|(name, value)| ConfigEntry { name, value })
-        .collect())
+        .collect()
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use trimaran_api::ApiError;
 use trimaran_api::controller::{AlterBrokerConfigsRequest, AlterTopicConfigsRequest, ConfigEntry};
+use trimaran_metadata::settings::{AT_START, OF_CONTROLLERS, broker_setting};
 use trimaran_types::{BrokerId, KafkaError, TopicName};
 
 use crate::http::{alter_broker_configs, alter_topic_configs, is_topic};
@@ -12,6 +12,9 @@ use crate::kafka::{Context, Malformed, Reader, Refused, Writer, told};
 /// Kafka's numbers of what can have settings (`ConfigResource.Type`).
 pub(super) const TOPIC: i8 = 2;
 pub(super) const BROKER: i8 = 4;
+pub(super) const BROKER_LOGGER: i8 = 8;
+pub(super) const CLIENT_METRICS: i8 = 16;
+pub(super) const GROUP: i8 = 32;
 
 /// Somebody with settings, as a client names it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,6 +45,20 @@ impl ConfigResource {
         reply.string(&self.name);
     }
 
+    pub(super) const fn is_group(&self) -> bool {
+        self.kind == GROUP && !self.name.is_empty()
+    }
+
+    /// Resolves the resource of a request that changes settings. Unlike [`ConfigResource::owner`], this
+    /// rejects the empty topic name as an invalid request, as Kafka does.
+    pub(super) async fn owner_to_alter(&self, context: &Context) -> Result<Owner, Refused> {
+        if self.kind == TOPIC && self.name.is_empty() {
+            let message = "the topic name is empty; defaults for all topics are broker settings";
+            return Err(Refused::new(KafkaError::InvalidRequest, message));
+        }
+        self.owner(context).await
+    }
+
     pub(super) async fn owner(&self, context: &Context) -> Result<Owner, Refused> {
         let name = &self.name;
         match self.kind {
@@ -66,7 +83,8 @@ impl ConfigResource {
             }
             kind => {
                 let message = format!(
-                    "topics (2) and brokers (4) have settings, and no resource of type {kind}"
+                    "resource type {kind} is not supported: settings can be set on topics (2) and \
+                     brokers (4)"
                 );
                 Err(Refused::new(KafkaError::InvalidRequest, message))
             }
@@ -81,14 +99,14 @@ impl Owner {
         context: &Context,
         configs: Vec<ConfigEntry>,
         validate_only: bool,
-    ) -> Result<(), ApiError> {
+    ) -> Result<(), Refused> {
         let broker_id = match self {
             Self::Topic(name) => {
                 let request = AlterTopicConfigsRequest {
                     configs,
                     validate_only,
                 };
-                return alter_topic_configs(&context.service, &name, &request).await;
+                return Ok(alter_topic_configs(&context.service, &name, &request).await?);
             }
             Self::Broker(id) => Some(id),
             Self::AllBrokers => None,
@@ -98,8 +116,36 @@ impl Owner {
             configs,
             validate_only,
         };
-        alter_broker_configs(&context.service, &request).await
+        let altered = alter_broker_configs(&context.service, &request).await;
+        altered.map_err(Refused::from).map_err(|mut rejection| {
+            if rejection.error == KafkaError::InvalidConfig
+                && request.configs.iter().any(is_invalid_request)
+            {
+                rejection.error = KafkaError::InvalidRequest;
+            }
+            rejection
+        })
     }
+}
+
+/// Whether Kafka rejects this change of a broker setting with `INVALID_REQUEST` instead of
+/// `INVALID_CONFIG`: the value is invalid, or the setting is read-only.
+fn is_invalid_request(entry: &ConfigEntry) -> bool {
+    let (name, value) = (entry.name.as_str(), entry.value.as_deref());
+    match broker_setting(name) {
+        Some(setting) => value.is_some_and(|value| setting.values.kept_form(value).is_err()),
+        None => AT_START.contains(&name) || OF_CONTROLLERS.contains(&name),
+    }
+}
+
+/// Rejects a null value. `names` are the settings that need a value and have none.
+pub(super) fn check_no_null<'a>(
+    mut names: impl Iterator<Item = &'a String>,
+) -> Result<(), Refused> {
+    names.next().map_or(Ok(()), |name| {
+        let message = format!("'{name:.64}' has a null value");
+        Err(Refused::new(KafkaError::InvalidRequest, message))
+    })
 }
 
 /// The answer to both ways of changing settings.

@@ -4,12 +4,13 @@ use futures_util::future::join_all;
 use trimaran_api::controller::ConfigEntry;
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::settings::{
-    Values, broker_setting, foreign_setting, topic_setting, topic_setting_of_cluster,
+    Reach, ValueType, broker_setting, foreign_setting, topic_setting, topic_setting_of_cluster,
+    value_type,
 };
 use trimaran_types::KafkaError;
 
 use super::config_resource::{
-    ConfigResource, Owner, check_names, check_once, repeated, write_altered,
+    ConfigResource, Owner, check_names, check_no_null, check_once, repeated, write_altered,
 };
 use crate::kafka::{Answer, Context, Malformed, Reader, Refused, Request, Writer};
 
@@ -48,15 +49,19 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
         async move {
             check_once(repeated, resource)?;
             check_names(changes.iter().map(|change| change.name.as_str()))?;
-            let owner = resource.owner(context).await?;
+            let nulls = changes
+                .iter()
+                .filter(|it| it.operation != DELETE && it.value.is_none());
+            check_no_null(nulls.map(|change| &change.name))?;
+            let owner = resource.owner_to_alter(context).await?;
             let image = context.service.image();
-            let changes = changes.iter().filter(|change| !is_idle(change));
+            let changes = changes.iter().filter(|change| !is_no_op(&owner, change));
             let entries = changes.map(|change| entry(&image, &owner, change));
             let entries = entries.collect::<Result<Vec<_>, Refused>>()?;
             if entries.is_empty() {
                 return Ok(());
             }
-            Ok(owner.alter(context, entries, validate_only).await?)
+            owner.alter(context, entries, validate_only).await
         }
     });
     let altered: Vec<Result<(), Refused>> = join_all(altered).await;
@@ -64,40 +69,41 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-/// Whether it unsets what nobody can have set here. Kafka's tools do that after every move of replicas,
-/// with the settings of throttles.
-fn is_idle(change: &Change) -> bool {
+/// Whether the change deletes a setting that the resource cannot have. Kafka accepts that, and its tools
+/// delete throttle settings after every reassignment.
+fn is_no_op(owner: &Owner, change: &Change) -> bool {
     let name = change.name.as_str();
-    let is_known = topic_setting(name).is_some() || broker_setting(name).is_some();
-    change.operation == DELETE && !is_known && foreign_setting(name).is_none()
+    let can_be_set = match owner {
+        Owner::Topic(_) => topic_setting(name).is_some() || foreign_setting(name).is_some(),
+        Owner::Broker(_) => broker_setting(name).is_some_and(|it| it.reach == Reach::OneBroker),
+        Owner::AllBrokers => broker_setting(name).is_some(),
+    };
+    change.operation == DELETE && !can_be_set
 }
 
-/// What the setting is to be.
+/// The value of the setting after the change.
 fn entry(image: &MetadataImage, owner: &Owner, change: &Change) -> Result<ConfigEntry, Refused> {
     let name = change.name.clone();
-    let value = match (change.operation, &change.value) {
-        (DELETE, _) => None,
-        (SET, Some(value)) => Some(value.clone()),
-        (APPEND | SUBTRACT, Some(value)) => {
-            let now = list_in_force(image, owner, &name)?;
-            let parts = value.split(',').map(str::trim);
-            Some(if change.operation == APPEND {
-                let new = parts.filter(|part| !now.contains(part));
-                now.iter().copied().chain(new).collect::<Vec<_>>().join(",")
-            } else {
-                let gone: Vec<&str> = parts.collect();
-                let left = now.into_iter().filter(|part| !gone.contains(part));
-                left.collect::<Vec<_>>().join(",")
-            })
+    let value = match change.operation {
+        DELETE => None,
+        SET => change.value.clone(),
+        APPEND | SUBTRACT => {
+            let mut list = current_list(image, owner, &name)?;
+            let operand = change.value.as_deref().unwrap_or_default();
+            check_operand_size(&name, operand)?;
+            for element in operand.trim_end_matches(',').split(',').map(str::trim) {
+                if change.operation == SUBTRACT {
+                    list.retain(|existing| *existing != element);
+                } else if !list.contains(&element) {
+                    list.push(element);
+                }
+            }
+            Some(list.join(","))
         }
-        (SET | APPEND | SUBTRACT, None) => {
-            let message = format!("'{name}' is to be changed and has no value");
-            return Err(Refused::new(KafkaError::InvalidRequest, message));
-        }
-        (operation, _) => {
+        operation => {
             let message = format!(
-                "'{name}' has the operation {operation}: expected 0 to set it, 1 to unset it, 2 to append \
-                 to its list, or 3 to take away from it"
+                "'{name:.64}' has the operation {operation}; expected 0 (set), 1 (delete), 2 (append) \
+                 or 3 (subtract)"
             );
             return Err(Refused::new(KafkaError::InvalidRequest, message));
         }
@@ -105,25 +111,34 @@ fn entry(image: &MetadataImage, owner: &Owner, change: &Change) -> Result<Config
     Ok(ConfigEntry { name, value })
 }
 
-/// The parts of a list as it is before the change.
-fn list_in_force<'a>(
+/// The list that an append or a subtraction starts from. As in Kafka, that is the resource's own value or
+/// else the built-in default, never an inherited value.
+fn current_list<'a>(
     image: &'a MetadataImage,
     owner: &Owner,
     name: &str,
 ) -> Result<Vec<&'a str>, Refused> {
-    let setting = match owner {
-        Owner::Topic(_) => topic_setting(name),
-        Owner::Broker(_) | Owner::AllBrokers => topic_setting_of_cluster(name),
-    };
-    let list = setting.filter(|setting| matches!(setting.values, Values::ListOf(_)));
-    let Some(setting) = list else {
-        let message = format!("'{name}' is not a list, so nothing can be appended or taken away");
+    if value_type(name) != ValueType::List {
+        let message =
+            format!("'{name:.64}' is not a list, so it cannot be appended to or subtracted from");
         return Err(Refused::new(KafkaError::InvalidConfig, message));
+    }
+    let matching = |(key, value): (&str, &'a str)| (key == name).then_some(value);
+    let own = match owner {
+        Owner::Topic(topic) => image.configs.topic(topic).find_map(matching),
+        Owner::Broker(id) => image.configs.broker(*id).find_map(matching),
+        Owner::AllBrokers => image.configs.cluster().find_map(matching),
     };
-    let set = match owner {
-        Owner::Topic(topic) => image.effective_config(topic, setting.name),
-        Owner::Broker(_) | Owner::AllBrokers => image.cluster_default(setting.name).1,
-    };
-    let parts = set.or(setting.default).unwrap_or_default().split(',');
-    Ok(parts.filter(|part| !part.is_empty()).collect())
+    let setting = topic_setting(name).or_else(|| topic_setting_of_cluster(name));
+    let list = own.or_else(|| setting?.default).unwrap_or_default();
+    Ok(list.split(',').filter(|it| !it.is_empty()).collect())
+}
+
+/// Rejects an operand that is longer than any value, before the quadratic work of merging the lists.
+fn check_operand_size(name: &str, operand: &str) -> Result<(), Refused> {
+    if i16::try_from(operand.len()).is_ok() {
+        return Ok(());
+    }
+    let message = format!("the value of {name} is longer than {} bytes", i16::MAX);
+    Err(Refused::new(KafkaError::InvalidConfig, message))
 }

@@ -1,28 +1,35 @@
-//! `ListConfigResources` (74): who has settings. Groups and clients' metrics have none here, and tools say so.
+//! `ListConfigResources` (74): the topics and the live brokers. Groups, loggers and client metrics have no
+//! settings of their own here, so their lists are empty.
 
 use trimaran_metadata::MetadataImage;
+use trimaran_types::KafkaError;
 
-use super::config_resource::{BROKER, TOPIC};
+use super::config_resource::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::kafka::{Answer, Context, Reader, Request, Writer};
 
-/// The first version that asks for more than clients' metrics.
+/// The first version that lists more than client metrics.
 const ALL_TYPES_FROM: i16 = 1;
+const KNOWN_TYPES: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
 
 pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
     let (version, body) = (request.version, &mut request.body);
-    let mut found = Vec::new();
+    let (mut resources, mut error_code) = (Vec::new(), 0);
     if version >= ALL_TYPES_FROM {
-        // No type is every type.
+        // An empty list selects every type.
         let types = body.array(Reader::i8)?;
-        found = all(&context.service.image());
-        found.retain(|(kind, _)| types.is_empty() || types.contains(kind));
+        if types.iter().all(|kind| KNOWN_TYPES.contains(kind)) {
+            resources = all(&context.service.image());
+            resources.retain(|(kind, _)| types.is_empty() || types.contains(kind));
+        } else {
+            error_code = KafkaError::UnsupportedVersion.code();
+        }
     }
     body.tags()?;
     reply.i32(0);
-    reply.i16(0);
-    reply.structs(&found, |reply, (kind, name)| {
+    reply.i16(error_code);
+    reply.structs(&resources, |reply, (kind, name)| {
         reply.string(name);
-        // The first version knows one type, and lists nothing here.
+        // Version 0 has no such field, but its list is always empty.
         reply.i8(*kind);
     });
     reply.tags();
@@ -31,7 +38,7 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
 
 fn all(image: &MetadataImage) -> Vec<(i8, String)> {
     let topics = image.topics.iter().map(|it| (TOPIC, it.name.to_string()));
-    let brokers = image.brokers.iter();
+    let brokers = image.brokers.iter().filter(|broker| !broker.fenced);
     let brokers = brokers.map(|it| (BROKER, it.broker_id.to_string()));
     topics.chain(brokers).collect()
 }

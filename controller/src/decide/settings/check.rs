@@ -9,6 +9,9 @@ use trimaran_types::{BrokerId, KafkaError};
 use super::hint;
 use crate::decide::Refusal;
 
+/// The longest string of Kafka's protocol, and therefore the longest value.
+const VALUE_BYTES_MAX: usize = 32_767;
+
 /// A change that may be made.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::decide) struct Change {
@@ -86,6 +89,12 @@ fn check(
     for entry in entries {
         let name = entry.name.as_str();
         let value = judge(name, entry.value.as_deref())?;
+        let bytes = entry.value.as_ref().map_or(0, String::len);
+        if bytes > VALUE_BYTES_MAX {
+            return Err(invalid(format!(
+                "the value of {name} has {bytes} bytes; the limit is {VALUE_BYTES_MAX}"
+            )));
+        }
         if changes.iter().any(|earlier| earlier.name == name) {
             return Err(invalid(format!("setting '{name}' is given twice")));
         }

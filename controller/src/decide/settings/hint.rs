@@ -28,7 +28,7 @@ pub(super) fn unknown_of_topic(name: &str) -> Refusal {
 pub(super) fn unknown_of_brokers(name: &str) -> Refusal {
     let of_topic = topic_setting(name).or_else(|| in_other_unit(name));
     let meant = match of_topic {
-        Some(setting) => Some(setting.cluster_name),
+        Some(setting) => setting.cluster_name,
         None => {
             let running = broker_settings().map(|setting| setting.name);
             nearest(name, running.chain(AT_START.iter().copied()))

@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use trimaran_api::controller::CreateTopicRequest;
 use trimaran_metadata::MetadataImage;
+use trimaran_metadata::settings::{can_take_replicas, default_replication_factor};
 use trimaran_types::limits::{REPLICATION_FACTOR_MAX, TOPIC_PARTITIONS_MAX};
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex};
 
@@ -13,8 +14,6 @@ use crate::decide::Refusal;
 
 /// Partitions of a topic where neither the request nor the cluster says.
 const PARTITIONS_DEFAULT: i64 = 1;
-/// Replicas of a partition where neither the request nor the cluster says.
-const REPLICATION_FACTOR_DEFAULT: i64 = 3;
 /// Kafka's clients write "use the default" so.
 const ASK_FOR_DEFAULT: i64 = -1;
 
@@ -50,6 +49,16 @@ fn placed(
     request: &CreateTopicRequest,
     seed: u64,
 ) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+    // The default is limited by the number of brokers; a requested factor is not.
+    let replicas =
+        given(request.replication_factor).unwrap_or_else(|| default_replication_factor(view));
+    let replicas = u16::try_from(replicas)
+        .ok()
+        .filter(|count| (1..=REPLICATION_FACTOR_MAX).contains(count))
+        .ok_or_else(|| {
+            let expected = format!("expected 1 to {REPLICATION_FACTOR_MAX}");
+            invalid_factor(format!("replication factor {replicas}, {expected}"))
+        })?;
     let partitions = given(request.partitions)
         .unwrap_or_else(|| cluster_default(view, "num.partitions", PARTITIONS_DEFAULT));
     let partitions = u32::try_from(partitions)
@@ -61,24 +70,6 @@ fn placed(
                 KafkaError::InvalidPartitions,
                 format!("{partitions} partitions, {expected}"),
             )
-        })?;
-    let replicas = given(request.replication_factor).unwrap_or_else(|| {
-        let factor = cluster_default(
-            view,
-            "default.replication.factor",
-            REPLICATION_FACTOR_DEFAULT,
-        );
-        // The default is limited by the brokers; what was asked for is not.
-        factor
-            .min(i64::try_from(usable_brokers(view).len()).unwrap_or(i64::MAX))
-            .max(1)
-    });
-    let replicas = u16::try_from(replicas)
-        .ok()
-        .filter(|count| (1..=REPLICATION_FACTOR_MAX).contains(count))
-        .ok_or_else(|| {
-            let expected = format!("expected 1 to {REPLICATION_FACTOR_MAX}");
-            invalid_factor(format!("replication factor {replicas}, {expected}"))
         })?;
     place(view, partitions, usize::from(replicas), seed)
 }
@@ -125,8 +116,7 @@ fn cluster_default(view: &MetadataImage, key: &str, built_in: i64) -> i64 {
 fn usable_brokers(view: &MetadataImage) -> Vec<UsableBroker> {
     view.brokers
         .iter()
-        .filter(|broker| !broker.in_controlled_shutdown && !broker.directories.is_empty())
-        .filter(|broker| !view.is_cordoned(broker.broker_id))
+        .filter(|broker| can_take_replicas(view, broker))
         .map(|broker| UsableBroker {
             id: broker.broker_id,
             rack: broker.rack.clone(),

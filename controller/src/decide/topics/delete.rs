@@ -6,16 +6,25 @@ use trimaran_types::{KafkaError, TopicId, TopicName};
 
 use crate::decide::{Decision, Refusal};
 
-/// Deletes the topic of this name; the answer is the id that it had.
+/// Deletes the topic of this name and returns its id. With `expected_id`, a newer topic of the same name
+/// is left alone.
 ///
 /// # Errors
-/// There is no such topic.
-pub fn delete_topic(view: &MetadataImage, name: &TopicName) -> Result<Decision<TopicId>, Refusal> {
-    let topic = view.topics.by_name(name).ok_or_else(|| {
+/// The topic does not exist, or its id is not `expected_id`.
+pub fn delete_topic(
+    view: &MetadataImage,
+    name: &TopicName,
+    expected_id: Option<TopicId>,
+) -> Result<Decision<TopicId>, Refusal> {
+    let topic_id = view.topics.by_name(name).map(|topic| topic.topic_id);
+    if let Some(expected) = expected_id.filter(|expected| topic_id != Some(*expected)) {
+        let message = format!("no topic has the id {expected}");
+        return Err(Refusal::new(KafkaError::UnknownTopicId, message));
+    }
+    let topic_id = topic_id.ok_or_else(|| {
         let message = format!("topic '{name}' does not exist");
         Refusal::new(KafkaError::UnknownTopicOrPartition, message)
     })?;
-    let topic_id = topic.topic_id;
     Ok(Decision {
         records: vec![RemoveTopic { topic_id }.into()],
         response: topic_id,

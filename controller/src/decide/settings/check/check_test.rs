@@ -33,7 +33,11 @@ fn of_cluster(name: &str, value: &str) -> Result<Vec<Change>, Refusal> {
 fn what_kafka_takes_is_taken_and_kept_in_one_form() {
     for (name, value, expected) in [
         ("cleanup.policy", "compact, delete", "compact,delete"),
-        ("compression.lz4.level", "9", "9"),
+        ("cleanup.policy", "", ""),
+        ("compression.lz4.level", "17", "17"),
+        ("local.retention.ms", "3600000", "3600000"),
+        ("message.downconversion.enable", "true", "true"),
+        ("remote.log.copy.disable", "TRUE", "true"),
         ("compression.type", "zstd", "zstd"),
         ("compression.zstd.level", "-131072", "-131072"),
         ("max.message.bytes", "20971520", "20971520"),
@@ -54,8 +58,10 @@ fn what_kafka_takes_is_taken_and_kept_in_one_form() {
                 kept(of_topic(setting.name, default)).as_deref(),
                 Some(default)
             );
-            let of_cluster = kept(of_cluster(setting.cluster_name, default));
-            assert_eq!(of_cluster.as_deref(), Some(default));
+            if let Some(cluster_name) = setting.cluster_name {
+                let of_cluster = kept(of_cluster(cluster_name, default));
+                assert_eq!(of_cluster.as_deref(), Some(default));
+            }
         }
     }
 }
@@ -97,12 +103,16 @@ fn everything_else_is_refused_with_its_reason() {
         (
             "remote.storage.enable",
             "true",
-            "remote.storage.enable cannot be 'true': all records stay on the brokers' disks; leave \
-             it out",
+            "remote.storage.enable is 'true', expected 'false': there is no tiered storage",
         ),
     ] {
         assert_eq!(message(of_topic(name, value)), expected);
     }
+    let long = of_topic(
+        "leader.replication.throttled.replicas",
+        &"0:1,".repeat(8192),
+    );
+    assert!(message(long).ends_with("has 32768 bytes; the limit is 32767"));
     let twice = [entry("flush.ms", Some("1")), entry("flush.ms", None)];
     let refused = message(check_of_topic(&twice));
     assert_eq!(refused, "setting 'flush.ms' is given twice");

@@ -312,13 +312,15 @@ fn a_deleted_topic_is_gone_and_its_name_is_free() {
     world.create("t", &[&[1]], &[("retention.ms", "5")]);
     let name = TopicName::new("t").unwrap();
     let old = world.partition_id("t", 0).topic_id;
-    let decision = delete_topic(&world.image, &name).unwrap();
+    let decision = delete_topic(&world.image, &name, Some(old)).unwrap();
     assert_eq!(world.commit(decision), old);
     assert_eq!(
-        refused(delete_topic(&world.image, &name)).error,
+        refused(delete_topic(&world.image, &name, None)).error,
         KafkaError::UnknownTopicOrPartition
     );
     world.create("t", &[&[1]], &[]);
     assert_ne!(world.partition_id("t", 0).topic_id, old);
+    let by_old_id = refused(delete_topic(&world.image, &name, Some(old)));
+    assert_eq!(by_old_id.error, KafkaError::UnknownTopicId);
     assert_eq!(world.image.configs.topic(&name).count(), 0);
 }

@@ -1,0 +1,69 @@
+//! [`ValueType`]: the type that Kafka declares for a setting, which tools use to parse and edit its value.
+
+use super::{Values, broker_setting, topic_setting};
+
+/// Kafka's `ConfigDef.Type`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ValueType {
+    /// `true` or `false`.
+    Boolean,
+    /// Any text.
+    String,
+    /// A 16-bit integer.
+    Short,
+    /// A 32-bit integer.
+    Int,
+    /// A 64-bit integer.
+    Long,
+    /// A floating-point number.
+    Double,
+    /// A comma-separated list.
+    List,
+}
+
+/// The types of the read-only settings. Those that are not listed are strings.
+#[rustfmt::skip]
+const READ_ONLY: &[(ValueType, &[&str])] = &[
+    (ValueType::Boolean, &["allow_insecure", "auto.create.topics.enable", "delete.topic.enable", "log.cleaner.enable"]),
+    (ValueType::Short, &["offsets.topic.replication.factor", "transaction.state.log.replication.factor"]),
+    (ValueType::Int, &[
+        "broker.heartbeat.interval.ms", "broker.id", "broker.session.timeout.ms",
+        "consumer.heartbeat.interval.ms", "consumer.instance.timeout.ms", "consumer.session.timeout.ms",
+        "controlled.shutdown.timeout.ms", "group.consumer.heartbeat.interval.ms",
+        "group.consumer.session.timeout.ms", "group.initial.rebalance.delay.ms",
+        "group.max.session.timeout.ms", "group.max.size", "group.min.session.timeout.ms",
+        "initial.broker.registration.timeout.ms", "log.cleaner.io.buffer.size", "log.cleaner.threads",
+        "log.retention.hours", "log.retention.minutes", "log.roll.hours", "log.roll.jitter.hours",
+        "max.connections", "node.id", "num.network.threads", "num.recovery.threads.per.data.dir",
+        "offset.metadata.max.bytes", "offsets.retention.minutes", "offsets.topic.num.partitions",
+        "offsets.topic.segment.bytes", "replica.fetch.wait.max.ms", "request.timeout.ms", "transaction.max.timeout.ms",
+        "transaction.state.log.min.isr", "transaction.state.log.num.partitions",
+        "transaction.state.log.segment.bytes", "transactional.id.expiration.ms",
+    ]),
+    (ValueType::Long, &[
+        "log.cleaner.dedupe.buffer.size", "log.initial.task.delay.ms", "log.journal.bytes",
+        "log.retention.check.interval.ms", "log.scrub.interval.ms", "log.scrub.io.max.bytes.per.second",
+        "queued.append.max.bytes", "queued.max.request.bytes", "queued.max.response.bytes",
+        "offsets.retention.check.interval.ms", "replica.lag.bytes.max", "replica.lag.time.max.ms",
+    ]),
+    (ValueType::List, &[
+        "advertised.listeners", "controller.quorum.bootstrap.servers", "listeners", "log.dirs", "process.roles",
+    ]),
+];
+
+/// The type of the topic, broker or group setting of this name.
+pub fn value_type(name: &str) -> ValueType {
+    let values = topic_setting(name).map(|setting| setting.values);
+    match values.or_else(|| broker_setting(name).map(|setting| setting.values)) {
+        Some(Values::Boolean | Values::Disabled(_)) => ValueType::Boolean,
+        Some(Values::OneOf(_)) => ValueType::String,
+        Some(Values::Integer { high, .. }) if high > i32::MAX.into() => ValueType::Long,
+        Some(Values::Integer { .. } | Values::Level { .. }) => ValueType::Int,
+        Some(Values::Ratio | Values::Rate { .. }) => ValueType::Double,
+        Some(Values::ListOf(_) | Values::Replicas) => ValueType::List,
+        None => {
+            let row = READ_ONLY.iter().find(|(_, names)| names.contains(&name));
+            row.map_or(ValueType::String, |(value_type, _)| *value_type)
+        }
+    }
+}
