@@ -19,6 +19,7 @@ mod fetch;
 mod groups;
 mod inbox;
 mod init_producer_id;
+mod leader_epoch;
 mod list_offsets;
 mod listener;
 mod metadata;
@@ -75,3 +76,5 @@ mod fetch_session_test;
 mod fetch_test;
 #[cfg(test)]
 mod kafka_test;
+#[cfg(test)]
+mod offline_replicas_test;
