@@ -45,11 +45,13 @@ fn with_data_plane(level: &str) -> String {
 pub fn start(config: &LoggingConfig) -> Result<(), ParseError> {
     let filter = EnvFilter::try_new(with_data_plane(&config.level))?;
     let lines = tracing_subscriber::fmt()
-        .with_env_filter(filter)
+        .with_env_filter(trimaran_logging::with_summaries(filter))
         .with_writer(std::io::stderr);
     match config.format {
-        LogFormat::Text => lines.with_ansi(false).init(),
-        LogFormat::Json => lines.json().flatten_event(true).init(),
+        LogFormat::Text => trimaran_logging::init(lines.with_ansi(false).finish(), |_| {}),
+        LogFormat::Json => {
+            trimaran_logging::init(lines.json().flatten_event(true).finish(), |_| {})
+        }
     }
     Ok(())
 }

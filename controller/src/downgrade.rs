@@ -4,15 +4,15 @@
 //! earlier release would end when it reads them; so they go as soon as a snapshot has taken their place.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver as _;
 use tokio_util::sync::CancellationToken;
+use trimaran_types::Backoff;
 
 use crate::node::Node;
 
-/// Pause between two looks at how far the snapshot is.
-const LOOK_PAUSE: Duration = Duration::from_millis(50);
+/// Delays between checks of the snapshot, each of which requests the next step again.
+const RETRY_BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
 
 /// Until `stop`.
 pub(crate) async fn follow_downgrades(node: Arc<Node>, stop: CancellationToken) {
@@ -48,6 +48,7 @@ pub(crate) async fn follow_downgrades(node: Arc<Node>, stop: CancellationToken) 
 
 /// Has a snapshot take the place of all entries up to `index`.
 async fn replace_log(node: &Node, index: u64) {
+    let mut backoff = RETRY_BACKOFF;
     loop {
         let (snapshot, purged) = {
             let metrics = node.raft().metrics();
@@ -72,6 +73,6 @@ async fn replace_log(node: &Node, index: u64) {
                  trying again"
             );
         }
-        tokio::time::sleep(LOOK_PAUSE).await;
+        tokio::time::sleep(backoff.next_delay()).await;
     }
 }

@@ -71,13 +71,13 @@ fn main() -> ExitCode {
     let log_default = if is_recovery { "warn" } else { LOG_DEFAULT };
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(log_default));
     let log = tracing_subscriber::fmt()
-        .with_env_filter(filter)
+        .with_env_filter(trimaran_logging::with_summaries(filter))
         .with_ansi(std::io::stderr().is_terminal())
         .with_writer(std::io::stderr);
     if arguments.log_json {
-        log.json().init()
+        trimaran_logging::init(log.json().finish(), |_| {});
     } else {
-        log.init()
+        trimaran_logging::init(log.finish(), |_| {});
     }
     match (arguments.command, arguments.config) {
         (Some(Command::Recover(recovery)), _) => on_runtime(|it| recover(it, recovery)),

@@ -3,6 +3,7 @@
 //! Pure: nothing here touches a clock, a disk, a socket or randomness. Every other crate may name
 //! this one; it names none of ours. A word belongs here only when two crates use it.
 
+mod backoff;
 mod error_code;
 pub mod heartbeat;
 pub mod limits;
@@ -13,6 +14,7 @@ mod topic_name;
 mod topic_partition;
 mod uuid_id;
 
+pub use backoff::Backoff;
 pub use error_code::KafkaError;
 pub use number::{
     BrokerEpoch, BrokerId, ControllerId, LeaderEpoch, MetadataOffset, Offset, PartitionEpoch,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use http::HeaderMap;
 use reqwest::{Client, RequestBuilder};
 use serde::de::DeserializeOwned;
+use trimaran_types::Backoff;
 
 use super::{CallError, call_with_headers};
 
@@ -19,8 +20,8 @@ pub struct Controllers {
     preferred: AtomicUsize,
 }
 
-/// Pause after every address was tried without success.
-const ROUND_PAUSE: Duration = Duration::from_millis(50);
+/// Delays after each round in which every address failed.
+const ROUND_BACKOFF: Backoff = Backoff::from_millis(50, 250);
 
 impl Controllers {
     /// Over these `host:port` addresses; at least one.
@@ -97,12 +98,13 @@ impl Controllers {
     ) -> Result<T, CallError> {
         let deadline = tokio::time::Instant::now() + timeout;
         let mut tries = 0_usize;
+        let mut backoff = ROUND_BACKOFF;
         loop {
             match self.try_once(&request).await {
                 Err(error) if error.is_retriable() && tokio::time::Instant::now() < deadline => {
                     tries += 1;
                     if tries.is_multiple_of(self.addresses.len().max(1)) {
-                        tokio::time::sleep(ROUND_PAUSE).await;
+                        tokio::time::sleep(backoff.next_delay()).await;
                     }
                 }
                 answer => return answer,

@@ -12,6 +12,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use trimaran_data_plane::partition::Clock;
 use trimaran_metadata::MetadataImage;
+use trimaran_types::Backoff;
 
 use super::error::CoordinationError;
 use super::handle::{Handle, Job, MAILBOX_JOBS_MAX, Reply};
@@ -22,8 +23,13 @@ use super::state::{CoordinatedState, Place};
 
 /// Work that is done in one round.
 const ROUND_JOBS_MAX: usize = 512;
-/// Pause before a load that failed is tried again.
-const LOAD_PAUSE: Duration = Duration::from_millis(20);
+/// Delays between loads that fail. The maximum is short, because a failover waits for the load.
+const LOAD_BACKOFF: Backoff = Backoff::from_millis(10, 250);
+/// Delays before the state is loaded again after a failed round. A timeout that is due fails again right after each
+/// load for as long as the partition rejects writes.
+const RELOAD_BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
+/// A coordinator that has served for this long starts again with the shortest delay.
+const RELOAD_BACKOFF_RESET: Duration = Duration::from_secs(5);
 /// What a coordinator could not do, of these two, and why.
 type Failure = (&'static str, CoordinationError);
 const WRITE: &str = "write to";
@@ -44,9 +50,13 @@ impl<S: CoordinatedState> Owner<S> {
     /// Serves until it is dropped, which happens when the leadership goes.
     pub(super) async fn run(mut self) {
         let partition = self.log.id.partition;
+        let mut backoff = RELOAD_BACKOFF;
         loop {
             let mut shard = self.load().await;
+            let loaded_at = Instant::now();
             let (failed, error) = self.serve(&mut shard).await;
+            // Requests that wait inside the state fail now, and not after the delay.
+            drop(shard);
             tracing::warn!(
                 %partition,
                 %error,
@@ -54,6 +64,10 @@ impl<S: CoordinatedState> Owner<S> {
                 S::topic(&self.shared).name,
                 S::KEEPS
             );
+            if loaded_at.elapsed() >= RELOAD_BACKOFF_RESET {
+                backoff.reset();
+            }
+            tokio::time::sleep(backoff.next_delay()).await;
         }
     }
 
@@ -61,6 +75,7 @@ impl<S: CoordinatedState> Owner<S> {
         let partition = self.log.id.partition;
         let _one_loads = self.loading.begin();
         let (began, mut is_told) = (Instant::now(), false);
+        let mut backoff = LOAD_BACKOFF;
         loop {
             let image = Arc::clone(&self.images.borrow_and_update());
             let mut shard = S::new(Place {
@@ -90,7 +105,7 @@ impl<S: CoordinatedState> Owner<S> {
                     } else {
                         tracing::debug!(%partition, %error, "cannot load {} yet; trying again", S::KEEPS);
                     }
-                    tokio::time::sleep(LOAD_PAUSE).await;
+                    tokio::time::sleep(backoff.next_delay()).await;
                 }
             }
         }

@@ -12,7 +12,7 @@ use trimaran_records::{
     BATCH_HEADER_BYTES, BatchBuilder, BatchProducer, DecompressLimits, EndMarker, RecordBatch,
     TimestampType, decompress, split,
 };
-use trimaran_types::{LeaderEpoch, Timestamp, TopicIdPartition};
+use trimaran_types::{Backoff, LeaderEpoch, Timestamp, TopicIdPartition};
 
 use super::error::CoordinationError;
 use super::loading::LOAD_PATIENCE;
@@ -28,8 +28,8 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the controllers may take to say who leads before a write is to prove it; more than they have for
 /// one question.
 const PATIENCE: Duration = Duration::from_millis(400);
-/// Between two questions to them.
-const ASK_PAUSE: Duration = Duration::from_millis(50);
+/// Delays between requests to the controllers to confirm the leadership.
+const CONFIRM_BACKOFF: Backoff = Backoff::from_millis(50, 500);
 /// The key of records that say nothing.
 const SAYS_NOTHING: &[u8] = b"TR";
 /// Over it, the next batch begins.
@@ -213,9 +213,10 @@ impl PartitionLog {
 
     /// Asks until somebody can say who leads.
     async fn ask(&self) -> Result<PartitionOffsets, CoordinationError> {
+        let mut backoff = CONFIRM_BACKOFF;
         loop {
             match self.local.offsets(self.id, None).await {
-                Err(PartitionError::Unconfirmed) => tokio::time::sleep(ASK_PAUSE).await,
+                Err(PartitionError::Unconfirmed) => tokio::time::sleep(backoff.next_delay()).await,
                 told => return told.map_err(CoordinationError::Log),
             }
         }

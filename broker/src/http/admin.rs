@@ -12,14 +12,14 @@ use tokio::time::Instant;
 use trimaran_api::client::CallError;
 use trimaran_api::rest::WriteOutcome;
 use trimaran_api::{ApiError, body, headers, unknown_outcome, with_outcome};
-use trimaran_types::KafkaError;
+use trimaran_types::{Backoff, KafkaError};
 
 use super::Service;
 
 /// How long a change waits for somebody who can make it.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Pause after every controller was tried.
-const ROUND_PAUSE: Duration = Duration::from_millis(20);
+/// Delays after each round in which no controller accepted the change.
+const ROUND_BACKOFF: Backoff = Backoff::from_millis(20, 200);
 
 /// Least share of the request's time that a try needs: with less, a controller's word that nothing
 /// was done might come too late, and nobody would know.
@@ -37,6 +37,7 @@ pub(super) async fn change<T: DeserializeOwned>(
     let timeout = TIMEOUT.min(service.request_timeout());
     let give_up = started + service.request_timeout();
     let mut tries = 0_usize;
+    let mut backoff = ROUND_BACKOFF;
     loop {
         let left = give_up.saturating_duration_since(Instant::now());
         let told = answer_within(left);
@@ -63,7 +64,7 @@ pub(super) async fn change<T: DeserializeOwned>(
         }
         tries += 1;
         if tries.is_multiple_of(service.controllers().addresses().len().max(1)) {
-            tokio::time::sleep(ROUND_PAUSE).await;
+            tokio::time::sleep(backoff.next_delay()).await;
         }
     }
 }

@@ -22,7 +22,7 @@ use trimaran_api::{ApiError, headers, paths};
 use trimaran_coordinator::GroupError;
 use trimaran_listener::Peer;
 use trimaran_types::limits::LONG_POLL_MS_MAX;
-use trimaran_types::{BrokerId, KafkaError};
+use trimaran_types::{Backoff, BrokerId, KafkaError};
 
 use super::app::{App, ForClients};
 use super::group_search::GroupSearch;
@@ -31,8 +31,8 @@ use super::{Refusal, Service, path_names, request_body};
 use crate::groups::{CoordinationError, Coordinator, CoordinatorHandle};
 use crate::routing::RoutingError;
 
-/// Pause before a group is looked for again.
-const PAUSE: Duration = Duration::from_millis(25);
+/// Delays between attempts to reach a group's coordinator.
+const RETRY_BACKOFF: Backoff = Backoff::from_millis(10, 200);
 /// What a coordinator may take for an answer, beside what its client wants to wait.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(LONG_POLL_MS_MAX + 15_000);
 /// How long an answer may take that is a stream of records.
@@ -142,6 +142,7 @@ struct Asked<'a> {
 impl Asked<'_> {
     async fn answer(&self, group: &str, next: Next) -> Result<Response, ApiError> {
         let mut search = GroupSearch::begin(Instant::now());
+        let mut backoff = RETRY_BACKOFF;
         loop {
             let tried_at = Instant::now();
             let refusal = match self.service.groups().find(group).await? {
@@ -170,7 +171,7 @@ impl Asked<'_> {
                 refusal.headers_mut().remove(headers::NOT_COORDINATOR);
                 return Ok(refusal);
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(backoff.next_delay()).await;
         }
     }
 

@@ -17,7 +17,7 @@ use trimaran_api::controller::{BrokersResponse, ClusterStatus, QuorumStatus};
 use trimaran_api::{ApiError, headers, paths};
 use trimaran_listener::Peer;
 use trimaran_metadata::MetadataVersion;
-use trimaran_types::KafkaError;
+use trimaran_types::{Backoff, KafkaError};
 
 use super::admin::{for_clients, json_bytes};
 use super::app::ForClients;
@@ -34,7 +34,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_millis(1_500);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long controllers that cannot be reached are tried in turn.
 const TIMEOUT: Duration = Duration::from_secs(2);
-const ROUND_PAUSE: Duration = Duration::from_millis(50);
+const ROUND_BACKOFF: Backoff = Backoff::from_millis(50, 200);
 
 /// Who answers here: this broker, and its cluster.
 pub(super) async fn cluster(ForClients(service): ForClients) -> Answer {
@@ -189,6 +189,7 @@ async fn ask(
     };
     let deadline = Instant::now() + TIMEOUT;
     let mut tries = 0_usize;
+    let mut backoff = ROUND_BACKOFF;
     loop {
         let address = controllers.preferred().to_owned();
         let call = view_call(controllers, &address, uri, headers).timeout(timeout);
@@ -205,7 +206,7 @@ async fn ask(
             return Err(ApiError::kafka(KafkaError::BrokerNotAvailable, message));
         }
         if is_round_over {
-            tokio::time::sleep(ROUND_PAUSE).await;
+            tokio::time::sleep(backoff.next_delay()).await;
         }
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use trimaran_metadata::MetadataImage;
-use trimaran_types::TopicIdPartition;
+use trimaran_types::{Backoff, TopicIdPartition};
 
 use super::context::Context;
 
@@ -16,8 +16,8 @@ use super::context::Context;
 const NEWS_TIMEOUT: Duration = Duration::from_millis(500);
 /// For a replica that is to lead by the metadata: longer than it takes to open its log.
 const TAKE_OVER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Between two looks at it.
-const PAUSE: Duration = Duration::from_millis(5);
+/// Delays between checks whether the replica leads.
+const TAKE_OVER_BACKOFF: Backoff = Backoff::from_millis(2, 20);
 
 /// The metadata once it is as `is_known` wants it, if that comes in time.
 pub(super) async fn image_where(
@@ -43,7 +43,8 @@ pub(super) async fn until_led(context: &Context, partition: TopicIdPartition, de
         let state = image.partition(partition);
         state.is_some_and(|state| state.leader == Some(me))
     };
+    let mut backoff = TAKE_OVER_BACKOFF;
     while is_to_lead() && !local.leads(partition) && Instant::now() < deadline {
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(backoff.next_delay()).await;
     }
 }

@@ -10,15 +10,17 @@ use tokio_util::sync::CancellationToken;
 use trimaran_api::client::CallError;
 use trimaran_api::controller::SnapshotPointer;
 use trimaran_metadata::MetadataImage;
-use trimaran_types::{ClusterId, KafkaError};
+use trimaran_types::{Backoff, ClusterId, KafkaError};
 
 use super::proven::Proven;
 use super::replay::{Fork, Step, next_index, replay_page};
 use super::{Checkpoint, FeedStatus, FollowerError, RemovedTopics, feed, snapshot};
 use crate::controller_link::ControllerLink;
 
-/// Pause after every controller was asked in vain.
-const ROUND_PAUSE: Duration = Duration::from_millis(100);
+/// Delays between attempts once every controller has failed.
+const RETRY_BACKOFF: Backoff = Backoff::from_millis(50, 250);
+/// Pause after a controller with another metadata history.
+const FORK_PAUSE: Duration = Duration::from_millis(100);
 /// Pause after a controller that lags behind this broker.
 const BEHIND_PAUSE: Duration = Duration::from_millis(50);
 /// Controllers that lag behind this broker, one after the other, before it says so: one may be
@@ -49,6 +51,7 @@ pub struct MetadataFollower {
     /// What was committed when the first answer came.
     catch_up_to: Option<u64>,
     failures: usize,
+    backoff: Backoff,
     behind: usize,
     proven: Proven,
     /// The last fork that was told to the log.
@@ -77,6 +80,7 @@ impl MetadataFollower {
             status: watch::Sender::new(status),
             catch_up_to: None,
             failures: 0,
+            backoff: RETRY_BACKOFF,
             behind: 0,
             proven: Proven::default(),
             told: None,
@@ -204,6 +208,7 @@ impl MetadataFollower {
             tracing::info!("controllers answer again");
         }
         self.failures = 0;
+        self.backoff.reset();
         self.behind = 0;
         self.proven.prove(address);
         let position = next_index(&self.image.borrow());
@@ -240,7 +245,7 @@ impl MetadataFollower {
                 .send_modify(|status| status.problem = Some(problem));
         }
         if self.failures >= controllers {
-            tokio::time::sleep(ROUND_PAUSE).await;
+            tokio::time::sleep(self.backoff.next_delay()).await;
         }
         Ok(())
     }
@@ -317,7 +322,7 @@ impl MetadataFollower {
             *status != old
         });
         self.start.link.failed(address);
-        tokio::time::sleep(ROUND_PAUSE).await;
+        tokio::time::sleep(FORK_PAUSE).await;
     }
 
     async fn load(

@@ -1,18 +1,16 @@
 //! The loop around every routed request: find the leader, try, wait for newer metadata, try again.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::Instant;
 use trimaran_metadata::MetadataImage;
-use trimaran_types::{BrokerId, KafkaError, TopicIdPartition};
+use trimaran_types::{Backoff, BrokerId, KafkaError, TopicIdPartition};
 
 use super::{Location, RoutingError, locate};
 
 /// Between tries while the metadata stays as it is: the leader may be about to take over.
-const PAUSE_MIN: Duration = Duration::from_millis(2);
-const PAUSE_MAX: Duration = Duration::from_millis(200);
+const RETRY_BACKOFF: Backoff = Backoff::from_millis(2, 200);
 
 /// A try that failed.
 #[derive(Debug)]
@@ -35,7 +33,7 @@ where
     F: Future<Output = Result<T, Failure>>,
 {
     let mut image = image.clone();
-    let mut pause = PAUSE_MIN;
+    let mut backoff = RETRY_BACKOFF;
     loop {
         let seen = Arc::clone(&image.borrow_and_update());
         let located = locate(&seen, partition, me);
@@ -55,17 +53,16 @@ where
         }
         // Without a leader only newer metadata can help.
         let until = if has_leader {
-            deadline.min(now + pause)
+            deadline.min(now + backoff.next_delay())
         } else {
             deadline
         };
-        pause = (pause * 2).min(PAUSE_MAX);
         let before = leadership(&seen, partition);
         let moved = image.wait_for(|image| leadership(image, partition) != before);
         tokio::select! {
             // The new leader may hear of it a moment later than this broker, and not as long as the last
             // one was waited for.
-            Ok(_) = moved => pause = PAUSE_MIN,
+            Ok(_) = moved => backoff.reset(),
             () = tokio::time::sleep_until(until) => {}
         }
         if Instant::now() >= deadline {

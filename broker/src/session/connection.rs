@@ -10,13 +10,13 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use tokio::sync::watch;
 use trimaran_api::{headers, paths};
-use trimaran_types::{BrokerEpoch, BrokerId, ClusterId};
+use trimaran_types::{Backoff, BrokerEpoch, BrokerId, ClusterId};
 
 use super::SessionState;
 use crate::controller_link::ControllerLink;
 
-/// After a connection that broke or was refused. Meanwhile a heartbeat finds the active controller.
-const REOPEN_PAUSE: Duration = Duration::from_millis(50);
+/// Delays after a connection broke or was rejected. Meanwhile a heartbeat finds the active controller.
+const REOPEN_BACKOFF: Backoff = Backoff::from_millis(50, 200);
 /// For the head of the answer; the body has no end.
 const OPEN_TIMEOUT: Duration = Duration::from_millis(1_000);
 
@@ -30,11 +30,12 @@ pub(super) async fn keep(
     cluster_id: ClusterId,
     mut state: watch::Receiver<SessionState>,
 ) {
+    let mut backoff = REOPEN_BACKOFF;
     loop {
         let epoch = state.borrow_and_update().broker_epoch;
         let connection = async {
-            one(&link, broker_id, cluster_id, epoch).await;
-            tokio::time::sleep(REOPEN_PAUSE).await;
+            one(&link, broker_id, cluster_id, epoch, &mut backoff).await;
+            tokio::time::sleep(backoff.next_delay()).await;
         };
         let other_epoch = async {
             let changed = state.wait_for(|state| state.broker_epoch != epoch);
@@ -53,6 +54,7 @@ async fn one(
     broker_id: BrokerId,
     cluster_id: ClusterId,
     epoch: BrokerEpoch,
+    backoff: &mut Backoff,
 ) {
     let path = paths::fill(paths::BROKER_SESSION, &[&broker_id]);
     let opening = link.open(|http, base| {
@@ -69,6 +71,7 @@ async fn one(
         Err(_) => return,
     };
     tracing::debug!(address, "session connection open");
+    backoff.reset();
     let mut body = response.bytes_stream();
     let mut look = tokio::time::interval(LOOK_INTERVAL);
     loop {

@@ -10,7 +10,7 @@ use trimaran_api::client::CallError;
 use trimaran_api::controller::{HeartbeatRequest, HeartbeatResponse};
 use trimaran_api::{headers, paths};
 use trimaran_metadata::MetadataImage;
-use trimaran_types::{ClusterId, DirectoryId, KafkaError};
+use trimaran_types::{Backoff, ClusterId, DirectoryId, KafkaError};
 
 use super::own_thread::{LastProgress, PROGRESS_SIGNS_PER_SESSION};
 use super::{
@@ -23,8 +23,8 @@ use crate::metadata_follower::FeedStatus;
 
 /// Between heartbeats while the broker waits for the controllers' word: to be unfenced, or to stop.
 const WAITING_INTERVAL: Duration = Duration::from_millis(25);
-/// After a heartbeat that failed, before the next controller is tried.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// Delays after failed heartbeats, before the next controller is tried. The maximum is far below a session timeout.
+const RETRY_BACKOFF: Backoff = Backoff::from_millis(10, 100);
 
 /// What a session starts from: a registration.
 #[derive(Debug)]
@@ -62,6 +62,7 @@ pub struct Session {
     lease: watch::Sender<Option<Lease>>,
     /// Absent where the session runs among the broker's other tasks.
     pub(super) progress: Option<LastProgress>,
+    backoff: Backoff,
 }
 
 impl Session {
@@ -75,6 +76,7 @@ impl Session {
             state,
             lease: watch::Sender::new(None),
             progress: None,
+            backoff: RETRY_BACKOFF,
         }
     }
 
@@ -126,6 +128,7 @@ impl Session {
             let pause = match self.heartbeat(told).await {
                 Ok(response) => {
                     self.lease.send_replace(self.leased(sent, told, &response));
+                    self.backoff.reset();
                     self.answered(response);
                     self.register_kafka_address().await;
                     self.interval(told)
@@ -283,7 +286,8 @@ impl Session {
                 let timeout = self.start.config.session_timeout / 2;
                 let is_silence = matches!(error, CallError::TimedOut { .. });
                 // A timeout has taken its time already; anything else must not be hammered.
-                Ok(if is_silence { timeout } else { RETRY_PAUSE })
+                let delay = self.backoff.next_delay();
+                Ok(if is_silence { timeout } else { delay })
             }
         }
     }

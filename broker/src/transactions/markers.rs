@@ -10,7 +10,7 @@ use trimaran_api::replica::RequiredAcks;
 use trimaran_coordinator::{Ending, ProducerIdentity};
 use trimaran_metadata::MetadataImage;
 use trimaran_records::{EndMarker, RecordBatch};
-use trimaran_types::{KafkaError, LeaderEpoch, TopicIdPartition, TopicPartition};
+use trimaran_types::{Backoff, KafkaError, LeaderEpoch, TopicIdPartition, TopicPartition};
 
 use super::shard::TransactionShard;
 use crate::coordination::{CoordinationError, Handle};
@@ -19,8 +19,7 @@ use crate::wall_clock;
 
 /// How long one try may take, the search for a leader included.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Pause before the next one.
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
 
 /// Writes the ends of transactions. Clones share all of it.
 #[derive(Debug, Clone)]
@@ -54,6 +53,7 @@ impl MarkerWriter {
         let batch = marker.to_batch(producer, of_producer);
         let written = ending.partitions.iter();
         join_all(written.map(|partition| self.write(partition, &batch))).await;
+        let mut backoff = RETRY_BACKOFF;
         loop {
             let (id, identity) = (ending.id.clone(), ending.identity);
             let reported = coordinator.call(move |shard| shard.marked(&id, identity));
@@ -64,13 +64,14 @@ impl MarkerWriter {
                         id = %ending.id, %error,
                         "cannot record the end of a transaction yet; trying again"
                     );
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(backoff.next_delay()).await;
                 }
             }
         }
     }
 
     async fn write(&self, partition: &TopicPartition, marker: &RecordBatch) {
+        let mut backoff = RETRY_BACKOFF;
         // What is part of a transaction was known here when it was added: who is unknown now is deleted.
         while let Some(id) = self.id_of(partition) {
             let deadline = Instant::now() + TIMEOUT;
@@ -95,7 +96,7 @@ impl MarkerWriter {
                     "cannot write a transaction marker yet; trying again"
                 ),
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(backoff.next_delay()).await;
         }
     }
 

@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::Response;
 use tokio::time::Instant;
 use trimaran_api::{ApiError, ErrorBody, headers};
-use trimaran_types::KafkaError;
+use trimaran_types::{Backoff, KafkaError};
 
 use super::answer::read_body;
 use super::{Answer, App, LeaderCall, Refusal};
@@ -23,8 +23,8 @@ pub(super) const ADMIN_WAIT: Duration = Duration::from_secs(2);
 /// How long a heartbeat does: a late one is worth less than a new one.
 pub(super) const HEARTBEAT_WAIT: Duration = Duration::from_millis(500);
 
-/// Pause before another look for the active controller.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+/// Delays between attempts to reach the active controller. The maximum is short, because a failover waits for it.
+const RETRY_BACKOFF: Backoff = Backoff::from_millis(10, 50);
 /// Added to the time that the active controller itself may take.
 const FORWARD_MARGIN: Duration = Duration::from_secs(1);
 /// What the way to the active controller and back may take of the caller's time.
@@ -53,6 +53,7 @@ where
     // The probes for the refusal take their part of the time.
     let look_until = Instant::now() + wait.min(timeout.saturating_sub(PROBE_TIMEOUT));
     let body = read_body(body).await?;
+    let mut backoff = RETRY_BACKOFF;
     loop {
         let left = give_up.saturating_duration_since(Instant::now());
         let outcome = if node.is_leader() && !node.has_lost_quorum() {
@@ -81,7 +82,7 @@ where
         if Instant::now() >= look_until {
             return Err(no_leader(&node).await.into());
         }
-        tokio::time::sleep(LOOK_AGAIN).await;
+        tokio::time::sleep(backoff.next_delay()).await;
     }
 }
 

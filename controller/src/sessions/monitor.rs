@@ -75,7 +75,9 @@ pub(crate) async fn watch_sessions(node: Arc<Node>, stop: CancellationToken) {
                     tracing::warn!(
                         %error,
                         "cannot elect leaders for partitions without one; trying again"
-                    )
+                    );
+                    // A failure restarts the proposer, which wakes this loop at once.
+                    tokio::time::sleep(pause).await;
                 }
             }
         }

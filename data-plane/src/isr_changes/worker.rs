@@ -2,18 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use trimaran_replication::leader::{IsrAnswer, IsrProposal};
-use trimaran_types::{KafkaError, LeaderEpoch, PartitionEpoch, TopicIdPartition};
+use trimaran_types::{Backoff, KafkaError, LeaderEpoch, PartitionEpoch, TopicIdPartition};
 
 use super::IsrChanges;
 use crate::context::BrokerContext;
 use crate::partition::{Event, IsrAnswered};
 use crate::replicas::ReplicaTable;
 
-/// Pause after a request that failed as a whole, or in a part that is sent again (Kafka's 50 ms).
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// Delays after requests that fail as a whole or in part. The maximum is short, because writes wait for the ISR.
+const RETRY_BACKOFF: Backoff = Backoff::from_millis(50, 400);
 
 /// Most partitions in one request; the controllers bound what they decide at once.
 const PARTITIONS_MAX: usize = 1_000;
@@ -50,6 +49,7 @@ impl IsrWorker {
     pub async fn run(self) {
         let mut is_failing = false;
         let mut told = Told::new();
+        let mut backoff = RETRY_BACKOFF;
         loop {
             self.changes.news().await;
             let proposals = self.changes.take(PARTITIONS_MAX);
@@ -58,7 +58,7 @@ impl IsrWorker {
             }
             let Some(broker_epoch) = self.context.current_broker_epoch() else {
                 self.changes.put_back(proposals);
-                tokio::time::sleep(RETRY_PAUSE).await;
+                tokio::time::sleep(backoff.next_delay()).await;
                 continue;
             };
             let asked = self.context.network.alter_isr(broker_epoch, &proposals);
@@ -70,7 +70,9 @@ impl IsrWorker {
                     is_failing = false;
                     told.clear();
                     if self.deliver(proposals, answers).await {
-                        tokio::time::sleep(RETRY_PAUSE).await;
+                        tokio::time::sleep(backoff.next_delay()).await;
+                    } else {
+                        backoff.reset();
                     }
                 }
                 Err(cause) => {
@@ -85,7 +87,7 @@ impl IsrWorker {
                     is_failing = true;
                     self.tell_unanswered(&proposals, &mut told).await;
                     self.changes.put_back(proposals);
-                    tokio::time::sleep(RETRY_PAUSE).await;
+                    tokio::time::sleep(backoff.next_delay()).await;
                 }
             }
         }

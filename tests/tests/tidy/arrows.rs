@@ -103,6 +103,11 @@ const RULES: &[Rule] = &[
         outside: Outside::AnyBut(QUORUM_ONLY),
     },
     Rule {
+        name: "logging",
+        ours: &[],
+        outside: Outside::Only(&["parking_lot", "tracing", "tracing-subscriber"]),
+    },
+    Rule {
         name: "controller",
         ours: &[
             "types",
@@ -111,6 +116,7 @@ const RULES: &[Rule] = &[
             "api",
             "config",
             "listener",
+            "logging",
         ],
         outside: Outside::AnyBut(&["rocksdb"]),
     },
@@ -127,6 +133,7 @@ const RULES: &[Rule] = &[
             "api",
             "config",
             "listener",
+            "logging",
         ],
         outside: Outside::AnyBut(QUORUM_ONLY),
     },

@@ -15,7 +15,7 @@ use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_listener::Peer;
 use trimaran_records::{BatchHeader, Compression};
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
-use trimaran_types::{KafkaError, Offset, TopicIdPartition, TopicName};
+use trimaran_types::{Backoff, KafkaError, Offset, TopicIdPartition, TopicName};
 
 use super::record_json::{Ask, write_records};
 use super::time_query::wanted_time;
@@ -53,6 +53,7 @@ pub(in crate::http) async fn records(
     let wait = Duration::from_millis(timeout_ms.min(LONG_POLL_MS_MAX));
     let mut deadline = Instant::now() + wait;
     let mut read_bytes_max = bytes_max;
+    let mut backoff = Backoff::from_millis(2, 200);
     loop {
         let bounds = Bounds {
             read_bytes_max,
@@ -68,7 +69,10 @@ pub(in crate::http) async fn records(
         let page = match read {
             Some(Ok(page)) => page,
             // Somebody else leads since, and is waited for in turn.
-            Some(Err(refusal)) if has_moved(&refusal) && Instant::now() < deadline => continue,
+            Some(Err(refusal)) if has_moved(&refusal) && Instant::now() < deadline => {
+                tokio::time::sleep(backoff.next_delay()).await;
+                continue;
+            }
             Some(Err(refusal)) => return Err(refusal.into()),
             None => {
                 // It gets what is there now.
