@@ -108,7 +108,9 @@ const fn error_code_of(error: KafkaError) -> u32 {
     match error {
         E::UnknownTopicOrPartition | E::UnknownTopicId | E::UnknownMemberId => 40403,
         E::GroupIdNotFound | E::TransactionalIdNotFound => 404,
-        E::TransactionalIdAuthorizationFailed | E::ClusterAuthorizationFailed => 40301,
+        E::TransactionalIdAuthorizationFailed
+        | E::TopicAuthorizationFailed
+        | E::ClusterAuthorizationFailed => 40301,
         E::MessageTooLarge => 413,
         E::OffsetOutOfRange
         | E::InvalidTopicException

@@ -43,6 +43,7 @@ const fn outcome_of_error(error: KafkaError) -> WriteOutcome {
         | E::NotEnoughReplicas
         | E::InvalidRequiredAcks
         | E::TransactionalIdAuthorizationFailed
+        | E::TopicAuthorizationFailed
         | E::ClusterAuthorizationFailed
         | E::InvalidTimestamp
         | E::TopicAlreadyExists

@@ -10,6 +10,7 @@ use std::net::Shutdown;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Instant;
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
@@ -20,9 +21,14 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
 /// Whoever sent a request. One that came over no connection, as in tests, is always there.
 #[derive(Debug, Clone, Default)]
-pub struct Peer(Option<Arc<OwnedWriteHalf>>);
+pub struct Peer(Option<(Arc<OwnedWriteHalf>, Instant)>);
 
 impl Peer {
+    /// When the listener accepted the connection. One task accepts them all, so this is also their order.
+    pub fn accepted_at(&self) -> Option<Instant> {
+        self.0.as_ref().map(|(_, accepted_at)| *accepted_at)
+    }
+
     /// Does what may take long; gives it up, with `None`, when the client closes its writing half.
     pub async fn while_open<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
@@ -33,7 +39,7 @@ impl Peer {
     }
 
     async fn closes(&self) {
-        if let Some(half) = &self.0 {
+        if let Some((half, _)) = &self.0 {
             let stream: &TcpStream = half.as_ref().as_ref();
             // What comes behind a request is another one: its sender is there.
             if !matches!(stream.peek(&mut [0]).await, Ok(1..)) {
@@ -57,6 +63,7 @@ impl<S: Sync> FromRequestParts<S> for Peer {
 pub(crate) struct Connection {
     reading: OwnedReadHalf,
     writing: Arc<OwnedWriteHalf>,
+    accepted_at: Instant,
 }
 
 impl Connection {
@@ -65,11 +72,12 @@ impl Connection {
         Self {
             reading,
             writing: Arc::new(writing),
+            accepted_at: Instant::now(),
         }
     }
 
     pub(crate) fn peer(&self) -> Peer {
-        Peer(Some(Arc::clone(&self.writing)))
+        Peer(Some((Arc::clone(&self.writing), self.accepted_at)))
     }
 
     fn stream(&self) -> &TcpStream {

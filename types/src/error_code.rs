@@ -86,6 +86,8 @@ kafka_errors! {
     InvalidSessionTimeout = 26, "INVALID_SESSION_TIMEOUT", false;
     /// The group shares its partitions out again: the member has to join again.
     RebalanceInProgress = 27, "REBALANCE_IN_PROGRESS", false;
+    /// The caller may not use this topic.
+    TopicAuthorizationFailed = 29, "TOPIC_AUTHORIZATION_FAILED", false;
     /// The caller may not do this.
     ClusterAuthorizationFailed = 31, "CLUSTER_AUTHORIZATION_FAILED", false;
     /// A timestamp out of bounds.

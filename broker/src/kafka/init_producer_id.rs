@@ -7,35 +7,31 @@ use trimaran_types::{KafkaError, ProducerEpoch, ProducerId};
 use super::transactions::{as_known_before, coordinator, read_identity, with_producer_id};
 use super::{Answer, Context, Malformed, Reader, Request, Writer, code};
 
-/// What a producer with a transactional id asks for.
-struct Transactional {
-    id: String,
+struct InitProducerId {
+    transactional_id: Option<String>,
     timeout_ms: i32,
-    current: Option<ProducerIdentity>,
+    current: ProducerIdentity,
 }
 
-/// What id a producer without transactions had does not matter: it gets a new one.
-fn read(body: &mut Reader, version: i16) -> Result<Option<Transactional>, Malformed> {
-    let (id, timeout_ms) = (body.nullable_string()?, body.i32()?);
-    let mut current = None;
-    if version >= 3 {
-        current = Some(read_identity(body)?).filter(|current| current.producer.0 >= 0);
-    }
-    Ok(id.map(|id| Transactional {
-        id,
-        timeout_ms,
-        current,
-    }))
+/// The id and epoch in the request of a producer that has none yet.
+const NO_PRODUCER: ProducerIdentity = ProducerIdentity {
+    producer: ProducerId(-1),
+    epoch: ProducerEpoch(-1),
+};
+
+fn read(body: &mut Reader, version: i16) -> Result<InitProducerId, Malformed> {
+    Ok(InitProducerId {
+        transactional_id: body.nullable_string()?,
+        timeout_ms: body.i32()?,
+        current: match version {
+            3.. => read_identity(body)?,
+            _ => NO_PRODUCER,
+        },
+    })
 }
 
 pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    let given = match request.read(read)? {
-        Some(asked) => initialize(context, asked).await,
-        None => draw(context).await.map(|producer| ProducerIdentity {
-            producer,
-            epoch: ProducerEpoch(0),
-        }),
-    };
+    let given = initialize(context, request.read(read)?).await;
     let given = given.map_err(|error| as_known_before(error, request.version >= 4));
     reply.i32(0);
     reply.i16(code(&given));
@@ -47,13 +43,22 @@ pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut 
 
 async fn initialize(
     context: &Context,
-    asked: Transactional,
+    request: InitProducerId,
 ) -> Result<ProducerIdentity, KafkaError> {
-    let (id, handle) = coordinator(context, &asked.id)?;
+    let has_id = request.current.producer != NO_PRODUCER.producer;
+    if has_id != (request.current.epoch != NO_PRODUCER.epoch) {
+        return Err(KafkaError::InvalidRequest);
+    }
+    let Some(transactional_id) = &request.transactional_id else {
+        // An idempotent producer always gets a new id, whatever it had before.
+        let (producer, epoch) = (draw(context).await?, ProducerEpoch(0));
+        return Ok(ProducerIdentity { producer, epoch });
+    };
+    let (id, handle) = coordinator(context, transactional_id)?;
     let request = Initialize {
         id,
-        timeout_ms: asked.timeout_ms,
-        current: asked.current,
+        timeout_ms: request.timeout_ms,
+        current: has_id.then_some(request.current),
     };
     let given = with_producer_id(context, &handle, move |shard, fresh| {
         shard.initialize(&request, fresh)

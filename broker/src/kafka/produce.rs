@@ -8,9 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use tokio::time::Instant;
-use trimaran_api::ApiError;
-use trimaran_api::replica::{AppendResponse, RequiredAcks, TransactionPartition};
-use trimaran_data_plane::partition::{Author, PartitionError, Turn};
+use trimaran_api::replica::{AppendResponse, RequiredAcks};
+use trimaran_data_plane::partition::Turn;
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_records::{
     BatchError, ProducedError, RecordBatch, TopicCompression, admit_header, split,
@@ -19,12 +18,12 @@ use trimaran_types::{KafkaError, PartitionIndex, TopicIdPartition, TopicPartitio
 
 use super::refusal::with_disks;
 use super::topics::Named;
+use super::transactions::produce::Transaction;
 use super::{
     Answer, Context, Malformed, Reader, Refused, Request, Unanswered, Writer, early, told,
 };
 use crate::coordination::kept_in;
 use crate::produce::{compress, timestamp_bounds, topic_compression};
-use crate::transactions::take_part;
 use crate::wall_clock;
 
 /// Longest time that a client may wait for the acknowledgement of all replicas.
@@ -90,11 +89,10 @@ pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut 
         topics.all(|(topic, to)| topic.has(image, to.iter().map(|to| to.partition)))
     };
     let image = early::image_where(context, is_known).await;
-    let transaction = produce.transactional_id.as_deref().map(|id| Transaction {
-        id,
-        adds_partitions: version >= ADDS_PARTITIONS_FROM,
-        knows_abortable: version >= KNOWS_ABORTABLE_FROM,
-    });
+    let transaction = produce
+        .transactional_id
+        .as_deref()
+        .map(|id| Transaction { id, version });
     let transaction = transaction.as_ref();
     let mut topics = Vec::with_capacity(produce.topics.len());
     let mut appends = Vec::new();
@@ -249,80 +247,13 @@ async fn append_admitted(
             return Err(Refused::new(KafkaError::InvalidTxnState, message));
         };
         // Its turn lasts until the end: what waits for the coordinator must not be overtaken.
-        return append_in(context, transaction, (id, &name), batches, acks, deadline).await;
+        let appended = transaction.append(context, (id, &name), batches, acks, deadline);
+        return appended.await;
     }
     let timeout = deadline.saturating_duration_since(Instant::now());
     let local = service.router().local();
     let appended = local.append_in_turn(turn, id, batches, acks, timeout);
     Ok(appended.await?)
-}
-
-/// The first version whose records add their partition to the transaction (KIP-890).
-const ADDS_PARTITIONS_FROM: i16 = 12;
-/// The first version whose senders know that a transaction is to be aborted.
-const KNOWS_ABORTABLE_FROM: i16 = 11;
-
-/// A transaction, as the request that writes in it has it.
-struct Transaction<'a> {
-    id: &'a str,
-    adds_partitions: bool,
-    knows_abortable: bool,
-}
-
-/// Appends records of a transaction. The first ones in a partition are taken when the transaction's
-/// coordinator says so, and nothing of their producer has ended meanwhile.
-async fn append_in(
-    context: &Context,
-    transaction: &Transaction<'_>,
-    (id, name): (TopicIdPartition, &TopicPartition),
-    batches: Vec<RecordBatch>,
-    acks: RequiredAcks,
-    deadline: Instant,
-) -> Result<AppendResponse, Refused> {
-    let service = &context.service;
-    let producer = batches.first().and_then(|batch| batch.header().producer);
-    let mut author = Author::Client;
-    loop {
-        let timeout = deadline.saturating_duration_since(Instant::now());
-        let local = service.router().local();
-        let appended = local.append_from(author, id, batches.clone(), acks, timeout);
-        let mark = match appended.await {
-            Err(PartitionError::UncheckedTransaction { mark, .. }) => mark,
-            answer => return Ok(answer?),
-        };
-        let Some(producer) = producer else {
-            let message = "records of a transaction without a producer id";
-            return Err(Refused::new(KafkaError::InvalidRecord, message));
-        };
-        let question = TransactionPartition {
-            transactional_id: transaction.id.to_owned(),
-            producer_id: producer.id,
-            producer_epoch: producer.epoch,
-            partition: name.clone(),
-            adds: transaction.adds_partitions,
-        };
-        let checked = take_part(service, &question).await;
-        checked.map_err(|refusal| not_part(transaction, refusal))?;
-        author = Author::CheckedClient(mark);
-    }
-}
-
-/// What the producer's library knows how to go on after.
-fn not_part(transaction: &Transaction<'_>, refusal: ApiError) -> Refused {
-    let refused = Refused::from(refusal);
-    let error = match refused.error {
-        KafkaError::ProducerFenced => KafkaError::InvalidProducerEpoch,
-        KafkaError::TransactionAbortable if !transaction.knows_abortable => {
-            KafkaError::InvalidTxnState
-        }
-        // What every producer sends again.
-        KafkaError::ConcurrentTransactions
-        | KafkaError::NotCoordinator
-        | KafkaError::CoordinatorNotAvailable
-        | KafkaError::CoordinatorLoadInProgress => KafkaError::NotEnoughReplicas,
-        error => error,
-    };
-    Refused { error, ..refused }
 }
 
 fn write(

@@ -9,15 +9,15 @@ use trimaran_api::client::{CallError, call};
 use trimaran_api::replica::TransactionPartition;
 use trimaran_api::{ApiError, headers, paths};
 use trimaran_coordinator::{ProducerIdentity, Protocol, TransactionalId};
-use trimaran_types::{BrokerId, KafkaError};
+use trimaran_types::{Backoff, BrokerId, KafkaError};
 
 use crate::coordination::{CoordinationError, Coordinator};
 use crate::http::Service;
 
 /// How long the last transaction's markers, or a coordinator on its way, are waited for.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Pause between two tries.
-const PAUSE: Duration = Duration::from_millis(5);
+/// Markers usually take a few milliseconds, and the producer's next transaction waits for them.
+const RETRY_BACKOFF: Backoff = Backoff::from_millis(2, 100);
 /// How long this broker may take to hear of a partition that others know.
 const NEWS_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long another broker may take for its answer.
@@ -32,11 +32,17 @@ pub(crate) async fn take_part(
     question: &TransactionPartition,
 ) -> Result<(), ApiError> {
     let deadline = Instant::now() + PATIENCE;
+    let mut backoff = RETRY_BACKOFF;
     loop {
         let refusal = match ask(service, question).await {
             Ok(()) => return Ok(()),
             Err(refusal) => refusal,
         };
+        if refusal.body.kafka_error == Some(KafkaError::ProducerFenced) {
+            // A partition cannot tell a takeover from a timeout, so Kafka reports the recoverable error.
+            let error = KafkaError::InvalidProducerEpoch;
+            return Err(ApiError::kafka(error, refusal.body.message));
+        }
         let may_pass = matches!(
             refusal.body.kafka_error,
             Some(KafkaError::ConcurrentTransactions | KafkaError::NotCoordinator)
@@ -44,7 +50,7 @@ pub(crate) async fn take_part(
         if !may_pass || Instant::now() >= deadline {
             return Err(refusal);
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(backoff.next_delay()).await;
     }
 }
 
@@ -133,10 +139,11 @@ where
     F: Future<Output = Result<T, CoordinationError>>,
 {
     let deadline = Instant::now() + PATIENCE;
+    let mut backoff = RETRY_BACKOFF;
     loop {
         match ask().await {
             Err(error) if error.is_about_ending() && Instant::now() < deadline => {
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(backoff.next_delay()).await;
             }
             answer => return answer,
         }

@@ -4,9 +4,10 @@
 //! whose partitions have the tasks of `coordination`, and the markers that end a transaction in each of its
 //! partitions.
 //!
-//! Reading order: `shard` (the transactional ids of a partition), `markers`, `membership`.
+//! Reading order: `shard` (the transactional ids of a partition), `markers`, `membership`, `connection_order`.
 
 mod config;
+mod connection_order;
 mod markers;
 mod membership;
 mod metrics;
@@ -15,6 +16,7 @@ mod shard;
 use crate::coordination;
 
 pub use config::TransactionsConfig;
+pub use connection_order::ConnectionId;
 pub use markers::MarkerWriter;
 pub(crate) use membership::{answer, patiently, take_part};
 pub use metrics::{TransactionCounts, TransactionMetrics};

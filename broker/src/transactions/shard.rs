@@ -3,17 +3,18 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 use trimaran_coordinator::{
     EndTransaction, Ending, Initialize, ProducerIdentity, Protocol, Step, Transaction,
-    TransactionError, TransactionalId, Transactions,
+    TransactionError, TransactionState, TransactionalId, Transactions,
 };
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{LeaderEpoch, MonotonicTime, ProducerId, Timestamp, TopicPartition};
 
 use super::config::TransactionsConfig;
+use super::connection_order::{ConnectionId, ConnectionOrder};
 use super::markers::MarkerWriter;
 use super::metrics::{Ends, TransactionCounts};
 use crate::coordination::{
@@ -46,6 +47,9 @@ impl SharedByTransactions {
 #[derive(Debug)]
 pub struct TransactionShard {
     transactions: Transactions,
+    connections: ConnectionOrder,
+    /// Orders after every connection that was open before this state began to load.
+    load_start: ConnectionId,
     now: MonotonicTime,
     wall: Timestamp,
     written: Vec<Written>,
@@ -78,6 +82,8 @@ impl CoordinatedState for TransactionShard {
         } = place.shared;
         Self {
             transactions: Transactions::new(config.transactions.clone()),
+            connections: ConnectionOrder::default(),
+            load_start: ConnectionId(Instant::now()),
             now: MonotonicTime(0),
             wall: Timestamp(0),
             written: Vec::new(),
@@ -102,6 +108,12 @@ impl CoordinatedState for TransactionShard {
 
     fn start(&mut self) {
         self.decided = self.transactions.endings().collect();
+        // The log does not record connections, so any that is already open may hold a delayed request.
+        for (id, transaction) in self.transactions.iter() {
+            if transaction.state == TransactionState::Ongoing {
+                self.connections.track(id.clone(), self.load_start);
+            }
+        }
     }
 
     fn set_time(&mut self, now: MonotonicTime, wall: Timestamp) {
@@ -154,6 +166,7 @@ impl TransactionShard {
         let record = step.record.map(|record| Written::Records(vec![record]));
         self.written.extend(record);
         if let Some(ending) = step.ending {
+            self.connections.remove(&ending.id);
             self.ends.add(ending.end);
             self.decided.push(ending);
         }
@@ -184,6 +197,27 @@ impl TransactionShard {
         self.take(step)
     }
 
+    /// Adds partitions for a producer that does not bump its epoch with each transaction, and records the connection
+    /// that it uses.
+    pub fn add_partitions_from(
+        &mut self,
+        connection: ConnectionId,
+        id: &TransactionalId,
+        sender: ProducerIdentity,
+        partitions: BTreeSet<TopicPartition>,
+    ) -> Result<(), CoordinationError> {
+        let state_before = self.transactions.get(id).map(|known| known.state);
+        self.add_partitions(id, sender, partitions, Protocol(1))?;
+        match state_before {
+            Some(TransactionState::CompleteCommit | TransactionState::CompleteAbort) => {
+                self.connections.track(id.clone(), connection);
+            }
+            // The first transaction of an epoch is not tracked: no earlier one can have sent an `EndTxn`.
+            _ => self.connections.record_use(id, connection),
+        }
+        Ok(())
+    }
+
     /// Whether a partition is part of a transaction.
     ///
     /// # Errors
@@ -200,9 +234,21 @@ impl TransactionShard {
     /// Ends a transaction; see [`Transactions::end`].
     pub fn end(
         &mut self,
+        connection: ConnectionId,
         request: &EndTransaction,
         fresh: Option<ProducerId>,
     ) -> Result<ProducerIdentity, CoordinationError> {
+        let id = &request.id;
+        let producer = self.transactions.get(id).map(Transaction::identity);
+        // With KIP-890, a delayed request has an old epoch.
+        if request.protocol < Protocol::EPOCH_EACH
+            && producer == Some(request.sender)
+            && !self.connections.admit_end(id, connection)
+        {
+            let error = TransactionError::StaleConnection { id: id.clone() };
+            tracing::info!(%error, "rejected an EndTxn request");
+            return Err(error.into());
+        }
         let step = self.transactions.end(self.wall, request, fresh);
         self.take(step)
     }

@@ -4,7 +4,8 @@
 //! key 0    transactional id string
 //! value 1  producer id i64, epoch i16, timeout i32, state i8, partitions (absent: none) of topic compact
 //!          string and numbers i32, updated at i64, started at i64,
-//!          tagged: 0 previous producer id i64, 1 next producer id i64, 2 the client's protocol i16
+//!          tagged: 0 previous producer id i64, 1 next producer id i64, 2 the client's protocol i16,
+//!          1000 last epoch i16 (Trimaran's own; Kafka and earlier releases skip it)
 //! ```
 //! Value 0, which has no tagged fields, is read too.
 
@@ -24,6 +25,8 @@ use crate::{
 const PREVIOUS_PRODUCER: u32 = 0;
 const NEXT_PRODUCER: u32 = 1;
 const PROTOCOL: u32 = 2;
+/// Far above the tags that Kafka assigns, which count up from 0.
+const LAST_EPOCH: u32 = 1_000;
 
 /// What is known of a transactional id, or that nothing is any more.
 pub(crate) fn encode(id: &TransactionalId, transaction: Option<&Transaction>) -> EncodedRecord {
@@ -51,6 +54,7 @@ fn encode_value(transaction: &Transaction) -> Vec<u8> {
         id(PREVIOUS_PRODUCER, transaction.previous_producer),
         id(NEXT_PRODUCER, transaction.next_producer),
         protocol,
+        (transaction.last_epoch).map(|epoch| (LAST_EPOCH, epoch.0.to_be_bytes().to_vec())),
     ];
     value.tagged(&tagged.into_iter().flatten().collect::<Vec<_>>());
     value.finish()
@@ -103,6 +107,7 @@ fn decode_value(mut value: Reader<'_>) -> Result<Transaction, Malformed> {
     let mut transaction = Transaction {
         producer,
         epoch,
+        last_epoch: None,
         previous_producer: None,
         next_producer: None,
         timeout_ms,
@@ -119,6 +124,7 @@ fn decode_value(mut value: Reader<'_>) -> Result<Transaction, Malformed> {
                 PREVIOUS_PRODUCER => transaction.previous_producer = id(field.i64()?),
                 NEXT_PRODUCER => transaction.next_producer = id(field.i64()?),
                 PROTOCOL => transaction.protocol = Protocol(field.i16()?),
+                LAST_EPOCH => transaction.last_epoch = Some(ProducerEpoch(field.i16()?)),
                 _ => {}
             }
             Ok(())

@@ -15,6 +15,7 @@ fn expected(name: &str) -> Option<Transaction> {
     let known = Transaction {
         producer: ProducerId(4711),
         epoch: ProducerEpoch(3),
+        last_epoch: None,
         previous_producer: None,
         next_producer: None,
         timeout_ms: 60_000,

@@ -31,9 +31,6 @@ pub struct Transactions {
     pub(super) known: BTreeMap<TransactionalId, Transaction>,
     /// What happens by itself, in order.
     pub(super) timeouts: BTreeSet<(Timestamp, TransactionalId)>,
-    /// The epochs that holders have exchanged for the present ones. Soft: a repeated request is refused
-    /// where the coordinator has changed meanwhile.
-    last_epochs: BTreeMap<TransactionalId, ProducerEpoch>,
 }
 
 impl Transactions {
@@ -43,7 +40,6 @@ impl Transactions {
             settings,
             known: BTreeMap::new(),
             timeouts: BTreeSet::new(),
-            last_epochs: BTreeMap::new(),
         }
     }
 
@@ -85,10 +81,7 @@ impl Transactions {
                 self.timeouts.extend(at.map(|at| (at, id.clone())));
                 self.known.insert(id, transaction);
             }
-            None => {
-                self.known.remove(&id);
-                self.last_epochs.remove(&id);
-            }
+            None => drop(self.known.remove(&id)),
         }
     }
 
@@ -133,70 +126,41 @@ impl Transactions {
                 producer,
                 epoch: ProducerEpoch(0),
             };
-            return self.write(id, empty(first, None, timeout_ms, now), Ok(first));
+            return self.write(id, empty(first, timeout_ms, now), Ok(first));
         };
         let present = known.identity();
-        if let Some(current) = request.current
-            && current != present
+        let earlier = request.current.filter(|current| *current != present);
+        if let Some(earlier) = earlier
+            && let Err(error) = check_last_epoch(id, known, earlier)
         {
-            match self.repeated(id, known, current) {
-                // Nobody could fence who goes on with the last epoch: it gets another id below.
-                Ok(given) if given.is_spent() => {}
-                answer => return Step::reply(answer),
-            }
+            return Step::refused(error);
         }
+        let last_epoch = request.current.map(|current| current.epoch);
+        let ending = || TransactionError::Ending { id: id.clone() };
         match known.state {
             TransactionState::PrepareCommit | TransactionState::PrepareAbort => {
-                Step::refused(TransactionError::Ending { id: id.clone() })
+                return Step::refused(ending());
             }
-            TransactionState::Ongoing => {
-                // The epoch after this one is the caller's, when it comes again.
-                self.remember(id, request.current);
-                self.fence(now, id, Err(TransactionError::Ending { id: id.clone() }))
+            // The caller retries when the markers are written.
+            TransactionState::Ongoing => return self.fence(now, id, last_epoch, Err(ending())),
+            _ => {}
+        }
+        let (next, previous_producer) = match fresh {
+            // The epoch was already bumped for this producer.
+            _ if earlier.is_some() && !present.is_spent() => (present, known.previous_producer),
+            _ if !present.is_last() => (present.next(), known.previous_producer),
+            Some(producer) => {
+                let epoch = ProducerEpoch(0);
+                (ProducerIdentity { producer, epoch }, Some(known.producer))
             }
-            _ => {
-                let (next, previous) = match fresh {
-                    _ if !present.is_last() => (present.next(), known.previous_producer),
-                    Some(producer) => {
-                        let epoch = ProducerEpoch(0);
-                        (ProducerIdentity { producer, epoch }, Some(known.producer))
-                    }
-                    None => return Step::refused(TransactionError::NeedsProducerId),
-                };
-                self.remember(id, request.current);
-                self.write(id, empty(next, previous, timeout_ms, now), Ok(next))
-            }
-        }
-    }
-
-    /// A holder that names an identity which is not the present one: it may have missed the answer that told
-    /// it.
-    fn repeated(
-        &self,
-        id: &TransactionalId,
-        known: &Transaction,
-        sent: ProducerIdentity,
-    ) -> Result<ProducerIdentity, TransactionError> {
-        if known.continues_as(sent) {
-            return Err(TransactionError::Ending { id: id.clone() });
-        }
-        let is_same = sent.producer == known.producer
-            || (known.previous_producer == Some(sent.producer) && sent.is_last());
-        if !is_same || self.last_epochs.get(id) != Some(&sent.epoch) {
-            return Err(fenced(id, sent));
-        }
-        match known.state {
-            TransactionState::Empty | TransactionState::CompleteAbort => Ok(known.identity()),
-            _ => Err(TransactionError::Ending { id: id.clone() }),
-        }
-    }
-
-    /// Which epoch its holder has exchanged for the present one.
-    pub(super) fn remember(&mut self, id: &TransactionalId, current: Option<ProducerIdentity>) {
-        match current {
-            Some(current) => drop(self.last_epochs.insert(id.clone(), current.epoch)),
-            None => drop(self.last_epochs.remove(id)),
-        }
+            None => return Step::refused(TransactionError::NeedsProducerId),
+        };
+        let transaction = Transaction {
+            last_epoch,
+            previous_producer,
+            ..empty(next, timeout_ms, now)
+        };
+        self.write(id, transaction, Ok(next))
     }
 
     /// Adds partitions to the transaction, which begins with the first one.
@@ -270,17 +234,38 @@ impl Transactions {
     }
 }
 
+/// Checks an `InitProducerId` with an identity other than the current one. It is valid if the producer has only
+/// missed the latest bump: a response was lost, or the transaction timed out.
+fn check_last_epoch(
+    id: &TransactionalId,
+    known: &Transaction,
+    sent: ProducerIdentity,
+) -> Result<(), TransactionError> {
+    if known.continues_as(sent) {
+        return Err(TransactionError::Ending { id: id.clone() });
+    }
+    let is_same_producer = sent.producer == known.producer
+        || (known.previous_producer == Some(sent.producer) && sent.is_last());
+    // An ongoing transaction shows that the producer knows its new epoch, so this request is stale.
+    let has_missed_bump =
+        known.last_epoch == Some(sent.epoch) && known.state != TransactionState::Ongoing;
+    match is_same_producer && has_missed_bump {
+        true => Ok(()),
+        false => Err(fenced(id, sent)),
+    }
+}
+
 /// An id without a transaction.
 pub(super) const fn empty(
     identity: ProducerIdentity,
-    previous_producer: Option<ProducerId>,
     timeout_ms: u32,
     now: Timestamp,
 ) -> Transaction {
     Transaction {
         producer: identity.producer,
         epoch: identity.epoch,
-        previous_producer,
+        last_epoch: None,
+        previous_producer: None,
         next_producer: None,
         timeout_ms,
         state: TransactionState::Empty,

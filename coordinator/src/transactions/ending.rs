@@ -45,97 +45,99 @@ impl Ending {
     }
 }
 
-/// Where a request stands that names this identity.
+/// How the epoch of an `EndTxn` request relates to the coordinator's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Standing {
-    /// It holds the id.
-    Present,
-    /// It held the id until its transaction ended, and may not have heard of that.
-    Before,
+enum RequestEpoch {
+    Current,
+    /// The end of the latest transaction bumped it, and the producer may not know that yet (KIP-890).
+    BeforeBump,
 }
 
 impl Transactions {
-    /// Ends a transaction. The reply has the identity to go on with.
+    /// Ends a transaction, and returns the producer id and epoch for the next one.
     ///
-    /// `fresh` is a producer id that nobody has; it may be left out, and is asked for where it is needed.
+    /// `fresh` is an unused producer id. The caller passes one only after [`TransactionError::NeedsProducerId`].
     pub fn end(
         &mut self,
         now: Timestamp,
         request: &EndTransaction,
         fresh: Option<ProducerId>,
     ) -> Step<ProducerIdentity> {
+        use RequestEpoch::{BeforeBump, Current};
+        use TransactionEnd::{Abort, Commit};
         use TransactionState as S;
-        let EndTransaction { id, end, .. } = request;
-        let (known, standing) = match self.standing(request) {
+        let id = &request.id;
+        let (known, epoch) = match self.check_end_epoch(request) {
             Ok(found) => found,
             Err(error) => return Step::refused(error),
         };
-        let is_same_end = match known.state {
-            S::PrepareCommit | S::CompleteCommit => *end == TransactionEnd::Commit,
-            S::PrepareAbort | S::CompleteAbort => *end == TransactionEnd::Abort,
-            _ => false,
-        };
-        let has_epoch_each = request.protocol.has_epoch_each();
-        // Without epochs of their own, an end and its repetition look the same.
-        let may_be_repeated = standing == Standing::Before || !has_epoch_each;
-        match known.state {
-            S::Ongoing if standing == Standing::Present => self.decide(now, request, fresh),
-            // In an epoch of its own it is about the next transaction, which waits for the markers.
-            S::PrepareCommit | S::PrepareAbort
-                if is_same_end || (has_epoch_each && standing == Standing::Present) =>
-            {
+        let bumps_epoch = request.protocol.has_epoch_each();
+        // Without an epoch bump, a request and its retry are identical.
+        let may_be_retry = epoch == BeforeBump || !bumps_epoch;
+        match (known.state, request.end, epoch) {
+            (S::PrepareCommit | S::PrepareAbort, ..) => {
                 Step::refused(TransactionError::Ending { id: id.clone() })
             }
-            S::CompleteCommit | S::CompleteAbort if is_same_end && may_be_repeated => {
+            (S::Ongoing, _, Current) => self.decide(now, request, fresh),
+            // `InitProducerId` made the bump, or the next transaction has begun.
+            (S::Empty | S::Ongoing, _, BeforeBump) => Step::refused(fenced(id, request.sender)),
+            (S::CompleteAbort, Abort, BeforeBump) if known.identity().is_spent() => {
+                let transaction = known.clone();
+                self.rotate_producer_id(id, transaction, fresh)
+            }
+            (S::CompleteCommit, Commit, _) | (S::CompleteAbort, Abort, _) if may_be_retry => {
                 Step::reply(Ok(known.identity()))
             }
-            S::PrepareAbort | S::CompleteAbort if standing == Standing::Before => {
+            (S::CompleteAbort, Commit, BeforeBump) if known.has_timed_out() => {
                 Step::refused(TransactionError::AbortedBefore { id: id.clone() })
             }
             // The producer does not know whether any partition was added.
-            S::Empty | S::CompleteCommit | S::CompleteAbort
-                if has_epoch_each
-                    && standing == Standing::Present
-                    && *end == TransactionEnd::Abort =>
-            {
+            (S::Empty | S::CompleteCommit | S::CompleteAbort, Abort, Current) if bumps_epoch => {
                 self.decide(now, request, fresh)
             }
-            state => Step::refused(TransactionError::InvalidState {
+            (state, ..) => Step::refused(TransactionError::InvalidState {
                 id: id.clone(),
                 state,
             }),
         }
     }
 
-    fn standing(
+    fn check_end_epoch(
         &self,
         request: &EndTransaction,
-    ) -> Result<(&Transaction, Standing), TransactionError> {
+    ) -> Result<(&Transaction, RequestEpoch), TransactionError> {
         let EndTransaction { id, sender, .. } = request;
-        let known = self.known.get(id);
-        let known = known.ok_or_else(|| other_producer(id, *sender))?;
-        let present = known.identity();
-        let was_rotated = known.previous_producer == Some(sender.producer);
-        if *sender == present {
-            return Ok((known, Standing::Present));
-        }
-        if !request.protocol.has_epoch_each() || known.continues_as(*sender) {
-            return self
-                .held_by(id, *sender)
-                .map(|known| (known, Standing::Present));
-        }
-        let is_before = match was_rotated {
-            true => sender.is_last() && present.epoch == ProducerEpoch(0),
-            // The last epoch is for fencing alone: nobody goes on with it.
-            false => {
-                sender.next() == present && (!present.is_spent() || known.next_producer.is_some())
+        let is_before_bump = |known: &&Transaction| {
+            let current = known.identity();
+            if known.previous_producer == Some(sender.producer) {
+                return sender.is_last() && current.epoch == ProducerEpoch(0);
             }
+            // A takeover that exhausts the epochs leaves nothing for the fenced producer to continue with.
+            let can_continue =
+                !current.is_spent() || known.next_producer.is_some() || known.last_epoch.is_some();
+            *sender != current && sender.next() == current && can_continue
         };
-        match is_before {
-            true => Ok((known, Standing::Before)),
-            false if was_rotated || sender.producer == present.producer => Err(fenced(id, *sender)),
-            false => Err(other_producer(id, *sender)),
+        match self.known.get(id).filter(is_before_bump) {
+            Some(known) if request.protocol.has_epoch_each() => {
+                Ok((known, RequestEpoch::BeforeBump))
+            }
+            _ => Ok((self.held_by(id, *sender)?, RequestEpoch::Current)),
         }
+    }
+
+    /// Gives a new producer id to a producer whose last epoch was spent on aborting its transaction.
+    fn rotate_producer_id(
+        &mut self,
+        id: &TransactionalId,
+        mut transaction: Transaction,
+        fresh: Option<ProducerId>,
+    ) -> Step<ProducerIdentity> {
+        let Some(next) = fresh.map(first_of) else {
+            return Step::refused(TransactionError::NeedsProducerId);
+        };
+        transaction.previous_producer = Some(transaction.producer);
+        transaction.set_identity(next);
+        self.write(id, transaction, Ok(next))
     }
 
     /// Writes the decision down. Whoever wrote in the transaction and comes late is fenced by its markers,
@@ -162,7 +164,10 @@ impl Transactions {
                 transaction.next_producer = Some(producer);
                 next = first_of(producer);
             }
-            self.remember(id, None);
+            transaction.last_epoch = Some(present.epoch);
+        }
+        if transaction.state != TransactionState::Ongoing {
+            transaction.started_at = Some(now);
         }
         transaction.state = match request.end {
             TransactionEnd::Commit => TransactionState::PrepareCommit,
@@ -170,21 +175,23 @@ impl Transactions {
         };
         transaction.protocol = request.protocol;
         transaction.updated_at = now;
-        transaction.started_at = transaction.started_at.or(Some(now));
         self.write(id, transaction, Ok(next))
     }
 
-    /// Aborts a transaction that its producer has not ended, and fences the producer.
+    /// Aborts a transaction that its producer has not ended, and bumps the epoch. A producer with `last_epoch` may
+    /// continue through `InitProducerId`; every other one is fenced.
     pub(super) fn fence<T>(
         &mut self,
         now: Timestamp,
         id: &TransactionalId,
+        last_epoch: Option<ProducerEpoch>,
         reply: Result<T, TransactionError>,
     ) -> Step<T> {
         let Some(mut transaction) = self.known.get(id).cloned() else {
             return Step::reply(reply);
         };
         transaction.set_identity(transaction.identity().next());
+        transaction.last_epoch = last_epoch;
         transaction.state = TransactionState::PrepareAbort;
         transaction.updated_at = now;
         self.write(id, transaction, reply)
@@ -228,11 +235,11 @@ impl Transactions {
             && let Some((at, id)) = self.timeouts.first().cloned()
             && at <= now
         {
-            let is_ongoing =
-                |transaction: &Transaction| transaction.state == TransactionState::Ongoing;
-            steps.push(match self.known.get(&id).is_some_and(is_ongoing) {
-                true => self.fence(now, &id, Ok(())),
-                false => self.forget(id),
+            steps.push(match self.known.get(&id) {
+                Some(known) if known.state == TransactionState::Ongoing => {
+                    self.fence(now, &id, Some(known.epoch), Ok(()))
+                }
+                _ => self.forget(id),
             });
         }
         steps

@@ -44,6 +44,15 @@ pub enum TransactionError {
         /// The transactional id.
         id: TransactionalId,
     },
+    /// An `EndTxn` request that may be a delayed duplicate from an earlier transaction.
+    #[error(
+        "the request to end the transaction of '{id}' arrived on an older connection than the \
+         producer now uses, and may belong to an earlier transaction; retry it"
+    )]
+    StaleConnection {
+        /// The transactional id.
+        id: TransactionalId,
+    },
     /// Nothing that could be ended so.
     #[error("the transaction of '{id}' is {}, so it cannot be committed or aborted now", state.as_str())]
     InvalidState {
@@ -76,7 +85,9 @@ impl TransactionError {
             Self::InvalidTimeout { .. } => KafkaError::InvalidTransactionTimeout,
             Self::OtherProducer { .. } => KafkaError::InvalidProducerIdMapping,
             Self::Fenced { .. } => KafkaError::ProducerFenced,
-            Self::Ending { .. } => KafkaError::ConcurrentTransactions,
+            Self::Ending { .. } | Self::StaleConnection { .. } => {
+                KafkaError::ConcurrentTransactions
+            }
             Self::InvalidState { .. } => KafkaError::InvalidTxnState,
             Self::AbortedBefore { .. } | Self::NotInTransaction { .. } => {
                 KafkaError::TransactionAbortable

@@ -56,6 +56,9 @@ pub struct Transaction {
     pub producer: ProducerId,
     /// The latest epoch; while markers are written, theirs.
     pub epoch: ProducerEpoch,
+    /// The epoch that the current producer held before the latest bump. `InitProducerId` still accepts it, because
+    /// the producer may not know of the bump (KIP-360, KIP-588). `None` after another producer has taken over.
+    pub last_epoch: Option<ProducerEpoch>,
     /// The id before, whose epochs were used up.
     pub previous_producer: Option<ProducerId>,
     /// The id to go on with once the markers are written.
@@ -86,6 +89,13 @@ impl Transaction {
     /// Whether the holder was told to go on as this one, which waits for the markers.
     pub(super) fn continues_as(&self, identity: ProducerIdentity) -> bool {
         self.next_producer == Some(identity.producer)
+    }
+
+    /// Whether the latest transaction ended after its timeout.
+    pub(super) fn has_timed_out(&self) -> bool {
+        let duration_ms = |since: Timestamp| self.updated_at.0.saturating_sub(since.0);
+        self.started_at
+            .is_some_and(|since| duration_ms(since) >= i64::from(self.timeout_ms))
     }
 
     pub(super) const fn set_identity(&mut self, identity: ProducerIdentity) {

@@ -261,6 +261,82 @@ fn a_transaction_that_takes_too_long_is_aborted() {
     }
 }
 
+/// Begins a transaction of `producer`, and lets the coordinator abort it.
+fn time_out(world: &mut World, producer: ProducerIdentity, protocol: Protocol) {
+    world.add(producer, 0, protocol).unwrap();
+    world.now += i64::from(TIMEOUT_MS);
+    world.tick();
+    world.mark();
+}
+
+fn is_fenced<T>(result: &Result<T, TransactionError>) -> bool {
+    matches!(result, Err(TransactionError::Fenced { .. }))
+}
+
+#[test]
+fn a_producer_recovers_from_a_timeout_even_after_a_coordinator_failover() {
+    for protocol in [V1, V2] {
+        let mut world = World::new();
+        let producer = world.initialize(None).unwrap();
+        time_out(&mut world, producer, protocol);
+        world.transactions = world.replayed();
+        let next = with_epoch(producer, 1);
+        assert_eq!(world.initialize(Some(producer)), Ok(next));
+        assert_eq!(world.state(), TransactionState::Empty);
+        world.transactions = world.replayed();
+        assert_eq!(world.initialize(Some(producer)), Ok(next), "a retry");
+        world.add(next, 0, protocol).unwrap();
+        // A delayed retry must not abort the transaction that has begun since.
+        assert!(is_fenced(&world.initialize(Some(producer))));
+        assert_eq!(world.state(), TransactionState::Ongoing);
+    }
+}
+
+#[test]
+fn a_timed_out_producer_stays_fenced_once_another_has_taken_over() {
+    let mut world = World::new();
+    let zombie = world.initialize(None).unwrap();
+    time_out(&mut world, zombie, V1);
+    assert_eq!(world.initialize(None), Ok(with_epoch(zombie, 2)));
+    for epoch in [0, 1] {
+        assert!(is_fenced(
+            &world.initialize(Some(with_epoch(zombie, epoch)))
+        ));
+    }
+}
+
+#[test]
+fn a_producer_that_missed_the_end_txn_response_can_initialize_with_its_old_epoch() {
+    for end in [Commit, Abort] {
+        let mut world = World::new();
+        let producer = world.initialize(None).unwrap();
+        world.add(producer, 0, V2).unwrap();
+        let next = world.end(producer, end, V2).unwrap();
+        world.mark();
+        assert_eq!(world.initialize(Some(producer)), Ok(next));
+    }
+}
+
+#[test]
+fn end_txn_with_the_previous_epoch_is_fenced_unless_it_can_be_a_retry() {
+    for end in [Commit, Abort] {
+        let mut world = World::new();
+        let zombie = world.initialize(None).unwrap();
+        let producer = world.initialize(None).unwrap();
+        assert!(is_fenced(&world.end(zombie, end, V2)));
+        world.add(producer, 0, V2).unwrap();
+        assert!(is_fenced(&world.end(zombie, end, V2)));
+        world.end(producer, end, V2).unwrap();
+        world.mark();
+        let opposite = if end == Commit { Abort } else { Commit };
+        let rejected = world.end(producer, opposite, V2);
+        assert!(matches!(
+            rejected,
+            Err(TransactionError::InvalidState { .. })
+        ));
+    }
+}
+
 #[test]
 fn a_producer_goes_on_after_an_error_and_may_ask_twice() {
     let mut world = World::new();
@@ -317,6 +393,19 @@ fn another_producer_id_follows_when_the_epochs_are_used_up() {
     world.mark();
     assert!(world.end(me, Abort, V2).is_err());
     assert_eq!(world.initialize(None).unwrap().producer, ProducerId(2));
+
+    // A timeout spends it too, and the producer continues with a new id by either request.
+    for aborts in [true, false] {
+        let (mut world, me) = at_last_epoch();
+        time_out(&mut world, me, V2);
+        let mut recover = || match aborts {
+            true => world.end(me, Abort, V2),
+            false => world.initialize(Some(me)),
+        };
+        let next = recover().unwrap();
+        assert_eq!((next.producer, next.epoch.0), (ProducerId(2), 0));
+        assert_eq!(recover(), Ok(next), "a retry");
+    }
 
     // So has the same producer, when it goes on after an error.
     let (mut world, me) = at_last_epoch();

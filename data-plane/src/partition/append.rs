@@ -2,7 +2,7 @@
 
 use tokio::time::Instant;
 use trimaran_commit_log::{AppendError, Appended as Written};
-use trimaran_records::{RecordBatch, TimestampType};
+use trimaran_records::{BatchProducer, RecordBatch, TimestampType};
 use trimaran_replication::leader::{Action, Appended, Outcome, WaiterId};
 use trimaran_types::replica::{AppendResponse, RequiredAcks};
 use trimaran_types::{KafkaError, LeaderEpoch, MonotonicTime, Timestamp};
@@ -27,11 +27,32 @@ impl Size {
     }
 }
 
+/// The producer of the first transactional batch in a request.
+fn transactional_producer(request: &AppendRequest) -> Option<BatchProducer> {
+    let mut headers = request.batches.iter().map(RecordBatch::header);
+    let header = headers.find(|header| header.attributes.is_transactional())?;
+    header.producer
+}
+
 impl Owner {
     /// Writes what need not be held back; see [`Owner::append_now`].
     pub(super) fn append(&mut self, requests: Vec<AppendRequest>) {
+        self.record_first_sequences(&requests);
         let requests = self.hold_back(requests);
         self.append_now(requests);
+    }
+
+    /// Runs before any check, because every reason to reject a first batch lets the second one overtake it.
+    fn record_first_sequences(&mut self, requests: &[AppendRequest]) {
+        if !matches!(self.role, Role::Leader(_)) {
+            return;
+        }
+        for producer in requests.iter().filter_map(transactional_producer) {
+            match self.log.producer(producer.id) {
+                Some(_) => self.first_sequences.remove(producer.id),
+                None => self.first_sequences.record(producer, self.now()),
+            }
+        }
     }
 
     /// Writes the requests' batches behind each other and begins to wait for what they asked for.
@@ -233,7 +254,7 @@ impl Owner {
         requests: Vec<AppendRequest>,
         now: Timestamp,
     ) -> Vec<AppendRequest> {
-        let requests = self.refuse_unchecked(requests);
+        let requests = self.reject_unverified(requests);
         let groups: Vec<&[RecordBatch]> = requests.iter().map(|it| &*it.batches).collect();
         let refusals = self.log.producer_refusals(&groups, now);
         let mut rest = Vec::with_capacity(requests.len());
@@ -249,33 +270,42 @@ impl Owner {
         rest
     }
 
-    /// Refuses what begins a transaction here before its coordinator was asked: it may have ended, and nobody
-    /// would ever end what comes after (KIP-890).
-    fn refuse_unchecked(&self, requests: Vec<AppendRequest>) -> Vec<AppendRequest> {
+    /// Rejects the requests that may not begin a transaction in this partition, and returns the others.
+    fn reject_unverified(&self, requests: Vec<AppendRequest>) -> Vec<AppendRequest> {
         let mut rest = Vec::with_capacity(requests.len());
         for request in requests {
-            match self.unchecked(&request) {
-                None => rest.push(request),
-                Some(mark) => {
-                    let partition = self.name.clone();
-                    let refusal = PartitionError::UncheckedTransaction { partition, mark };
-                    let _ = request.reply.send(Err(refusal));
-                }
+            match self.check_transaction_start(&request) {
+                Ok(()) => rest.push(request),
+                Err(error) => drop(request.reply.send(Err(error))),
             }
         }
         rest
     }
 
-    fn unchecked(&self, request: &AppendRequest) -> Option<ProducerMark> {
-        let mut headers = request.batches.iter().map(RecordBatch::header);
-        let header = headers.find(|header| header.attributes.is_transactional())?;
-        let producer = header.producer?;
+    /// The first batch of a transaction needs its coordinator's verification: the transaction may have ended, and no
+    /// marker would ever follow the batch (KIP-890).
+    fn check_transaction_start(&self, request: &AppendRequest) -> Result<(), PartitionError> {
+        let Some(producer) = transactional_producer(request) else {
+            return Ok(());
+        };
         let known = self.log.producer(producer.id);
-        let is_open = known
-            .as_ref()
-            .is_some_and(|it| it.transaction_first.is_some() && it.epoch == producer.epoch);
+        if let Some(known) = &known {
+            let is_open = known.transaction_first.is_some() && known.epoch == producer.epoch;
+            // The log itself rejects an old epoch.
+            if is_open || producer.epoch < known.epoch {
+                return Ok(());
+            }
+        }
         let mark = ProducerMark::of(known.as_ref());
-        (!is_open && request.author != Author::CheckedClient(mark)).then_some(mark)
+        if request.author != Author::CheckedClient(mark) {
+            let partition = self.name.clone();
+            return Err(PartitionError::UncheckedTransaction { partition, mark });
+        }
+        if known.is_none() && self.first_sequences.overtakes(producer) {
+            let error = KafkaError::OutOfOrderSequenceNumber;
+            return Err(append_refused(&self.name, error, Outcome::NothingWritten));
+        }
+        Ok(())
     }
 
     /// The log wrote nothing of it.

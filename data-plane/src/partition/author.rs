@@ -32,4 +32,10 @@ impl ProducerMark {
     pub(super) fn of(known: Option<&SnapshotProducer>) -> Self {
         Self(known.map(|known| (known.epoch, known.last_timestamp)))
     }
+
+    /// Whether the log had a batch or a marker of the producer.
+    #[must_use]
+    pub const fn is_known_producer(self) -> bool {
+        self.0.is_some()
+    }
 }

@@ -124,7 +124,6 @@ impl PartitionHandle {
             ],
             codecs: start.broker.codecs.clone(),
         }));
-        // Boxed: the task's future would hold it twice.
         let owner = Box::new(Owner {
             inbox: Inbox(mailbox),
             id: start.id,
@@ -153,6 +152,7 @@ impl PartitionHandle {
             deletions: Vec::new(),
             reported_stall: super::reported_stall::ReportedStall::default(),
             write_noted: None,
+            first_sequences: super::first_sequences::FirstSequences::default(),
             dir: start.dir,
             _end: AlarmAtEnd(Arc::clone(&start.broker.alarms)),
             broker: start.broker,

@@ -22,6 +22,7 @@ mod epoch_end;
 mod error;
 mod event;
 mod fetch;
+mod first_sequences;
 mod flush;
 mod follow;
 mod free_space;

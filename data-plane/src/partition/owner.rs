@@ -19,6 +19,7 @@ use super::delete_records::Deletion;
 use super::durable_start::DurableStart;
 use super::error::{PartitionError, append_refused};
 use super::event::{AppendRequest, Closing, Event, FollowerNext};
+use super::first_sequences::FirstSequences;
 use super::flush::Flushing;
 use super::held::Held;
 use super::mailbox::Inbox;
@@ -98,6 +99,7 @@ pub(super) struct Owner {
     pub(super) reported_stall: ReportedStall,
     /// When it was last said that clients write here.
     pub(super) write_noted: Option<MonotonicTime>,
+    pub(super) first_sequences: FirstSequences,
     /// Shared by all replicas of the log's directory.
     pub(super) dir: Arc<DirParts>,
     /// Shared by all replicas of the broker.
@@ -107,7 +109,8 @@ pub(super) struct Owner {
 }
 
 impl Owner {
-    /// Runs until there is nothing to do, the replica is closed or every handle is gone.
+    /// Runs until there is nothing to do, the replica is closed or every handle is gone. The owner is boxed, because the
+    /// task's future would otherwise hold it twice.
     pub(super) async fn run(mut self: Box<Self>) {
         let mut events = Vec::new();
         let closing = loop {

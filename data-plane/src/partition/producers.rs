@@ -1,20 +1,22 @@
-//! What a leader's log knows of the producers that write to it.
+//! What a replica's log knows of the producers that write to it.
 
 use tokio::sync::oneshot;
 use trimaran_commit_log::SnapshotProducer;
 use trimaran_types::KafkaError;
 
-use super::PartitionHandle;
 use super::error::{PartitionError, not_serving};
 use super::event::Event;
+use super::{PartitionHandle, PartitionRole};
 
 impl PartitionHandle {
     /// What the log knows of the producers that write to it.
     ///
     /// # Errors
-    /// This broker does not lead.
+    /// The replica has failed or was closed.
     pub async fn producers(&self) -> Result<Vec<SnapshotProducer>, PartitionError> {
-        self.leading()?;
+        if self.status().role == PartitionRole::Failed {
+            return Err(not_serving(self.name(), KafkaError::KafkaStorageError));
+        }
         let (reply, answer) = oneshot::channel();
         self.send(Event::AllProducers(reply)).await;
         let ended = |_| not_serving(self.name(), KafkaError::NotLeaderOrFollower);

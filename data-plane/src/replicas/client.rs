@@ -79,10 +79,10 @@ impl Replicas {
         appended.await
     }
 
-    /// What the log of a partition that this broker leads knows of its producers.
+    /// The producers in this broker's replica of a partition, whether it leads or follows.
     ///
     /// # Errors
-    /// `NOT_LEADER_OR_FOLLOWER`.
+    /// This broker has no replica of it, or the replica has failed.
     pub async fn producers(
         &self,
         partition: TopicIdPartition,

@@ -41,6 +41,7 @@ mod slow_disk;
 mod stale_leader;
 mod stored_data;
 mod topic_settings;
+mod transaction_coordinator;
 mod transactions;
 mod two_clusters;
 mod unclean_election;

@@ -28,9 +28,6 @@ async fn add_group(
     sender: ProducerIdentity,
     group: &str,
 ) -> Result<(), KafkaError> {
-    if group.is_empty() {
-        return Err(KafkaError::InvalidGroupId);
-    }
     let groups = context.service.groups();
     // The first offsets of all make the topic.
     let found = groups.find(group).await;

@@ -3,12 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use trimaran_coordinator::{ProducerIdentity, Protocol};
+use trimaran_coordinator::ProducerIdentity;
 use trimaran_types::{KafkaError, TopicPartition};
 
-use super::{as_known_before, coordinator, read_identity};
+use super::{as_known_before, connection_id, coordinator, read_identity};
+use crate::coordination::kept_in;
 use crate::kafka::groups::partition;
-use crate::kafka::{Answer, Context, Malformed, Reader, Request, Writer};
+use crate::kafka::{Answer, Context, Malformed, Reader, Request, Writer, code};
 use crate::transactions::patiently;
 
 /// Topics with numbers of partitions.
@@ -23,31 +24,29 @@ fn read(body: &mut Reader, _: i16) -> Result<(String, ProducerIdentity, Topics),
 pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
     let (id, sender, topics) = request.read(read)?;
     let image = context.service.image();
-    let find =
-        |topic: &str, number| partition(topic, number).filter(|it| image.id_of(it).is_some());
-    let all = || {
-        topics.iter().flat_map(|(topic, numbers)| {
-            let places = numbers.iter().map(|number| find(topic, *number));
-            places.collect::<Vec<_>>()
-        })
+    let resolve = |topic: &str, index: i32| match kept_in(topic) {
+        // Only coordinators write to internal topics.
+        Some(_) => Err(KafkaError::TopicAuthorizationFailed),
+        None => partition(topic, index)
+            .filter(|partition| image.id_of(partition).is_some())
+            .ok_or(KafkaError::UnknownTopicOrPartition),
     };
-    let known: Option<BTreeSet<TopicPartition>> = all().collect();
-    let added = match known {
-        Some(partitions) => add(context, &id, sender, partitions).await,
-        // Where one is unknown, none is added.
-        None => Err(KafkaError::OperationNotAttempted),
+    let partitions = topics
+        .iter()
+        .flat_map(|(topic, indexes)| indexes.iter().map(|index| resolve(topic, *index)));
+    let partitions: Result<_, _> = partitions.collect();
+    let added = match partitions {
+        Ok(partitions) => add(context, &id, sender, partitions).await,
+        // One invalid partition fails all of them.
+        Err(_) => Err(KafkaError::OperationNotAttempted),
     };
     let added = added.map_err(|error| as_known_before(error, request.version >= 2));
     reply.i32(0);
-    reply.structs(&topics, |reply, (topic, numbers)| {
+    reply.structs(&topics, |reply, (topic, indexes)| {
         reply.string(topic);
-        reply.structs(numbers, |reply, number| {
-            let result = match (find(topic, *number), &added) {
-                (None, _) => Err(KafkaError::UnknownTopicOrPartition),
-                (Some(_), added) => *added,
-            };
-            reply.i32(*number);
-            reply.i16(result.err().map_or(0, KafkaError::code));
+        reply.structs(indexes, |reply, index| {
+            reply.i32(*index);
+            reply.i16(code(&resolve(topic, *index).and(added)));
         });
     });
     reply.tags();
@@ -62,9 +61,10 @@ pub(super) async fn add(
     partitions: BTreeSet<TopicPartition>,
 ) -> Result<(), KafkaError> {
     let (id, handle) = coordinator(context, id)?;
+    let connection = connection_id(context);
     let added = patiently(|| {
         let (id, partitions) = (id.clone(), partitions.clone());
-        handle.call(move |shard| shard.add_partitions(&id, sender, partitions, Protocol(1)))
+        handle.call(move |shard| shard.add_partitions_from(connection, &id, sender, partitions))
     });
     added.await.map_err(|error| error.for_producers())
 }

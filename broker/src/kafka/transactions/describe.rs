@@ -19,10 +19,10 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
         reply.string(known.map_or("", |known| known.state.as_str()));
         let timeout = known.map_or(0, |known| known.timeout_ms);
         reply.i32(i32::try_from(timeout).unwrap_or(i32::MAX));
-        let started_at = known.and_then(|known| known.started_at);
-        reply.i64(started_at.map_or(-1, |at| at.0));
-        reply.i64(known.map_or(-1, |known| known.producer.0));
-        reply.i16(known.map_or(-1, |known| known.epoch.0));
+        // With an error, the fields have the defaults of Kafka's schema.
+        reply.i64(known.map_or(0, |known| known.started_at.map_or(-1, |at| at.0)));
+        reply.i64(known.map_or(0, |known| known.producer.0));
+        reply.i16(known.map_or(0, |known| known.epoch.0));
         let partitions: Vec<&TopicPartition> =
             known.into_iter().flat_map(|it| &it.partitions).collect();
         let topics: Vec<_> = partitions

@@ -1,9 +1,9 @@
-//! `DescribeProducers` (61): who writes to partitions that this broker leads, and whose transaction is open
-//! there.
+//! `DescribeProducers` (61): the producers and open transactions that this broker's replicas know. Followers
+//! serve it too, so that `kafka-transactions find-hanging` can compare replicas.
 
 use futures_util::future::join_all;
 use trimaran_commit_log::SnapshotProducer;
-use trimaran_types::KafkaError;
+use trimaran_types::{KafkaError, TopicName};
 
 use crate::kafka::groups::partition;
 use crate::kafka::{Answer, Context, Reader, Refused, Request, Writer, told};
@@ -49,6 +49,8 @@ async fn find(
     topic: &str,
     number: i32,
 ) -> Result<Vec<SnapshotProducer>, Refused> {
+    TopicName::new(topic)
+        .map_err(|error| Refused::new(KafkaError::InvalidTopicException, error.to_string()))?;
     let image = context.service.image();
     let id = partition(topic, number).and_then(|place| image.id_of(&place));
     let id = id.ok_or_else(|| {

@@ -5,7 +5,7 @@ use trimaran_coordinator::{EndTransaction, ProducerIdentity, Protocol};
 use trimaran_records::TransactionEnd;
 use trimaran_types::KafkaError;
 
-use super::{as_known_before, coordinator, read_identity, with_producer_id};
+use super::{as_known_before, connection_id, coordinator, read_identity, with_producer_id};
 use crate::kafka::{Answer, Context, Request, Writer, code};
 
 /// The first version whose senders go on in a new epoch (KIP-890).
@@ -47,8 +47,9 @@ async fn end(
             false => Protocol(1),
         },
     };
+    let connection = connection_id(context);
     with_producer_id(context, &handle, move |shard, fresh| {
-        shard.end(&request, fresh)
+        shard.end(connection, &request, fresh)
     })
     .await
 }

@@ -1,5 +1,7 @@
 //! `ListTransactions` (66): the transactional ids that this broker coordinates. Tools ask every broker.
 
+use std::collections::BTreeSet;
+
 use futures_util::future::join_all;
 use trimaran_coordinator::{Pattern, Transaction, TransactionState, TransactionalId};
 use trimaran_types::{KafkaError, ProducerId};
@@ -45,19 +47,11 @@ impl Wanted {
 
     fn includes(&self, id: &TransactionalId, transaction: &Transaction) -> bool {
         let state = transaction.state.as_str();
-        let has_lasted = || {
-            let since = transaction.started_at?;
-            let is_open = matches!(
-                transaction.state,
-                TransactionState::Ongoing
-                    | TransactionState::PrepareCommit
-                    | TransactionState::PrepareAbort
-            );
-            Some(is_open && wall_clock::now().0 - since.0 > self.duration_ms)
-        };
+        // As in Kafka, the filter ignores the state, and an id without a transaction has the start time -1.
+        let started_at = transaction.started_at.map_or(-1, |at| at.0);
         (self.states.is_empty() || self.states.iter().any(|it| it == state))
             && (self.producers.is_empty() || self.producers.contains(&transaction.producer.0))
-            && (self.duration_ms < 0 || has_lasted().unwrap_or(false))
+            && (self.duration_ms < 0 || wall_clock::now().0 - started_at > self.duration_ms)
             && (self.pattern.as_ref()).is_none_or(|pattern| pattern.matches(id.as_str()))
     }
 }
@@ -72,12 +66,10 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     };
     let is_state = |name: &&String| TransactionState::ALL.iter().any(|it| it.as_str() == *name);
     let states = wanted.iter().flat_map(|wanted| &wanted.states);
-    let unknown = states.filter(|name| !is_state(name));
+    let unknown: BTreeSet<_> = states.filter(|name| !is_state(name)).collect();
     reply.i32(0);
     reply.i16(code(&found));
-    reply.array(unknown.collect::<Vec<_>>(), |reply, name| {
-        reply.string(name)
-    });
+    reply.array(unknown, |reply, name| reply.string(name));
     let found = found.unwrap_or_default();
     reply.structs(&found, |reply, (id, producer, state)| {
         reply.string(id.as_str());

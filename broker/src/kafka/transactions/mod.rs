@@ -10,17 +10,20 @@ pub(super) mod describe;
 pub(super) mod describe_producers;
 pub(super) mod end;
 pub(super) mod list;
+pub(super) mod produce;
 pub(super) mod write_markers;
 
 #[cfg(test)]
 mod transactions_test;
+
+use std::time::Instant;
 
 use trimaran_coordinator::{ProducerIdentity, TransactionalId};
 use trimaran_types::{KafkaError, ProducerEpoch, ProducerId};
 
 use crate::coordination::{CoordinationError, Handle};
 use crate::kafka::{Context, Malformed, Reader};
-use crate::transactions::{TransactionShard, patiently};
+use crate::transactions::{ConnectionId, TransactionShard, patiently};
 
 type CoordinatorHandle = Handle<TransactionShard>;
 
@@ -32,6 +35,11 @@ pub(super) fn coordinator(
     let known = TransactionalId::new(id).map_err(|_| KafkaError::InvalidRequest)?;
     let handle = context.service.transactions().here(id);
     Ok((known, handle.ok_or(KafkaError::NotCoordinator)?))
+}
+
+/// The connection on which the request arrived.
+fn connection_id(context: &Context) -> ConnectionId {
+    ConnectionId(context.peer.accepted_at().unwrap_or_else(Instant::now))
 }
 
 /// Who a producer says it is.

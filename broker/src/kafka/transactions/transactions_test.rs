@@ -154,6 +154,44 @@ async fn who_was_fenced_is_told_so_in_the_words_of_its_version() {
     assert_eq!((told.error_code, told.producer_id.0), (timeout, -1));
 }
 
+#[tokio::test]
+async fn end_txn_on_an_older_connection_must_be_repeated_from_the_second_transaction_on() {
+    let mut old = Client::of(TestBroker::coordinating()).await;
+    let mut new = old.another().await;
+    let (_, producer) = initialize(&mut old, 4, "tx").await;
+    assert_eq!(add(&mut new, 3, "tx", producer, 0).await, 0);
+    assert_eq!(end(&mut old, 3, "tx", producer, true).await.0, 0);
+    let retriable = KafkaError::ConcurrentTransactions.code();
+    for commits in [true, false] {
+        assert_eq!(add(&mut new, 3, "tx", producer, 0).await, 0);
+        assert_eq!(end(&mut old, 3, "tx", producer, commits).await.0, retriable);
+        assert_eq!(end(&mut old, 3, "tx", producer, commits).await.0, 0);
+    }
+    // A connection that the transaction has used needs no retry.
+    assert_eq!(add(&mut new, 3, "tx", producer, 0).await, 0);
+    assert_eq!(add(&mut old, 3, "tx", producer, 1).await, 0);
+    assert_eq!(end(&mut old, 3, "tx", producer, true).await.0, 0);
+    // Neither does a request whose epoch identifies its transaction.
+    assert_eq!(add(&mut new, 3, "tx", producer, 0).await, 0);
+    assert_eq!(end(&mut old, 5, "tx", producer, true).await.0, 0);
+}
+
+#[tokio::test]
+async fn end_txn_on_a_connection_from_before_the_coordinator_loaded_must_be_repeated() {
+    let mut client = Client::of(TestBroker::coordinating()).await;
+    let (_, producer) = initialize(&mut client, 4, "tx").await;
+    assert_eq!(add(&mut client, 3, "tx", producer, 0).await, 0);
+    // The broker loses the leadership and regains it.
+    let image = client.broker.images.send_replace(std::sync::Arc::default());
+    let coordinators = client.broker.app.service().unwrap().transactions();
+    assert!(coordinators.all_here().is_empty());
+    client.broker.images.send_replace(image);
+
+    let retriable = KafkaError::ConcurrentTransactions.code();
+    assert_eq!(end(&mut client, 3, "tx", producer, true).await.0, retriable);
+    assert_eq!(end(&mut client, 3, "tx", producer, true).await.0, 0);
+}
+
 async fn committed(client: &mut Client, stable_only: bool) -> (i64, i16) {
     let topic = OffsetFetchRequestTopics::default()
         .with_name(t())

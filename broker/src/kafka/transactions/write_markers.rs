@@ -1,9 +1,12 @@
 //! `WriteTxnMarkers` (27): ends a producer's transaction in partitions that this broker leads. Brokers do it in
 //! their own way here; operators do it to one that hangs (`kafka-transactions abort`).
 
+use std::collections::BTreeMap;
+
 use futures_util::future::join_all;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_coordinator::ProducerIdentity;
+use trimaran_data_plane::partition::PartitionError;
 use trimaran_records::{EndMarker, RecordBatch, TransactionEnd};
 use trimaran_types::KafkaError;
 
@@ -45,16 +48,26 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
         })
     });
     let mut written = join_all(all).await.into_iter();
-    reply.structs(&markers, |reply, marker| {
-        reply.i64(marker.writer.producer.0);
-        reply.structs(&marker.topics, |reply, (topic, numbers)| {
+    // The response has one entry for each producer, however many markers the request has for it.
+    let mut errors: BTreeMap<i64, BTreeMap<&str, BTreeMap<i32, i16>>> = BTreeMap::new();
+    for marker in &markers {
+        for (topic, indexes) in &marker.topics {
+            for (index, result) in indexes.iter().zip(written.by_ref()) {
+                let topics = errors.entry(marker.writer.producer.0).or_default();
+                topics
+                    .entry(topic)
+                    .or_default()
+                    .insert(*index, code(&result));
+            }
+        }
+    }
+    reply.structs(&errors, |reply, (producer, topics)| {
+        reply.i64(*producer);
+        reply.structs(topics, |reply, (topic, partitions)| {
             reply.string(topic);
-            reply.structs(numbers, |reply, number| {
-                let written = written
-                    .next()
-                    .unwrap_or(Err(KafkaError::UnknownServerError));
-                reply.i32(*number);
-                reply.i16(code(&written));
+            reply.structs(partitions, |reply, (index, error)| {
+                reply.i32(*index);
+                reply.i16(*error);
             });
         });
     });
@@ -71,11 +84,14 @@ async fn write(
     let image = context.service.image();
     let id = partition(topic, number).and_then(|place| image.id_of(&place));
     let id = id.ok_or(KafkaError::UnknownTopicOrPartition)?;
+    let broker = context.service.broker_id();
+    let is_replica = (image.partition(id)).is_some_and(|state| state.replicas.contains(&broker));
     let local = context.service.router().local();
     let timeout = context.service.request_timeout();
     let batches = vec![marker.clone()];
     let appended = local.append(id, batches, RequiredAcks::All, timeout).await;
-    appended
-        .map(drop)
-        .map_err(|error| for_kafka_clients(&error))
+    appended.map(drop).map_err(|error| match error {
+        PartitionError::NoReplica { .. } if !is_replica => KafkaError::UnknownTopicOrPartition,
+        error => for_kafka_clients(&error),
+    })
 }

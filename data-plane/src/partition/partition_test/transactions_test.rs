@@ -93,6 +93,36 @@ async fn the_first_records_of_a_transaction_are_taken_once_it_was_checked() {
 }
 
 #[tokio::test]
+async fn the_second_batch_of_a_transaction_cannot_overtake_the_rejected_first_one() {
+    let fixture = fixture();
+    fixture.lead(&[OWN], 0, 1).await;
+    // Producer 1 fails the verification, and the request of producer 2 times out before it.
+    let mark = fixture.unchecked(Author::Client, sent(1, 0)).await;
+    let (batches, timeout) = (vec![sent(2, 0)], std::time::Duration::ZERO);
+    let (turn, acks) = (Turn::default(), RequiredAcks::All);
+    let expired = (fixture.handle).append_in_turn(turn, Author::Client, batches, acks, timeout);
+    assert_eq!(
+        expired.await.unwrap_err().kafka_error(),
+        KafkaError::RequestTimedOut
+    );
+    let verified = Author::CheckedClient(mark);
+    for producer in [1, 2] {
+        let second = fixture.write(verified, sent(producer, 1)).await;
+        assert_eq!(
+            second.unwrap_err().kafka_error(),
+            KafkaError::OutOfOrderSequenceNumber
+        );
+        fixture.write(verified, sent(producer, 0)).await.unwrap();
+        fixture
+            .write(Author::Client, sent(producer, 1))
+            .await
+            .unwrap();
+    }
+    // Retention may have deleted the earlier batches of a producer, so it can start anywhere.
+    fixture.write(verified, sent(3, 57)).await.unwrap();
+}
+
+#[tokio::test]
 async fn a_coordinator_writes_only_to_the_log_that_it_knows() {
     let fixture = fixture();
     fixture.lead(&[OWN], 4, 1).await;
