@@ -123,6 +123,7 @@ const fn error_code_of(error: KafkaError) -> u32 {
         | E::InvalidConfig
         | E::InvalidRequest
         | E::PolicyViolation
+        | E::TopicDeletionDisabled
         | E::InvalidRecord
         | E::InvalidRegistration
         | E::OffsetMetadataTooLarge
@@ -132,6 +133,8 @@ const fn error_code_of(error: KafkaError) -> u32 {
         | E::InvalidRegularExpression
         | E::UnsupportedVersion
         | E::UnsupportedEndpointType
+        | E::MismatchedEndpointType
+        | E::FetchSessionTopicIdError
         | E::SecurityDisabled
         | E::InvalidTransactionTimeout
         | E::IllegalSaslState
@@ -153,6 +156,7 @@ const fn error_code_of(error: KafkaError) -> u32 {
         E::ThrottlingQuotaExceeded => 42901,
         E::LeaderNotAvailable
         | E::NotLeaderOrFollower
+        | E::ReplicaNotAvailable
         | E::BrokerNotAvailable
         | E::NotController
         | E::CoordinatorLoadInProgress

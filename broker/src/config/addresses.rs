@@ -2,6 +2,7 @@
 //! a host exists is found out when it is used.
 
 use trimaran_config::{Address, ConfigError, InvalidAddress, Settings};
+use trimaran_listener::{AllowedHost, AllowedOrigin};
 
 const CLIENT: &str = "listeners.client";
 const CLIENT_PORT: u16 = 8082;
@@ -10,6 +11,8 @@ const INTER_NODE_PORT: u16 = 8083;
 const KAFKA: &str = "listeners.kafka";
 const KAFKA_PORT: u16 = 9092;
 const CONTROLLER_PORT: u16 = 9093;
+/// Kafka's default, which leaves the number of connections to the limit on open files.
+const CONNECTIONS_MAX: usize = 2_147_483_647;
 
 /// The listeners of a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,6 +37,10 @@ pub struct ListenersConfig {
     pub connections_max: usize,
     /// `allow_insecure`: listen beyond loopback although nothing is encrypted or authenticated.
     pub allow_insecure: bool,
+    /// `http.allowed.origins`: the origins whose web pages may use the client listener; default none.
+    pub allowed_origins: Vec<AllowedOrigin>,
+    /// `http.allowed.hosts`: further host names under which browsers may reach the HTTP listeners.
+    pub allowed_hosts: Vec<AllowedHost>,
 }
 
 impl ListenersConfig {
@@ -46,7 +53,9 @@ impl ListenersConfig {
         let kafka: Option<String> = settings.optional(KAFKA)?;
         let is_kafka_set = kafka.is_some();
         let kafka = kafka
-            .map(|_| listening(KAFKA, "", KAFKA_PORT))
+            .map(|text| {
+                Address::to_listen(&text, KAFKA_PORT).map_err(|error| refused(KAFKA, &text, &error))
+            })
             .transpose()?;
         let beside = |default: &str, port| match &kafka {
             Some(kafka) if !is_local(kafka) => kafka.with_port(port).to_string(),
@@ -58,15 +67,17 @@ impl ListenersConfig {
         let advertised = |key, port| {
             let text: Option<String> = settings.optional(key)?;
             let read = text.map(|text| {
-                Address::to_reach(&text, port).map_err(|error| refused(key, &text, &error))
+                Address::to_advertise(&text, port).map_err(|error| refused(key, &text, &error))
             });
             read.transpose()
         };
-        let kafka = kafka.unwrap_or_else(|| match client.port() {
-            // Whoever has a free port drawn for REST wants one here, too.
+        let kafka_default = match client.port() {
+            // An ephemeral port for REST implies an ephemeral port for Kafka's protocol.
             0 => client.clone(),
             _ => client.with_port(KAFKA_PORT),
-        });
+        };
+        settings.record_default(KAFKA, &kafka_default);
+        let kafka = kafka.unwrap_or(kafka_default);
         let advertised_client = advertised("advertised.listeners.client", client.port())?;
         let advertised_kafka = match advertised("advertised.listeners.kafka", kafka.port())? {
             None if !is_kafka_set => {
@@ -87,8 +98,10 @@ impl ListenersConfig {
             inter_node,
             kafka,
             is_kafka_port_free: !is_kafka_set,
-            connections_max: settings.bounded("max.connections", 4_096, 1, 1_000_000)?,
+            connections_max: settings.limit("max.connections", 4_096, 1, CONNECTIONS_MAX)?,
             allow_insecure: settings.or("allow_insecure", false)?,
+            allowed_origins: settings.list("http.allowed.origins")?,
+            allowed_hosts: settings.list("http.allowed.hosts")?,
         };
         listeners.check_together()?;
         Ok(listeners)
