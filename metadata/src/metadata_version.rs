@@ -21,8 +21,10 @@ impl MetadataVersion {
     /// Brokers register an address for Kafka's clients; partitions move to other brokers, and count their
     /// smallest ISR accordingly; consumer groups have coordinators.
     pub const V2: Self = Self(2);
+    /// Record batches may be larger than 9 MiB, which earlier releases treat as corruption.
+    pub const V3: Self = Self(3);
     /// The newest that this code knows.
-    pub const LATEST: Self = Self::V2;
+    pub const LATEST: Self = Self::V3;
 
     /// The record that switches the cluster to this level.
     pub fn record(self) -> FeatureLevel {

@@ -12,6 +12,9 @@ use trimaran_types::{BrokerEpoch, BrokerId, ControllerId, KafkaError};
 
 use super::{Decision, Refusal};
 
+/// The largest record batch that a broker can read if it only knows `metadata.version` 2.
+const V2_BATCH_BYTES_MAX: u64 = 9 * 1024 * 1024;
+
 /// The newest level that each node knows; `None` for one that does not answer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct KnownLevels {
@@ -128,6 +131,12 @@ fn records_of_downgrade(
     if to < MetadataVersion::V1 {
         return Err(refused(format!("there is no metadata.version {to}")));
     }
+    if view.metadata_version() >= MetadataVersion::V3 && to < MetadataVersion::V3 {
+        check_batch_limits(view, to)?;
+    }
+    if to >= MetadataVersion::V2 {
+        return Ok(Vec::new());
+    }
     let moving = view.partitions().find(|it| it.state.is_reassigning());
     if let Some(moving) = moving {
         let (topic, partition) = (&moving.topic.name, moving.partition);
@@ -139,6 +148,25 @@ fn records_of_downgrade(
     let brokers = view.brokers.iter();
     let with_address = brokers.filter(|broker| broker.kafka_address.is_some());
     Ok(with_address.map(|it| without_kafka(it).into()).collect())
+}
+
+/// Rejects the downgrade while a topic accepts batches that an earlier release cannot read.
+fn check_batch_limits(view: &MetadataImage, to: MetadataVersion) -> Result<(), Refusal> {
+    for found in view.partitions() {
+        let topic = &found.topic.name;
+        let limits = found.state.replicas.iter().filter_map(|broker| {
+            let limit = view.effective_config_on(*broker, topic, "max.message.bytes")?;
+            limit.trim().parse::<u64>().ok()
+        });
+        if let Some(limit) = limits.max().filter(|limit| *limit > V2_BATCH_BYTES_MAX) {
+            return Err(refused(format!(
+                "topic {topic} has max.message.bytes={limit}, and releases before metadata.version 3 cannot \
+                 read batches above {V2_BATCH_BYTES_MAX} bytes; delete any larger records and lower the \
+                 setting before the downgrade to {to}"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// The registration without what came with metadata.version 2. Its state, and the reason of that, stay.

@@ -5,6 +5,7 @@ use crate::decide::world::{World, id, ids, refused};
 
 const V1: MetadataVersion = MetadataVersion::V1;
 const V2: MetadataVersion = MetadataVersion::V2;
+const V3: MetadataVersion = MetadataVersion::V3;
 
 /// Three controllers and all brokers know the newest level.
 fn all_know(world: &World) -> KnownLevels {
@@ -67,9 +68,9 @@ fn it_rises_once_every_node_knows_the_level() {
 
     let known = all_know(&world);
     let decided = update_features(&world.image, &newest, &known).unwrap();
-    assert_eq!((decided.response.from, decided.response.to), (V1, V2));
+    assert_eq!((decided.response.from, decided.response.to), (V1, V3));
     world.commit(decided);
-    assert_eq!(world.image.metadata_version(), V2);
+    assert_eq!(world.image.metadata_version(), V3);
     let beyond = MetadataVersion(MetadataVersion::LATEST.0 + 1);
     assert!(message(&world, &to(beyond), &known).contains("there is no metadata.version"));
 }
@@ -148,4 +149,27 @@ fn who_does_not_know_the_level_stays_outside() {
     ));
     assert_eq!(refusal.error, KafkaError::InvalidRegistration);
     assert!(refusal.message.contains("install the release"));
+}
+
+#[test]
+fn downgrade_to_level_2_keeps_kafka_addresses() {
+    let mut world = World::at_level(V3, 1);
+    world.create("t", &[&[1]], &[("max.message.bytes", "9437184")]);
+    let decided = update_features(&world.image, &back_to(V2), &all_know(&world)).unwrap();
+    assert_eq!(decided.records, [V2.record().into()]);
+}
+
+#[test]
+fn downgrade_from_level_3_is_rejected_while_a_topic_accepts_large_batches() {
+    let large = [("max.message.bytes", "9437185")];
+    let mut world = World::at_level(V3, 1);
+    world.create("large", &[&[1]], &large);
+    for level in [V1, V2] {
+        let message = message(&world, &back_to(level), &all_know(&world));
+        assert!(message.starts_with("topic large has max.message.bytes=9437185"));
+    }
+    // At level 2 the setting has never let a larger batch in.
+    let mut world = World::at_level(V2, 1);
+    world.create("large", &[&[1]], &large);
+    update_features(&world.image, &back_to(V1), &all_know(&world)).unwrap();
 }
