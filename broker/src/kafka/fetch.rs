@@ -37,6 +37,9 @@ const NO_SESSION: i32 = 0;
 /// Pause before too few records are read again with those that have come: an append may bring few of them.
 const GATHER_PAUSE: Duration = Duration::from_millis(5);
 
+/// Pause before partitions in a stalled log directory are read again.
+const STALLED_PAUSE: Duration = Duration::from_millis(50);
+
 /// A partition that exists, with what was found there at last.
 struct Place {
     id: Result<TopicIdPartition, KafkaError>,
@@ -44,6 +47,8 @@ struct Place {
     found: Result<Found, KafkaError>,
     /// Behind the records that were found.
     next: Offset,
+    /// The last read was abandoned because the partition's log directory is stalled.
+    is_stalled: bool,
 }
 
 impl Place {
@@ -137,6 +142,7 @@ fn place(image: &MetadataImage, topic: &Named, from: &StartAt) -> Place {
         from: from.clone(),
         found: id.map(|_| Found::NOTHING),
         next: Offset(from.offset),
+        is_stalled: false,
     }
 }
 
@@ -161,13 +167,21 @@ async fn read_all(
         // The first batch of an answer is sent however large it is, so that its reader gets past it.
         let (is_first, has_room) = (bytes == 0, bytes == 0 || bytes_max > 0);
         let query = query(&place.from, bytes_max.max(1), fetch.isolation);
-        let found = if is_first {
-            Found::read_when_free(context, id, query, share).await
-        } else if has_room {
-            Found::read(context, id, query).await
-        } else {
+        let read = unless_stalled(context, id, async {
+            if is_first {
+                Found::read_when_free(context, id, query, share).await
+            } else if has_room {
+                Found::read(context, id, query).await
+            } else {
+                Found::bounds(context, id)
+            }
+        });
+        let found = read.await;
+        place.is_stalled = found.is_none();
+        let found = found.unwrap_or_else(|| {
+            share.shrink_to(bytes);
             Found::bounds(context, id)
-        };
+        });
         let found = found.map_err(|error| for_kafka_clients(&error));
         let known_epoch = place.from.known_epoch;
         place.found = match found {
@@ -191,6 +205,23 @@ async fn read_all(
             || !has_room && found.has(Offset(place.from.offset), fetch.isolation);
     }
     is_enough || bytes >= fetch.bytes_min
+}
+
+/// The result of `read`, or `None` if it has to wait for a stalled log directory. The response then carries no records
+/// for this partition, so that those from other directories are not held up. The abandoned read still fills the page
+/// cache for the next attempt.
+async fn unless_stalled<T>(
+    context: &Context,
+    id: TopicIdPartition,
+    read: impl Future<Output = T>,
+) -> Option<T> {
+    // Created only if the read is not ready at once.
+    let stalled = async { context.service.router().local().directory_stalled(id).await };
+    tokio::select! {
+        biased;
+        result = read => Some(result),
+        () = stalled => None,
+    }
 }
 
 /// A read that does not wait.
@@ -234,7 +265,10 @@ async fn news(context: &Context, places: &[&mut Place], isolation: Isolation, de
     let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(LONG_POLL_MS_MAX) + 1;
     let local = context.service.router().local();
     let waits = places.iter().filter_map(|place| {
-        let id = place.id.ok().filter(|_| place.found.is_ok())?;
+        let id = place
+            .id
+            .ok()
+            .filter(|_| place.found.is_ok() && !place.is_stalled)?;
         let query = ReadQuery {
             offset: place.next,
             wait_ms,
@@ -243,11 +277,16 @@ async fn news(context: &Context, places: &[&mut Place], isolation: Isolation, de
         Some(local.read(id, query))
     });
     let waits: Vec<_> = waits.collect();
-    if waits.is_empty() {
-        tokio::time::sleep_until(deadline).await;
+    let until = if places.iter().any(|place| place.is_stalled) {
+        deadline.min(Instant::now() + STALLED_PAUSE)
     } else {
-        let (_, _, others) = select_all(waits).await;
-        drop::<Vec<_>>(others);
+        deadline
+    };
+    if waits.is_empty() {
+        tokio::time::sleep_until(until).await;
+    } else {
+        // A read can outlast its own wait if the disk hangs.
+        drop(tokio::time::timeout_at(until, select_all(waits)).await);
     }
 }
 

@@ -97,6 +97,11 @@ pub trait LocalPartitions: Send + Sync + std::fmt::Debug + 'static {
         None
     }
 
+    /// Completes when reads from the partition's log directory are stalled and the broker has other directories.
+    fn directory_stalled(&self, _partition: TopicIdPartition) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::pending())
+    }
+
     /// The log directories, with the replicas in each.
     fn log_dirs(&self) -> Vec<LogDirContent>;
 

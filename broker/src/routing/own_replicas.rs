@@ -113,6 +113,13 @@ impl LocalPartitions for Replicas {
         Some(self.get(partition)?.status().log_end)
     }
 
+    fn directory_stalled(&self, partition: TopicIdPartition) -> BoxFuture<'_, ()> {
+        match self.get(partition) {
+            Some(handle) => async move { handle.directory_stalled().await }.boxed(),
+            None => std::future::pending().boxed(),
+        }
+    }
+
     fn log_dirs(&self) -> Vec<LogDirContent> {
         Self::log_dirs(self)
     }

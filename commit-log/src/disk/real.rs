@@ -107,6 +107,11 @@ impl DiskDir for RealDir {
 }
 
 impl RealFile {
+    /// Whether the file is on tmpfs, which alone supports seals. Unlike `statfs`, this call never waits for a device.
+    fn is_in_memory(&self) -> bool {
+        rustix::fs::fcntl_get_seals(&self.0).is_ok()
+    }
+
     /// Reads a piece of what is in the page cache; `AGAIN` when its beginning is not.
     fn read_cached(
         &self,
@@ -143,8 +148,9 @@ impl DiskFile for RealFile {
                 Ok(_) => got = into.len() - start,
                 Err(Errno::INTR) => {}
                 Err(Errno::AGAIN) if only_memory => may_wait()?,
-                // The file system cannot tell.
-                Err(Errno::OPNOTSUPP) if only_memory => only_memory = false,
+                Err(Errno::OPNOTSUPP) if only_memory && self.is_in_memory() => only_memory = false,
+                // The file system cannot tell what is cached. Those that cannot, such as NFS and FUSE, can hang.
+                Err(Errno::OPNOTSUPP) if only_memory => may_wait()?,
                 Err(error) => return Err(error.into()),
             }
         }

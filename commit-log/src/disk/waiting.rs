@@ -29,7 +29,7 @@ impl Drop for AllowedAtEnd {
 }
 
 /// What `read` gives when all that it needs is in memory, the page cache included; `None` when this thread would
-/// have had to wait for a device. Where a file system cannot tell, it waits.
+/// have had to wait for a device. A file system that cannot tell counts as having nothing in memory.
 pub fn without_waiting<T>(read: impl FnOnce() -> T) -> Option<T> {
     WAITING.set(Waiting::Refused);
     let _end = AllowedAtEnd;

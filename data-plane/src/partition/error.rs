@@ -192,7 +192,7 @@ pub enum PartitionError {
     },
     /// More searches by time than may run at once.
     #[error(
-        "{running_max} searches by time run on this broker, the most that may; try again in a moment"
+        "{running_max} searches by time run in this log directory, the most that may; try again in a moment"
     )]
     TooManySearches {
         /// The bound.

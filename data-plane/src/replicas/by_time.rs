@@ -4,13 +4,15 @@
 //! thousands of requests. So it runs on a thread that may wait for a disk; few run at a time, which bounds the
 //! memory of what they read.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use trimaran_commit_log::{LogReader, ReadError};
 use trimaran_types::replica::{OffsetAndTimestamp, PartitionOffsets, TimestampQuery};
-use trimaran_types::{KafkaError, Offset, TopicIdPartition};
+use trimaran_types::{DirectoryId, KafkaError, Offset, TopicIdPartition};
 
 use super::Replicas;
 use super::fetch::leads_in;
@@ -35,7 +37,7 @@ impl Replicas {
         let offsets = self.offsets_of(&handle).await?;
         let (reader, before) = (handle.reader().clone(), offsets.high_watermark);
         let search = move || search(&reader, wanted, before);
-        let found = self.searches.run(search).await?;
+        let found = self.searches.run(&handle, search).await?;
         // A log is truncated only after its role was shown to have changed: what was found until then is of
         // the history that the bounds are of.
         if !leads_in(&handle, offsets.leader_epoch) {
@@ -87,43 +89,64 @@ fn search(
     Ok(found?.map(|(timestamp, offset)| OffsetAndTimestamp { offset, timestamp }))
 }
 
-/// Searches that run at one time in a broker.
+/// Searches that run at one time in a log directory.
 pub(super) const RUNNING_MAX: usize = 4;
-/// How long one waits for its turn.
-const TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a search waits for its turn.
+const TURN_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a request waits for a search, including its turn, if the broker has other log directories. The search
+/// continues and fills the page cache, so a retry gets further.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// A bound on searches.
-#[derive(Debug)]
-pub(super) struct Searches {
-    pub(super) running: Arc<Semaphore>,
-}
-
-impl Default for Searches {
-    fn default() -> Self {
-        Self {
-            running: Arc::new(Semaphore::new(RUNNING_MAX)),
-        }
-    }
-}
+/// Limits the searches of each log directory.
+#[derive(Debug, Default)]
+pub(super) struct Searches(Mutex<HashMap<DirectoryId, Arc<Semaphore>>>);
 
 impl Searches {
-    /// Does `work` when others have done theirs.
+    /// The permits for searches in one directory.
+    pub(super) fn permits(&self, directory: DirectoryId) -> Arc<Semaphore> {
+        let new = || Arc::new(Semaphore::new(RUNNING_MAX));
+        Arc::clone(self.0.lock().entry(directory).or_insert_with(new))
+    }
+
+    /// Runs a search in the log of `handle` on a blocking thread.
     ///
     /// # Errors
-    /// `THROTTLING_QUOTA_EXCEEDED`: they did not in time. Or the process stops, or `work` broke.
+    /// `THROTTLING_QUOTA_EXCEEDED` if it did not get a turn in time, and `KAFKA_STORAGE_ERROR` if it timed out. Both
+    /// are retriable. It also fails if the process stops or `search` panics.
     pub(super) async fn run<T: Send + 'static>(
         &self,
-        work: impl FnOnce() -> T + Send + 'static,
+        handle: &PartitionHandle,
+        search: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, PartitionError> {
-        let turn = Arc::clone(&self.running).acquire_owned();
-        let permit = match tokio::time::timeout(TIMEOUT, turn).await {
+        let searching = self.run_in(handle.directory_id(), search);
+        if !handle.has_sibling_directories() {
+            return searching.await;
+        }
+        let timed_out = |_| {
+            Err(not_serving(
+                &handle.topic().to_string(),
+                KafkaError::KafkaStorageError,
+            ))
+        };
+        tokio::time::timeout(SEARCH_TIMEOUT, searching)
+            .await
+            .unwrap_or_else(timed_out)
+    }
+
+    async fn run_in<T: Send + 'static>(
+        &self,
+        directory: DirectoryId,
+        search: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, PartitionError> {
+        let turn = self.permits(directory).acquire_owned();
+        let permit = match tokio::time::timeout(TURN_TIMEOUT, turn).await {
             Ok(permit) => permit.map_err(blocking::failed)?,
             Err(_) => {
                 let running_max = RUNNING_MAX;
                 return Err(PartitionError::TooManySearches { running_max });
             }
         };
-        Ok(blocking::run_with(permit, work).await?)
+        Ok(blocking::run_with(permit, search).await?)
     }
 }
 
@@ -132,24 +155,31 @@ mod tests {
     use super::*;
     use futures_util::poll;
 
+    const DIRECTORY: DirectoryId = DirectoryId::from_uuid(uuid::Uuid::from_u128(1_001));
+    const OTHER_DIRECTORY: DirectoryId = DirectoryId::from_uuid(uuid::Uuid::from_u128(1_002));
+
     #[tokio::test]
     async fn no_more_run_than_the_bound_even_when_callers_go_away() {
         let searches = Searches::default();
         let here = std::thread::current().id();
-        let there = searches.run(|| std::thread::current().id()).await;
+        let there = searches
+            .run_in(DIRECTORY, || std::thread::current().id())
+            .await;
         assert_ne!(there, Ok(here));
-        let broken: Result<(), PartitionError> = searches.run(|| panic!("on purpose")).await;
+        let broken: Result<(), PartitionError> =
+            searches.run_in(DIRECTORY, || panic!("on purpose")).await;
         assert!(broken.is_err());
         let (release, waits) = std::sync::mpsc::channel::<()>();
         let waits = Arc::new(std::sync::Mutex::new(waits));
         for _ in 0..RUNNING_MAX {
             let waits = Arc::clone(&waits);
-            let mut search = Box::pin(searches.run(move || waits.lock().unwrap().recv().unwrap()));
+            let mut search =
+                Box::pin(searches.run_in(DIRECTORY, move || waits.lock().unwrap().recv().unwrap()));
             assert!(poll!(&mut search).is_pending());
         }
-        let mut next = Box::pin(searches.run(|| 2));
+        let mut next = Box::pin(searches.run_in(DIRECTORY, || 2));
         assert!(poll!(&mut next).is_pending());
-        assert_eq!(searches.running.available_permits(), 0);
+        assert_eq!(searches.permits(DIRECTORY).available_permits(), 0);
         for _ in 0..RUNNING_MAX {
             release.send(()).unwrap();
         }
@@ -160,11 +190,16 @@ mod tests {
     async fn who_gets_no_turn_is_told_to_come_again() {
         let searches = Searches::default();
         let all = u32::try_from(RUNNING_MAX).unwrap();
-        let taken = searches.running.acquire_many(all).await.unwrap();
-        let refusal = searches.run(|| 1).await.unwrap_err();
+        let taken = searches
+            .permits(DIRECTORY)
+            .acquire_many_owned(all)
+            .await
+            .unwrap();
+        let refusal = searches.run_in(DIRECTORY, || 1).await.unwrap_err();
         let running_max = RUNNING_MAX;
         assert_eq!(refusal, PartitionError::TooManySearches { running_max });
+        assert_eq!(searches.run_in(OTHER_DIRECTORY, || 1).await, Ok(1));
         drop(taken);
-        assert_eq!(searches.run(|| 1).await, Ok(1));
+        assert_eq!(searches.run_in(DIRECTORY, || 1).await, Ok(1));
     }
 }

@@ -262,6 +262,7 @@ impl Replicas {
         settings: TopicSettings,
         is_found: bool,
     ) -> PartitionHandle {
+        let owner_threads = dir.enter_owner_threads();
         let handle = PartitionHandle::start(PartitionStart {
             id,
             high_watermark: dir.dir.high_watermark(&topic).unwrap_or(Offset::ZERO),
@@ -271,6 +272,7 @@ impl Replicas {
             dir: Arc::clone(&dir.parts),
             broker: Arc::clone(&self.parts),
         });
+        drop(owner_threads);
         let replica = Replica::Open {
             handle: handle.clone(),
             is_found,

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
+use tokio::runtime::{Builder, EnterGuard, Handle, Runtime};
 use tokio::sync::watch;
 use trimaran_commit_log::{FLUSH_THREADS_DEFAULT, Flusher, LogDir, LogDirError};
 use trimaran_types::{DirectoryId, Offset, TopicPartition};
@@ -21,9 +22,48 @@ pub struct DataDir {
     pub(super) parts: Arc<DirParts>,
     /// What the high watermark checkpoint holds.
     pub(super) checkpointed: Mutex<BTreeMap<TopicPartition, Offset>>,
+    owner_threads: OwnerThreads,
+}
+
+/// The threads on which the partition owners of one log directory run, if the broker has several directories.
+///
+/// Owners write to their files without leaving their thread. On the network threads, one hung write would stop
+/// requests for every directory. With a single directory there is nothing to protect, and the switch between threads
+/// would only add latency.
+#[derive(Debug)]
+struct OwnerThreads(Option<Runtime>);
+
+impl OwnerThreads {
+    /// Starts as many threads as the current runtime has, or none if the directory has no siblings.
+    fn start(has_siblings: bool) -> std::io::Result<Self> {
+        if !has_siblings {
+            return Ok(Self(None));
+        }
+        let threads = Handle::try_current().map_or(1, |it| it.metrics().num_workers());
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(threads)
+            .thread_name("log-dir")
+            .enable_time()
+            .build()?;
+        Ok(Self(Some(runtime)))
+    }
+}
+
+impl Drop for OwnerThreads {
+    /// Does not wait for the threads: they may hang, and the caller may be an asynchronous task.
+    fn drop(&mut self) {
+        if let Some(runtime) = self.0.take() {
+            runtime.shutdown_background();
+        }
+    }
 }
 
 impl DataDir {
+    /// Partition owners that are started while the guard lives run on this directory's threads.
+    pub(super) fn enter_owner_threads(&self) -> Option<EnterGuard<'_>> {
+        self.owner_threads.0.as_ref().map(Runtime::enter)
+    }
+
     /// The directory itself.
     pub const fn dir(&self) -> &LogDir {
         &self.dir
@@ -68,11 +108,12 @@ impl DataDirs {
     /// Over locked directories; they share the bounds on open files and hot tails.
     ///
     /// # Errors
-    /// The flushers' threads cannot be started.
+    /// The threads of a directory cannot be started.
     pub fn new(mut dirs: Vec<LogDir>, unusable: Vec<(PathBuf, String)>) -> std::io::Result<Self> {
         if let Some(first) = dirs.first().map(|first| first.context().clone()) {
             dirs.iter_mut().for_each(|dir| dir.share_bounds_of(&first));
         }
+        let has_siblings = dirs.len() > 1;
         let with_flusher = |dir: LogDir| {
             let health = Arc::clone(&dir.context().health);
             let flusher = Flusher::start(health, FLUSH_THREADS_DEFAULT)?;
@@ -80,13 +121,14 @@ impl DataDirs {
                 parts: Arc::new(DirParts {
                     directory_id: dir.directory_id(),
                     flusher: Arc::new(flusher),
-                    disk_reads: DiskReads::default(),
+                    disk_reads: DiskReads::new(has_siblings),
                     log_starts: LogStartWriter::new(dir.context().clone()),
                     full_disk_gate: FullDiskGate::default(),
                     retention: RetentionCalls::default(),
                 }),
                 dir,
                 checkpointed: Mutex::new(BTreeMap::new()),
+                owner_threads: OwnerThreads::start(has_siblings)?,
             })
         };
         let all = dirs

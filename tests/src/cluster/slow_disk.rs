@@ -1,6 +1,6 @@
-//! [`SlowDisk`]: all nodes on one disk whose syncs take as long as a test says.
+//! [`SlowDisk`]: all nodes on one disk whose syncs take as long as a test says, and on which a folder can hang.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -48,6 +48,33 @@ impl SlowDisk {
     pub fn under(&self, spec: ClusterSpec) -> ClusterSpec {
         spec.environment("LD_PRELOAD", self.library())
             .environment("SLOW_DISK", self.switch())
+            .environment("HUNG_FOLDER", self.hung_link())
+            .environment("HUNG_CALLS", self.hung_calls())
+    }
+
+    /// Blocks every open, write and sync of a file below `folder` until [`SlowDisk::release`].
+    pub fn hang(&self, folder: &Path) -> Result<()> {
+        std::os::unix::fs::symlink(folder, self.hung_link()).context("cannot hang the folder")
+    }
+
+    /// Lets the blocked calls continue.
+    pub fn release(&self) -> Result<()> {
+        std::fs::remove_file(self.hung_link()).context("no folder hangs")
+    }
+
+    /// How many calls were blocked whose kind is `call` (`open`, `write` or `sync`) and whose path contains `part`.
+    pub fn blocked_calls(&self, call: &str, part: &str) -> usize {
+        let calls = std::fs::read_to_string(self.hung_calls()).unwrap_or_default();
+        let matches = |line: &&str| line.starts_with(call) && line.contains(part);
+        calls.lines().filter(matches).count()
+    }
+
+    fn hung_link(&self) -> PathBuf {
+        self.folder.path().join("hung-folder")
+    }
+
+    fn hung_calls(&self) -> PathBuf {
+        self.folder.path().join("hung-calls")
     }
 
     /// From now on each sync that begins takes so long.

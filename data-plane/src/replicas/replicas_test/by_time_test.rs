@@ -104,7 +104,10 @@ async fn no_time_is_looked_up_where_another_may_lead() {
     // Deposed while the search waits for its turn: what it finds then may have been truncated since.
     let replicas = Arc::clone(&pair.broker(ONE).replicas);
     let all = u32::try_from(RUNNING_MAX).unwrap();
-    let taken = replicas.searches.running.acquire_many(all).await.unwrap();
+    let permits = replicas
+        .searches
+        .permits(replicas.get(id).unwrap().directory_id());
+    let taken = permits.acquire_many(all).await.unwrap();
     let mut asked = Box::pin(at(ONE));
     assert!(poll!(&mut asked).is_pending());
     pair.elect(id, TWO);
