@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{LeaderEpoch, MetadataOffset, TopicIdPartition};
+use crate::{BrokerEpoch, BrokerId, LeaderEpoch, MetadataOffset, TopicIdPartition};
 
 /// A replica that its broker cannot serve from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +38,23 @@ impl DamageCause {
             Self::Missing => "its log is gone",
             Self::Failed => "its log cannot be used",
         }
+    }
+}
+
+/// Which other brokers a broker can connect to (ADR 0031). Both lists are empty while it has no lasting failure to
+/// report; a broker that is in neither list has not been probed, or has only just failed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeerReachability {
+    /// The registrations that failed several probes in a row.
+    pub unreachable: Vec<(BrokerId, BrokerEpoch)>,
+    /// The registrations that responded to the last probe.
+    pub reachable: Vec<(BrokerId, BrokerEpoch)>,
+}
+
+impl PeerReachability {
+    /// Whether there is nothing to report.
+    pub const fn is_empty(&self) -> bool {
+        self.unreachable.is_empty()
     }
 }
 

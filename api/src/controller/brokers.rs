@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_metadata::MetadataVersion;
+use trimaran_types::heartbeat::PeerReachability;
 use trimaran_types::{
     BrokerEpoch, BrokerId, ClusterId, DirectoryId, IncarnationId, MetadataOffset, PartitionIndex,
     TopicId, TopicIdPartition,
@@ -85,6 +86,9 @@ pub struct HeartbeatRequest {
         skip_serializing_if = "Vec::is_empty"
     )]
     pub replicas_lacking_space: Vec<TopicIdPartition>,
+    /// The brokers that it can and cannot connect to, while at least one is unreachable.
+    #[serde(default, skip_serializing_if = "PeerReachability::is_empty")]
+    pub peers: PeerReachability,
     /// Partitions that it leads and that clients write to, by topic: should it die, others lead these first.
     /// At most [`WRITTEN_REPORTED_MAX`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

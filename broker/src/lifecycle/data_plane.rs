@@ -93,6 +93,8 @@ pub(super) async fn open(
     report_damage(&replicas, member.damage, tasks, &stop);
     tasks.run_forever("assignments", &stop, assignments.run(member.image.clone()));
     tasks.run_forever("replicas", &stop, Arc::clone(&replicas).watch_replicas());
+    let probes = Arc::clone(&fetchers).probe_peers(Arc::clone(&replicas));
+    tasks.run_forever("peer probes", &stop, probes);
     keep_logs(config, &context, &replicas, tasks, &stop);
     let told = tell_of_failures(
         Arc::clone(&replicas),

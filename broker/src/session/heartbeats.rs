@@ -186,6 +186,7 @@ impl Session {
             damaged_replicas: damage.damaged.clone(),
             restored_replicas: damage.restored.clone(),
             replicas_lacking_space: damage.lacking_space.clone(),
+            peers: damage.peers.clone(),
             written_partitions: damage.written.clone(),
             metadata_problem: self.start.feed.borrow().trouble().map(str::to_owned),
         };

@@ -11,6 +11,7 @@ use trimaran_metadata::{
     ApplyOutcome, FenceReason, MetadataEntry, MetadataImage, MetadataVersion, PartitionState,
     Snapshot,
 };
+use trimaran_types::heartbeat::PeerReachability;
 use trimaran_types::{
     BrokerEpoch, BrokerId, ClusterId, DirectoryId, IncarnationId, MetadataOffset, PartitionIndex,
     Timestamp, TopicId, TopicIdPartition, TopicName,
@@ -18,7 +19,7 @@ use trimaran_types::{
 
 use super::brokers::{self, HeartbeatContext, RegisterContext};
 use super::budget::encoded_bytes_max;
-use super::partitions::LackingSpace;
+use super::partitions::{Connectivity, LackingSpace};
 use super::{Decision, FollowUp, Refusal, partitions, topics};
 
 /// An id that is not reserved and tells its number.
@@ -48,6 +49,8 @@ pub(super) struct World {
     pub(super) image: MetadataImage,
     /// What brokers have said of it.
     pub(super) lacking_space: LackingSpace,
+    /// Which brokers have reported that they cannot reach each other.
+    pub(super) connectivity: Connectivity,
     /// Whom the controllers do not hear.
     pub(super) silent: BTreeSet<BrokerId>,
     drawn: u32,
@@ -64,6 +67,7 @@ impl World {
         let mut world = Self {
             image: MetadataImage::default(),
             lacking_space: LackingSpace::default(),
+            connectivity: Connectivity::default(),
             silent: BTreeSet::new(),
             drawn: 1000,
         };
@@ -202,6 +206,7 @@ impl World {
             damaged_replicas: Vec::new(),
             restored_replicas: Vec::new(),
             replicas_lacking_space: Vec::new(),
+            peers: PeerReachability::default(),
             written_partitions: BTreeMap::new(),
             metadata_problem: None,
         }
@@ -222,6 +227,7 @@ impl World {
             let context = HeartbeatContext {
                 lowest_active_metadata_end,
                 lacking_space: self.lacking_space.clone(),
+                connectivity: self.connectivity.clone(),
                 ..HeartbeatContext::default()
             };
             let decision = brokers::heartbeat(&self.image, request, context).unwrap();

@@ -91,6 +91,7 @@ pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> 
                 let context = HeartbeatContext {
                     lowest_active_metadata_end: sessions.lowest_active_metadata_end(view),
                     lacking_space: sessions.lacking_space(),
+                    connectivity: sessions.connectivity(),
                     written: if request.want_shutdown {
                         sessions.written()
                     } else {
@@ -210,6 +211,7 @@ fn note(node: &Node, request: &HeartbeatRequest) {
         let (log_end, problem) = (image.position.next_offset, &request.metadata_problem);
         sessions.follows(request.broker_id, log_end, problem.as_deref(), now);
         sessions.reported_without_space(request.broker_id, &request.replicas_lacking_space);
+        sessions.reported_peers(request.broker_id, &request.peers);
         sessions.reported_writes(request.broker_id, &request.written_partitions);
     }
 }

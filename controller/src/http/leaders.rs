@@ -50,11 +50,13 @@ pub(super) async fn elect(State(app): State<Arc<App>>, request: Request) -> Answ
 async fn elect_preferred(call: &LeaderCall, only: &Only) -> Result<(), Refusal> {
     loop {
         let lacking = call.node.sessions().lock().lacking_space();
+        let connectivity = call.node.sessions().lock().connectivity();
         let only = Arc::clone(only);
         let decided = call.propose(Confirm::Quorum, move |view| {
             Ok(partitions::elect_preferred(
                 view,
                 &lacking,
+                &connectivity,
                 only.as_ref().as_ref(),
             ))
         });

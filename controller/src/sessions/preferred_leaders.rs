@@ -21,8 +21,14 @@ pub(crate) async fn restore_leaders(node: Arc<Node>, stop: CancellationToken) {
         // What does not fit into one decision follows at once.
         while node.proposer().active_term().is_some() {
             let lacking = node.sessions().lock().lacking_space();
+            let connectivity = node.sessions().lock().connectivity();
             let decided = node.proposer().propose(Confirm::Nothing, move |view| {
-                Ok(partitions::elect_preferred(view, &lacking, None))
+                Ok(partitions::elect_preferred(
+                    view,
+                    &lacking,
+                    &connectivity,
+                    None,
+                ))
             });
             match decided.await {
                 Ok(FollowUp::DecideAgain) => {}

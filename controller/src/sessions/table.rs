@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use trimaran_metadata::MetadataImage;
+use trimaran_types::heartbeat::PeerReachability;
 use trimaran_types::limits::WRITTEN_REPORTED_MAX;
 use trimaran_types::{
     BrokerEpoch, BrokerId, MetadataOffset, MonotonicTime, PartitionIndex, TopicId, TopicIdPartition,
 };
 
 use super::following::Following;
-use crate::decide::partitions::LackingSpace;
+use crate::decide::partitions::{Connectivity, LackingSpace};
 
 /// A broker that has not been heard since the term began, or since it registered, keeps its place
 /// against another run of it for no longer: who lives sends several heartbeats in this time.
@@ -54,6 +55,7 @@ pub(crate) struct Sessions {
     /// Partitions may be without a leader although somebody could lead them.
     elections_due: bool,
     lacking_space: LackingSpace,
+    connectivity: Connectivity,
 }
 
 impl Sessions {
@@ -66,6 +68,7 @@ impl Sessions {
             by_broker: BTreeMap::new(),
             elections_due: false,
             lacking_space: LackingSpace::default(),
+            connectivity: Connectivity::default(),
         }
     }
 
@@ -78,6 +81,7 @@ impl Sessions {
         self.term = Some(term);
         self.elections_due = true;
         self.lacking_space.forget_all();
+        self.connectivity = Connectivity::default();
         self.by_broker = image
             .brokers
             .iter()
@@ -89,6 +93,7 @@ impl Sessions {
     pub(crate) fn registered(&mut self, broker: BrokerId, now: MonotonicTime) {
         self.by_broker.insert(broker, Session::fresh(now));
         self.lacking_space.said(broker, &[]);
+        self.reported_peers(broker, &PeerReachability::default());
     }
 
     /// A heartbeat came, however late.
@@ -128,6 +133,17 @@ impl Sessions {
         partitions: &[TopicIdPartition],
     ) {
         self.lacking_space.said(broker, partitions);
+    }
+
+    /// Stores which other brokers the sender of a heartbeat can reach.
+    pub(crate) fn reported_peers(&mut self, broker: BrokerId, peers: &PeerReachability) {
+        self.connectivity.report(broker, peers);
+    }
+
+    /// Which brokers cannot reach each other, according to their last heartbeats in this term.
+    #[must_use]
+    pub(crate) fn connectivity(&self) -> Connectivity {
+        self.connectivity.clone()
     }
 
     /// A heartbeat said which of the partitions that the broker leads are written to.

@@ -1,6 +1,7 @@
 //! [`FollowedPartitions`]: what one loop is to fetch, as the metadata wants it.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::FutureExt as _;
 use parking_lot::Mutex;
@@ -17,6 +18,7 @@ pub(super) type Changes = BTreeMap<TopicIdPartition, Option<(PartitionHandle, Le
 pub(super) struct FollowedPartitions {
     changes: Mutex<Changes>,
     additions: Notify,
+    has_responded: AtomicBool,
 }
 
 impl FollowedPartitions {
@@ -36,6 +38,16 @@ impl FollowedPartitions {
     pub(super) fn take(&self) -> Changes {
         let _ = self.additions.notified().now_or_never();
         std::mem::take(&mut self.changes.lock())
+    }
+
+    /// Records that the leader has responded to a fetch.
+    pub(super) fn leader_responded(&self) {
+        self.has_responded.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the leader has responded to a fetch since the last call.
+    pub(super) fn take_has_responded(&self) -> bool {
+        self.has_responded.swap(false, Ordering::Relaxed)
     }
 
     /// Whether there is nothing to take.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::replica::{FetchQuestion, ReplicaFetchResponse};
@@ -31,6 +31,7 @@ pub(super) struct LeaderLoop {
     throttle: Arc<Throttle>,
     leader: BrokerId,
     followed: Arc<FollowedPartitions>,
+    fetch_failed: Arc<Notify>,
     positions: Positions,
     backoff: Backoff,
     /// The connection of the last exchange, for the next one.
@@ -48,6 +49,7 @@ impl LeaderLoop {
         (context, throttle): (BrokerContext, Arc<Throttle>),
         leader: BrokerId,
         followed: Arc<FollowedPartitions>,
+        fetch_failed: Arc<Notify>,
     ) -> Self {
         Self {
             context,
@@ -55,6 +57,7 @@ impl LeaderLoop {
             leader,
             positions: Positions::new(Arc::clone(&followed)),
             followed,
+            fetch_failed,
             backoff: Backoff::default(),
             stream: None,
         }
@@ -111,6 +114,7 @@ impl LeaderLoop {
         match self.exchange(&place.0, &question).await {
             Ok(response) => {
                 self.backoff.succeeded();
+                self.followed.leader_responded();
                 let is_empty = response.partitions.is_empty();
                 self.positions.deliver(response, &self.throttle).await;
                 let is_early = question.wait_ms > 10 && begun.elapsed() < ANSWER_SOONEST;
@@ -119,8 +123,9 @@ impl LeaderLoop {
                 }
             }
             // A stream that has ended since the last fetch says nothing about the leader: a new one is tried at once.
-            Err(_) if is_kept => {}
+            Err(_) if is_kept => self.fetch_failed.notify_one(),
             Err(error) => {
+                self.fetch_failed.notify_one();
                 let pause = self.backoff.failed();
                 if self.backoff.is_first() {
                     tracing::warn!(

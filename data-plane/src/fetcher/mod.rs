@@ -11,12 +11,14 @@ mod backoff;
 mod followed;
 mod leader_loop;
 mod positions;
+mod probes;
 mod throttle;
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use trimaran_types::{BrokerId, LeaderEpoch, TopicIdPartition};
 
@@ -32,6 +34,8 @@ use throttle::Throttle;
 pub struct Fetchers {
     context: BrokerContext,
     throttle: Arc<Throttle>,
+    /// Notified by the loops; starts a round of probes.
+    fetch_failed: Arc<Notify>,
     state: Mutex<State>,
 }
 
@@ -49,6 +53,7 @@ impl Fetchers {
         Self {
             throttle: Arc::new(Throttle::new(context.clone())),
             context,
+            fetch_failed: Arc::default(),
             state: Mutex::new(State::default()),
         }
     }
@@ -66,8 +71,9 @@ impl Fetchers {
         let (followed, _) = state.loops.entry(leader).or_insert_with(|| {
             let followed = Arc::new(FollowedPartitions::default());
             let throttle = Arc::clone(&self.throttle);
+            let fetch_failed = Arc::clone(&self.fetch_failed);
             let shared = (self.context.clone(), throttle);
-            let fetching = LeaderLoop::new(shared, leader, Arc::clone(&followed));
+            let fetching = LeaderLoop::new(shared, leader, Arc::clone(&followed), fetch_failed);
             (followed, tokio::spawn(fetching.run()))
         });
         followed.insert(handle, epoch);

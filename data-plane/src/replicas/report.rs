@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 use trimaran_metadata::MetadataImage;
-use trimaran_types::heartbeat::DamagedReplica;
+use trimaran_types::heartbeat::{DamagedReplica, PeerReachability};
 use trimaran_types::limits::REPLICAS_REPORTED_MAX;
 use trimaran_types::{PartitionIndex, TopicId, TopicIdPartition};
 
@@ -31,6 +31,8 @@ pub struct DamageReport {
     pub lacking_space: Vec<TopicIdPartition>,
     /// Partitions that are led here and that clients write to, by topic; likewise.
     pub written: BTreeMap<TopicId, Vec<PartitionIndex>>,
+    /// The other brokers that this one can and cannot reach.
+    pub peers: PeerReachability,
     /// There is more of the damaged or restored than fits: a broker that is not in service yet must not ask for it.
     pub has_more: bool,
 }
@@ -64,8 +66,7 @@ impl Replicas {
             let report = if self.dirs.have_all_failed() {
                 DamageReport::default()
             } else {
-                let written = told.written.clone();
-                self.report(image, written)
+                self.report(image, told)
             };
             let differs = **told != report;
             if differs {
@@ -75,11 +76,7 @@ impl Replicas {
         });
     }
 
-    fn report(
-        &self,
-        image: &MetadataImage,
-        written: BTreeMap<TopicId, Vec<PartitionIndex>>,
-    ) -> DamageReport {
+    fn report(&self, image: &MetadataImage, previous: &DamageReport) -> DamageReport {
         let own = self.context.broker_id;
         let mut damaged = Vec::new();
         for (partition, damage) in self.table.damaged() {
@@ -110,7 +107,8 @@ impl Replicas {
             restored,
             has_more,
             lacking_space: self.reports.lacking_space.lock().clone(),
-            written,
+            written: previous.written.clone(),
+            peers: previous.peers.clone(),
         }
     }
 
@@ -132,6 +130,26 @@ impl Replicas {
                 differs
             });
         }
+    }
+
+    /// Adds the result of a round of probes to the next heartbeats.
+    pub(crate) fn report_peers(&self, peers: PeerReachability) {
+        self.reports.told.send_if_modified(|report| {
+            if report.peers == peers {
+                return false;
+            }
+            let unreachable: Vec<u32> = peers.unreachable.iter().map(|(id, _)| id.0).collect();
+            if unreachable.is_empty() {
+                tracing::info!("no active broker is unreachable any more");
+            } else if report.peers.unreachable != peers.unreachable {
+                tracing::warn!(
+                    ?unreachable,
+                    "cannot reach brokers that the controllers can reach; check the network between the brokers"
+                );
+            }
+            Arc::make_mut(report).peers = peers;
+            true
+        });
     }
 
     /// These replicas have lacked free space for so long that heartbeats tell of them.

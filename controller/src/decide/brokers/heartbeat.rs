@@ -4,6 +4,7 @@
 //! refreshes its session.
 
 use trimaran_api::controller::{HeartbeatRequest, HeartbeatResponse};
+use trimaran_metadata::record::PartitionChange;
 use trimaran_metadata::{
     BrokerRegistration, ChangeReason, FenceReason, MetadataImage, MetadataRecord, PartitionRef,
 };
@@ -13,7 +14,9 @@ use super::control_state::{ControlState, Facts};
 use super::registered_under;
 use super::transition::{enter_service, leave_first, leave_service, unchanged};
 use crate::decide::budget::RecordBudget;
-use crate::decide::partitions::{LackingSpace, changes_for_space, changes_of_reports};
+use crate::decide::partitions::{
+    Connectivity, LackingSpace, changes_for_isolation, changes_for_space, changes_of_reports,
+};
 use crate::decide::{Decision, FollowUp, Refusal};
 
 /// What only the sessions know.
@@ -24,6 +27,8 @@ pub struct HeartbeatContext {
     pub lowest_active_metadata_end: Option<MetadataOffset>,
     /// Which replicas lack free space, by the last heartbeat of each broker.
     pub lacking_space: LackingSpace,
+    /// Which brokers cannot reach each other, by the last heartbeat of each broker.
+    pub connectivity: Connectivity,
     /// The partitions that clients write to; filled only when the broker wants to stop.
     pub written: Vec<TopicIdPartition>,
 }
@@ -86,7 +91,7 @@ pub(super) fn heartbeat_within(
         let records = reported.into_iter().map(MetadataRecord::from).collect();
         return Ok(answer(now, (records, FollowUp::DecideAgain)));
     }
-    let handed_over = changes_for_space(view, request, &context.lacking_space, &mut left);
+    let handed_over = handovers(view, request, &context, &mut left);
     if !handed_over.is_empty() {
         let records = handed_over.into_iter().map(MetadataRecord::from).collect();
         return Ok(answer(now, (records, FollowUp::DecideAgain)));
@@ -106,6 +111,23 @@ pub(super) fn heartbeat_within(
         next
     };
     Ok(answer(reached, work))
+}
+
+/// The changes for partitions that the broker cannot serve, because its disk is full or it is isolated. One decision
+/// has only one of the two kinds, so that it never changes a partition twice.
+fn handovers(
+    view: &MetadataImage,
+    request: &HeartbeatRequest,
+    context: &HeartbeatContext,
+    budget: &mut RecordBudget,
+) -> Vec<PartitionChange> {
+    let (connectivity, lacking) = (&context.connectivity, &context.lacking_space);
+    let changes = changes_for_space(view, request, lacking, budget);
+    if changes.is_empty() {
+        changes_for_isolation(view, request, connectivity, lacking, budget)
+    } else {
+        changes
+    }
 }
 
 /// Gives the partitions that clients write to to other leaders, so that no producer waits for thousands of others.

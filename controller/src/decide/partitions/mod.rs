@@ -2,6 +2,7 @@
 //!
 //! `alter` judges what a leader asks for. `broker_changes` finds the partitions that a broker's coming or
 //! going touches, `damage` those that it reports as damaged, `free_space` those that it cannot append to.
+//! `isolation` replaces leaders that the other replicas cannot reach.
 //! `reassign` begins to move replicas, and takes that back; `preferred` gives leaderships back.
 //! `unclean` has partitions go on with what is left of them.
 //! All leave the making of the change to `change_builder`, the one place that turns a wanted ISR into
@@ -13,6 +14,7 @@ mod change_builder;
 mod damage;
 mod election;
 mod free_space;
+mod isolation;
 mod leaderless;
 mod min_isr;
 mod preferred;
@@ -24,6 +26,8 @@ pub(super) use broker_changes::{Loss, changes_of_departure, changes_of_return, u
 pub(super) use damage::changes_of_reports;
 pub use free_space::LackingSpace;
 pub(super) use free_space::changes_for_space;
+pub use isolation::Connectivity;
+pub(super) use isolation::changes_for_isolation;
 pub use leaderless::elect_leaderless;
 pub(super) use min_isr::changes_of_min_isr;
 pub use preferred::elect_preferred;

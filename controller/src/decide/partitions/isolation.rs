@@ -1,0 +1,164 @@
+//! Moves leadership away from a broker that reaches the controllers but not the other replicas (ADR 0031).
+//!
+//! One replica *outranks* another if enough replicas confirm that they reach it to form an ISR, and they are more
+//! than could possibly reach the other. The relation has no cycles, so leadership cannot flap while the network stays
+//! as it is. Dead followers confirm nothing, and neither do brokers that are all cut off from each other.
+//!
+//! There are two steps, both decided on a heartbeat of the isolated broker:
+//! 1. A replica that outranks it becomes the leader. The old leader stays in the ISR, because it may serve offsets
+//!    under its lease until it learns of the election (ADR 0015).
+//! 2. Once it has replayed the election, it leaves the ISR, so that writes need not wait for the lag time.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use trimaran_api::controller::HeartbeatRequest;
+use trimaran_metadata::record::PartitionChange;
+use trimaran_metadata::{ChangeReason, MetadataImage, PartitionRef, PartitionState};
+use trimaran_types::heartbeat::PeerReachability;
+use trimaran_types::{BrokerEpoch, BrokerId};
+
+use super::broker_changes::take_what_fits;
+use super::change_builder::ChangeBuilder;
+use super::election::is_usable;
+use super::free_space::LackingSpace;
+use crate::decide::budget::RecordBudget;
+
+/// The reachability that each broker reported in its last heartbeat. Cheap to clone.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Connectivity(BTreeMap<BrokerId, Arc<PeerReachability>>);
+
+impl Connectivity {
+    /// Replaces the report of `broker`.
+    pub fn report(&mut self, broker: BrokerId, peers: &PeerReachability) {
+        if peers.is_empty() {
+            self.0.remove(&broker);
+        } else {
+            self.0.insert(broker, Arc::new(peers.clone()));
+        }
+    }
+
+    /// Whether an active replica of the partition reports that it cannot reach `broker`.
+    pub(super) fn is_unreachable_for_a_replica(
+        &self,
+        view: &MetadataImage,
+        state: &PartitionState,
+        broker: BrokerId,
+    ) -> bool {
+        active_replicas(view, state).any(|replica| self.cannot_reach(view, replica, broker))
+    }
+
+    fn cannot_reach(&self, view: &MetadataImage, from: BrokerId, to: BrokerId) -> bool {
+        let report = self.0.get(&from);
+        report.is_some_and(|report| is_listed(view, &report.unreachable, to))
+    }
+
+    fn can_reach(&self, view: &MetadataImage, from: BrokerId, to: BrokerId) -> bool {
+        let report = self.0.get(&from);
+        report.is_some_and(|report| is_listed(view, &report.reachable, to))
+    }
+
+    /// See the module documentation.
+    fn outranks(
+        &self,
+        view: &MetadataImage,
+        found: PartitionRef<'_>,
+        replica: BrokerId,
+        other: BrokerId,
+    ) -> bool {
+        let confirmed = active_replicas(view, found.state)
+            .filter(|from| *from == replica || self.can_reach(view, *from, replica))
+            .count();
+        let possible = active_replicas(view, found.state)
+            .filter(|from| *from == other || !self.cannot_reach(view, *from, other))
+            .count();
+        confirmed > possible
+            && confirmed >= view.min_insync_replicas(&found.topic.name, found.state)
+    }
+}
+
+/// A report about an earlier registration says nothing about the current process.
+fn is_listed(view: &MetadataImage, list: &[(BrokerId, BrokerEpoch)], broker: BrokerId) -> bool {
+    let registration = view.brokers.get(broker);
+    registration.is_some_and(|it| list.contains(&(broker, it.broker_epoch)))
+}
+
+fn active_replicas(view: &MetadataImage, state: &PartitionState) -> impl Iterator<Item = BrokerId> {
+    let replicas = state.replicas.iter().copied();
+    replicas.filter(|replica| view.brokers.is_active(*replica))
+}
+
+/// The changes for partitions in which the sender of the heartbeat is isolated, as many as fit into `budget`. The
+/// caller repeats the decision until it returns none.
+pub(in crate::decide) fn changes_for_isolation(
+    view: &MetadataImage,
+    request: &HeartbeatRequest,
+    connectivity: &Connectivity,
+    lacking: &LackingSpace,
+    budget: &mut RecordBudget,
+) -> Vec<PartitionChange> {
+    let broker = request.broker_id;
+    let mut reporters = connectivity.0.keys();
+    if !reporters
+        .any(|from| view.brokers.is_active(*from) && connectivity.cannot_reach(view, *from, broker))
+    {
+        return Vec::new();
+    }
+    let changes = view.partitions_in_sync_on(broker).filter_map(|found| {
+        if found.state.leader == Some(broker) {
+            replace_leader(view, found, connectivity, lacking)
+        } else {
+            remove_follower(view, found, connectivity, request)
+        }
+    });
+    take_what_fits(changes, budget).0
+}
+
+/// Step 1. If the leader has already shrunk the ISR below the minimum, an eligible leader replica takes over: the
+/// high watermark has not moved since it left, so it has every acknowledged record (P-ACKED).
+fn replace_leader(
+    view: &MetadataImage,
+    found: PartitionRef<'_>,
+    connectivity: &Connectivity,
+    lacking: &LackingSpace,
+) -> Option<PartitionChange> {
+    let (state, leader) = (found.state, found.state.leader?);
+    let mut electable = state.isr.iter().chain(&state.eligible_leader_replicas);
+    let successor = *electable.find(|replica| {
+        is_usable(&view.brokers, state, **replica)
+            && !lacking.has(**replica, found.id())
+            && connectivity.outranks(view, found, **replica, leader)
+    })?;
+    let mut isr = state.isr.clone();
+    if !isr.contains(&successor) {
+        isr.push(successor);
+    }
+    ChangeBuilder::new(view, found, ChangeReason::Elected, Some(leader))
+        .with_isr(isr)
+        .with_leader(successor)
+        .build()
+}
+
+/// Step 2. A follower that can still fetch stays, since its leader would only add it again.
+fn remove_follower(
+    view: &MetadataImage,
+    found: PartitionRef<'_>,
+    connectivity: &Connectivity,
+    request: &HeartbeatRequest,
+) -> Option<PartitionChange> {
+    let (state, follower) = (found.state, request.broker_id);
+    let leader = state.leader?;
+    let knows_leader = request.metadata_end > state.last_change.origin.offset;
+    let is_isolated = connectivity.cannot_reach(view, follower, leader)
+        && connectivity.outranks(view, found, leader, follower);
+    if !(knows_leader && is_isolated) {
+        return None;
+    }
+    let isr = state.isr.iter().copied().filter(|it| *it != follower);
+    ChangeBuilder::new(view, found, ChangeReason::IsrShrunkByLag, Some(follower))
+        .with_isr(isr.collect())
+        .build()
+}
+
+#[cfg(test)]
+mod isolation_test;
