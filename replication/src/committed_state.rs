@@ -11,6 +11,8 @@ pub struct CommittedState {
     pub leaving: Vec<BrokerId>,
     /// The replicas in sync; a subset of `replicas`.
     pub isr: Vec<BrokerId>,
+    /// The replicas outside the ISR that may still be elected (KIP-966).
+    pub eligible: Vec<BrokerId>,
     /// Counts the leaderships.
     pub leader_epoch: LeaderEpoch,
     /// Counts the changes; an older state never replaces a newer one (KIP-497).

@@ -13,6 +13,7 @@ use trimaran_types::Offset;
 use crate::dir::context::LogContext;
 use crate::dir::tail_budget::HasTail;
 use crate::log::cleaner::CleaningGate;
+use crate::log::swap::purged_end::Purges;
 use crate::log::tail::HotTail;
 use crate::segment::aborted::{AbortedSums, AbortedTail};
 use crate::segment::epochs::EpochCache;
@@ -57,6 +58,7 @@ pub(crate) struct Shared {
     pub dir: PathBuf,
     /// Keeps the cleaner and the end of the log apart.
     pub cleaning: CleaningGate,
+    pub purges: Purges,
     gaps_allowed: AtomicBool,
     has_ended: AtomicBool,
     state: RwLock<ReadState>,
@@ -74,6 +76,7 @@ impl Shared {
             context,
             dir,
             cleaning: CleaningGate::open(),
+            purges: Purges::none(),
             gaps_allowed: AtomicBool::new(gaps_allowed),
             has_ended: AtomicBool::new(false),
             state: RwLock::new(state),

@@ -106,6 +106,7 @@ pub(crate) struct Owned<'a> {
     /// The pass is stopped after so many answers.
     pub(crate) go_on: usize,
     pub(crate) before_swap: fn(&mut Log),
+    pub(crate) purge_limit: Option<Offset>,
 }
 
 impl CleanControl for Owned<'_> {
@@ -113,6 +114,10 @@ impl CleanControl for Owned<'_> {
         assert!(bytes > 0);
         self.go_on = self.go_on.saturating_sub(1);
         (self.go_on > 0).then_some(std::time::Duration::ZERO)
+    }
+
+    fn purge_limit(&mut self) -> Option<Offset> {
+        self.purge_limit
     }
 
     fn replace(&mut self, cleaned: CleanedSegment) -> Result<Replaced, ReplaceError> {
@@ -132,6 +137,7 @@ pub(crate) struct Pass {
     pub(crate) limit: Offset,
     pub(crate) go_on: usize,
     pub(crate) before_swap: fn(&mut Log),
+    pub(crate) purge_limit: Option<Offset>,
 }
 
 impl Default for Pass {
@@ -151,6 +157,7 @@ impl Default for Pass {
             limit: Offset(i64::MAX),
             go_on: usize::MAX,
             before_swap: |_| {},
+            purge_limit: None,
         }
     }
 }
@@ -179,6 +186,7 @@ impl Pass {
             log,
             go_on: self.go_on,
             before_swap: self.before_swap,
+            purge_limit: self.purge_limit,
         };
         Some(Cleaner::new(self.cleaner).clean(&job, &mut control))
     }

@@ -169,3 +169,74 @@ fn a_producers_last_batch_that_may_still_be_lost_does_not_free_the_one_before() 
         assert!(found.iter().all(|b| b.header().base_offset != kept));
     }
 }
+
+#[test]
+fn the_purged_end_follows_expired_tombstones_and_markers_and_survives_a_crash() {
+    let rig = rig();
+    let mut log = rig.fresh();
+    append(&mut log, keyed(&[("k", Some("1"))]));
+    let tombstone = append(&mut log, keyed(&[("k", None)]));
+    append(&mut log, produced(5, 0, TRANSACTIONAL, &[("t", Some("1"))]));
+    let marker = append_marker(&mut log, ABORT);
+    append(&mut log, produced(5, 1, 0, &[("other", Some("1"))]));
+    // A superseded tombstone is not purged: the later record replaces it on every replica.
+    append(&mut log, keyed(&[("again", None)]));
+    append(&mut log, keyed(&[("again", Some("1"))]));
+    let passes = [
+        (0, Offset::ZERO, 0),
+        (10, Offset::ZERO, 0),
+        (1000, tombstone.next(), 1),
+        (1010, marker.next(), 2),
+        (5000, marker.next(), 2),
+    ];
+    for (ms, purged_end, count) in passes {
+        fill(&mut log);
+        clean(&mut log, ms);
+        let found = (log.purged_end(), log.reader().purge_count());
+        assert_eq!(found, (purged_end, count), "{ms}");
+    }
+    drop(log);
+    let (log, _) = rig.open(0, false).unwrap();
+    assert_eq!(log.purged_end(), marker.next());
+}
+
+#[test]
+fn expired_tombstones_stay_from_the_purge_limit_on() {
+    let rig = rig();
+    let mut log = rig.fresh();
+    append(&mut log, keyed(&[("copied", None)]));
+    let needed = append(&mut log, keyed(&[("needed", None)]));
+    fill(&mut log);
+    clean(&mut log, 0);
+    fill(&mut log);
+    let pass = Pass {
+        now: Timestamp(NOW.0 + 1000),
+        purge_limit: Some(needed),
+        ..Pass::default()
+    };
+    pass.run(&mut log).unwrap().unwrap();
+    assert!(offsets_of(&log, "copied").is_empty());
+    assert_eq!(offsets_of(&log, "needed"), [needed.0]);
+    assert_eq!(log.purged_end(), needed);
+}
+
+#[test]
+fn a_log_without_a_valid_purged_end_counts_as_purged_up_to_its_end() {
+    let of_earlier_release = "version: 0\n";
+    let damaged = "version: 1\npurged-end: 1\n#crc32c 5\n";
+    for content in [of_earlier_release, damaged] {
+        let rig = rig();
+        let mut log = rig.fresh();
+        fill(&mut log);
+        let end = log.log_end();
+        drop(log);
+        std::fs::write(rig.dir().join("gaps-allowed"), content).unwrap();
+        let (mut log, _) = rig.open(0, false).unwrap();
+        assert_eq!(log.purged_end(), end);
+        // The next pass stores the estimate, so that it does not grow with every restart.
+        fill(&mut log);
+        clean(&mut log, 0);
+        drop(log);
+        assert_eq!(rig.open(0, false).unwrap().0.purged_end(), end);
+    }
+}

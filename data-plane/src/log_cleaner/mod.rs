@@ -1,8 +1,8 @@
 //! [`LogCleaner`]: the threads that compact this broker's logs.
 //!
 //! Each takes the filthiest log that is due, cleans it, and looks for the next; when none is due it
-//! waits. Replicas clean their own logs, leaders and followers alike: offsets do not change, so
-//! there is nothing to agree on. A log that cannot be cleaned now is left alone for a while, one that
+//! waits. Replicas clean their own logs, leaders and followers alike: offsets do not change, and
+//! a follower that misses a purged tombstone copies the log again (ADR 0030). A log that cannot be cleaned now is left alone for a while, one that
 //! never can from then on, and the others go on. Bytes that are damaged at two passes take the
 //! replica. Segments are swapped in by the log's owner.
 

@@ -7,6 +7,7 @@ use trimaran_commit_log::{
     CleanControl, CleanError, CleanJob, CleanPlan, CleanReport, CleanedSegment, Cleaner,
     CompactionSettings, LogConfig, ReplaceError, Replaced, filthiest,
 };
+use trimaran_types::Offset;
 
 use super::Shared;
 use super::topic::{CleanerOverrides, cleaner_overrides, compaction_settings};
@@ -244,6 +245,10 @@ impl CleanControl for OwnerControl<'_> {
         drop(rate_limit);
         let goes_on = self.handle.is_in_service() && !self.shared.queue.lock().is_stopping;
         goes_on.then_some(pause)
+    }
+
+    fn purge_limit(&mut self) -> Option<Offset> {
+        self.handle.purge_limit_blocking()
     }
 
     fn replace(&mut self, cleaned: CleanedSegment) -> Result<Replaced, ReplaceError> {

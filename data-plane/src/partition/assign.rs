@@ -116,10 +116,11 @@ impl Owner {
     /// Leads; where this replica led before, the appends that wait go on waiting.
     fn begin_to_lead(&mut self, start: LeaderStart) -> Vec<Action> {
         let now = self.now();
-        let (leader, first) = match self.suspend_role() {
+        let (mut leader, first) = match self.suspend_role() {
             Some(before) => before.resume(now, start),
             None => Leader::start(now, start),
         };
+        leader.purged(self.log.purged_end());
         let isr: Vec<u32> = leader.isr().iter().map(|broker| broker.0).collect();
         tracing::info!(
             partition = %self.name, leader_epoch = %leader.leader_epoch(), ?isr,

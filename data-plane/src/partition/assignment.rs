@@ -69,6 +69,7 @@ impl Assignment {
                 replicas: state.replicas.clone(),
                 leaving: state.removing_replicas.clone(),
                 isr: state.isr.clone(),
+                eligible: state.eligible_leader_replicas.clone(),
                 leader_epoch: state.leader_epoch,
                 partition_epoch: state.partition_epoch,
             },

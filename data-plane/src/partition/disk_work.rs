@@ -31,10 +31,12 @@ impl Owner {
             // Segments that nobody has read for days are looked into, and files get other names.
             Event::Retain(_) | Event::DeleteSegments(_) => true,
             Event::Assign(to) => to.settings.log.compacted && !self.settings.log.compacted,
-            // It is going to be truncated.
+            // The log is going to be truncated, or to record its purged end.
             Event::Fetched(fetched) => {
                 let result = &fetched.result;
-                result.diverging.is_some() || result.error == Some(KafkaError::OffsetOutOfRange)
+                result.diverging.is_some()
+                    || result.error == Some(KafkaError::OffsetOutOfRange)
+                    || (self.settings.log.compacted && self.inherited_purged_end(result).is_some())
             }
             _ => false,
         }

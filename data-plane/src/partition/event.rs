@@ -52,6 +52,8 @@ pub(crate) enum Event {
     DeleteSegments(Box<(Offset, oneshot::Sender<Option<DeletedSegments>>)>),
     /// The cleaner wants to know where producers stand.
     ProducerEnds(oneshot::Sender<Vec<ProducerEnd>>),
+    /// The cleaner requests the offset from which tombstones and markers must stay.
+    PurgeLimit(oneshot::Sender<Option<Offset>>),
     /// Somebody looks at the producers.
     AllProducers(oneshot::Sender<Vec<SnapshotProducer>>),
     /// The cleaner has a segment to be swapped in.
@@ -121,6 +123,8 @@ pub(crate) struct FetchReply {
     pub(crate) answer: FetchAnswer,
     pub(crate) high_watermark: Offset,
     pub(crate) log_start: Offset,
+    /// The log's purge count when the owner checked the follower's position.
+    pub(crate) purge_count: u64,
 }
 
 /// An answer of the leader, with the fetch that it belongs to.

@@ -51,6 +51,7 @@ impl Owner {
             answer,
             high_watermark,
             log_start,
+            purge_count: self.log.purge_count(),
         });
     }
 }

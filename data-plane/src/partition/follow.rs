@@ -39,7 +39,7 @@ impl Owner {
         };
         let mut pause = false;
         for action in actions {
-            match self.follow(action, &result.records) {
+            match self.follow(action, &result) {
                 Ok(pauses) => pause |= pauses,
                 Err(Halt::Pause(cause)) => {
                     self.warn_about_stall(&cause);
@@ -78,26 +78,41 @@ impl Owner {
         }
     }
 
-    fn follow(&mut self, action: Action, records: &Bytes) -> Result<bool, Halt> {
+    fn append_fetched(&mut self, fetched: &FetchPartitionResult) -> Result<(), Halt> {
+        let records = &fetched.records;
+        if !self.may_have_space(records.len() as u64) {
+            return Err(Halt::Pause("the disk is full".to_owned()));
+        }
+        if let Some(purged_end) = self.inherited_purged_end(fetched) {
+            self.log
+                .raise_purged_end(purged_end)
+                .map_err(TruncateError::from)?;
+        }
+        if self.log.log_start() == self.log.log_end() {
+            // The first batch may hold the start, and then the log is begun anew for it.
+            self.durable_start.forget();
+        }
+        let appended = self.log.append_as_follower(records.clone(), Clock::wall());
+        if let Err(error @ AppendError::NoSpace { .. }) = &appended {
+            self.found_no_space(error);
+        }
+        appended?;
+        self.found_space();
+        let (log_end, last) = (self.log.log_end(), self.last_epoch());
+        if let Some(follower) = self.follower() {
+            drop(follower.appended(log_end, last));
+        }
+        Ok(())
+    }
+
+    fn follow(&mut self, action: Action, fetched: &FetchPartitionResult) -> Result<bool, Halt> {
         match action {
-            Action::Append => {
-                if !self.may_have_space(records.len() as u64) {
-                    return Err(Halt::Pause("the disk is full".to_owned()));
-                }
-                if self.log.log_start() == self.log.log_end() {
-                    // The first batch may hold the start, and then the log is begun anew for it.
-                    self.durable_start.forget();
-                }
-                let appended = self.log.append_as_follower(records.clone(), Clock::wall());
-                if let Err(error @ AppendError::NoSpace { .. }) = &appended {
-                    self.found_no_space(error);
-                }
-                appended?;
-                self.found_space();
-                let (log_end, last) = (self.log.log_end(), self.last_epoch());
-                if let Some(follower) = self.follower() {
-                    drop(follower.appended(log_end, last));
-                }
+            Action::Append => self.append_fetched(fetched)?,
+            Action::CopyAgain => {
+                let discarded = self.discard_log();
+                // A failure may leave the log partly truncated.
+                self.was_truncated();
+                discarded?;
             }
             Action::TruncateTo {
                 to,

@@ -191,6 +191,7 @@ impl Owner {
                 Event::Retain(reply) => self.retain(reply),
                 Event::DeleteSegments(asked) => self.delete_segments(asked.0, asked.1),
                 Event::ProducerEnds(reply) => self.tell_producer_ends(reply),
+                Event::PurgeLimit(reply) => self.send_purge_limit(reply),
                 Event::AllProducers(reply) => {
                     let _ = reply.send(self.log.all_producers());
                 }

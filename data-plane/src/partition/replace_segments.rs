@@ -1,10 +1,14 @@
-//! A cleaned segment is swapped in: the cleaner asks, the owner of the log does it.
+//! The owner's part in compaction: it swaps cleaned segments in, and keeps the log's purged end (ADR 0030).
 
 use tokio::sync::oneshot;
-use trimaran_commit_log::{CleanedSegment, ProducerEnd, ReplaceError, Replaced};
+use trimaran_commit_log::{CleanedSegment, ProducerEnd, ReplaceError, Replaced, TruncateError};
+use trimaran_records::BatchHeader;
+use trimaran_types::Offset;
+use trimaran_types::replica::FetchPartitionResult;
 
 use super::event::Event;
 use super::owner::Owner;
+use super::role::Role;
 use super::{PartitionHandle, PartitionRole};
 
 impl PartitionHandle {
@@ -34,6 +38,15 @@ impl PartitionHandle {
             .flatten()
     }
 
+    /// The offset from which the cleaner must keep tombstones and markers for a follower that is still copying.
+    /// Blocks, so it must not run on a thread of the runtime.
+    pub(crate) fn purge_limit_blocking(&self) -> Option<Offset> {
+        let (reply, limit) = oneshot::channel();
+        self.send_blocking(Event::PurgeLimit(reply));
+        // An owner that has ended rejects the swap anyway.
+        limit.blocking_recv().ok().flatten()
+    }
+
     /// Whether the log can be cleaned: its owner lives and its disk works.
     pub(crate) fn is_in_service(&self) -> bool {
         !matches!(
@@ -59,6 +72,52 @@ impl Owner {
         if let Err(ReplaceError::DirFailed(failed)) = &replaced {
             self.fail(&failed.to_string());
         }
+        if let (Ok(_), Some(end), Role::Leader(leader)) =
+            (&replaced, cleaned.purged_end(), &mut self.role)
+        {
+            leader.purged(end);
+        }
         let _ = reply.send(replaced);
+    }
+
+    pub(super) fn send_purge_limit(&self, reply: oneshot::Sender<Option<Offset>>) {
+        let _ = reply.send(match &self.role {
+            Role::Leader(leader) => leader.purge_limit(self.now()),
+            _ => None,
+        });
+    }
+
+    /// The purged end that this follower must record before it appends the fetched batches; `None` if the recorded
+    /// one covers them.
+    ///
+    /// Any record that is missing from the batches may have been a tombstone or a marker. The leader's high
+    /// watermark bounds all later ones, so a long copy records the offset once instead of for each fetch.
+    pub(super) fn inherited_purged_end(&self, fetched: &FetchPartitionResult) -> Option<Offset> {
+        let mut compacted_end = None;
+        let (mut rest, mut expected) = (&fetched.records[..], self.log.log_end());
+        while let Ok(header) = BatchHeader::parse(rest) {
+            if !header.is_dense() {
+                compacted_end = Some(header.next_offset());
+            } else if header.base_offset > expected {
+                compacted_end = Some(header.base_offset);
+            }
+            expected = header.next_offset();
+            rest = rest.get(header.total_bytes()..).unwrap_or_default();
+        }
+        let unrecorded = compacted_end.filter(|end| *end > self.log.purged_end())?;
+        Some(unrecorded.max(fetched.high_watermark))
+    }
+
+    /// Empties the log of a follower that has missed a purge.
+    pub(super) fn discard_log(&mut self) -> Result<(), TruncateError> {
+        tracing::warn!(
+            partition = %self.name, log_end = %self.log.log_end(),
+            "the leader may have removed tombstones or transaction markers that this replica never received; \
+             copying the whole log again"
+        );
+        // Truncation removes the newest segments first, so a crash leaves a valid prefix of the log.
+        self.log.truncate_to(self.log.log_start())?;
+        // This also forgets transactions that began below the log start.
+        self.log.truncate_fully_and_start_at(Offset::ZERO)
     }
 }

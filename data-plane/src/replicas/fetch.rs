@@ -107,6 +107,8 @@ async fn result_of(
                     KafkaError::NotLeaderOrFollower,
                     bounds,
                 )),
+                // The owner must check the follower's position against the new purge first.
+                Ok(_) if is_overtaken_by_purge(handle.reader(), reply, from) => None,
                 Ok(records) => Some(success(None, records)),
                 // Cut meanwhile: the follower asks again and hears of it.
                 Err(ReadError::OutOfRange { .. } | ReadError::Truncating) => Some(refused(
@@ -121,6 +123,11 @@ async fn result_of(
             }
         }
     }
+}
+
+/// Whether the cleaner may have purged a tombstone or marker at or after `from` since the owner sent `reply`.
+fn is_overtaken_by_purge(log: &LogReader, reply: &FetchReply, from: Offset) -> bool {
+    log.purge_count() != reply.purge_count && from < log.purged_end()
 }
 
 /// What comes from a disk for a follower, beside everything else.

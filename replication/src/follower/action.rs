@@ -19,6 +19,9 @@ pub enum Action {
         /// The log's new start and end.
         at: Offset,
     },
+    /// Drop the whole log and its producer state, and copy from offset 0: the leader has purged tombstones or
+    /// transaction markers that this replica never received.
+    CopyAgain,
     /// Drop what lies below `to`: the leader's log begins there.
     RaiseLogStart {
         /// The log's new start.

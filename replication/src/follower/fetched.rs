@@ -3,6 +3,7 @@
 use trimaran_types::{KafkaError, LeaderEpoch, Offset};
 
 use super::{Action, FetchPosition, FetchedRecords, Follower, LeaderAnswer, LeaderBounds};
+use crate::COPY_AGAIN_EPOCH;
 
 impl Follower {
     /// Decides about the answer to the fetch that asked from `asked`.
@@ -27,6 +28,9 @@ impl Follower {
         match answer {
             LeaderAnswer::Records { bounds, records } => {
                 self.take_records(*bounds, *records, &mut actions);
+            }
+            LeaderAnswer::Diverging { epoch, .. } if *epoch == COPY_AGAIN_EPOCH => {
+                actions.push(Action::CopyAgain);
             }
             LeaderAnswer::Diverging { epoch, end } => {
                 actions.push(self.truncation(*epoch, *end, end_of));

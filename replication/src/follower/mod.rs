@@ -7,7 +7,7 @@
 //! - only answers to the newest fetch of this epoch count;
 //! - the log is truncated by epochs alone, never by the high watermark (KIP-101, KIP-279);
 //! - the high watermark is the smaller of the leader's and the own log's end; it goes back only
-//!   when the log is truncated below it, which takes an unclean election.
+//!   when the log is truncated below it, which takes an unclean election or a missed purge (ADR 0030).
 
 mod action;
 mod answer;

@@ -2,6 +2,7 @@
 
 use trimaran_types::{KafkaError, LeaderEpoch, MonotonicTime, Offset};
 
+use super::progress::FollowerProgress;
 use super::{Action, FetchAnswer, FollowerFetch, Leader};
 
 impl Leader {
@@ -26,6 +27,13 @@ impl Leader {
         let readable = self.positions.log_start..=self.positions.log_end;
         if !readable.contains(&fetch.fetch_offset) {
             return FetchAnswer::Refused(KafkaError::OffsetOutOfRange);
+        }
+        if let Some(copy_again) = self.check_purges(fetch) {
+            // The follower is about to discard its log, so its earlier position must not delay the high watermark.
+            if let Some(follower) = self.followers.get_mut(&fetch.replica) {
+                *follower = FollowerProgress::unknown(None);
+            }
+            return copy_again;
         }
         let log_end = self.positions.log_end;
         if let Some(follower) = self.followers.get_mut(&fetch.replica) {

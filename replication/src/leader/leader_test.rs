@@ -4,6 +4,8 @@ mod back_pressure_test;
 mod epochs_test;
 mod isr_test;
 mod log_start_test;
+mod purge_model_test;
+mod purge_test;
 
 use trimaran_types::{
     BrokerEpoch, BrokerId, KafkaError, LeaderEpoch, MonotonicTime, Offset, PartitionEpoch,
@@ -28,6 +30,7 @@ fn committed(isr: &[u32], partition_epoch: i32) -> CommittedState {
         replicas: ids(&[1, 2, 3]),
         leaving: Vec::new(),
         isr: ids(isr),
+        eligible: Vec::new(),
         leader_epoch: EPOCH,
         partition_epoch: PartitionEpoch(partition_epoch),
     }

@@ -13,6 +13,7 @@
 //!   proposed to leave counts until the metadata log has shown that it left (P-ISR);
 //! - what the controllers committed takes effect in the order of the metadata log: an ISR counts
 //!   only together with the settings that it was decided under;
+//! - a follower that may have missed a purged tombstone or marker gets no records until its log is empty;
 //! - at most one ISR change is in flight;
 //! - waiters stand in the order of their ends and all end above the high watermark.
 
@@ -32,6 +33,7 @@ mod isr_state;
 mod lagging;
 mod log_start;
 mod progress;
+mod purges;
 mod settings;
 mod suspended;
 mod tick;
@@ -52,6 +54,7 @@ use self::backlog::Backlog;
 use self::followers::Followers;
 use self::isr_state::IsrState;
 use self::progress::FollowerProgress;
+use self::purges::Purges;
 use self::waiters::Waiters;
 use crate::{CommittedState, LogPositions, Peers};
 
@@ -70,6 +73,7 @@ pub struct Leader {
     /// The high watermark when "synced" began to count; it may lie above the flushed end.
     synced_above: Offset,
     followers: Followers,
+    purges: Purges,
     /// What this leadership has appended, in bytes.
     backlog: Backlog,
     waiters: Waiters,
@@ -136,6 +140,7 @@ impl Leader {
             epoch_start: positions.log_end,
             synced_above: high_watermark,
             followers,
+            purges: Purges::default(),
             backlog: Backlog::begin(positions.log_end),
             waiters,
             proposals_resume_at: now,

@@ -70,6 +70,11 @@ impl FollowerProgress {
             .map(|ends| durability.counted(ends.flushed, ends.log))
     }
 
+    /// The time and the fetch offset of its last fetch.
+    pub(super) fn last_fetch(&self) -> Option<(MonotonicTime, Offset)> {
+        Some((self.goals?.newest.at, self.ends?.log))
+    }
+
     /// Its first offset.
     pub(super) fn log_start(&self) -> Option<Offset> {
         self.ends.map(|ends| ends.start)

@@ -7,7 +7,7 @@
 //! end, all must converge. Mutants prove that the checks can fail.
 
 mod cluster;
-mod dice;
+pub(crate) mod dice;
 mod exchange;
 mod node;
 mod quorum;

@@ -36,6 +36,7 @@ impl Quorum {
             state: CommittedState {
                 leaving: Vec::new(),
                 isr: replicas.clone(),
+                eligible: Vec::new(),
                 replicas,
                 leader_epoch: LeaderEpoch(0),
                 partition_epoch: PartitionEpoch(0),

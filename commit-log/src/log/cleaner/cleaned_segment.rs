@@ -12,6 +12,7 @@ pub struct CleanedSegment {
     bytes: u64,
     truncations: u64,
     aborted: AbortedSum,
+    purged_end: Option<Offset>,
 }
 
 impl CleanedSegment {
@@ -22,12 +23,14 @@ impl CleanedSegment {
         bytes: u64,
         truncations: u64,
         aborted: AbortedSum,
+        purged_end: Option<Offset>,
     ) -> Self {
         Self {
             sources,
             bytes,
             truncations,
             aborted,
+            purged_end,
         }
     }
 
@@ -39,6 +42,11 @@ impl CleanedSegment {
     /// Bytes of its batches.
     pub const fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    /// The offset after the last expired tombstone or transaction marker that this copy leaves out.
+    pub const fn purged_end(&self) -> Option<Offset> {
+        self.purged_end
     }
 
     pub(crate) fn sources(&self) -> &[SegmentView] {

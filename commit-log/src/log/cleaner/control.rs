@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use trimaran_types::Offset;
+
 use super::CleanedSegment;
 use crate::log::{ReplaceError, Replaced};
 
@@ -10,6 +12,12 @@ pub trait CleanControl {
     /// `bytes` were read or written. Tells how long the pass pauses now, to keep within a rate; `None`
     /// ends it. Must not wait itself: the end of the log ends a pause.
     fn go_on_after(&mut self, bytes: u64) -> Option<Duration>;
+
+    /// The offset from which expired tombstones and transaction markers must stay, because another replica is still
+    /// copying them. The pass calls this before each group of segments.
+    fn purge_limit(&mut self) -> Option<Offset> {
+        None
+    }
 
     /// Has the log's owner call [`crate::Log::replace_segments`].
     ///

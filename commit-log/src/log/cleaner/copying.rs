@@ -39,7 +39,8 @@ impl<'a> Copying<'a> {
         };
         let truncations = self.task.plan.truncations;
         let aborted = AbortedSum::of(&self.aborted(keeping));
-        let cleaned = CleanedSegment::new(self.sources.to_vec(), bytes, truncations, aborted);
+        let (sources, purged_end) = (self.sources.to_vec(), keeping.purged_end);
+        let cleaned = CleanedSegment::new(sources, bytes, truncations, aborted, purged_end);
         let replaced = self
             .sync_journalled()
             .and_then(|()| Ok(control.replace(cleaned)?));
@@ -76,6 +77,8 @@ impl<'a> Copying<'a> {
             _ => Some(self.create()?),
         };
         keeping.markers_gone.clear();
+        keeping.purge_limit = control.purge_limit();
+        keeping.purged_end = None;
         let mut written_at = None;
         for (at, source) in self.sources.iter().enumerate() {
             let next = self.sources.get(at + 1).map(|next| next.base);

@@ -157,7 +157,8 @@ impl From<ReplaceError> for CleanError {
     fn from(error: ReplaceError) -> Self {
         match error {
             ReplaceError::DirFailed(failed) => Self::DirFailed(failed),
-            ReplaceError::NoDescriptor { dir, cause } => Self::NoSpace { path: dir, cause },
+            ReplaceError::NoDescriptor { dir, cause }
+            | ReplaceError::PurgeNotRecorded { dir, cause } => Self::NoSpace { path: dir, cause },
             ReplaceError::Changed => Self::Changed,
         }
     }

@@ -50,6 +50,10 @@ pub(super) struct Keeping<'a> {
     pub counted: Counted,
     /// Where markers went, in the group that is being copied.
     pub markers_gone: HashSet<Offset>,
+    /// Tombstones and markers from this offset on stay even if they have expired.
+    pub purge_limit: Option<Offset>,
+    /// The offset after the last expired tombstone or marker that was removed from the current group.
+    pub purged_end: Option<Offset>,
 }
 
 impl Keeping<'_> {
@@ -64,12 +68,15 @@ impl Keeping<'_> {
         self.latest_epoch = header.leader_epoch;
         let is_lone_marker = self.transactions.is_lone_marker(header);
         let keeps_place = is_last || begins_epoch || self.inputs.is_producers_last(header);
-        let expired = self.is_past_horizon(header);
+        let expired = self.may_purge(header);
         let goes = self.inputs.is_aborted(header) || (is_lone_marker && expired);
         self.counted.records += u64::from(header.record_count);
         if goes {
             if header.attributes.is_control() {
                 self.markers_gone.insert(header.base_offset);
+                if header.record_count > 0 {
+                    self.purged_end = Some(header.next_offset());
+                }
             }
             self.counted.dropped += u64::from(header.record_count);
             return Ok(emptied(header, keeps_place));
@@ -123,7 +130,11 @@ impl Keeping<'_> {
             return false;
         };
         let is_last = self.map.get(key).is_none_or(|last| record.offset >= last);
-        is_last && (record.value.is_some() || !expired)
+        let is_purged = is_last && record.value.is_none() && expired;
+        if is_purged {
+            self.purged_end = Some(record.offset.next());
+        }
+        is_last && !is_purged
     }
 
     fn horizon(&self) -> Timestamp {
@@ -131,8 +142,13 @@ impl Keeping<'_> {
         Timestamp(self.now.0.saturating_add(retention_ms))
     }
 
-    fn is_past_horizon(&self, header: &BatchHeader) -> bool {
-        header.attributes.has_delete_horizon() && header.base_timestamp <= self.now
+    /// Whether the batch is past its delete horizon and no copying replica still needs it.
+    fn may_purge(&self, header: &BatchHeader) -> bool {
+        header.attributes.has_delete_horizon()
+            && header.base_timestamp <= self.now
+            && self
+                .purge_limit
+                .is_none_or(|limit| header.next_offset() <= limit)
     }
 }
 

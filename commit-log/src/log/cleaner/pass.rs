@@ -144,6 +144,8 @@ impl Cleaner {
             latest_epoch: None,
             counted: Counted::default(),
             markers_gone: HashSet::new(),
+            purge_limit: None,
+            purged_end: None,
         };
         let (mut bytes_after, mut segments_after) = (0, 0);
         for group in groups(&task.members(sources), bounds(job.config)) {

@@ -121,6 +121,7 @@ impl Log {
             journal,
         };
         let (log, report) = assemble(context, dir, config, &start, found);
+        log.load_purged_end().map_err(at(dir))?;
         log.settle_log_start().map_err(unchanged(context, dir))?;
         Ok((log, report))
     }

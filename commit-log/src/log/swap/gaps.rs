@@ -5,6 +5,9 @@
 
 use std::path::Path;
 
+use trimaran_types::Offset;
+
+use super::purged_end;
 use crate::dir::context::LogContext;
 use crate::disk::change_error::ChangeError;
 use crate::disk::{OpenHow, atomic_file, if_there};
@@ -18,7 +21,10 @@ pub(crate) fn mark_gaps(context: &LogContext, dir: &Path) -> Result<(), ChangeEr
     let path = dir.join(GAPS_ALLOWED);
     match if_there(context.disk.open(&path, OpenHow::Existing))? {
         Some(_) => Ok(()),
-        None => atomic_file::replace(context.disk.as_ref(), &path, b"version: 0\n"),
+        None => {
+            let content = purged_end::format(Offset::ZERO);
+            atomic_file::replace(context.disk.as_ref(), &path, content.as_bytes())
+        }
     }
 }
 

@@ -2,4 +2,5 @@
 
 pub(crate) mod finish_swap;
 pub(crate) mod gaps;
+pub(crate) mod purged_end;
 pub(crate) mod replace_segments;

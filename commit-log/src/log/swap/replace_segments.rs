@@ -3,7 +3,7 @@
 //! A stop at any step, and any order in which the names reach the disk between two syncs of the
 //! directory, leaves either the old segments or the new one. The steps, for a segment at base `B`:
 //!
-//! 0. The journal forgets the log.
+//! 0. The purged end is raised if tombstones or markers go, and the journal forgets the log.
 //! 1. The cleaner has written `B.*.cleaned` and synced the files and the directory.
 //! 2. `B.txnindex` if there is one, `B.index`, `B.timeindex`, then `B.log` go from `.cleaned` to `.swap`; the directory is
 //!    synced. From here on the new one wins: what is left to do is done at the next start.
@@ -40,6 +40,14 @@ pub enum ReplaceError {
         /// The log's directory.
         dir: PathBuf,
         /// The system's answer.
+        cause: String,
+    },
+    /// The purged end could not be written for lack of space or descriptors; nothing was done.
+    #[error("cannot record removed tombstones in {}: {cause}", dir.display())]
+    PurgeNotRecorded {
+        /// The log's directory.
+        dir: PathBuf,
+        /// The system's error.
         cause: String,
     },
     /// The log was truncated since they were read, or they are no longer there, or not durable.
@@ -88,6 +96,14 @@ impl Log {
         let first = self.check_replaceable(cleaned)?;
         let base = cleaned.base();
         let names = self.names_to_swap()?;
+        self.record_purge(cleaned.purged_end())
+            .map_err(|error| match error {
+                CloseError::DirFailed(failed) => failed.into(),
+                CloseError::Io { dir, source } => ReplaceError::PurgeNotRecorded {
+                    dir,
+                    cause: source.to_string(),
+                },
+            })?;
         // The new segment has the name of an old one, and other bytes.
         self.leave_journal()?;
         let unnamed = self

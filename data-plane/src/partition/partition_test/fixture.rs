@@ -133,6 +133,7 @@ pub(super) fn assignment(
     Assignment {
         role,
         state: CommittedState {
+            eligible: Vec::new(),
             replicas: vec![OWN, PEER],
             leaving: Vec::new(),
             isr: isr.to_vec(),

@@ -144,6 +144,7 @@ async fn records_that_were_read_while_the_leadership_ended_are_not_sent() {
         },
         high_watermark: Offset(1),
         log_start: Offset(0),
+        purge_count: 0,
     };
     let sent = async |epoch| {
         let answered = (handle.clone(), LeaderEpoch(epoch), reply);

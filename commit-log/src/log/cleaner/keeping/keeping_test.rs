@@ -35,6 +35,8 @@ fn judged(batch: &RecordBatch, map_end: i64, last: &[(&str, i64)]) -> Result<Kep
         latest_epoch: Some(LeaderEpoch(0)),
         counted: Counted::default(),
         markers_gone: HashSet::new(),
+        purge_limit: None,
+        purged_end: None,
     };
     keeping.judge(batch, false)
 }

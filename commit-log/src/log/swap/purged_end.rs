@@ -1,0 +1,125 @@
+//! The purged end: the offset below which compaction may have removed tombstones or transaction markers.
+//!
+//! A replica whose log ends below it cannot continue from this log, because it may hold records whose tombstone or
+//! marker it would never receive (ADR 0030). The offset is stored in the `gaps-allowed` file, and is durable before
+//! the first byte that it describes.
+
+use std::io;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+
+use trimaran_types::Offset;
+
+use crate::disk::{atomic_file, checksum_line};
+use crate::log::Log;
+use crate::log::reader::LogReader;
+use crate::log::sync::checkpoint::CloseError;
+use crate::segment::names::GAPS_ALLOWED;
+
+const PREFIX: &str = "version: 1\npurged-end: ";
+
+/// What a log knows about its purges. Only the log's owner changes it.
+#[derive(Debug)]
+pub(crate) struct Purges {
+    end: AtomicI64,
+    /// Segment swaps that purged something since the log was opened.
+    swaps: AtomicU64,
+    /// The file has no valid offset, and `end` is the log end at the time of opening.
+    is_estimated: AtomicBool,
+}
+
+impl Purges {
+    /// The state of a log from which nothing was purged.
+    pub(crate) const fn none() -> Self {
+        Self {
+            end: AtomicI64::new(0),
+            swaps: AtomicU64::new(0),
+            is_estimated: AtomicBool::new(false),
+        }
+    }
+
+    fn end(&self) -> Offset {
+        Offset(self.end.load(Ordering::SeqCst))
+    }
+}
+
+/// The content of `gaps-allowed`.
+pub(super) fn format(purged_end: Offset) -> String {
+    checksum_line::sealed(format!("{PREFIX}{}\n", purged_end.0))
+}
+
+fn parse(text: &str) -> Option<Offset> {
+    let number = checksum_line::opened(text)?.strip_prefix(PREFIX)?;
+    number.trim_end().parse().ok().map(Offset)
+}
+
+impl Log {
+    /// The offset below which tombstones or transaction markers may be missing from this log. It can lie beyond the
+    /// log end.
+    pub fn purged_end(&self) -> Offset {
+        self.shared.purges.end()
+    }
+
+    /// The current value of [`LogReader::purge_count`].
+    pub fn purge_count(&self) -> u64 {
+        self.shared.purges.swaps.load(Ordering::SeqCst)
+    }
+
+    /// Raises the purged end durably. A follower calls this before it appends batches that its leader has compacted.
+    /// Blocks for two syncs, unless the offset is already recorded.
+    ///
+    /// # Errors
+    /// The offset could not be made durable, and is unchanged.
+    pub fn raise_purged_end(&mut self, to: Offset) -> Result<(), CloseError> {
+        let known = self.purged_end();
+        if to <= known && !self.shared.purges.is_estimated.load(Ordering::SeqCst) {
+            return Ok(());
+        }
+        self.allow_gaps()?;
+        let (path, end) = (self.dir().join(GAPS_ALLOWED), to.max(known));
+        atomic_file::replace(self.context().disk.as_ref(), &path, format(end).as_bytes())
+            .map_err(|source| self.close_error(source))?;
+        let purges = &self.shared.purges;
+        purges.end.store(end.0, Ordering::SeqCst);
+        purges.is_estimated.store(false, Ordering::SeqCst);
+        Ok(())
+    }
+
+    /// Records the purge of a cleaned segment that is about to be swapped in, if it has one.
+    pub(super) fn record_purge(&mut self, purged_end: Option<Offset>) -> Result<(), CloseError> {
+        self.raise_purged_end(purged_end.unwrap_or(Offset::ZERO))?;
+        if purged_end.is_some() {
+            self.shared.purges.swaps.fetch_add(1, Ordering::SeqCst);
+        }
+        Ok(())
+    }
+
+    /// Reads the purged end while the log is opened. If the file is damaged or was written by an earlier release,
+    /// anything up to the log end may have been purged.
+    pub(crate) fn load_purged_end(&self) -> io::Result<()> {
+        if !self.config.compacted {
+            return Ok(());
+        }
+        let path = self.dir().join(GAPS_ALLOWED);
+        let text = atomic_file::read_text(self.context().disk.as_ref(), &path)?;
+        let stored = text.as_deref().and_then(parse);
+        let (purges, end) = (&self.shared.purges, stored.unwrap_or(self.log_end));
+        purges.end.store(end.0, Ordering::SeqCst);
+        purges
+            .is_estimated
+            .store(stored.is_none(), Ordering::SeqCst);
+        Ok(())
+    }
+}
+
+impl LogReader {
+    /// Counts the segment swaps that purged something. The count rises before a swap is visible, so a read saw no
+    /// new purge if the count is the same before and after it.
+    pub fn purge_count(&self) -> u64 {
+        self.shared.purges.swaps.load(Ordering::SeqCst)
+    }
+
+    /// The current value of [`Log::purged_end`].
+    pub fn purged_end(&self) -> Offset {
+        self.shared.purges.end()
+    }
+}
