@@ -19,7 +19,8 @@ use trimaran_types::{BrokerId, ProducerEpoch, ProducerId, Timestamp};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const TOPIC: &str = "purged";
-const SEGMENT_BYTES: usize = 1024;
+/// Also the lowest replication throttle, in bytes per second.
+const SEGMENT_BYTES: usize = 100 * 1024;
 /// The replica that misses the purge.
 const LATE: u32 = 3;
 const THROTTLE: &str = "follower.replication.throttled.rate";

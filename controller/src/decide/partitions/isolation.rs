@@ -69,11 +69,20 @@ impl Connectivity {
         let confirmed = active_replicas(view, found.state)
             .filter(|from| *from == replica || self.can_reach(view, *from, replica))
             .count();
-        let possible = active_replicas(view, found.state)
-            .filter(|from| *from == other || !self.cannot_reach(view, *from, other))
-            .count();
-        confirmed > possible
+        confirmed > self.possible_isr_size(view, found.state, other)
             && confirmed >= view.min_insync_replicas(&found.topic.name, found.state)
+    }
+
+    /// The size of the largest ISR that `leader` could have: itself and the replicas that may be able to reach it.
+    fn possible_isr_size(
+        &self,
+        view: &MetadataImage,
+        state: &PartitionState,
+        leader: BrokerId,
+    ) -> usize {
+        active_replicas(view, state)
+            .filter(|from| *from == leader || !self.cannot_reach(view, *from, leader))
+            .count()
     }
 }
 
@@ -123,9 +132,13 @@ fn replace_leader(
     lacking: &LackingSpace,
 ) -> Option<PartitionChange> {
     let (state, leader) = (found.state, found.state.leader?);
+    let min_isr = view.min_insync_replicas(&found.topic.name, state);
+    let can_form_isr = connectivity.possible_isr_size(view, state, leader) >= min_isr;
     let mut electable = state.isr.iter().chain(&state.eligible_leader_replicas);
     let successor = *electable.find(|replica| {
         is_usable(&view.brokers, state, **replica)
+            // A leader that can still acknowledge writes does not yield to one of its own followers.
+            && (!can_form_isr || connectivity.cannot_reach(view, **replica, leader))
             && !lacking.has(**replica, found.id())
             && connectivity.outranks(view, found, **replica, leader)
     })?;

@@ -91,6 +91,14 @@ fn nothing_changes_unless_a_larger_group_can_form_an_isr() {
 }
 
 #[test]
+fn a_replica_that_all_can_reach_takes_over_from_a_leader_below_the_minimum() {
+    let mut world = world(3, "3");
+    report(&mut world, |from, to| from + to == 3);
+    (1..=3).for_each(|broker| heartbeat(&mut world, broker));
+    assert_eq!(led(world.state("t", 0)), (Some(3), vec![1, 2, 3]));
+}
+
+#[test]
 fn reports_of_fenced_brokers_and_about_earlier_registrations_do_not_count() {
     let mut fenced = world(3, "2");
     report(&mut fenced, isolates_broker_1);
