@@ -50,7 +50,7 @@ impl Replicas {
         }
     }
 
-    async fn search_failed(
+    pub(super) async fn search_failed(
         &self,
         handle: &PartitionHandle,
         before: Offset,
@@ -77,7 +77,7 @@ impl Replicas {
     }
 }
 
-fn search(
+pub(super) fn search(
     reader: &LogReader,
     wanted: TimestampQuery,
     before: Offset,
