@@ -104,6 +104,11 @@ const RULES: &[Rule] = &[
         outside: Outside::AnyBut(QUORUM_ONLY),
     },
     Rule {
+        name: "logging",
+        ours: &[],
+        outside: Outside::Only(&["parking_lot", "tracing", "tracing-subscriber"]),
+    },
+    Rule {
         name: "controller",
         ours: &[
             "types",
@@ -112,6 +117,7 @@ const RULES: &[Rule] = &[
             "api",
             "config",
             "listener",
+            "logging",
         ],
         outside: Outside::AnyBut(&["rocksdb"]),
     },
@@ -128,6 +134,7 @@ const RULES: &[Rule] = &[
             "api",
             "config",
             "listener",
+            "logging",
         ],
         outside: Outside::AnyBut(QUORUM_ONLY),
     },

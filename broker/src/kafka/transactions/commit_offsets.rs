@@ -55,7 +55,11 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     let image = context.service.image();
     let partitions = RequestedPartitions::new(&asked.topics, &image);
     let refusals = commit(context, version, &asked, partitions.existing()).await;
-    let refusals = refusals.map_err(|error| as_known_before(error, version >= 2));
+    let refusals = refusals.map_err(|error| match error {
+        // Clients of versions 0 and 1 do not retry this error.
+        KafkaError::CoordinatorLoadInProgress if version < 2 => KafkaError::CoordinatorNotAvailable,
+        error => as_known_before(error, version >= 2),
+    });
     reply.i32(0);
     partitions.write_results(reply, &refusals);
     reply.tags();
