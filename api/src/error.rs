@@ -109,7 +109,8 @@ const fn error_code_of(error: KafkaError) -> u32 {
         E::UnknownTopicOrPartition | E::UnknownTopicId | E::UnknownMemberId => 40403,
         E::GroupIdNotFound | E::TransactionalIdNotFound => 404,
         E::TransactionalIdAuthorizationFailed | E::ClusterAuthorizationFailed => 40301,
-        E::MessageTooLarge => 413,
+        E::MessageTooLarge | E::RecordListTooLarge => 413,
+        E::UnsupportedCompressionType => 415,
         E::OffsetOutOfRange
         | E::InvalidTopicException
         | E::InvalidRequiredAcks

@@ -18,6 +18,8 @@ pub struct ByteBudget {
     freed: Notify,
     /// One share may go beyond the budget.
     beyond: Arc<Semaphore>,
+    /// One large item at a time may be held in addition to the budget.
+    large_slot: Arc<Semaphore>,
 }
 
 /// A growing share of a budget; given back when dropped.
@@ -27,6 +29,8 @@ pub struct ByteShare {
     bytes: usize,
     /// It is the one that may go beyond the budget.
     beyond: Option<OwnedSemaphorePermit>,
+    /// Held for a large item, which `bytes` does not include.
+    large_slot: Option<OwnedSemaphorePermit>,
 }
 
 impl ByteBudget {
@@ -37,7 +41,13 @@ impl ByteBudget {
             bytes_max,
             freed: Notify::new(),
             beyond: Arc::new(Semaphore::new(1)),
+            large_slot: Arc::new(Semaphore::new(1)),
         })
+    }
+
+    /// The size of the budget.
+    pub const fn bytes_max(&self) -> usize {
+        self.bytes_max
     }
 
     /// Bytes in use.
@@ -56,6 +66,7 @@ impl ByteBudget {
             budget: Arc::clone(self),
             bytes: 0,
             beyond: None,
+            large_slot: None,
         }
     }
 }
@@ -67,8 +78,31 @@ impl ByteShare {
         self.take(more, |_, after| after <= bytes_max)
     }
 
-    /// The same, after waiting until they are there.
+    /// Admits a large item without starving small ones. The item is charged to the budget if half of the budget
+    /// stays free. Otherwise it takes the single slot outside the budget. Returns `false` if that slot is taken.
+    pub fn try_grow_large(&mut self, more: usize) -> bool {
+        let half = self.budget.bytes_max / 2;
+        if self.take(more, |_, after| after <= half) {
+            return true;
+        }
+        let slot = Arc::clone(&self.budget.large_slot).try_acquire_owned();
+        slot.map(|slot| self.large_slot = Some(slot)).is_ok()
+    }
+
+    /// Like [`ByteShare::try_grow_large`], but waits for the slot. The share must not hold a large item yet.
+    pub async fn grow_large(&mut self, more: usize) {
+        if !self.try_grow_large(more) {
+            let slot = Arc::clone(&self.budget.large_slot).acquire_owned().await;
+            self.large_slot = slot.ok();
+        }
+    }
+
+    /// Waits until `more` bytes are free and takes them. An item larger than the whole budget waits for the slot for
+    /// large items instead.
     pub async fn grow_when_free(&mut self, more: usize) {
+        if more > self.budget.bytes_max {
+            return self.grow_large(more).await;
+        }
         let budget = Arc::clone(&self.budget);
         loop {
             let freed = budget.freed.notified();
@@ -129,8 +163,11 @@ impl ByteShare {
         self.grow(bytes - self.bytes)
     }
 
-    /// Gives back all but `left` bytes.
+    /// Releases all but `left` bytes. A large item's slot is released when nothing is left.
     pub fn shrink_to(&mut self, left: usize) {
+        if left == 0 {
+            self.large_slot = None;
+        }
         let given_back = self.bytes.saturating_sub(left);
         self.budget
             .used_bytes
@@ -198,6 +235,22 @@ mod tests {
         });
         futures_util::future::join_all(whole).await;
         assert_eq!(budget.used_bytes(), 0);
+    }
+
+    #[tokio::test]
+    async fn large_items_take_turns_and_leave_room_for_small_ones() {
+        let budget = ByteBudget::new(10);
+        let [mut first, mut second, mut third, mut small] = [(); 4].map(|()| budget.share());
+        assert!(first.try_grow_large(5));
+        assert!(second.try_grow_large(5));
+        assert!(!third.try_grow_large(5));
+        assert!(small.grow(5));
+        let mut waiting = Box::pin(third.grow_when_free(50));
+        second.shrink_to(1);
+        assert!(futures_util::poll!(&mut waiting).is_pending());
+        drop(second);
+        waiting.await;
+        assert_eq!(budget.used_bytes(), 10);
     }
 
     #[test]

@@ -25,3 +25,4 @@ pub mod network;
 pub mod partition;
 mod rate_limit;
 pub mod replicas;
+pub mod transfer_progress;

@@ -11,6 +11,8 @@ use trimaran_types::{
     BrokerEpoch, BrokerId, LeaderEpoch, TopicId, TopicIdPartition, TopicPartition,
 };
 
+use crate::transfer_progress::TransferProgress;
+
 /// A question without an answer, and why. Whoever was asked may have acted on it all the same.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
@@ -53,6 +55,9 @@ pub struct Leadership {
 
 /// A connection to a leader, on which one fetch follows the other. The leader remembers what was asked on it.
 pub trait FetchStream: Debug + Send {
+    /// Makes the stream advance `progress` while a response is arriving, if it receives responses in parts.
+    fn report_progress_to(&mut self, _progress: &TransferProgress) {}
+
     /// One fetch. When `hurry` comes, another question waits, and the leader answers at once with what it has.
     /// After an error, or when it is given up midway, the stream must be dropped: the next answer on it would
     /// belong to another question.

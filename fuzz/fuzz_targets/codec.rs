@@ -1,7 +1,7 @@
 //! Any bytes as a block of compressed records, in each codec, and blocks that were good and are damaged.
 //!
-//! Two bounds, since what comes out may be a hundred times what goes in, and a thousand times where it
-//! is not much. Where four times the block may come out, all that is held is at most eight times the
+//! Two bounds, since the output may be thousands of times larger than the input.
+//! Where four times the block may come out, all that is held is at most eight times the
 //! block: what came out, the piece it has grown from, and nothing that a block merely claims. Under the
 //! limits of production it is that and three times what came out; what stopped half way may have come
 //! to the limit.
@@ -12,8 +12,8 @@ use libfuzzer_sys::fuzz_target;
 use trimaran_fuzz::Draws;
 use trimaran_fuzz::memory::within;
 use trimaran_records::{
-    BatchBuilder, BatchHeader, Codec, DecompressLimits, RecordBatch, TimestampType, compress,
-    decompress,
+    BatchBuilder, BatchHeader, Codec, DecompressLimits, RecordBatch, RecordRules, TimestampType,
+    compress, decompress, validate_batch,
 };
 use trimaran_types::Timestamp;
 
@@ -60,11 +60,26 @@ fn damaged(codec: Codec, draws: &mut Draws<'_>) -> Option<Vec<u8>> {
 }
 
 fn open(batch: &RecordBatch, limits: &DecompressLimits) -> Option<usize> {
-    let bytes_max = limits.bytes_max_of(batch.record_bytes().len());
+    let bytes_max = limits.bytes_max;
     let plain = decompress(batch, limits).ok()?;
     assert!(plain.bytes().len() <= bytes_max);
     plain.views().take_while(Result::is_ok).for_each(drop);
     Some(plain.bytes().len())
+}
+
+/// P-VALID: the readers can read whatever validation accepts. The blocks built here hold one record.
+fn check_validation(batch: &RecordBatch) {
+    let header = BatchHeader {
+        last_offset_delta: 0,
+        record_count: 1,
+        ..*batch.header()
+    };
+    let batch =
+        RecordBatch::assemble(&header, &batch.record_bytes()).expect("the size is unchanged");
+    if let Ok(batch) = validate_batch(batch, &RecordRules::PERMISSIVE, Timestamp(1)) {
+        let plain = decompress(&batch, &DecompressLimits::default()).expect("it was validated");
+        assert!(plain.views().all(|record| record.is_ok()));
+    }
 }
 
 fuzz_target!(|data: &[u8]| {
@@ -89,11 +104,10 @@ fuzz_target!(|data: &[u8]| {
     let Some(Ok(batch)) = block.map(|block| RecordBatch::assemble(&header, &block)) else {
         return;
     };
+    check_validation(&batch);
     let block_bytes = batch.record_bytes().len();
     let limits = DecompressLimits {
-        ratio_max: 4,
-        any_ratio_bytes_max: SMALL_BYTES,
-        ..DecompressLimits::default()
+        bytes_max: (4 * block_bytes).max(SMALL_BYTES),
     };
     let fixed_bytes = SMALL_BYTES * OUTPUT_RATIO + DECODER_BYTES;
     within(block_bytes, fixed_bytes, || {
@@ -104,7 +118,7 @@ fuzz_target!(|data: &[u8]| {
         let limits = DecompressLimits::default();
         within(block_bytes, DECODER_BYTES, || {
             let came_out = open(&batch, &limits);
-            came_out.unwrap_or_else(|| limits.bytes_max_of(block_bytes)) * OUTPUT_RATIO
+            came_out.unwrap_or(limits.bytes_max) * OUTPUT_RATIO
         });
     }
 });

@@ -8,11 +8,12 @@
 use libfuzzer_sys::fuzz_target;
 use trimaran_fuzz::memory::within;
 use trimaran_fuzz::with_good_checksum;
-use trimaran_records::{RecordBatch, RecordHeader};
-use trimaran_types::limits::RECORD_HEADERS_MAX;
+use trimaran_records::{RecordBatch, RecordHeader, RecordRules, validate_batch};
+use trimaran_types::Timestamp;
+use trimaran_types::limits::STORED_HEADERS_MAX;
 
 const ERROR_BYTES: usize = 1024;
-const HEADERS_BYTES: usize = RECORD_HEADERS_MAX * size_of::<RecordHeader>();
+const HEADERS_BYTES: usize = STORED_HEADERS_MAX * size_of::<RecordHeader>();
 
 fuzz_target!(|data: &[u8]| {
     let Some(bytes) = with_good_checksum(data) else {
@@ -40,4 +41,11 @@ fuzz_target!(|data: &[u8]| {
         }
         0
     });
+    // P-VALID: the readers can read whatever validation accepts.
+    if let Ok(batch) = validate_batch(batch, &RecordRules::PERMISSIVE, Timestamp(0))
+        && let Ok(mut views) = batch.record_views()
+    {
+        let max_timestamp = batch.header().max_timestamp;
+        assert!(views.all(|view| view.is_ok_and(|view| view.timestamp <= max_timestamp)));
+    }
 });

@@ -6,21 +6,25 @@
 
 mod compression;
 mod partitioner;
-mod produced;
 mod record_batch;
 mod timestamp_bounds;
+mod validation;
 
 pub use compression::{
     Codec, CompressError, DecompressError, DecompressLimits, PlainRecords, TopicCompression,
-    UnknownCompressionType, compress, decompress,
+    UnknownCompressionType, compress, decompress, decompression_effort,
 };
 pub use partitioner::{murmur2, partition_of_key};
-pub use produced::{ProducedError, admit_header, admit_unopened};
 pub use record_batch::{
     Attributes, BASE_OFFSET_BYTES, BATCH_HEADER_BYTES, BatchBuilder, BatchError, BatchHeader,
     BatchProducer, BatchTooLarge, Compression, EndMarker, FilteredBatch, HeaderView, HeaderViews,
-    LOG_OVERHEAD, Record, RecordBatch, RecordHeader, RecordIter, RecordView, RecordViews, Split,
-    TimestampType, TransactionEnd, VarintError, put_varint, put_varlong, read_varint, read_varlong,
-    split, stamp_in_place, varint_bytes, varlong_bytes,
+    LOG_OVERHEAD, Record, RecordBatch, RecordHeader, RecordIter, RecordSummary, RecordView,
+    RecordViews, ScanError, Split, TimestampType, TransactionEnd, VarintError, put_varint,
+    put_varlong, read_varint, read_varlong, scan_records, split, stamp_in_place, varint_bytes,
+    varlong_bytes,
 };
 pub use timestamp_bounds::{TimestampBounds, TimestampOutOfBounds};
+pub use validation::{
+    ProducedBatch, RecordFault, RecordRules, RejectedRecord, ValidationError, validate_batch,
+    validate_forwarded_batch,
+};

@@ -50,10 +50,11 @@ impl TimestampBounds {
         after_ms_max: u64::MAX,
     };
 
-    /// Judges one timestamp against the wall clock. One below 0 says that there is none, and passes.
+    /// Checks one timestamp against the wall clock. The value -1 means "no timestamp" and always passes.
     ///
     /// # Errors
     /// It is too far from `now`.
+    #[inline]
     pub const fn check(
         &self,
         timestamp: Timestamp,
@@ -65,7 +66,7 @@ impl TimestampBounds {
         } else {
             (BEFORE, self.before_ms_max)
         };
-        if timestamp.0 < 0 || distance_ms <= ms_max {
+        if timestamp.0 == -1 || distance_ms <= ms_max {
             return Ok(());
         }
         Err(TimestampOutOfBounds {
@@ -96,6 +97,7 @@ mod tests {
             (i64::MAX, Some("message.timestamp.after.max.ms is 10")),
             (0, Some("message.timestamp.before.max.ms is 100")),
             (-1, None),
+            (-2, Some("message.timestamp.before.max.ms is 100")),
         ] {
             let checked = bounds.check(Timestamp(timestamp), now);
             match (checked, refused_by) {

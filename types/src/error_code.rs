@@ -68,6 +68,8 @@ kafka_errors! {
     NotCoordinator = 16, "NOT_COORDINATOR", true;
     /// A name that topics may not have.
     InvalidTopicException = 17, "INVALID_TOPIC_EXCEPTION", false;
+    /// A batch that is larger than a segment of its topic.
+    RecordListTooLarge = 18, "RECORD_LIST_TOO_LARGE", false;
     /// Fewer in-sync replicas than `min.insync.replicas`; nothing was written.
     NotEnoughReplicas = 19, "NOT_ENOUGH_REPLICAS", true;
     /// The in-sync replicas became too few after the write; the records are in the log.
@@ -146,6 +148,8 @@ kafka_errors! {
     FencedLeaderEpoch = 74, "FENCED_LEADER_EPOCH", true;
     /// A leader epoch that this broker has not heard of yet.
     UnknownLeaderEpoch = 75, "UNKNOWN_LEADER_EPOCH", true;
+    /// The request's version is too old for the batch's codec.
+    UnsupportedCompressionType = 76, "UNSUPPORTED_COMPRESSION_TYPE", false;
     /// A broker epoch of an earlier registration.
     StaleBrokerEpoch = 77, "STALE_BROKER_EPOCH", false;
     /// The new leader does not know the end offset yet.

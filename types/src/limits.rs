@@ -3,27 +3,28 @@
 /// Longest topic name, in bytes (Kafka's `Topic.java`: 249, so that folder names fit in 255).
 pub const TOPIC_NAME_LENGTH_MAX: usize = 249;
 
-/// Largest body of an HTTP request from a client, in bytes: 8 MiB.
+/// Largest body of an HTTP request from a client, in bytes: 8 MiB. A produce request may be larger if its topic's
+/// `max.message.bytes` requires it.
 pub const REQUEST_BODY_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// Most records in one produce request.
 pub const REQUEST_RECORDS_MAX: usize = 10_000;
 
-/// Largest key, value and headers of one record together, in bytes: 1 MiB.
-pub const RECORD_BYTES_MAX: usize = 1024 * 1024;
+/// Largest record batch, in bytes, its 61-byte header included. A higher `max.message.bytes` counts as this value.
+pub const BATCH_BYTES_MAX: usize = 128 * 1024 * 1024;
 
-/// Largest record batch, in bytes, its 61-byte header included: what an 8 MiB body can become.
-pub const BATCH_BYTES_MAX: usize = REQUEST_BODY_BYTES_MAX + 1024 * 1024;
+/// The default of `max.message.bytes`. It is also the largest batch that brokers of `metadata.version` 2 can read.
+pub const BATCH_BYTES_DEFAULT: usize = 9 * 1024 * 1024;
 
-/// Most bytes that the records of one compressed batch may become.
-pub const DECOMPRESSED_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// Largest size of the records of one batch after decompression. They always fit an uncompressed batch, so the log
+/// cleaner can rewrite every batch that a leader accepted.
+pub const DECOMPRESSED_BYTES_MAX: usize = BATCH_BYTES_MAX - 61;
 
-/// Most bytes that one byte of compressed records may become, once they are more than
-/// [`BATCH_BYTES_MAX`]; what was built here is never larger than that, however well it compresses.
-pub const DECOMPRESSED_RATIO_MAX: usize = 100;
-
-/// Most headers on one record.
+/// Most headers on a record that is produced over HTTP.
 pub const RECORD_HEADERS_MAX: usize = 1_000;
+
+/// Most headers on a stored record. An empty header takes two bytes in a batch but tens of bytes in a reader.
+pub const STORED_HEADERS_MAX: usize = 100_000;
 
 /// Most partitions of one topic.
 pub const TOPIC_PARTITIONS_MAX: u32 = 10_000;

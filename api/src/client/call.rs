@@ -8,8 +8,8 @@ use serde::de::DeserializeOwned;
 use super::CallError;
 use crate::{ApiError, ErrorBody, body, headers};
 
-/// Largest answer that a call accepts, in bytes.
-const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Largest response that a call accepts, in bytes. It has room for the largest record in base64.
+const ANSWER_BYTES_MAX: usize = 2 * trimaran_types::limits::BATCH_BYTES_MAX;
 
 /// Sends `request` and reads its answer, JSON or MessagePack by its content type.
 pub async fn call<T: DeserializeOwned>(
@@ -76,7 +76,7 @@ pub async fn call_bytes(
     Err(CallError::Refused(refusal))
 }
 
-/// Reads a body, at most 64 MiB of it.
+/// Reads a body of at most 256 MiB.
 ///
 /// # Errors
 /// When the connection breaks, time runs out, or the body is larger.

@@ -182,7 +182,7 @@ mod tests {
 
     use trimaran_coordinator::{Client, GroupId, Heartbeat, MemberEpoch, MemberId, Subscription};
     use trimaran_types::KafkaError;
-    use trimaran_types::limits::BATCH_BYTES_MAX;
+    use trimaran_types::limits::BATCH_BYTES_DEFAULT;
 
     use super::*;
     use crate::groups::{Shard, SubscriptionChange};
@@ -229,7 +229,7 @@ mod tests {
     async fn who_writes_more_than_a_batch_may_have_is_refused_alone() {
         let broker = TestBroker::coordinating();
         let groups = broker.app.service().unwrap().groups().here("g").unwrap();
-        let large = "x".repeat(BATCH_BYTES_MAX);
+        let large = "x".repeat(BATCH_BYTES_DEFAULT);
         let (large, small) =
             tokio::join!(join(&groups, "a", large), join(&groups, "b", String::new()));
         assert_eq!(large.unwrap_err().kafka(), KafkaError::MessageTooLarge);
@@ -248,7 +248,7 @@ mod tests {
         let count = || groups.call(|shard| Ok(shard.all_groups().len()));
         assert_eq!(count().await, Ok(1));
         // Whoever writes too much has the state loaded again.
-        let large = join(&groups, "b", "x".repeat(BATCH_BYTES_MAX)).await;
+        let large = join(&groups, "b", "x".repeat(BATCH_BYTES_DEFAULT)).await;
         assert_eq!(large.unwrap_err().kafka(), KafkaError::MessageTooLarge);
         assert_eq!(count().await, Ok(1));
     }

@@ -10,9 +10,13 @@ use bytes::Bytes;
 use hyper::body::{Frame, SizeHint};
 use trimaran_api::ApiError;
 use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};
+use trimaran_types::limits::BATCH_BYTES_DEFAULT;
 
 /// What the connection is handed at once; the rest counts until the client has taken that.
 const PIECE_BYTES_MAX: usize = 256 * 1024;
+
+/// Only a batch above the default size makes a response this large. It may exceed the whole budget.
+const LARGE_RESPONSE_BYTES: usize = 3 * BATCH_BYTES_DEFAULT;
 
 /// Takes room for an answer, which waits for as long as its client takes to read it.
 ///
@@ -23,7 +27,11 @@ pub(super) fn reserve_answer(
     bytes: usize,
 ) -> Result<ByteShare, ApiError> {
     let mut share = budget.share();
-    if share.grow(bytes) {
+    let is_reserved = match bytes > LARGE_RESPONSE_BYTES {
+        true => share.try_grow_large(bytes),
+        false => share.grow(bytes),
+    };
+    if is_reserved {
         return Ok(share);
     }
     let message = "answers that their clients have not read yet fill queued.max.response.bytes; \

@@ -1,4 +1,4 @@
-//! A request's body, read whole within its bounds: 8 MiB, a share of the memory budget, and time.
+//! A request's body, read whole within its bounds: a size limit, a share of the memory budget, and time.
 //! It is text, and comes out as UTF-8 without a mark, whatever it was sent in.
 
 use std::sync::Arc;
@@ -10,9 +10,12 @@ use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt as _;
 use trimaran_api::ApiError;
 use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};
+use trimaran_types::TopicName;
 use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
 
 use super::text_body::TextBody;
+use super::{Service, topic_lookup};
+use crate::produce::produce_body_bytes_max;
 
 /// How long a body may take to arrive.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
@@ -35,23 +38,35 @@ impl WholeBody {
     }
 }
 
-/// Reads a body. One whose declared length is over the bound is refused unread.
+/// Reads the body of a request that carries no records.
 pub(super) async fn read(
     budget: &Arc<ByteBudget>,
     headers: &HeaderMap,
     body: Body,
 ) -> Result<WholeBody, ApiError> {
+    read_up_to(REQUEST_BODY_BYTES_MAX, budget, headers, body).await
+}
+
+/// Reads a body of at most `bytes_max`. A body that declares a greater length is rejected without being read.
+pub(super) async fn read_up_to(
+    bytes_max: usize,
+    budget: &Arc<ByteBudget>,
+    headers: &HeaderMap,
+    body: Body,
+) -> Result<WholeBody, ApiError> {
+    // A retry could never succeed for a body that exceeds the whole budget.
+    let bytes_max = bytes_max.min(budget.bytes_max().max(REQUEST_BODY_BYTES_MAX));
     if let Err(refusal) = check_coding(headers) {
         discard(body);
         return Err(refusal);
     }
-    if declared_bytes(headers).is_some_and(|bytes| bytes > REQUEST_BODY_BYTES_MAX as u64) {
+    if declared_bytes(headers).is_some_and(|bytes| bytes > bytes_max as u64) {
         discard(body);
-        return Err(too_large());
+        return Err(too_large(bytes_max));
     }
     let mut share = budget.share();
     let mut text = TextBody::new(headers, body)?;
-    let reading = collect(&mut share, &mut text);
+    let reading = collect(&mut share, &mut text, bytes_max);
     match tokio::time::timeout(READ_TIMEOUT, reading).await {
         Ok(Ok(bytes)) => Ok(WholeBody { bytes, share }),
         Ok(Err(refusal)) => {
@@ -66,12 +81,16 @@ pub(super) async fn read(
     }
 }
 
-async fn collect(share: &mut ByteShare, text: &mut TextBody) -> Result<Bytes, ApiError> {
+async fn collect(
+    share: &mut ByteShare,
+    text: &mut TextBody,
+    bytes_max: usize,
+) -> Result<Bytes, ApiError> {
     // Room for the declared length is taken as it arrives, not before: a length is only a claim.
     let Some(first) = next_piece(text).await? else {
         return Ok(Bytes::new());
     };
-    account(share, 0, first.len())?;
+    account(share, 0, first.len(), bytes_max)?;
     if text.is_end_stream() {
         return Ok(first);
     }
@@ -79,7 +98,7 @@ async fn collect(share: &mut ByteShare, text: &mut TextBody) -> Result<Bytes, Ap
     whole.extend_from_slice(&first);
     drop(first);
     while let Some(piece) = next_piece(text).await? {
-        account(share, whole.len(), piece.len())?;
+        account(share, whole.len(), piece.len(), bytes_max)?;
         whole.extend_from_slice(&piece);
     }
     Ok(whole.freeze())
@@ -110,9 +129,14 @@ pub(super) fn discard(body: Body) {
     tokio::spawn(tokio::time::timeout(DISCARD_TIMEOUT, reading));
 }
 
-fn account(share: &mut ByteShare, have: usize, more: usize) -> Result<(), ApiError> {
-    if have.saturating_add(more) > REQUEST_BODY_BYTES_MAX {
-        return Err(too_large());
+fn account(
+    share: &mut ByteShare,
+    have: usize,
+    more: usize,
+    bytes_max: usize,
+) -> Result<(), ApiError> {
+    if have.saturating_add(more) > bytes_max {
+        return Err(too_large(bytes_max));
     }
     if share.grow(more) {
         return Ok(());
@@ -156,11 +180,25 @@ pub(super) fn declared_bytes(headers: &HeaderMap) -> Option<u64> {
         .ok()
 }
 
-fn too_large() -> ApiError {
-    ApiError::new(
-        413,
-        format!("the body is larger than {REQUEST_BODY_BYTES_MAX} bytes"),
-    )
+fn too_large(bytes_max: usize) -> ApiError {
+    let message = format!(
+        "the body is larger than {bytes_max} bytes; for a produce request, the limit follows the topic's \
+         max.message.bytes, up to the broker's queued.max.request.bytes"
+    );
+    ApiError::new(413, message)
+}
+
+/// The body limit of a produce request. An unknown topic may have been created a moment ago with a higher limit, so
+/// the controllers are asked if the body might exceed the default limit.
+pub(super) async fn produce_limit(
+    service: &Service,
+    topic: &TopicName,
+    headers: &HeaderMap,
+) -> usize {
+    if declared_bytes(headers).is_none_or(|bytes| bytes > REQUEST_BODY_BYTES_MAX as u64) {
+        topic_lookup::is_topic(service, topic).await;
+    }
+    produce_body_bytes_max(&service.image(), topic)
 }
 
 #[cfg(test)]

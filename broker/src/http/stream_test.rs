@@ -112,7 +112,7 @@ async fn a_bad_record_costs_itself_and_a_bad_stream_ends() {
     let bad_partition = r#"{"partition_id":7,"value":{"type":"JSON","data":1}}"#;
     let too_large = format!(
         r#"{{"value":{{"type":"STRING","data":"{}"}}}}"#,
-        "x".repeat(1024 * 1024 + 1)
+        "x".repeat(trimaran_types::limits::BATCH_BYTES_DEFAULT)
     );
     for (body, expected) in [
         (format!("{GOOD}\n{GOOD}"), vec![200, 200]),

@@ -6,9 +6,10 @@ use std::time::Duration;
 use bytes::{Buf as _, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use trimaran_data_plane::byte_budget::ByteShare;
+use trimaran_types::limits::BATCH_BYTES_MAX;
 
-/// Largest request, as Kafka has it by default (`socket.request.max.bytes`).
-pub(super) const REQUEST_BYTES_MAX: usize = 100 * 1024 * 1024;
+/// Largest request (Kafka's `socket.request.max.bytes`): the largest batch, and room for the other fields.
+pub(super) const REQUEST_BYTES_MAX: usize = BATCH_BYTES_MAX + 1024 * 1024;
 /// How long a connection may be idle, as in Kafka (`connections.max.idle.ms`).
 const IDLE_MAX: Duration = Duration::from_secs(600);
 /// How long the next bytes of a request that has begun may take.
@@ -113,6 +114,11 @@ impl Inbox {
         // Who is alone with a request's bytes may stamp its batches without a copy.
         let request = if self.bytes.len() == need {
             std::mem::take(&mut self.bytes)
+        } else if need > STEP_BYTES {
+            // The start of the next request must not keep this large buffer allocated.
+            let next = BytesMut::from(&self.bytes[need..]);
+            self.bytes.truncate(need);
+            std::mem::replace(&mut self.bytes, next)
         } else {
             self.bytes.split_to(need)
         };

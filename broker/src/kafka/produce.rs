@@ -1,31 +1,33 @@
-//! `Produce` (0): record batches, which go to the log as they are.
+//! `Produce` (0): validates one record batch for each partition and appends it.
 //!
-//! Their checksum and header are checked; the records are opened only where the topic's settings ask for
-//! it. A client sends one batch for each partition.
+//! The checks run in Kafka's order, so that a request with several faults gets the same error code.
 
+mod response;
+mod topic_rules;
+
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::join_all;
 use tokio::time::Instant;
 use trimaran_api::ApiError;
 use trimaran_api::replica::{AppendResponse, RequiredAcks, TransactionPartition};
 use trimaran_data_plane::partition::{Author, PartitionError, Turn};
 use trimaran_metadata::{MetadataImage, TopicImage};
-use trimaran_records::{
-    BatchError, ProducedError, RecordBatch, TopicCompression, admit_header, split,
-};
+use trimaran_records::{Attributes, Compression, ProducedBatch, RecordBatch, ValidationError};
 use trimaran_types::{KafkaError, PartitionIndex, TopicIdPartition, TopicPartition};
 
-use super::refusal::with_disks;
+use self::response::{Appended, Failure, PartitionResult, RECORD_ERRORS_MAX};
+use self::topic_rules::TopicRules;
 use super::topics::Named;
-use super::{
-    Answer, Context, Malformed, Reader, Refused, Request, Unanswered, Writer, early, told,
-};
+use super::{Answer, Context, Malformed, Reader, Refused, Request, Unanswered, Writer, early};
 use crate::coordination::kept_in;
-use crate::produce::{compress, timestamp_bounds, topic_compression};
+use crate::produce::compress;
 use crate::transactions::take_part;
 use crate::wall_clock;
+
+/// The first version that may carry zstd batches (KIP-110).
+const ZSTD_FROM: i16 = 7;
 
 /// Longest time that a client may wait for the acknowledgement of all replicas.
 const TIMEOUT_MAX: Duration = Duration::from_secs(600);
@@ -41,7 +43,7 @@ struct Produce {
 
 struct ToPartition {
     partition: i32,
-    records: Bytes,
+    batch: Result<ProducedBatch, ValidationError>,
 }
 
 fn read(body: &mut Reader, version: i16) -> Result<Produce, Malformed> {
@@ -53,7 +55,8 @@ fn read(body: &mut Reader, version: i16) -> Result<Produce, Malformed> {
         let partitions = body.structs(|body| {
             let partition = body.i32()?;
             let records = body.nullable_bytes()?.unwrap_or_default();
-            Ok(ToPartition { partition, records })
+            let batch = ProducedBatch::new(records);
+            Ok(ToPartition { partition, batch })
         })?;
         Ok((topic, partitions))
     })?;
@@ -65,21 +68,29 @@ fn read(body: &mut Reader, version: i16) -> Result<Produce, Malformed> {
     })
 }
 
-/// A batch on its way, or why it does not go.
-type Admitted = Result<ToLog, Refused>;
+/// The state that the appends of one request share.
+struct Appends<'a> {
+    context: &'a Context,
+    transaction: Option<Transaction<'a>>,
+    deadline: Instant,
+    /// How many more record errors the response may list.
+    record_errors_left: AtomicUsize,
+}
 
-struct ToLog {
+/// A batch for an existing partition, before its records are validated.
+struct PendingAppend {
     id: TopicIdPartition,
     name: TopicPartition,
-    batch: RecordBatch,
-    compression: TopicCompression,
+    batch: ProducedBatch,
+    rules: TopicRules,
+    acks: RequiredAcks,
 }
 
 pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
     let (version, turn) = (request.version, std::mem::take(&mut request.turn));
     let produce = request.read(read)?;
     let acks = acks_of(&produce);
-    // The client's time is for the other replicas; many who wait for none of them send 0.
+    // The timeout applies only to replication; many clients that do not wait for it send 0.
     let timeout = match acks {
         Ok(RequiredAcks::All) => produce.timeout,
         _ => produce.timeout.max(context.service.request_timeout()),
@@ -90,37 +101,52 @@ pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut 
         topics.all(|(topic, to)| topic.has(image, to.iter().map(|to| to.partition)))
     };
     let image = early::image_where(context, is_known).await;
+    let request_check = check_transactional_batches(&produce);
     let transaction = produce.transactional_id.as_deref().map(|id| Transaction {
         id,
         adds_partitions: version >= ADDS_PARTITIONS_FROM,
         knows_abortable: version >= KNOWS_ABORTABLE_FROM,
     });
-    let transaction = transaction.as_ref();
+    let appends = &Appends {
+        context,
+        transaction,
+        deadline,
+        record_errors_left: AtomicUsize::new(RECORD_ERRORS_MAX),
+    };
     let mut topics = Vec::with_capacity(produce.topics.len());
-    let mut appends = Vec::new();
-    for (topic, partitions) in produce.topics {
-        let numbers: Vec<i32> = partitions.iter().map(|to| to.partition).collect();
+    let mut results = Vec::new();
+    // Kafka's response omits topics without partitions.
+    for (named, partitions) in produce.topics.into_iter().filter(|it| !it.1.is_empty()) {
+        let indexes: Vec<i32> = partitions.iter().map(|to| to.partition).collect();
+        let topic = request_check.clone().and_then(|()| {
+            let topic = named.find(&image);
+            let topic =
+                topic.map_err(|error| Refused::new(error, "this broker knows no such topic"))?;
+            Ok((
+                topic,
+                TopicRules::of(&image, context.service.broker_id(), &topic.name),
+            ))
+        });
         for to in partitions {
-            let admitted = acks.clone().and_then(|_| admit(&image, &topic, to));
-            let acks = acks.clone().unwrap_or(RequiredAcks::Leader);
-            let turn = turn.clone();
-            appends.push(append(context, turn, transaction, admitted, acks, deadline));
+            let topic = topic.clone();
+            let pending =
+                topic.and_then(|(topic, rules)| prepare(topic, rules, to, version, &acks));
+            results.push(appends.run(pending, turn.clone()));
         }
-        topics.push((topic, numbers));
+        topics.push((named, indexes));
     }
-    drop(turn);
-    let mut appended = join_all(appends).await.into_iter();
+    drop((turn, image));
+    let results = join_all(results).await;
     if produce.acks == 0 {
-        return Err(match appended.find_map(Result::err) {
-            Some(refused) => Unanswered::Failed(refused.error),
+        return Err(match results.into_iter().find_map(|it| it.outcome.err()) {
+            Some(failure) => Unanswered::Failed(failure.cause.error),
             None => Unanswered::NotWanted,
         });
     }
-    write(reply, version, &topics, &mut appended);
+    response::write(context, reply, version, &topics, results);
     Ok(())
 }
 
-/// When to answer; or why nothing of the request can be done.
 fn acks_of(produce: &Produce) -> Result<RequiredAcks, Refused> {
     match produce.acks {
         -1 => Ok(RequiredAcks::All),
@@ -133,12 +159,62 @@ fn acks_of(produce: &Produce) -> Result<RequiredAcks, Refused> {
     }
 }
 
-/// Checks what can be known before the partition is asked.
-fn admit(image: &MetadataImage, topic: &Named, to: ToPartition) -> Admitted {
-    let topic = topic.find(image).map_err(|error| {
-        let message = "this broker knows no such topic";
-        Refused::new(error, message)
+/// The faults for which Kafka rejects every partition of the request.
+fn check_transactional_batches(produce: &Produce) -> Result<(), Refused> {
+    let partitions = produce.topics.iter().flat_map(|(_, partitions)| partitions);
+    let mut batches = partitions.filter_map(|to| to.batch.as_ref().ok());
+    if produce.transactional_id.is_none() {
+        if batches.any(is_transactional) {
+            let message = "a request with transactional batches must have a transactional id";
+            return Err(Refused::new(
+                KafkaError::TransactionalIdAuthorizationFailed,
+                message,
+            ));
+        }
+        return Ok(());
+    }
+    let producers = batches.filter_map(ProducedBatch::transactional_producer);
+    let mut producers = producers.map(|producer| (producer.id, producer.epoch));
+    let first = producers.next();
+    if producers.any(|other| Some(other) != first) {
+        let message =
+            "all transactional batches of a request must have the same producer id and epoch";
+        return Err(Refused::new(KafkaError::InvalidProducerIdMapping, message));
+    }
+    Ok(())
+}
+
+fn is_transactional(batch: &ProducedBatch) -> bool {
+    batch.attributes().is_some_and(Attributes::is_transactional)
+}
+
+/// The checks that need neither the partition's state nor the records.
+fn prepare(
+    topic: &TopicImage,
+    rules: TopicRules,
+    to: ToPartition,
+    version: i16,
+    acks: &Result<RequiredAcks, Refused>,
+) -> Result<PendingAppend, Refused> {
+    let partition = u32::try_from(to.partition).map(PartitionIndex).ok();
+    let partition = partition.filter(|partition| topic.partition(*partition).is_some());
+    let partition = partition.ok_or_else(|| {
+        let message = format!("topic {} has no partition {}", topic.name, to.partition);
+        Refused::new(KafkaError::UnknownTopicOrPartition, message)
     })?;
+    let batch = to
+        .batch
+        .map_err(|error| Refused::new(error.kafka_error(), error.to_string()))?;
+    if version < ZSTD_FROM
+        && batch.attributes().map(Attributes::compression) == Some(Compression::Zstd)
+    {
+        let message = format!("zstd requires version {ZSTD_FROM} of the Produce request");
+        return Err(Refused::new(
+            KafkaError::UnsupportedCompressionType,
+            message,
+        ));
+    }
+    let acks = acks.clone()?;
     if let Some(content) = kept_in(topic.name.as_str()) {
         let message = format!(
             "{} holds the {content}: only their coordinators write to it",
@@ -146,15 +222,7 @@ fn admit(image: &MetadataImage, topic: &Named, to: ToPartition) -> Admitted {
         );
         return Err(Refused::new(KafkaError::InvalidTopicException, message));
     }
-    let partition = u32::try_from(to.partition).map(PartitionIndex).ok();
-    let partition = partition.filter(|partition| topic.partition(*partition).is_some());
-    let partition = partition.ok_or_else(|| {
-        let message = format!("topic {} has no partition {}", topic.name, to.partition);
-        Refused::new(KafkaError::UnknownTopicOrPartition, message)
-    })?;
-    let batch = only_batch(to.records)?;
-    check_timestamps(image, topic, &batch)?;
-    Ok(ToLog {
+    Ok(PendingAppend {
         id: TopicIdPartition {
             topic_id: topic.topic_id,
             partition,
@@ -164,97 +232,82 @@ fn admit(image: &MetadataImage, topic: &Named, to: ToPartition) -> Admitted {
             partition,
         },
         batch,
-        compression: topic_compression(image, &topic.name),
+        rules,
+        acks,
     })
 }
 
-fn only_batch(records: Bytes) -> Result<RecordBatch, Refused> {
-    let mut batches = split(records);
-    let (first, second) = (batches.next(), batches.next());
-    let batch = match (first, second) {
-        (Some(Ok(batch)), None) => batch,
-        (Some(Err(error)), _) => return Err(unreadable(&error)),
-        (None, _) | (Some(Ok(_)), Some(_)) => {
-            let message = "each partition needs exactly one record batch";
-            return Err(Refused::new(KafkaError::InvalidRecord, message));
-        }
-    };
-    admit_header(batch)
-        .map_err(|error: ProducedError| Refused::new(error.kafka_error(), error.to_string()))
-}
-
-fn unreadable(error: &BatchError) -> Refused {
-    let kafka_error = match error {
-        // Message formats of before Kafka 0.11.
-        BatchError::UnsupportedMagic { .. } => KafkaError::InvalidRecord,
-        BatchError::LengthOutOfBounds { length } if *length > 0 => KafkaError::MessageTooLarge,
-        _ => KafkaError::CorruptMessage,
-    };
-    Refused::new(kafka_error, error.to_string())
-}
-
-/// By the header alone, which has the time of the first record and the largest one.
-fn check_timestamps(
-    image: &MetadataImage,
-    topic: &TopicImage,
-    batch: &RecordBatch,
-) -> Result<(), Refused> {
-    let bounds = timestamp_bounds(image, &topic.name);
-    let now = wall_clock::now();
-    let header = batch.header();
-    for timestamp in [header.base_timestamp, header.max_timestamp] {
-        let checked = bounds.check(timestamp, now);
-        checked.map_err(|error| Refused::new(KafkaError::InvalidTimestamp, error.to_string()))?;
-    }
-    Ok(())
-}
-
-async fn append(
-    context: &Context,
-    turn: Turn,
-    transaction: Option<&Transaction<'_>>,
-    admitted: Admitted,
-    acks: RequiredAcks,
-    deadline: Instant,
-) -> Result<AppendResponse, Refused> {
-    let to = admitted?;
-    let (records, bytes) = (to.batch.header().record_count, to.batch.bytes().len());
-    let appended = append_admitted(context, turn, transaction, to, acks, deadline).await?;
-    context.app.metrics.produced(records as usize, bytes);
-    Ok(appended)
-}
-
-async fn append_admitted(
-    context: &Context,
-    turn: Turn,
-    transaction: Option<&Transaction<'_>>,
-    to: ToLog,
-    acks: RequiredAcks,
-    deadline: Instant,
-) -> Result<AppendResponse, Refused> {
-    let ToLog {
-        id,
-        name,
-        batch,
-        compression,
-    } = to;
-    early::until_led(context, id, deadline).await;
-    let service = &context.service;
-    let batches = compress(service.codecs(), compression, vec![batch]).await;
-    let batches = batches.map_err(|error| Refused::new(error.kafka_error(), error.to_string()))?;
-    let is_transactional = |batch: &RecordBatch| batch.header().attributes.is_transactional();
-    if batches.iter().any(is_transactional) {
-        let Some(transaction) = transaction else {
-            let message = "records of a transaction without its transactional id";
-            return Err(Refused::new(KafkaError::InvalidTxnState, message));
+impl Appends<'_> {
+    async fn run(&self, pending: Result<PendingAppend, Refused>, turn: Turn) -> PartitionResult {
+        let partition = pending.as_ref().ok().map(|pending| pending.id);
+        let outcome = match pending {
+            Ok(pending) => self.append(pending, turn).await,
+            Err(cause) => Err(cause.into()),
         };
-        // Its turn lasts until the end: what waits for the coordinator must not be overtaken.
-        return append_in(context, transaction, (id, &name), batches, acks, deadline).await;
+        PartitionResult { partition, outcome }
     }
-    let timeout = deadline.saturating_duration_since(Instant::now());
-    let local = service.router().local();
-    let appended = local.append_in_turn(turn, id, batches, acks, timeout);
-    Ok(appended.await?)
+
+    /// Holding `turn` keeps the connection's next request from overtaking this batch.
+    async fn append(&self, pending: PendingAppend, turn: Turn) -> Result<Appended, Failure> {
+        let PendingAppend {
+            id,
+            name,
+            batch,
+            rules,
+            acks,
+        } = pending;
+        let (context, deadline) = (self.context, self.deadline);
+        early::until_led(context, id, deadline).await;
+        let local = context.service.router().local();
+        if !local.leads(id) {
+            let message = format!("this broker does not lead {name}; nothing was written");
+            return Err(Refused::new(KafkaError::NotLeaderOrFollower, message).into());
+        }
+        let (bytes, is_transactional) = (batch.total_bytes(), is_transactional(&batch));
+        rules.check_size(bytes, is_transactional)?;
+        let batch = self.validate(batch, &rules).await?;
+        let header = *batch.header();
+        let batches = compress(context.service.codecs(), rules.compression, vec![batch]).await;
+        let batches =
+            batches.map_err(|error| Refused::new(error.kafka_error(), error.to_string()))?;
+        // Renumbering and recompression change the size.
+        for batch in &batches {
+            rules.check_size(batch.bytes().len(), is_transactional)?;
+        }
+        let response = match self.transaction.as_ref().filter(|_| is_transactional) {
+            // The turn lasts until the end, because the batch may have to wait for the coordinator.
+            Some(transaction) => {
+                append_in(context, transaction, (id, &name), batches, acks, deadline).await?
+            }
+            None => {
+                let timeout = deadline.saturating_duration_since(Instant::now());
+                let appended = local.append_in_turn(turn, id, batches, acks, timeout);
+                appended.await.map_err(Refused::from)?
+            }
+        };
+        context
+            .app
+            .metrics
+            .produced(header.record_count as usize, bytes);
+        // For a duplicate, Kafka returns the batch's timestamp even if the topic uses `CreateTime`.
+        let duplicate_time = response.is_repetition.then_some(header.max_timestamp);
+        Ok(Appended {
+            base_offset: response.base_offset,
+            log_append_time: response.log_append_time.or(duplicate_time),
+        })
+    }
+
+    async fn validate(
+        &self,
+        batch: ProducedBatch,
+        rules: &TopicRules,
+    ) -> Result<RecordBatch, Failure> {
+        let (effort, rules) = (batch.validation_effort(), rules.records);
+        let validate = move || batch.validate(&rules, wall_clock::now());
+        let validated = self.context.service.codecs().run(effort, validate).await;
+        let validated = validated.map_err(|error| Refused::from(PartitionError::from(error)))?;
+        validated.map_err(|error| Failure::of_validation(error, &self.record_errors_left))
+    }
 }
 
 /// The first version whose records add their partition to the transaction (KIP-890).
@@ -323,43 +376,4 @@ fn not_part(transaction: &Transaction<'_>, refusal: ApiError) -> Refused {
         error => error,
     };
     Refused { error, ..refused }
-}
-
-fn write(
-    reply: &mut Writer,
-    version: i16,
-    topics: &[(Named, Vec<i32>)],
-    appended: &mut impl Iterator<Item = Result<AppendResponse, Refused>>,
-) {
-    reply.structs(topics, |reply, (topic, partitions)| {
-        topic.write(reply);
-        reply.structs(partitions, |reply, partition| {
-            let Some(appended) = appended.next() else {
-                return;
-            };
-            let appended = appended.map_err(|refused| Refused {
-                error: with_disks(refused.error, version >= 4),
-                ..refused
-            });
-            let (code, message) = told(&appended);
-            let done = appended.as_ref().ok();
-            let offset = done.and_then(|done| done.base_offset);
-            let append_time = done.and_then(|done| done.log_append_time);
-            reply.i32(*partition);
-            reply.i16(code);
-            reply.i64(offset.map_or(-1, |offset| offset.0));
-            reply.i64(append_time.map_or(-1, |time| time.0));
-            if version >= 5 {
-                // Where the log begins, which no client needs from here.
-                reply.i64(-1);
-            }
-            if version >= 8 {
-                // No single records are to blame.
-                reply.array::<()>([], |_, ()| {});
-                reply.nullable_string(message);
-            }
-        });
-    });
-    reply.i32(0);
-    reply.tags();
 }

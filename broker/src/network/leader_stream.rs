@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use futures_util::future::{BoxFuture, FutureExt as _};
 use reqwest::{Client, StatusCode, Upgraded};
 use tokio::io::AsyncWriteExt as _;
@@ -14,15 +14,19 @@ use trimaran_api::replica::{
     ReplicaFetchResponse,
 };
 use trimaran_data_plane::network::{FetchStream, NoAnswer};
+use trimaran_data_plane::transfer_progress::TransferProgress;
+use trimaran_types::limits::{BATCH_BYTES_MAX, REPLICA_FETCH_BYTES_MAX};
 use trimaran_types::{BrokerId, ClusterId, TopicIdPartition};
 
 use super::no_answer;
 use crate::node_stream::{
-    MessageError, Opening, open, read_frame, read_message, reserve_input, write_message,
+    MessageError, Opening, open, read_frame_with_progress, read_message, reserve_input,
+    write_message,
 };
 
-/// Largest answer that a follower accepts, in bytes.
-const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Largest response that a follower accepts, in bytes. The leader's two read budgets, for disk and for memory, can
+/// each be exceeded by one batch.
+const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024 + 2 * BATCH_BYTES_MAX;
 /// Room for answers that is kept from one to the next.
 const INPUT_BYTES: usize = 64 * 1024;
 /// A leader of the first release cannot be hurried, and holds an answer no longer.
@@ -47,6 +51,7 @@ pub(super) async fn connect(
             stream,
             input: BytesMut::new(),
             output: BytesMut::new(),
+            progress: TransferProgress::default(),
         })),
         // A broker of the first release.
         Err(CallError::Refused(refusal)) if refusal.status == StatusCode::UPGRADE_REQUIRED => {
@@ -66,6 +71,7 @@ struct LeaderStream {
     stream: Upgraded,
     input: BytesMut,
     output: BytesMut,
+    progress: TransferProgress,
 }
 
 impl std::fmt::Debug for LeaderStream {
@@ -85,21 +91,34 @@ impl LeaderStream {
         self.stream.write_all(&self.output).await?;
         reserve_input(&mut self.input, INPUT_BYTES);
         let early = tokio::select! {
-            answer = read_frame(&mut self.stream, &mut self.input, ANSWER_BYTES_MAX) => Some(answer?),
+            answer = self.read_response() => Some(answer?),
             () = hurry => None,
         };
         let answer = match early {
             Some(answer) => answer,
             None => {
                 self.stream.write_all(&HURRY).await?;
-                read_frame(&mut self.stream, &mut self.input, ANSWER_BYTES_MAX).await?
+                self.read_response().await?
             }
         };
+        // Otherwise the buffer's unused tail would keep the memory of a large batch allocated while the stream is idle.
+        if answer.len() > 2 * REPLICA_FETCH_BYTES_MAX {
+            self.input = BytesMut::from(&self.input[..]);
+        }
         Ok(take_answer(answer)?)
+    }
+
+    async fn read_response(&mut self) -> Result<Bytes, MessageError> {
+        let (stream, input, progress) = (&mut self.stream, &mut self.input, &self.progress);
+        read_frame_with_progress(stream, input, ANSWER_BYTES_MAX, || progress.advance()).await
     }
 }
 
 impl FetchStream for LeaderStream {
+    fn report_progress_to(&mut self, progress: &TransferProgress) {
+        self.progress = progress.clone();
+    }
+
     fn ask<'a>(
         &'a mut self,
         question: &'a FetchQuestion,

@@ -104,6 +104,16 @@ pub(crate) async fn read_frame(
     input: &mut BytesMut,
     bytes_max: usize,
 ) -> Result<Bytes, MessageError> {
+    read_frame_with_progress(stream, input, bytes_max, || {}).await
+}
+
+/// Like [`read_frame`], and calls `on_progress` whenever it has to wait for the rest of a frame that has begun.
+pub(crate) async fn read_frame_with_progress(
+    stream: &mut (impl AsyncRead + Unpin),
+    input: &mut BytesMut,
+    bytes_max: usize,
+    on_progress: impl Fn(),
+) -> Result<Bytes, MessageError> {
     loop {
         if let Some(length) = input.first_chunk::<LENGTH_BYTES>() {
             let bytes = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);
@@ -115,6 +125,7 @@ pub(crate) async fn read_frame(
                 return Ok(input.split_to(bytes).freeze());
             }
             input.reserve((LENGTH_BYTES + bytes - input.len()).min(STEP_BYTES));
+            on_progress();
         }
         if stream.read_buf(input).await? == 0 {
             return Err(MessageError::Closed);

@@ -11,5 +11,7 @@ mod open;
 
 pub(crate) use accept::{accept, is_asked_for};
 pub(crate) use input::reserve_input;
-pub(crate) use message::{MessageError, read_frame, read_message, write_message, write_pieces};
+pub(crate) use message::{
+    MessageError, read_frame, read_frame_with_progress, read_message, write_message, write_pieces,
+};
 pub(crate) use open::{Opening, open};

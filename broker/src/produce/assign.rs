@@ -4,13 +4,13 @@ use std::borrow::Cow;
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
-use trimaran_data_plane::partition::batch_bytes_max;
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_records::{
     BATCH_HEADER_BYTES, BatchBuilder, RecordBatch, TimestampType, partition_of_key,
 };
 use trimaran_types::{PartitionIndex, Timestamp};
 
+use super::size_limits::batch_bytes_max;
 use super::timestamps::timestamp_bounds;
 use super::{Draft, RecordError, RequestKey};
 
@@ -111,9 +111,17 @@ pub fn check_place(
     let lengths = RECORD_LENGTHS_BYTES_MAX + draft.headers.len() * HEADER_LENGTHS_BYTES_MAX;
     let bytes = draft.payload_bytes() + lengths;
     if bytes > bytes_max {
-        return Err(RecordError::TooLarge { bytes, bytes_max });
+        return Err(too_large_for_topic(bytes, bytes_max));
     }
     Ok(())
+}
+
+const fn too_large_for_topic(bytes: usize, bytes_max: usize) -> RecordError {
+    RecordError::TooLarge {
+        bytes,
+        bytes_max,
+        limit: "the topic's max.message.bytes or segment.bytes, less the batch header",
+    }
 }
 
 /// The most that a record's own lengths, attributes and deltas take, beside its payload.
@@ -157,7 +165,7 @@ fn build(
         push(&mut builder, draft, now).map_err(|too_large| {
             let bytes = too_large.bytes.saturating_sub(BATCH_HEADER_BYTES);
             let bytes_max = bytes_max.saturating_sub(BATCH_HEADER_BYTES);
-            (*place, RecordError::TooLarge { bytes, bytes_max })
+            (*place, too_large_for_topic(bytes, bytes_max))
         })?;
     }
     batches.extend(builder.build());

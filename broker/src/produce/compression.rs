@@ -6,6 +6,7 @@ use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_metadata::MetadataImage;
 use trimaran_records::{
     CompressError, DecompressError, DecompressLimits, RecordBatch, TopicCompression,
+    decompression_effort,
 };
 use trimaran_types::{KafkaError, TopicName};
 
@@ -39,8 +40,8 @@ pub(crate) async fn compress(
     let unsuited: usize = batches
         .iter()
         .filter(|batch| !compression.suits(batch))
-        .map(|batch| batch.bytes().len())
-        .sum();
+        .map(|batch| decompression_effort(batch.header(), batch.bytes()).max(batch.bytes().len()))
+        .fold(0, usize::saturating_add);
     if unsuited == 0 {
         return Ok(batches);
     }

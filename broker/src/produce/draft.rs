@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use trimaran_types::limits::{RECORD_BYTES_MAX, RECORD_HEADERS_MAX};
+use trimaran_types::limits::RECORD_HEADERS_MAX;
 use trimaran_types::{PartitionIndex, Timestamp};
 
 use super::RecordError;
@@ -43,18 +43,11 @@ impl Draft<'_> {
         part(&self.key) + part(&self.value) + headers
     }
 
-    /// Checks the bounds that every record must keep.
+    /// Checks the limits that do not depend on the topic. The size is checked when the record joins a batch.
     ///
     /// # Errors
-    /// Too large, or too many headers.
+    /// The record has too many headers.
     pub fn check(&self) -> Result<(), RecordError> {
-        let bytes = self.payload_bytes();
-        if bytes > RECORD_BYTES_MAX {
-            return Err(RecordError::TooLarge {
-                bytes,
-                bytes_max: RECORD_BYTES_MAX,
-            });
-        }
         if self.headers.len() > RECORD_HEADERS_MAX {
             return Err(RecordError::TooManyHeaders {
                 headers: self.headers.len(),

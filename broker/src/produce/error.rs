@@ -15,13 +15,15 @@ pub enum RecordError {
         /// What is wrong with it.
         cause: String,
     },
-    /// Over the limit of one record, or of its topic's batches.
-    #[error("it has {bytes} bytes, the limit is {bytes_max}")]
+    /// The record does not fit a batch of its topic, or its JSON key is too large to normalise.
+    #[error("it has {bytes} bytes, the limit is {bytes_max} ({limit})")]
     TooLarge {
         /// Bytes of it.
         bytes: usize,
         /// The limit.
         bytes_max: usize,
+        /// Where the limit comes from.
+        limit: &'static str,
     },
     /// Its topic takes no timestamp so far from the clock.
     #[error(transparent)]

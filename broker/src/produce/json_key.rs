@@ -12,15 +12,17 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use serde_json::value::RawValue;
-use trimaran_types::limits::RECORD_BYTES_MAX;
 
 use super::RecordError;
 use super::java_double;
 
+/// Largest key that is normalised. The writer needs many times the key's size for deeply nested JSON.
+const JSON_KEY_BYTES_MAX: usize = 1024 * 1024;
+
 /// The key's stored bytes; borrowed where it came in this form.
 ///
 /// # Errors
-/// It is longer than a record may be.
+/// It needs normalising and is longer than 1 MiB.
 pub fn canonical(key: &RawValue) -> Result<Cow<'_, [u8]>, RecordError> {
     let text = key.get().as_bytes();
     if is_canonical_scalar(text) {
@@ -36,10 +38,11 @@ pub fn canonical(key: &RawValue) -> Result<Cow<'_, [u8]>, RecordError> {
     };
     while let Some(byte) = writer.next() {
         writer.token(byte);
-        if writer.out.len() > RECORD_BYTES_MAX {
+        if writer.out.len() > JSON_KEY_BYTES_MAX {
             return Err(RecordError::TooLarge {
                 bytes: text.len(),
-                bytes_max: RECORD_BYTES_MAX,
+                bytes_max: JSON_KEY_BYTES_MAX,
+                limit: "for a JSON key",
             });
         }
     }

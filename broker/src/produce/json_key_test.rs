@@ -75,7 +75,7 @@ fn depth_and_length_have_no_effect_but_the_limit_of_a_record() {
     let twice = format!("{}1{}", r#"{"a":0,"a":"#.repeat(50_000), "}".repeat(50_000));
     let once = format!("{}1{}", r#"{"a":"#.repeat(50_000), "}".repeat(50_000));
     assert_eq!(stored(&twice), once);
-    let long = format!("[\"{}\"]", "x".repeat(RECORD_BYTES_MAX));
+    let long = format!("[\"{}\"]", "x".repeat(JSON_KEY_BYTES_MAX));
     let key: &RawValue = serde_json::from_str(&long).unwrap();
     assert_eq!(canonical(key).unwrap_err().error_code(), 413);
 }

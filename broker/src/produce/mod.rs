@@ -12,6 +12,7 @@ mod java_double;
 mod json_key;
 mod request_key;
 mod send;
+mod size_limits;
 mod sticky;
 mod timestamps;
 
@@ -26,4 +27,5 @@ pub use send::{ProduceTo, RecordResult, are_repetitions, send};
 pub use sticky::{Own, Sticky};
 
 pub(crate) use compression::compress;
+pub(crate) use size_limits::{cluster_batch_bytes_max, produce_body_bytes_max};
 pub(crate) use timestamps::timestamp_bounds;

@@ -19,7 +19,7 @@ use trimaran_data_plane::partition::{Author, EpochEnd, PartitionError, Turn, not
 use trimaran_data_plane::replicas::{
     FollowerSession, LogDirContent, MarkerKeeper, ReplicaInDir, marker_in,
 };
-use trimaran_records::{EndMarker, RecordBatch, admit_unopened};
+use trimaran_records::{EndMarker, RecordBatch, validate_forwarded_batch};
 use trimaran_types::{KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
 use super::{LocalPartitions, Records};
@@ -116,7 +116,7 @@ impl FakePartitions {
         for batch in batches {
             let is_clients = !author.is_coordinator() && EndMarker::read(&batch).is_none();
             let batch = match is_clients {
-                true => admit_unopened(batch).expect("a batch that a leader takes"),
+                true => validate_forwarded_batch(batch).expect("a batch that a leader takes"),
                 false => batch,
             };
             let next = end(log);

@@ -23,6 +23,9 @@ use super::append_stream::AppendStreams;
 /// arrives before the caller gives up.
 pub(super) const NETWORK_SLACK: Duration = Duration::from_millis(500);
 
+/// The time allowed for the body of a read, per KiB: 1 MiB a second.
+const READ_TIME_PER_KIB: Duration = Duration::from_millis(1);
+
 /// Calls to other brokers.
 #[derive(Debug, Clone)]
 pub struct Remote {
@@ -98,20 +101,25 @@ impl Remote {
         callee: &Callee,
         query: &ReadQuery,
     ) -> Result<Records, CallError> {
-        let wait = Duration::from_millis(query.wait_ms);
-        let request = self
-            .http
-            .get(callee.url(paths::PARTITION_READ))
-            .query(query)
-            .timeout(wait.saturating_add(NETWORK_SLACK * 4));
-        let response = call_bytes(self.marked(request, callee), &callee.address).await?;
+        let timed_out = |_| CallError::TimedOut {
+            address: callee.address.clone(),
+        };
+        let limit = Duration::from_millis(query.wait_ms).saturating_add(NETWORK_SLACK * 4);
+        let request = self.http.get(callee.url(paths::PARTITION_READ));
+        let response = call_bytes(self.marked(request.query(query), callee), &callee.address);
+        let response = tokio::time::timeout(limit, response).await;
+        let response = response.map_err(timed_out)??;
         let bounds = bounds(&response).ok_or_else(|| CallError::Unreadable {
             address: callee.address.clone(),
             cause: "an answer to a read without its headers".to_owned(),
         })?;
         let aborted_count = number(&response, ABORTED).unwrap_or(0);
         let last_stable = number(&response, LAST_STABLE).map(Offset);
-        let mut bytes = read_body(response, &callee.address).await?;
+        // The first batch is always whole, however large it is.
+        let kib = u32::try_from(response.content_length().unwrap_or(0) / 1024).unwrap_or(u32::MAX);
+        let limit = limit.saturating_add(READ_TIME_PER_KIB * kib);
+        let bytes = tokio::time::timeout(limit, read_body(response, &callee.address)).await;
+        let mut bytes = bytes.map_err(timed_out)??;
         let (high_watermark, log_start, leader_epoch) = bounds;
         let aborted = take_aborted(&mut bytes, aborted_count);
         Ok(Records {

@@ -126,6 +126,7 @@ impl ProduceArguments {
                 delimiter: self.delimiter,
                 skip_lines: self.skip_lines,
             },
+            ..Plan::default()
         })
     }
 

@@ -1,7 +1,5 @@
 //! [`BadLine`]: why the input cannot go on at a line, and what helps.
 
-use trimaran_types::limits::RECORD_BYTES_MAX;
-
 /// Characters of a value that are shown.
 const SHOWN_CHARS_MAX: usize = 40;
 
@@ -38,8 +36,8 @@ pub(crate) enum BadLine {
     /// Not as `trimaran consume --format json` writes records.
     #[error("line {line} is not a record as 'trimaran consume --format json' writes it: {cause}")]
     NoCopy { line: u64, cause: String },
-    /// Longer than any broker takes.
-    #[error("line {line} is longer than a record may be ({RECORD_BYTES_MAX} bytes)")]
+    /// The record exceeds the topic's size limit.
+    #[error("line {line} is longer than a record may be under the topic's max.message.bytes")]
     TooLong { line: u64 },
     /// Bytes that the encoding does not have.
     #[error("line {line} is not {encoding} text: it has the byte 0x{byte:02X}")]
@@ -113,7 +111,8 @@ impl BadLine {
             Self::NoArray { .. } => "the same without --format json-array",
             Self::NoCopy { .. } => "to send the lines as values: --format json",
             Self::TooLong { .. } => {
-                "cut the line; if it is an array whose elements are records: --format json-array"
+                "shorten the line or raise the topic's max.message.bytes; if it is an array whose \
+                 elements are records: --format json-array"
             }
             Self::NotText { .. } => {
                 "name the encoding of the file, for instance --encoding windows-1252"

@@ -27,6 +27,8 @@ pub(super) struct Batch {
 #[derive(Debug)]
 pub(super) struct Batches {
     records: mpsc::Receiver<Result<Found, BadLine>>,
+    /// Holds a token while a record above [`BATCH_BYTES_MAX`] is queued, so that only one is read ahead.
+    large_record: std::sync::mpsc::Receiver<()>,
     held: Option<Found>,
     failed: Option<BadLine>,
 }
@@ -37,9 +39,16 @@ impl Batches {
         read: impl FnOnce(&mut Take<'_>) -> Result<(), Stop> + Send + 'static,
     ) -> Result<Self> {
         let (sender, records) = mpsc::channel(READ_AHEAD_RECORDS);
+        let (large_sender, large_record) = std::sync::mpsc::sync_channel(1);
         let take_all = move || {
             let send = |found| sender.blocking_send(found).map_err(|_| Stop::Unwanted);
-            if let Err(Stop::Bad(bad)) = read(&mut |found| send(Ok(found))) {
+            let mut take = |found: Found| {
+                if found.1.size() > BATCH_BYTES_MAX {
+                    large_sender.send(()).map_err(|_| Stop::Unwanted)?;
+                }
+                send(Ok(found))
+            };
+            if let Err(Stop::Bad(bad)) = read(&mut take) {
                 // Whoever does not listen any more has no use for the reason.
                 let _ = send(Err(bad));
             }
@@ -50,6 +59,7 @@ impl Batches {
             .map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))?;
         Ok(Self {
             records,
+            large_record,
             held: None,
             failed: None,
         })
@@ -72,6 +82,10 @@ impl Batches {
         };
         let (line, first) = first;
         let (mut bytes, format) = (first.size(), first.format());
+        if bytes > BATCH_BYTES_MAX {
+            // The reader stored the token before it queued the record.
+            let _ = self.large_record.try_recv();
+        }
         let mut batch = Batch {
             records: vec![first],
             lines: vec![line],
@@ -145,6 +159,13 @@ mod tests {
         assert_eq!(error, None);
         assert_eq!(batches.concat(), [1, 2, 3, 4, 5]);
         assert!(batches.iter().all(|lines| lines.len() <= 2), "{batches:?}");
+    }
+
+    #[tokio::test]
+    async fn records_above_the_batch_size_are_sent_alone() {
+        let large = || text(&"x".repeat(BATCH_BYTES_MAX + 1));
+        let records = vec![large(), large(), text("a"), large(), large()];
+        assert_eq!(all(records, Ok(())).await.0, [[1], [2], [3], [4], [5]]);
     }
 
     #[tokio::test]

@@ -13,6 +13,7 @@ mod places;
 mod progress;
 mod property;
 mod record;
+mod record_limit;
 mod sender;
 mod summary;
 
@@ -36,6 +37,7 @@ use crate::output::Printer;
 use batches::{Batch, Batches};
 use places::Places;
 use progress::Progress;
+use record_limit::RecordLimit;
 use summary::Summary;
 
 /// How long a batch is tried again before that is said: another leader is found sooner.
@@ -44,7 +46,7 @@ const QUIET_MAX: Duration = Duration::from_secs(3);
 impl ProduceArguments {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         let started = Instant::now();
-        let mut batches = self.batches()?;
+        let mut batches = self.batches(connection).await?;
         let timeout = Duration::from_secs(self.timeout_s);
         let progress = Progress::start();
         let tell = |text: &str| progress.say(text);
@@ -95,12 +97,12 @@ impl ProduceArguments {
     }
 
     /// Starts to read what there is to send.
-    fn batches(&self) -> Result<Batches> {
+    async fn batches(&self, connection: &Connection) -> Result<Batches> {
         if self.tombstone {
             let record = self.tombstone()?;
             return Batches::start(move |take| take((1, record)));
         }
-        let plan = self.plan()?;
+        let mut plan = self.plan()?;
         let input: Box<dyn Read + Send> = match &self.file {
             Some(path) if path != Path::new("-") => Box::new(open(path)?),
             _ => {
@@ -110,6 +112,7 @@ impl ProduceArguments {
                 Box::new(std::io::stdin())
             }
         };
+        plan.limit = RecordLimit::of_topic(connection, &self.topic).await;
         Batches::start(move |take| plan.read(input, take))
     }
 }

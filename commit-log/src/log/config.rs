@@ -1,7 +1,7 @@
 //! [`LogConfig`]: the settings of one log, under Kafka's names where the meaning is Kafka's.
 
 use trimaran_records::TimestampType;
-use trimaran_types::limits::BATCH_BYTES_MAX;
+use trimaran_types::limits::{BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX};
 
 /// Settings of one log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,7 +61,7 @@ impl Default for LogConfig {
             segment_ms: 7 * 24 * 60 * 60 * 1000,
             index_interval_bytes: 4096,
             index_bytes_max: 10 * 1024 * 1024,
-            batch_bytes_max: BATCH_BYTES_MAX,
+            batch_bytes_max: BATCH_BYTES_DEFAULT,
             flush_messages: 1,
             flush_ms: None,
             timestamp_type: TimestampType::CreateTime,

@@ -10,6 +10,7 @@ mod files;
 pub(crate) mod inspect;
 mod open;
 pub(crate) mod reader;
+mod record_times;
 mod recover;
 pub(crate) mod retention;
 mod shared;

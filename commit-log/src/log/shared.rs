@@ -7,12 +7,13 @@
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
+use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use trimaran_types::Offset;
 
 use crate::dir::context::LogContext;
 use crate::dir::tail_budget::HasTail;
 use crate::log::cleaner::CleaningGate;
+use crate::log::record_times::RecordTimes;
 use crate::log::tail::HotTail;
 use crate::segment::aborted::{AbortedSums, AbortedTail};
 use crate::segment::epochs::EpochCache;
@@ -57,6 +58,7 @@ pub(crate) struct Shared {
     pub dir: PathBuf,
     /// Keeps the cleaner and the end of the log apart.
     pub cleaning: CleaningGate,
+    pub record_times: Mutex<RecordTimes>,
     gaps_allowed: AtomicBool,
     has_ended: AtomicBool,
     state: RwLock<ReadState>,
@@ -74,6 +76,7 @@ impl Shared {
             context,
             dir,
             cleaning: CleaningGate::open(),
+            record_times: Mutex::new(RecordTimes::new()),
             gaps_allowed: AtomicBool::new(gaps_allowed),
             has_ended: AtomicBool::new(false),
             state: RwLock::new(state),

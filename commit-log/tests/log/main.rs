@@ -45,4 +45,5 @@ mod scrub_races;
 mod seals;
 mod truncate;
 mod unsynced;
+mod unvalidated_batches;
 mod whole_model;

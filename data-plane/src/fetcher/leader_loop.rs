@@ -143,6 +143,7 @@ impl LeaderLoop {
         question: &FetchQuestion,
     ) -> Result<ReplicaFetchResponse, NoAnswer> {
         let wait_ms = question.wait_ms;
+        let progress = crate::transfer_progress::TransferProgress::default();
         let asking = async {
             let mut stream = match self.stream.take() {
                 Some((_, stream)) => stream,
@@ -151,13 +152,15 @@ impl LeaderLoop {
                     network.connect(self.leader, address).await?
                 }
             };
+            stream.report_progress_to(&progress);
             // New partitions must not wait for the long poll to end.
             let hurry = self.followed.additions().boxed();
             let response = stream.ask(question, hurry).await?;
             self.stream = Some((address.to_owned(), stream));
             Ok(response)
         };
-        match tokio::time::timeout(Duration::from_millis(wait_ms) + GRACE, asking).await {
+        let limit = Duration::from_millis(wait_ms) + GRACE;
+        match progress.unless_stalled(limit, asking).await {
             Ok(answer) => answer,
             Err(_) => Err(NoAnswer(format!(
                 "no answer within {wait_ms} ms and {} s more",

@@ -9,6 +9,7 @@ use trimaran_commit_log::{Log, LogReader};
 use trimaran_records::RecordBatch;
 use trimaran_replication::Durability;
 use trimaran_replication::leader::Outcome;
+use trimaran_types::limits::BATCH_BYTES_DEFAULT;
 use trimaran_types::replica::{
     AppendResponse, Isolation, PartitionOffsets, ReplicaSize, RequiredAcks,
 };
@@ -28,7 +29,7 @@ use super::parked_fetches::ParkedFetches;
 use super::role::Role;
 use super::status::{PartitionRole, PartitionStatus};
 use super::{Assignment, Author, BrokerParts, Closing, DirParts, DiskReads, TopicSettings, Turn};
-use crate::byte_budget::ByteBudget;
+use crate::byte_budget::{ByteBudget, ByteShare};
 use crate::codec_work::CodecWork;
 
 /// What one waiting append costs beside its bytes, so that many small ones are bounded, too.
@@ -246,23 +247,9 @@ impl PartitionHandle {
             check_keys(&self.0.codecs, &self.0.name, &batches).await?;
         }
         let bytes: usize = batches.iter().map(|batch| batch.bytes().len()).sum();
-        let [broker, partition] = &self.0.budgets;
-        let take = |budget: &Arc<ByteBudget>| {
-            let mut share = budget.share();
-            let taken = share.grow_within_or_alone(bytes + WAITER_BYTES);
-            taken.then_some(share)
-        };
-        let overloaded = |budget: &ByteBudget| PartitionError::Overloaded {
-            partition: Arc::clone(&self.0.name),
-            used_bytes: budget.used_bytes(),
-        };
-        let permits = match (take(partition), take(broker)) {
-            (Some(partition), Some(broker)) => [partition, broker],
-            (None, _) => return Err(overloaded(partition)),
-            (_, None) => return Err(overloaded(broker)),
-        };
-        let (reply, answer) = oneshot::channel();
         let deadline = Instant::now() + timeout;
+        let permits = self.reserve_queue_space(bytes, deadline).await?;
+        let (reply, answer) = oneshot::channel();
         let request = Box::new(AppendRequest {
             author,
             batches,
@@ -290,6 +277,32 @@ impl PartitionHandle {
             Ok(Err(_)) => Err(refused(KafkaError::NotLeaderOrFollower, Outcome::Unknown)),
             Err(_) => Err(refused(KafkaError::RequestTimedOut, Outcome::Unknown)),
         }
+    }
+
+    /// Charges an append to the partition's and the broker's queue budgets.
+    ///
+    /// An append above the default batch size could fill a budget by itself, and would never find it empty under
+    /// steady traffic. It is admitted by [`ByteShare::grow_large`] instead, and waits for that until `deadline`.
+    async fn reserve_queue_space(
+        &self,
+        bytes: usize,
+        deadline: Instant,
+    ) -> Result<[ByteShare; 2], PartitionError> {
+        let [broker, partition] = &self.0.budgets;
+        let overloaded = |budget: &ByteBudget| PartitionError::Overloaded {
+            partition: Arc::clone(&self.0.name),
+            used_bytes: budget.used_bytes(),
+        };
+        let (mut partition_share, mut broker_share) = (partition.share(), broker.share());
+        if bytes > BATCH_BYTES_DEFAULT {
+            let admitted = tokio::time::timeout_at(deadline, broker_share.grow_large(bytes)).await;
+            admitted.map_err(|_| overloaded(broker))?;
+        } else if !partition_share.grow_within_or_alone(bytes + WAITER_BYTES) {
+            return Err(overloaded(partition));
+        } else if !broker_share.grow_within_or_alone(bytes + WAITER_BYTES) {
+            return Err(overloaded(broker));
+        }
+        Ok([partition_share, broker_share])
     }
 
     /// The bounds of the log, as consumers may rely on them.

@@ -1,53 +1,52 @@
-//! Keys in a compacted topic: a record without one could never be superseded, so it is refused; so are
-//! records that make no sense, which the cleaner could not pass.
+//! A compacted topic rejects records without a key, because compaction could never replace them.
 
 use std::sync::Arc;
 
-use trimaran_records::{Compression, DecompressLimits, RecordBatch, decompress};
+use trimaran_records::{DecompressLimits, RecordBatch, decompression_effort, scan_records};
 
 use super::error::PartitionError;
 use crate::codec_work::CodecWork;
 
-/// Passes if every record can be read and has a key. Batches that are compressed are opened beside the runtime.
+/// Checks that every record is readable and has a key, unless validation has already established that.
 ///
 /// # Errors
-/// `INVALID_RECORD` with the first such record's place; nothing was written.
+/// `INVALID_RECORD` with the position of the first invalid record; nothing was written.
 pub(super) async fn check_keys(
     codecs: &CodecWork,
     partition: &Arc<str>,
     batches: &[RecordBatch],
 ) -> Result<(), PartitionError> {
-    let compressed = batches
-        .iter()
-        .filter(|batch| batch.header().attributes.compression() != Compression::None)
-        .map(|batch| batch.bytes().len())
-        .sum();
+    if batches.iter().all(RecordBatch::has_verified_keys) {
+        return Ok(());
+    }
+    let effort = |batch: &RecordBatch| decompression_effort(batch.header(), batch.bytes());
+    let effort = batches.iter().map(effort).fold(0, usize::saturating_add);
     let (partition, batches) = (Arc::clone(partition), batches.to_vec());
-    let checked = codecs.run(compressed, move || check(&partition, &batches));
+    let checked = codecs.run(effort, move || check(&partition, &batches));
     checked.await?
 }
 
 fn check(partition: &Arc<str>, batches: &[RecordBatch]) -> Result<(), PartitionError> {
-    let refused = |record, cause| PartitionError::InvalidRecord {
+    let invalid = |record, cause| PartitionError::InvalidRecord {
         partition: Arc::clone(partition),
         record,
         cause,
     };
-    let mut place = 0_usize;
+    let (mut position, mut first_keyless) = (0_usize, None);
     for batch in batches {
-        let plain = decompress(batch, &DecompressLimits::default())
-            .map_err(|cause| refused(place, cause.to_string()))?;
-        for record in plain.views() {
-            let record =
-                record.map_err(|cause| refused(place, format!("record {place}: {cause}")))?;
-            if record.key.is_none() {
-                let cause = format!(
-                    "record {place} has no key, which a topic with cleanup.policy=compact needs"
-                );
-                return Err(refused(place, cause));
+        let scanned = scan_records(batch, &DecompressLimits::default(), |record| {
+            if !record.has_key {
+                first_keyless.get_or_insert(position);
             }
-            place += 1;
+            position += 1;
+        });
+        if let Some(record) = first_keyless {
+            let cause = format!(
+                "record {record} has no key, which a topic with cleanup.policy=compact needs"
+            );
+            return Err(invalid(record, cause));
         }
+        scanned.map_err(|cause| invalid(position, format!("record {position}: {cause}")))?;
     }
     Ok(())
 }

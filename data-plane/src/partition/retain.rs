@@ -2,6 +2,7 @@
 //! the disk.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -15,9 +16,32 @@ use super::role::Role;
 use super::{Clock, PartitionHandle};
 
 impl PartitionHandle {
-    /// Lets go of what the topic's settings let go; tells what may be deleted once the log start
-    /// is on the disk.
+    /// Applies the retention settings, and returns what may be deleted once the log start offset is durable.
+    ///
+    /// The log may need a segment's record timestamps first. They are read here, outside the partition's task.
     pub(crate) async fn retain(&self) -> Option<Retained> {
+        let mut retained = self.apply_retention().await;
+        // Each existing segment is scanned once at most, so the loop ends even while records keep arriving.
+        let mut unscanned = Offset::ZERO..self.status().log_end;
+        while let Some(base) = self.reader().pending_retention_scan()
+            && unscanned.contains(&base)
+        {
+            unscanned.start = base.next();
+            let reader = self.reader().clone();
+            let scanned = tokio::task::spawn_blocking(move || reader.scan_for_retention()).await;
+            if let Err(error) = scanned.unwrap_or_else(|error| Err(io::Error::other(error))) {
+                tracing::warn!(
+                    partition = %self.name(), %base, %error,
+                    "cannot read the record timestamps of a segment; retention keeps it for now"
+                );
+                break;
+            }
+            retained = self.apply_retention().await.or(retained);
+        }
+        retained
+    }
+
+    async fn apply_retention(&self) -> Option<Retained> {
         let (reply, answer) = oneshot::channel();
         if !self.send(Event::Retain(reply)).await {
             return None;

@@ -294,7 +294,8 @@ mod tests {
             let (image, name, _) = with(&[(setting, value)]);
             honoured_value(|key| image.effective_config(&name, key), setting)
         };
-        assert_eq!(of("max.message.bytes", "20971520"), Some(9_437_184));
+        assert_eq!(of("max.message.bytes", "20971520"), None);
+        assert_eq!(of("max.message.bytes", "200000000"), Some(134_217_728));
         assert_eq!(of("max.message.bytes", "1048588"), None);
         assert_eq!(of("segment.bytes", "14"), Some(1024));
         assert_eq!(of("segment.bytes", "1048576"), None);

@@ -3,7 +3,7 @@
 use crate::{BatchBuilder, Compression, RecordBatch, TimestampType};
 use bytes::Bytes;
 use proptest::prelude::*;
-use trimaran_types::limits::BATCH_BYTES_MAX;
+use trimaran_types::limits::BATCH_BYTES_DEFAULT;
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use super::*;
@@ -103,10 +103,7 @@ fn a_block_cut_anywhere_or_with_more_behind_it_is_malformed() {
 
 #[test]
 fn a_flip_at_every_byte_never_panics_and_never_becomes_more() {
-    let limits = DecompressLimits {
-        bytes_max: 10_000,
-        ..DecompressLimits::default()
-    };
+    let limits = DecompressLimits { bytes_max: 10_000 };
     let plain: Vec<u8> = b"one two three four ".repeat(20);
     for codec in CODECS {
         let block = codec.compress_bytes(&plain).unwrap();
@@ -128,43 +125,26 @@ fn a_bomb_is_refused_by_name() {
     for codec in CODECS {
         let block = codec.compress_bytes(&zeros).unwrap();
         let compressed_bytes = block.len();
-        let bombs = [
-            (
-                DecompressLimits {
-                    bytes_max: 1_999_999,
-                    ..DecompressLimits::default()
-                },
-                1_999_999,
-            ),
-            (
-                DecompressLimits {
-                    any_ratio_bytes_max: 1_000,
-                    ratio_max: 3,
-                    ..DecompressLimits::default()
-                },
-                (compressed_bytes * 3).max(1_000),
-            ),
-        ];
-        for (limits, bytes_max) in bombs {
-            let expected = DecompressError::TooLarge {
-                codec: codec.compression(),
-                compressed_bytes,
-                bytes_max,
-            };
-            assert_eq!(open(codec, &block, &limits), Err(expected));
-        }
+        let bytes_max = zeros.len() - 1;
+        let expected = DecompressError::TooLarge {
+            codec: codec.compression(),
+            compressed_bytes,
+            bytes_max,
+        };
+        let limits = DecompressLimits { bytes_max };
+        assert_eq!(open(codec, &block, &limits), Err(expected));
         let opened = open(codec, &block, &DecompressLimits::default());
         assert_eq!(opened.unwrap().len(), zeros.len());
     }
 }
 
 #[test]
-fn the_largest_batch_that_can_be_built_can_be_read_under_every_codec() {
+fn a_batch_of_the_default_size_limit_round_trips_through_every_codec() {
     let mut builder = BatchBuilder::new(TimestampType::CreateTime);
     let value = vec![b'x'; 1024 * 1024];
     while builder.push(Timestamp(1), None, Some(&value), &[]).is_ok() {}
     let batch = builder.build().unwrap();
-    assert!(batch.bytes().len() > BATCH_BYTES_MAX - 2 * value.len());
+    assert!(batch.bytes().len() > BATCH_BYTES_DEFAULT - 2 * value.len());
     let limits = DecompressLimits::default();
     for codec in CODECS {
         let packed = compress(&batch, codec, &limits).unwrap();
@@ -251,37 +231,6 @@ fn a_topic_gets_what_it_asks_for_and_nothing_is_touched_needlessly() {
             .to_string()
             .starts_with("compression.type is 'brotli'")
     );
-}
-
-#[test]
-fn a_batch_goes_from_codec_to_codec_though_it_is_too_large_without_one() {
-    let mut seed = 1_u32;
-    let mut noise = |bytes: usize| -> Vec<u8> {
-        let next = |_| {
-            seed = seed.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
-            (seed >> 24) as u8
-        };
-        (0..bytes).map(next).collect()
-    };
-    // As records are that have much in common.
-    let common = noise(24 * 1024);
-    let mut plain = Vec::new();
-    while plain.len() <= BATCH_BYTES_MAX {
-        plain.extend_from_slice(&common);
-        plain.extend(noise(512));
-    }
-    let gzip = Codec::Gzip { level: 1 };
-    let mut header = *batch_of(&[vec![1]]).header();
-    header.attributes = header.attributes.with_compression(gzip.compression());
-    let block = gzip.compress_bytes(&plain).unwrap();
-    let batch = RecordBatch::assemble(&header, &block).unwrap();
-    let limits = DecompressLimits::default();
-    let zstd: TopicCompression = "zstd".parse().unwrap();
-    let packed = zstd.apply(batch.clone(), &limits).unwrap();
-    assert_eq!(packed.header().attributes.compression(), Compression::Zstd);
-    assert!(decompress(&packed, &limits).unwrap().bytes() == &plain);
-    let unpacked = TopicCompression::Uncompressed.apply(batch, &limits);
-    assert!(matches!(unpacked, Err(CompressError::Unfit(_))));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use crate::{BatchError, BatchHeader, Compression, RecordBatch, RecordIter, RecordViews};
 use bytes::Bytes;
 
-use super::error::{DecompressError, Fault};
+use super::error::DecompressError;
 use super::limits::DecompressLimits;
 use super::{gzip, lz4, snappy, zstd};
 
@@ -31,7 +31,7 @@ pub fn decompress(
         let bytes = block;
         return Ok(PlainRecords { header, bytes });
     }
-    let bytes_max = limits.bytes_max_of(block.len());
+    let bytes_max = limits.bytes_max;
     let plain = match codec {
         Compression::None => {
             return Ok(PlainRecords {
@@ -44,14 +44,7 @@ pub fn decompress(
         Compression::Lz4 => lz4::decompress(&block, bytes_max),
         Compression::Zstd => zstd::decompress(&block, bytes_max),
     };
-    let plain = plain.map_err(|fault| match fault {
-        Fault::TooLarge => DecompressError::TooLarge {
-            codec,
-            compressed_bytes: block.len(),
-            bytes_max,
-        },
-        Fault::Malformed(cause) => DecompressError::Malformed { codec, cause },
-    })?;
+    let plain = plain.map_err(|fault| fault.into_error(codec, block.len(), bytes_max))?;
     Ok(PlainRecords {
         header,
         bytes: Bytes::from(plain),

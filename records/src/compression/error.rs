@@ -60,4 +60,20 @@ impl Fault {
     pub(super) fn malformed(cause: impl ToString) -> Self {
         Self::Malformed(cause.to_string())
     }
+
+    pub(super) fn into_error(
+        self,
+        codec: Compression,
+        compressed_bytes: usize,
+        bytes_max: usize,
+    ) -> DecompressError {
+        match self {
+            Self::TooLarge => DecompressError::TooLarge {
+                codec,
+                compressed_bytes,
+                bytes_max,
+            },
+            Self::Malformed(cause) => DecompressError::Malformed { codec, cause },
+        }
+    }
 }

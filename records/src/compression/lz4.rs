@@ -7,6 +7,7 @@
 //! The walk over the frame is here, so that blocks go straight into the output and nothing is reserved
 //! because a header names large blocks: some thirty bytes may name 4 MiB.
 
+use std::hash::Hasher as _;
 use std::io::Write as _;
 
 use lz4_flex::block::decompress_into;
@@ -47,22 +48,67 @@ pub(super) fn compress(plain: &[u8]) -> Result<Vec<u8>, String> {
 }
 
 pub(super) fn decompress(frame: &[u8], bytes_max: usize) -> Result<Vec<u8>, Fault> {
-    let mut rest = frame;
-    let header = Header::take(&mut rest).map_err(Fault::malformed)?;
+    let mut decoder = FrameDecoder::new(frame)?;
     let mut plain = Output::new(bytes_max);
-    while let Some(block) = header.take_block(&mut rest).map_err(Fault::malformed)? {
-        match block {
-            Block::Plain(bytes) => plain.append(bytes.len(), |room| {
+    while decoder.decode_block(&mut plain)? {}
+    Ok(plain.into_bytes())
+}
+
+/// Decodes a frame block by block.
+pub(super) struct FrameDecoder<'a> {
+    header: Header,
+    rest: &'a [u8],
+    content_hash: XxHash32,
+    content_bytes: u64,
+}
+
+impl<'a> FrameDecoder<'a> {
+    pub(super) fn new(frame: &'a [u8]) -> Result<Self, Fault> {
+        let mut rest = frame;
+        Ok(Self {
+            header: Header::take(&mut rest).map_err(Fault::malformed)?,
+            rest,
+            content_hash: XxHash32::with_seed(0),
+            content_bytes: 0,
+        })
+    }
+
+    /// Appends the next block to `plain`. At the end mark, checks the trailer and returns `false`.
+    pub(super) fn decode_block(&mut self, plain: &mut Output) -> Result<bool, Fault> {
+        let start = plain.bytes().len();
+        let block = self.header.take_block(&mut self.rest);
+        match block.map_err(Fault::malformed)? {
+            Some(Block::Plain(bytes)) => plain.append(bytes.len(), |room| {
                 room.copy_from_slice(bytes);
                 Ok(bytes.len())
             })?,
-            Block::Packed(bytes) => unpack(bytes, header.block_bytes_max, &mut plain)?,
+            Some(Block::Packed(bytes)) => unpack(bytes, self.header.block_bytes_max, plain)?,
+            None => return self.check_end().map(|()| false).map_err(Fault::malformed),
+        }
+        let decoded = plain.bytes().get(start..).unwrap_or_default();
+        self.content_bytes += decoded.len() as u64;
+        if self.header.flags & FLAG_CONTENT_CHECKSUM != 0 {
+            self.content_hash.write(decoded);
+        }
+        Ok(true)
+    }
+
+    fn check_end(&mut self) -> Result<(), &'static str> {
+        if self.header.flags & FLAG_CONTENT_CHECKSUM != 0
+            && u32::from_le_bytes(take(&mut self.rest)?) != self.content_hash.finish_32()
+        {
+            return Err("its content's checksum is wrong");
+        }
+        if !self.rest.is_empty() {
+            return Err("bytes are left over after the frame");
+        }
+        match self.header.content_bytes {
+            Some(declared) if declared != self.content_bytes => {
+                Err("its content size differs from the declared size")
+            }
+            _ => Ok(()),
         }
     }
-    header
-        .check_end(rest, plain.bytes())
-        .map_err(Fault::malformed)?;
-    Ok(plain.into_bytes())
 }
 
 /// What a frame says of itself.
@@ -143,22 +189,6 @@ impl Header {
         } else {
             Block::Plain(block)
         }))
-    }
-
-    /// What lies behind the mark of the end, and what came out in front of it.
-    fn check_end(&self, mut rest: &[u8], plain: &[u8]) -> Result<(), &'static str> {
-        if self.flags & FLAG_CONTENT_CHECKSUM != 0
-            && u32::from_le_bytes(take(&mut rest)?) != XxHash32::oneshot(0, plain)
-        {
-            return Err("its content's checksum is wrong");
-        }
-        if !rest.is_empty() {
-            return Err("bytes are left over after the frame");
-        }
-        match self.content_bytes {
-            Some(said) if said != plain.len() as u64 => Err("it has not as many bytes as it says"),
-            _ => Ok(()),
-        }
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A compressed batch holds its records as one block behind the header. [`decompress()`] gives the
 //! records back, [`compress`] makes the block, [`TopicCompression`] says which of both a topic asks
-//! for. Nothing here knows offsets or files; a batch that nobody has to look into is never opened.
+//! for. Validation reads the records chunk by chunk through a `DecompressStream` instead.
 //!
 //! Refused by name: blocks that become too large ([`DecompressLimits`]), and blocks that are not
 //! what their codec writes, including bytes left over behind the end. No length that a block claims
@@ -11,6 +11,7 @@
 
 mod codec;
 mod decompress;
+mod effort;
 mod error;
 mod gzip;
 mod limits;
@@ -18,6 +19,7 @@ mod lz4;
 mod output;
 mod recode;
 mod snappy;
+mod stream;
 mod topic_compression;
 mod zstd;
 
@@ -26,7 +28,9 @@ mod compression_test;
 
 pub use codec::Codec;
 pub use decompress::{PlainRecords, decompress};
+pub use effort::decompression_effort;
 pub use error::{CompressError, DecompressError};
 pub use limits::DecompressLimits;
 pub use recode::compress;
+pub(crate) use stream::DecompressStream;
 pub use topic_compression::{TopicCompression, UnknownCompressionType};

@@ -28,6 +28,38 @@ impl Output {
         }
     }
 
+    /// An empty output that reuses the memory of `buffer`.
+    pub(super) fn reusing(mut buffer: Vec<u8>, bytes_max: usize) -> Self {
+        buffer.clear();
+        Self {
+            bytes: buffer,
+            bytes_max,
+        }
+    }
+
+    /// Discards the bytes decompressed so far. They still count towards the limit.
+    pub(super) fn discard(&mut self) {
+        self.bytes_max = self.left();
+        self.bytes.clear();
+    }
+
+    /// Lets a streaming decoder append one chunk to the buffer, whose capacity is at least `capacity`.
+    ///
+    /// # Errors
+    /// [`Fault::TooLarge`] if the chunk exceeds the limit, or the decoder's error.
+    pub(super) fn append_chunk(
+        &mut self,
+        capacity: usize,
+        decode: impl FnOnce(&mut Vec<u8>) -> Result<bool, Fault>,
+    ) -> Result<bool, Fault> {
+        self.reserve(capacity, capacity);
+        let has_chunk = decode(&mut self.bytes)?;
+        if self.bytes.len() > self.bytes_max {
+            return Err(Fault::TooLarge);
+        }
+        Ok(has_chunk)
+    }
+
     /// How many bytes more may come out.
     pub(super) const fn left(&self) -> usize {
         self.bytes_max.saturating_sub(self.bytes.len())

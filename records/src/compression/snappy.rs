@@ -36,27 +36,52 @@ pub(super) fn compress(plain: &[u8]) -> Result<Vec<u8>, String> {
 }
 
 pub(super) fn decompress(block: &[u8], bytes_max: usize) -> Result<Vec<u8>, Fault> {
+    let mut decoder = BlockDecoder::new(block);
     let mut plain = Output::new(bytes_max);
-    if !block.starts_with(&MAGIC) {
-        append(block, &mut plain)?;
-        return Ok(plain.into_bytes());
-    }
-    let mut rest = block;
-    while !rest.is_empty() {
-        if rest.starts_with(&MAGIC) {
-            rest = after_header(rest)?;
-            continue;
-        }
-        let length = take_i32(&mut rest).ok_or_else(|| cut_short("a chunk's length"))?;
-        let length = usize::try_from(length)
-            .map_err(|_| Fault::malformed(format!("a chunk has length {length}")))?;
-        let (chunk, behind) = rest
-            .split_at_checked(length)
-            .ok_or_else(|| cut_short("a chunk"))?;
-        append(chunk, &mut plain)?;
-        rest = behind;
-    }
+    while decoder.decode_block(&mut plain)? {}
     Ok(plain.into_bytes())
+}
+
+/// Decodes either framing block by block. A bare block can only be decoded whole.
+pub(super) enum BlockDecoder<'a> {
+    Bare(Option<&'a [u8]>),
+    Framed(&'a [u8]),
+}
+
+impl<'a> BlockDecoder<'a> {
+    pub(super) fn new(input: &'a [u8]) -> Self {
+        if input.starts_with(&MAGIC) {
+            Self::Framed(input)
+        } else {
+            Self::Bare(Some(input))
+        }
+    }
+
+    /// Appends the next block to `plain`; returns `false` at the end of the input.
+    pub(super) fn decode_block(&mut self, plain: &mut Output) -> Result<bool, Fault> {
+        let block = match self {
+            Self::Bare(block) => block.take(),
+            Self::Framed(rest) => take_chunk(rest)?,
+        };
+        block.map_or(Ok(false), |block| append(block, plain).map(|()| true))
+    }
+}
+
+fn take_chunk<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, Fault> {
+    while rest.starts_with(&MAGIC) {
+        *rest = after_header(rest)?;
+    }
+    if rest.is_empty() {
+        return Ok(None);
+    }
+    let length = take_i32(rest).ok_or_else(|| cut_short("a chunk's length"))?;
+    let length = usize::try_from(length)
+        .map_err(|_| Fault::malformed(format!("a chunk has length {length}")))?;
+    let (chunk, behind) = rest
+        .split_at_checked(length)
+        .ok_or_else(|| cut_short("a chunk"))?;
+    *rest = behind;
+    Ok(Some(chunk))
 }
 
 fn after_header(frame: &[u8]) -> Result<&[u8], Fault> {

@@ -1,8 +1,11 @@
 //! Zstandard: one frame or several (RFC 8878), decompressed in one step straight into the output, so
-//! that no window is reserved because a header asks for it.
+//! that no window is reserved because a header asks for it. Only [`StreamDecoder`] needs a window; the
+//! library limits it to 128 MiB, as it does in Kafka's clients.
 
 use zstd::zstd_safe::zstd_sys::ZSTD_ErrorCode;
-use zstd::zstd_safe::{self, CCtx, DCtx, ErrorCode, get_error_name};
+use zstd::zstd_safe::{
+    self, CCtx, DCtx, ErrorCode, InBuffer, OutBuffer, ResetDirective, get_error_name,
+};
 
 use super::error::Fault;
 
@@ -11,6 +14,8 @@ const GUESS_RATIO: usize = 8;
 /// The smallest guess, and by how much a guess grows that was too small.
 const GUESS_BYTES_MIN: usize = 256;
 const GUESS_GROWTH: usize = 4;
+
+const INVALID_FRAME: &str = "a frame is truncated or has an invalid header";
 
 pub(super) fn compress(plain: &[u8], level: i32) -> Result<Vec<u8>, String> {
     let level = level.clamp(zstd_safe::min_c_level(), zstd_safe::max_c_level());
@@ -52,6 +57,59 @@ fn decompress_in(context: &mut DCtx<'_>, block: &[u8], bytes_max: usize) -> Resu
             Err(_) => return Err(Fault::TooLarge),
         }
     }
+}
+
+/// Decodes frames chunk by chunk.
+pub(super) struct StreamDecoder<'a> {
+    context: DCtx<'static>,
+    input: InBuffer<'a>,
+    is_between_frames: bool,
+}
+
+impl<'a> StreamDecoder<'a> {
+    /// Reuses `context` if there is one, which saves allocating its window.
+    pub(super) fn new(input: &'a [u8], context: Option<DCtx<'static>>) -> Result<Self, Fault> {
+        if input.is_empty() {
+            return Err(Fault::malformed("there is no frame"));
+        }
+        // The streaming decoder is more lenient about block headers than `decompress`, which readers use.
+        zstd_safe::decompress_bound(input).map_err(|_| Fault::malformed(INVALID_FRAME))?;
+        let context = context.or_else(DCtx::try_create);
+        let mut context = context.ok_or_else(|| Fault::malformed("no memory for its context"))?;
+        context
+            .reset(ResetDirective::SessionOnly)
+            .map_err(malformed)?;
+        Ok(Self {
+            context,
+            input: InBuffer::around(input),
+            is_between_frames: true,
+        })
+    }
+
+    /// Decodes into the capacity of the empty `buffer`; returns `false` at the end of the input.
+    pub(super) fn decode_chunk(&mut self, buffer: &mut Vec<u8>) -> Result<bool, Fault> {
+        let is_exhausted = self.input.pos() == self.input.src.len();
+        if is_exhausted && self.is_between_frames {
+            return Ok(false);
+        }
+        let mut output = OutBuffer::around(buffer);
+        let decoded = self.context.decompress_stream(&mut output, &mut self.input);
+        self.is_between_frames = decoded.map_err(malformed)? == 0;
+        if is_exhausted && output.pos() == 0 && !self.is_between_frames {
+            return Err(Fault::malformed(INVALID_FRAME));
+        }
+        Ok(true)
+    }
+
+    pub(super) fn into_context(self) -> DCtx<'static> {
+        self.context
+    }
+}
+
+/// An upper bound of the decompressed size, computed from the frame and block headers; 0 if they are invalid.
+pub(super) fn decompressed_bytes_bound(block: &[u8]) -> usize {
+    let bound = zstd_safe::decompress_bound(block);
+    bound.map_or(0, |bound| usize::try_from(bound).unwrap_or(usize::MAX))
 }
 
 /// What the first frame says of its own size.

@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 
-use super::attributes::TimestampType;
+use super::attributes::{Attributes, TimestampType};
 use super::checksum::checksum;
 use super::error::BatchError;
 use super::header::{BatchHeader, CRC_AT, CRC_REGION_AT, LEADER_EPOCH_AT, MAX_TIMESTAMP_AT};
@@ -13,11 +13,20 @@ use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 /// One whole batch: its bytes and their decoded header. Sizes, counts and checksum are right; the
 /// records themselves are judged when they are walked.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone)]
 pub struct RecordBatch {
     bytes: Bytes,
     header: BatchHeader,
+    has_verified_keys: bool,
 }
+
+impl PartialEq for RecordBatch {
+    fn eq(&self, other: &Self) -> bool {
+        self.bytes == other.bytes
+    }
+}
+
+impl Eq for RecordBatch {}
 
 /// Rewrites base offset and leader epoch at the front of `batch`, both outside the checksum.
 ///
@@ -83,7 +92,7 @@ impl RecordBatch {
                 need,
             });
         }
-        Ok(Self { bytes, header })
+        Ok(Self::from_parts(bytes, header))
     }
 
     /// Checks the batch at the front of `bytes`, checksum included, and tells its header. More
@@ -99,7 +108,20 @@ impl RecordBatch {
 
     /// Wraps bytes that this crate has built or verified.
     pub(super) const fn from_parts(bytes: Bytes, header: BatchHeader) -> Self {
-        Self { bytes, header }
+        Self {
+            bytes,
+            header,
+            has_verified_keys: false,
+        }
+    }
+
+    /// Whether validation has found a key in every record, so that a compacted log need not check again.
+    pub const fn has_verified_keys(&self) -> bool {
+        self.has_verified_keys
+    }
+
+    pub(crate) const fn set_verified_keys(&mut self) {
+        self.has_verified_keys = true;
     }
 
     /// The decoded header.
@@ -131,10 +153,7 @@ impl RecordBatch {
             leader_epoch: Some(leader_epoch),
             ..self.header
         };
-        Self {
-            bytes: bytes.freeze(),
-            header,
-        }
+        Self::from_parts(bytes.freeze(), header)
     }
 
     /// Everything behind the header: the records, or the one block that they were compressed to.
@@ -172,22 +191,31 @@ impl RecordBatch {
     /// else holds the bytes too.
     #[must_use]
     pub fn with_append_time(self, now: Timestamp) -> Self {
-        self.rewritten(TimestampType::LogAppendTime, now)
+        let attributes = self.header.attributes;
+        self.with_header_fields(
+            attributes.with_timestamp_type(TimestampType::LogAppendTime),
+            now,
+        )
     }
 
     /// The same batch under another largest timestamp, of the same origin.
     #[must_use]
     pub fn with_max_timestamp(self, max_timestamp: Timestamp) -> Self {
-        if self.header.max_timestamp == max_timestamp {
-            return self;
-        }
-        let timestamp_type = self.header.attributes.timestamp_type();
-        self.rewritten(timestamp_type, max_timestamp)
+        let attributes = self.header.attributes;
+        self.with_header_fields(attributes, max_timestamp)
     }
 
-    fn rewritten(self, timestamp_type: TimestampType, max_timestamp: Timestamp) -> Self {
+    /// Rewrites two header fields and the checksum, unless the fields already have these values.
+    pub(crate) fn with_header_fields(
+        self,
+        attributes: Attributes,
+        max_timestamp: Timestamp,
+    ) -> Self {
         let mut header = self.header;
-        header.attributes = header.attributes.with_timestamp_type(timestamp_type);
+        if (header.attributes, header.max_timestamp) == (attributes, max_timestamp) {
+            return self;
+        }
+        header.attributes = attributes;
         header.max_timestamp = max_timestamp;
         let mut bytes = self
             .bytes

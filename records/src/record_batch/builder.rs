@@ -6,7 +6,7 @@ use super::attributes::{Attributes, TimestampType};
 use super::batch::{RecordBatch, write_checksum};
 use super::header::{BATCH_HEADER_BYTES, BatchHeader, BatchProducer, LOG_OVERHEAD};
 use super::varint::{put_varint, put_varlong, varint_bytes, varlong_bytes};
-use trimaran_types::limits::BATCH_BYTES_MAX;
+use trimaran_types::limits::{BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX};
 use trimaran_types::{Offset, Timestamp};
 
 /// The record would make the batch larger than it may be; the batch is as it was.
@@ -33,9 +33,9 @@ pub struct BatchBuilder {
 }
 
 impl BatchBuilder {
-    /// An empty batch of at most [`BATCH_BYTES_MAX`].
+    /// An empty batch of at most [`BATCH_BYTES_DEFAULT`].
     pub fn new(timestamp_type: TimestampType) -> Self {
-        Self::with_bytes_max(timestamp_type, BATCH_BYTES_MAX)
+        Self::with_bytes_max(timestamp_type, BATCH_BYTES_DEFAULT)
     }
 
     /// An empty batch of at most `bytes_max`, header included; never over [`BATCH_BYTES_MAX`].

@@ -1,5 +1,13 @@
 //! The checksum of a batch.
 
+use super::header::{CRC_AT, CRC_REGION_AT};
+
+/// Whether the stored checksum matches the bytes of a whole batch, whatever its other header fields contain.
+pub(crate) fn has_valid_checksum(batch: &[u8]) -> bool {
+    let computed = checksum(batch.get(CRC_REGION_AT..).unwrap_or_default());
+    batch.get(CRC_AT..CRC_REGION_AT) == Some(&computed.to_be_bytes())
+}
+
 /// CRC-32C (RFC 3720, appendix B.4) of what Kafka's checksum covers: all from the attributes on.
 pub(super) fn checksum(region: &[u8]) -> u32 {
     crc_fast::crc32_iscsi(region)

@@ -107,12 +107,16 @@ impl FilteredBatch {
     /// The batch with `compressed` in place of [`Self::records`], which `codec` made of them.
     ///
     /// # Errors
-    /// It would be larger than a batch may be.
+    /// It would be larger than a batch may be, before or after decompression.
     pub fn build_compressed(
         mut self,
         codec: Compression,
         compressed: &[u8],
     ) -> Result<RecordBatch, BatchTooLarge> {
+        // Readers would not decompress more.
+        if self.buffer.len() > BATCH_BYTES_MAX {
+            return self.build();
+        }
         self.buffer.truncate(BATCH_HEADER_BYTES);
         self.buffer.extend_from_slice(compressed);
         self.finish(codec)

@@ -198,6 +198,14 @@ impl BatchHeader {
         self.last_offset().next()
     }
 
+    /// Whether the maximum timestamp may be lower than a record's timestamp. Releases that did not validate records
+    /// stored such headers, typically with -1. The base timestamp is normally that of the first record.
+    pub fn may_understate_max_timestamp(&self) -> bool {
+        self.max_timestamp < self.base_timestamp
+            && self.attributes.timestamp_type() == super::TimestampType::CreateTime
+            && !self.attributes.has_delete_horizon()
+    }
+
     /// Whether the batch holds one record for every offset, as producers must send it. Only
     /// compaction makes others.
     pub const fn is_dense(&self) -> bool {

@@ -17,6 +17,7 @@ mod filtered;
 mod header;
 mod record;
 mod record_iter;
+mod scan;
 mod split;
 mod varint;
 
@@ -28,12 +29,14 @@ mod rewrite_test;
 pub use attributes::{Attributes, Compression, TimestampType};
 pub use batch::{RecordBatch, stamp_in_place};
 pub use builder::{BatchBuilder, BatchTooLarge};
+pub(crate) use checksum::has_valid_checksum;
 pub use end_marker::{EndMarker, TransactionEnd};
 pub use error::BatchError;
 pub use filtered::FilteredBatch;
 pub use header::{BASE_OFFSET_BYTES, BATCH_HEADER_BYTES, BatchHeader, BatchProducer, LOG_OVERHEAD};
 pub use record::{HeaderView, HeaderViews, Record, RecordHeader, RecordView};
 pub use record_iter::{RecordIter, RecordViews};
+pub use scan::{RecordSummary, ScanError, scan_records};
 pub use split::{Split, split};
 pub use varint::{
     VarintError, put_varint, put_varlong, read_varint, read_varlong, varint_bytes, varlong_bytes,

@@ -7,7 +7,7 @@ use kafka_protocol::records as oracle;
 use proptest::prelude::*;
 
 use super::*;
-use trimaran_types::limits::{BATCH_BYTES_MAX, RECORD_HEADERS_MAX};
+use trimaran_types::limits::{BATCH_BYTES_MAX, STORED_HEADERS_MAX};
 use trimaran_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp};
 
 type Headers = Vec<(String, Option<Vec<u8>>)>;
@@ -386,7 +386,7 @@ fn the_limit_is_exact_and_leaves_the_batch_as_it_was() {
 
 #[test]
 fn too_many_headers_are_refused_on_reading() {
-    let headers = vec![("", None); RECORD_HEADERS_MAX + 1];
+    let headers = vec![("", None); STORED_HEADERS_MAX + 1];
     let mut builder = BatchBuilder::new(TimestampType::CreateTime);
     builder.push(Timestamp(0), None, None, &headers).unwrap();
     let batch = builder.build().unwrap();

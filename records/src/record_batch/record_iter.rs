@@ -12,7 +12,7 @@ use super::error::BatchError;
 use super::header::BatchHeader;
 use super::record::{HeaderViews, Record, RecordView, take_nullable};
 use super::varint::{read_varint, read_varlong};
-use trimaran_types::limits::RECORD_HEADERS_MAX;
+use trimaran_types::limits::STORED_HEADERS_MAX;
 use trimaran_types::{Offset, Timestamp};
 
 /// Where the walk stands.
@@ -88,7 +88,7 @@ impl Walk {
         let value = take_nullable(&mut body)?;
         let count = read_varint(&mut body).map_err(|_| "its header count is not a varint")?;
         let count = u32::try_from(count).map_err(|_| "its header count is negative")?;
-        if count as usize > RECORD_HEADERS_MAX {
+        if count as usize > STORED_HEADERS_MAX {
             return Err("it has too many headers");
         }
         // Kafka's arithmetic on timestamps wraps, and old data rests on it.

@@ -58,6 +58,7 @@ fn put(into: &mut Vec<u8>, mut raw: u64) {
 ///
 /// # Errors
 /// The input ends too early, or the value does not fit 32 bits. `input` is then left anywhere.
+#[inline]
 pub fn read_varint(input: &mut &[u8]) -> Result<i32, VarintError> {
     let raw = read(input, 32)?;
     let raw = u32::try_from(raw).map_err(|_| VarintError::TooLong)?;
@@ -68,12 +69,29 @@ pub fn read_varint(input: &mut &[u8]) -> Result<i32, VarintError> {
 ///
 /// # Errors
 /// The input ends too early, or the value does not fit 64 bits. `input` is then left anywhere.
+#[inline]
 pub fn read_varlong(input: &mut &[u8]) -> Result<i64, VarintError> {
     let raw = read(input, 64)?;
     Ok((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed())
 }
 
+/// Most varints in records have one or two bytes, so these cases are inlined.
+#[inline]
 fn read(input: &mut &[u8], bits_max: u32) -> Result<u64, VarintError> {
+    match *input {
+        [low, rest @ ..] if *low < 0x80 => {
+            *input = rest;
+            Ok(u64::from(*low))
+        }
+        [low, high, rest @ ..] if *high < 0x80 => {
+            *input = rest;
+            Ok(u64::from(*low & 0x7f) | u64::from(*high) << 7)
+        }
+        _ => read_long(input, bits_max),
+    }
+}
+
+fn read_long(input: &mut &[u8], bits_max: u32) -> Result<u64, VarintError> {
     let mut raw = 0_u64;
     let mut shift = 0_u32;
     loop {

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use trimaran_records::{
-    BatchBuilder, BatchProducer, DecompressLimits, Record, RecordBatch, TimestampType,
-    TopicCompression, admit_unopened, compress, decompress,
+    BatchBuilder, BatchProducer, DecompressLimits, Record, RecordBatch, RecordRules, TimestampType,
+    TopicCompression, compress, decompress, validate_batch,
 };
-use trimaran_types::{LeaderEpoch, Offset};
+use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use crate::{CODECS, offset};
 
@@ -112,7 +112,7 @@ fn a_plain_batch_is_built_as_kafka_builds_it() {
         assert_eq!(plain.bytes(), &theirs.record_bytes());
     }
     let sent = theirs.stamped(Offset::ZERO, LeaderEpoch(0));
-    let admitted = admit_unopened(sent.clone()).unwrap();
+    let admitted = validate_batch(sent.clone(), &RecordRules::PERMISSIVE, Timestamp(0)).unwrap();
     assert_eq!(admitted.bytes(), sent.bytes());
 }
 
@@ -125,7 +125,8 @@ fn they_pass_as_they_are() {
             let sent = theirs.stamped(Offset::ZERO, LeaderEpoch(0));
             let same_codec: TopicCompression = name.parse().unwrap();
             for compression in [TopicCompression::Producer, same_codec] {
-                let admitted = admit_unopened(sent.clone()).unwrap();
+                let admitted =
+                    validate_batch(sent.clone(), &RecordRules::PERMISSIVE, Timestamp(0)).unwrap();
                 let stored = compression.apply(admitted, &DecompressLimits::default());
                 assert_eq!(stored.unwrap().bytes(), sent.bytes(), "{writer} {name}");
             }

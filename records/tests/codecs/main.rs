@@ -4,9 +4,12 @@
 
 mod golden;
 mod oracle;
-mod produced;
+mod recoding;
+mod validation;
 
-use trimaran_records::{BatchBuilder, Codec, RecordBatch, TimestampType};
+use trimaran_records::{
+    BatchBuilder, Codec, DecompressLimits, RecordBatch, TimestampType, compress,
+};
 use trimaran_types::{Offset, Timestamp};
 
 const CODECS: [Codec; 4] = [
@@ -30,6 +33,13 @@ fn batch_at(records: &[(i64, &str)]) -> RecordBatch {
             .unwrap();
     }
     builder.build().unwrap()
+}
+
+/// The batch uncompressed, followed by its form in each codec.
+fn in_every_codec(plain: &RecordBatch) -> Vec<RecordBatch> {
+    let limits = DecompressLimits::default();
+    let packed = CODECS.map(|codec| compress(plain, codec, &limits).unwrap());
+    [plain.clone()].into_iter().chain(packed).collect()
 }
 
 fn offset(number: usize) -> Offset {

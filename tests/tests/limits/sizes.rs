@@ -1,12 +1,14 @@
 //! Bounds of size and number, each crossed by as little as can be.
 
-use trimaran_types::limits::{RECORD_BYTES_MAX, REQUEST_BODY_BYTES_MAX, REQUEST_RECORDS_MAX};
+use trimaran_types::limits::{BATCH_BYTES_DEFAULT, REQUEST_RECORDS_MAX};
 
 use super::case::Case;
 use super::request::{BINARY_V2, JSON_V2, Request};
 use super::table::TOPIC;
 
 const TOO_LARGE: (u16, u64) = (413, 413);
+/// The body limit of a produce request to a topic with the default `max.message.bytes`.
+const BODY_BYTES_MAX: usize = 14 * 1024 * 1024;
 
 pub(crate) fn cases() -> Vec<Case> {
     let mut cases = bodies();
@@ -19,33 +21,33 @@ fn bodies() -> Vec<Case> {
     // Declared and never sent: it must be refused before anybody reads it.
     let declared = format!(
         "POST {path} HTTP/1.1\r\nhost: x\r\ncontent-type: {JSON_V2}\r\ncontent-length: {}\r\n\r\n",
-        REQUEST_BODY_BYTES_MAX + 1
+        BODY_BYTES_MAX + 1
     );
     let absurd = format!(
         "POST {path} HTTP/1.1\r\nhost: x\r\ncontent-type: {JSON_V2}\r\ncontent-length: {}\r\n\r\n",
         u64::MAX / 2
     );
     let mut chunks = vec![br#"{"records":[{"value":""#.to_vec()];
-    chunks.extend((0..REQUEST_BODY_BYTES_MAX / (64 * 1024) + 1).map(|_| vec![b'x'; 64 * 1024]));
+    chunks.extend((0..BODY_BYTES_MAX / (64 * 1024) + 1).map(|_| vec![b'x'; 64 * 1024]));
     chunks.push(br#""}]}"#.to_vec());
     vec![
         Case::refused(
-            "a body of 8 MiB and a byte, declared",
+            "a body of 14 MiB and a byte, declared",
             Request::raw(declared),
             TOO_LARGE,
-            "8388608",
+            "14680064",
         ),
         Case::refused(
             "a body of half of all numbers, declared",
             Request::raw(absurd),
             TOO_LARGE,
-            "8388608",
+            "14680064",
         ),
         Case::refused(
-            "a body over 8 MiB in chunks",
+            "a body over 14 MiB in chunks",
             Request::post_chunked(&path, JSON_V2, &chunks),
             TOO_LARGE,
-            "8388608",
+            "14680064",
         ),
     ]
 }
@@ -58,15 +60,15 @@ fn records() -> Vec<Case> {
     // The quotes belong to a JSON value's bytes.
     let too_large = format!(
         r#"{{"records":[{{"value":1}},{{"value":"{}"}}]}}"#,
-        "x".repeat(RECORD_BYTES_MAX)
+        "x".repeat(BATCH_BYTES_DEFAULT)
     );
     let large_key = format!(
         r#"{{"records":[{{"key":"{}","value":1}}]}}"#,
-        "x".repeat(RECORD_BYTES_MAX)
+        "x".repeat(BATCH_BYTES_DEFAULT)
     );
     let large_binary = format!(
         r#"{{"records":[{{"value":"{}"}}]}}"#,
-        "AAAA".repeat(RECORD_BYTES_MAX / 3 + 1)
+        "AAAA".repeat(BATCH_BYTES_DEFAULT / 3 + 1)
     );
     let headers = vec![r#"{"key":"h","value":null}"#; 1_001].join(",");
     let many_headers = format!(r#"{{"records":[{{"value":1,"headers":[{headers}]}}]}}"#);
@@ -78,22 +80,22 @@ fn records() -> Vec<Case> {
             "10000",
         ),
         Case::refused(
-            "a record over 1 MiB behind a good one",
+            "a record over 9 MiB behind a good one",
             Request::produce(JSON_V2, too_large),
             TOO_LARGE,
-            "1048576",
+            "max.message.bytes",
         ),
         Case::refused(
-            "a key over 1 MiB",
+            "a key over 9 MiB",
             Request::produce(JSON_V2, large_key),
             TOO_LARGE,
-            "1048576",
+            "max.message.bytes",
         ),
         Case::refused(
-            "a binary record over 1 MiB",
+            "a binary record over 9 MiB",
             Request::produce(BINARY_V2, large_binary),
             TOO_LARGE,
-            "1048576",
+            "max.message.bytes",
         ),
         Case::refused(
             "1,001 headers on a record",

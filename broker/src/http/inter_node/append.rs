@@ -13,7 +13,9 @@ use http_body_util::BodyExt as _;
 use trimaran_api::replica::AppendQuery;
 use trimaran_api::rest::WriteOutcome;
 use trimaran_api::{ApiError, headers, with_outcome};
-use trimaran_records::{EndMarker, ProducedError, RecordBatch, admit_unopened, split};
+use trimaran_records::{
+    BatchError, EndMarker, RecordBatch, ValidationError, split, validate_forwarded_batch,
+};
 use trimaran_types::KafkaError;
 use trimaran_types::limits::BATCH_BYTES_MAX;
 
@@ -21,12 +23,14 @@ use super::partition_path::{bad_query, partition};
 use crate::http::Answer;
 use crate::http::admin::msgpack_bytes;
 use crate::http::app::{App, ForBrokers};
-use crate::http::partition_refusal::append_refusal;
+use crate::http::partition_refusal::{append_refusal, work_failed};
 use crate::http::path_names::PathParts;
 use crate::http::request_body::declared_bytes;
 
 /// Most bytes of batches in one call: what a client's body can become, cut into small batches.
 const BODY_BYTES_MAX: usize = 2 * BATCH_BYTES_MAX;
+/// Forwarded batches are not decompressed, so a byte costs far less than a byte of codec input.
+const BYTES_PER_EFFORT: usize = 256;
 /// Longest time that a caller may ask for.
 pub(super) const TIMEOUT_MAX: Duration = Duration::from_secs(600);
 /// How long the batches may take to arrive.
@@ -49,7 +53,12 @@ pub(super) async fn append(
         .await
         .map_err(|_| nothing_written(ApiError::new(408, "the batches did not arrive in time")))?
         .map_err(nothing_written)?;
-    let batches = batches(bytes).map_err(nothing_written)?;
+    let effort = bytes.len() / BYTES_PER_EFFORT;
+    let batches = service.codecs().run(effort, move || batches(bytes)).await;
+    let batches = batches
+        .map_err(work_failed)
+        .flatten()
+        .map_err(nothing_written)?;
     let place = partition(&path).map_err(nothing_written)?;
     let timeout = Duration::from_millis(query.timeout_ms).min(TIMEOUT_MAX);
     let local = service.router().local();
@@ -102,12 +111,14 @@ async fn read(
 pub(super) fn batches(bytes: Bytes) -> Result<Vec<RecordBatch>, ApiError> {
     let admit = |batch: RecordBatch| match EndMarker::read(&batch) {
         Some(_) => Ok(batch),
-        None => admit_unopened(batch),
+        None => validate_forwarded_batch(batch),
     };
+    let corrupt =
+        |error: BatchError| ApiError::kafka(KafkaError::CorruptMessage, error.to_string());
+    let invalid = |error: ValidationError| ApiError::kafka(error.kafka_error(), error.to_string());
     split(bytes)
-        .map(|batch| admit(batch?))
-        .collect::<Result<_, ProducedError>>()
-        .map_err(|error| ApiError::kafka(error.kafka_error(), error.to_string()))
+        .map(|batch| admit(batch.map_err(corrupt)?).map_err(invalid))
+        .collect()
 }
 
 #[cfg(test)]
@@ -133,11 +144,11 @@ mod tests {
             };
             RecordBatch::assemble(&header, &good.record_bytes()).unwrap()
         };
-        let late = good.clone().with_max_timestamp(Timestamp(-5));
+        let truncated = RecordBatch::assemble(good.header(), &good.record_bytes()[1..]).unwrap();
         for (bad, expected) in [
             (marked(1 << 4), KafkaError::InvalidRecord),
             (marked(1 << 5), KafkaError::InvalidRecord),
-            (late, KafkaError::InvalidTimestamp),
+            (truncated, KafkaError::InvalidRecord),
         ] {
             let refusal = batches(bad.into_bytes()).unwrap_err();
             assert_eq!(refusal.body.kafka_error, Some(expected));

@@ -71,7 +71,8 @@ pub(in crate::http) async fn produce(
             return Err(refusal.into());
         }
     };
-    let body = request_body::read(&app.body_budget, &headers, body).await?;
+    let bytes_max = request_body::produce_limit(service, &name, &headers).await;
+    let body = request_body::read_up_to(bytes_max, &app.body_budget, &headers, body).await?;
     // The time that the client took to send it does not count.
     let deadline = Instant::now() + service.request_timeout();
     let found = topic_lookup::topic(service, &name, UNKNOWN_TOPIC_ON_PRODUCE).await?;

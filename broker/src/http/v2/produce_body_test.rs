@@ -158,10 +158,6 @@ fn json_keys_have_one_form_and_values_keep_theirs() {
 
 #[test]
 fn each_mistake_has_its_code_and_its_words() {
-    let large = format!(
-        r#"{{"records":[{{"value":1}},{{"value":"{}"}}]}}"#,
-        "x".repeat(1 << 20)
-    );
     let many = format!(
         r#"{{"records":[{}]}}"#,
         vec!["{}"; REQUEST_RECORDS_MAX + 1].join(",")
@@ -189,7 +185,6 @@ fn each_mistake_has_its_code_and_its_words() {
         (r#"{"records":[]}"#, JSON, 422, "empty"),
         ("{}", JSON, 422, "empty"),
         (&many, JSON, 422, "10000"),
-        (&large, JSON, 413, "record 1: it has"),
         (&deep, JSON, 400, ""),
         (&deep_object, JSON, 400, ""),
         (&headers, JSON, 422, "1000"),

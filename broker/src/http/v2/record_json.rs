@@ -7,12 +7,17 @@ use trimaran_api::ApiError;
 use trimaran_records::{
     DecompressError, DecompressLimits, RecordBatch, RecordView, decompress, split,
 };
+use trimaran_types::limits::READ_BYTES_MAX;
 use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicName};
 
 use super::aborted_batches::AbortedBatches;
 use super::number_text;
 use crate::http::content_type::EmbeddedFormat;
 use crate::routing::Records;
+
+/// No further record is added to an array of this size. The limit on keys and values does not bound the JSON of a
+/// compressed batch that holds millions of empty records.
+const ARRAY_BYTES_MAX: usize = 3 * READ_BYTES_MAX;
 
 /// What was asked for.
 #[derive(Debug, Clone, Copy)]
@@ -133,7 +138,9 @@ impl Array<'_> {
         self.count += 1;
         self.next = record.offset.next();
         self.payload_bytes += payload;
-        Ok(self.payload_bytes < self.ask.bytes_max && self.count < self.ask.records_max)
+        Ok(self.payload_bytes < self.ask.bytes_max
+            && self.count < self.ask.records_max
+            && self.out.len() < ARRAY_BYTES_MAX)
     }
 
     fn write(&mut self, record: &RecordView<'_>) -> Result<(), ApiError> {

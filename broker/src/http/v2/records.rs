@@ -13,7 +13,7 @@ use trimaran_api::headers::NEXT_OFFSET;
 use trimaran_api::replica::{Isolation, ReadQuery, TimestampQuery, UnknownIsolation};
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_listener::Peer;
-use trimaran_records::{BatchHeader, Compression};
+use trimaran_records::{BatchHeader, decompression_effort};
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 use trimaran_types::{KafkaError, Offset, TopicIdPartition, TopicName};
 
@@ -192,7 +192,7 @@ impl<'a> Reader<'a> {
         let fetched_bytes = records.bytes.len();
         let room = 64 + fetched_bytes + fetched_bytes / 2;
         let _share = reserve_answer(&self.app.answer_budget, fetched_bytes + room)?;
-        let (compressed, end) = survey(&records.bytes);
+        let (codec_effort, end) = survey(&records.bytes);
         let (topic, partition) = (self.topic.clone(), self.id.partition);
         let (bytes_max, records_max) = (bounds.bytes_max, bounds.records_max);
         let (format, is_v1) = (self.format, self.is_v1);
@@ -209,7 +209,7 @@ impl<'a> Reader<'a> {
             let mut json = Vec::with_capacity(room);
             write_records(&mut json, &ask, &records).map(|written| (json, written))
         };
-        let effort = compressed + CodecWork::json_effort(fetched_bytes);
+        let effort = codec_effort.saturating_add(CodecWork::json_effort(fetched_bytes));
         let (json, written) = self
             .service
             .codecs
@@ -250,17 +250,15 @@ pub(super) fn join(array: &mut Vec<u8>, more: &[u8]) {
     array.push(b']');
 }
 
-/// How many bytes of batches have to be decompressed, and where the last batch ends.
+/// The effort of decompressing the batches, and the offset after the last one.
 fn survey(batches: &[u8]) -> (usize, Option<Offset>) {
-    let (mut rest, mut compressed, mut end) = (batches, 0, None);
+    let (mut rest, mut effort, mut end) = (batches, 0_usize, None);
     while let Ok(header) = BatchHeader::parse(rest) {
-        if header.attributes.compression() != Compression::None {
-            compressed += header.total_bytes();
-        }
+        effort = effort.saturating_add(decompression_effort(&header, rest));
         end = Some(header.next_offset());
         rest = rest.get(header.total_bytes()..).unwrap_or_default();
     }
-    (compressed, end)
+    (effort, end)
 }
 
 /// Where the caller wants to begin.

@@ -2,11 +2,12 @@
 
 use std::io::BufRead;
 
-use trimaran_types::limits::RECORD_BYTES_MAX;
-
 use super::BadLine;
 use super::decoded::unreadable;
 use crate::produce::bad_line::shown;
+
+/// The longest header line.
+const HEADER_BYTES_MAX: usize = 1024 * 1024;
 
 /// What spreadsheets put between fields.
 const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
@@ -94,7 +95,7 @@ fn line<B: BufRead>(input: &mut B, number: u64) -> Result<Vec<u8>, BadLine> {
             }
             _ => {}
         }
-        if text.len() > RECORD_BYTES_MAX {
+        if text.len() > HEADER_BYTES_MAX {
             return Err(BadLine::TooLong { line: number });
         }
     }

@@ -14,9 +14,6 @@ use super::{BadLine, Stop};
 use crate::one_line::one_line;
 use crate::produce::bad_line::shown;
 
-/// Bytes that one value may take in the input, with the blanks of pretty-printing.
-const VALUE_BYTES_MAX: usize = 32 * 1024 * 1024;
-
 /// What is left of a line behind a value.
 pub(super) type Rest = String;
 
@@ -27,7 +24,7 @@ pub(super) fn value<B: BufRead>(
     text: String,
     lines: &mut TextLines<B>,
 ) -> Result<(Box<RawValue>, Rest), BadLine> {
-    let place = Place::new(lines.number());
+    let place = Place::new(lines.number(), lines.limit().indented_bytes());
     let mut source = Source::new(text, lines, &place);
     let value = Box::<RawValue>::deserialize(&mut Deserializer::from_reader(&mut source));
     match value {
@@ -42,7 +39,7 @@ pub(super) fn elements<B: BufRead>(
     lines: &mut TextLines<B>,
     take: &mut TakeElement<'_>,
 ) -> Result<Rest, Stop> {
-    let place = Place::new(lines.number());
+    let place = Place::new(lines.number(), lines.limit().indented_bytes());
     let mut source = Source::new(text, lines, &place);
     let mut stopped = None;
     let elements = Elements {
@@ -64,14 +61,16 @@ struct Place {
     line: Cell<u64>,
     /// Bytes that the value under way may still take.
     left: Cell<usize>,
+    value_bytes_max: usize,
 }
 
 impl Place {
-    fn new(line: u64) -> Self {
+    fn new(line: u64, value_bytes_max: usize) -> Self {
         Self {
             first_line: line,
             line: Cell::new(line),
-            left: Cell::new(VALUE_BYTES_MAX),
+            left: Cell::new(value_bytes_max),
+            value_bytes_max,
         }
     }
 }
@@ -161,7 +160,7 @@ impl<'de> Visitor<'de> for Elements<'_, '_> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<(), A::Error> {
         while let Some(element) = elements.next_element::<Box<RawValue>>()? {
-            self.place.left.set(VALUE_BYTES_MAX);
+            self.place.left.set(self.place.value_bytes_max);
             let breaks = element.get().bytes().filter(|byte| *byte == b'\n').count();
             let line = self.place.line.get().saturating_sub(breaks as u64);
             if let Err(stop) = (self.take)(line, one_line(&element).into_owned()) {

@@ -3,7 +3,6 @@
 use std::io::BufRead;
 
 use serde_json::value::RawValue;
-use trimaran_types::limits::RECORD_BYTES_MAX;
 
 use super::json_source::{Rest, elements, value};
 use super::text_lines::TextLines;
@@ -108,7 +107,7 @@ impl Values<'_, '_> {
             let record = self.copy(line, value.get())?;
             return (self.take)((line, record));
         }
-        if value.get().len() > RECORD_BYTES_MAX {
+        if value.get().len() > self.plan.limit.record_bytes() {
             return Err(BadLine::TooLong { line }.into());
         }
         (self.take)((line, self.plan.record(line, value)?))
@@ -281,10 +280,15 @@ mod tests {
     }
 
     #[test]
-    fn what_is_longer_than_a_record_is_refused() {
-        let long = format!("1\n\"{}\"\n", "x".repeat(RECORD_BYTES_MAX));
+    fn the_record_limit_follows_the_topic() {
+        use crate::produce::record_limit::RecordLimit;
+        let bytes = RecordLimit::default().record_bytes();
+        let long = format!("1\n\"{}\"\n", "x".repeat(bytes));
         let (found, bad) = Plan::of(None).found(&long);
         assert_eq!((found.len(), bad), (1, Some(BadLine::TooLong { line: 2 })));
+        let mut plan = Plan::of(None);
+        plan.limit = RecordLimit::new(bytes + 2);
+        assert_eq!(plan.all(&long).len(), 2);
     }
 
     #[test]

@@ -3,8 +3,6 @@
 
 use std::io::BufRead;
 
-use trimaran_types::limits::RECORD_BYTES_MAX;
-
 use super::text_lines::TextLines;
 use super::{BadLine, Keys, Plan, Stop, Take};
 use crate::produce::bad_line::shown;
@@ -119,7 +117,7 @@ pub(super) fn read<B: BufRead>(
             continue;
         }
         let (text, line) = (text.to_owned(), lines.number());
-        if text.len() > RECORD_BYTES_MAX {
+        if text.len() > plan.limit.record_bytes() {
             return Err(BadLine::TooLong { line }.into());
         }
         take((line, record(&text, line, plan, is_json)?))?;

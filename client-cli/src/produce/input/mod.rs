@@ -17,6 +17,7 @@ use serde_json::value::RawValue;
 pub(super) use line_parts::{KeyFormat, LineParts};
 pub(super) use table::TableForm;
 
+use super::record_limit::RecordLimit;
 use super::{BadLine, Datum, Header, ProduceRecord};
 use decoded::DecodedText;
 use text_lines::TextLines;
@@ -54,6 +55,7 @@ pub(super) struct Plan {
     /// What stands on a line beside the value.
     pub(super) parts: LineParts,
     pub(super) table: TableForm,
+    pub(super) limit: RecordLimit,
 }
 
 /// Where keys come from.
@@ -127,12 +129,14 @@ impl Plan {
         match format {
             InputFormat::Csv => table::read(text, self, None, take),
             InputFormat::Tsv => table::read(text, self, Some(b'\t'), take),
-            InputFormat::Text => line_parts::read(TextLines::new(text), self, false, take),
+            InputFormat::Text => {
+                line_parts::read(TextLines::new(text, self.limit), self, false, take)
+            }
             InputFormat::Json if self.parts.is_used() => {
-                line_parts::read(TextLines::new(text), self, true, take)
+                line_parts::read(TextLines::new(text, self.limit), self, true, take)
             }
             InputFormat::Json | InputFormat::JsonArray | InputFormat::Record => {
-                json_values::read(TextLines::new(text), self, take)
+                json_values::read(TextLines::new(text, self.limit), self, take)
             }
         }
     }

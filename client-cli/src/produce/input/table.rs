@@ -9,7 +9,6 @@ use std::rc::Rc;
 
 use csv::{Reader, ReaderBuilder, StringRecord};
 use serde_json::value::{RawValue, to_raw_value};
-use trimaran_types::limits::RECORD_BYTES_MAX;
 
 use super::decoded::unreadable;
 use super::header_line::{HeaderLine, LineEnd};
@@ -18,9 +17,6 @@ use crate::produce::bad_line::shown;
 
 /// Stands behind the input. Where a quote is never closed, the last field swallows it.
 const END: &str = "\u{1}\u{1}\u{1}";
-
-/// Bytes that one row may take before it is given up: as with [`END`], a quote may be open.
-const ROW_BYTES_MAX: usize = 8 * RECORD_BYTES_MAX;
 
 /// How a table is written.
 #[derive(Debug, Clone, Copy, Default)]
@@ -46,7 +42,7 @@ pub(super) fn read<B: BufRead>(
     let Some(header) = HeaderLine::read(&mut input, skip_lines, delimiter, usual)? else {
         return Ok(());
     };
-    let left = Rc::new(Cell::new(ROW_BYTES_MAX));
+    let left = Rc::new(Cell::new(plan.limit.line_bytes()));
     let end = format!("\n{END}\n");
     let input = Cursor::new(header.text).chain(input).chain(end.as_bytes());
     let input = Bounded {
@@ -61,6 +57,7 @@ pub(super) fn read<B: BufRead>(
             .from_reader(input),
         fields: StringRecord::new(),
         left,
+        row_bytes_max: plan.limit.line_bytes(),
         lines_before: header.line - 1,
         line_end: header.end,
         count: 0,
@@ -72,7 +69,7 @@ pub(super) fn read<B: BufRead>(
     while let Some(line) = rows.next()? {
         if rows.fields.iter().any(|field| !field.trim().is_empty()) {
             let object = object(&columns, &rows.fields, line, plan)?;
-            if object.get().len() > RECORD_BYTES_MAX {
+            if object.get().len() > plan.limit.record_bytes() {
                 return Err(BadLine::TooLong { line }.into());
             }
             take((line, plan.record(line, object)?))?;
@@ -85,6 +82,8 @@ struct Rows<R> {
     rows: Reader<R>,
     fields: StringRecord,
     left: Rc<Cell<usize>>,
+    /// A longer row is rejected; it probably has an unclosed quote.
+    row_bytes_max: usize,
     lines_before: u64,
     line_end: LineEnd,
     count: u64,
@@ -93,7 +92,7 @@ struct Rows<R> {
 impl<R: Read> Rows<R> {
     /// Reads the next row; the number of the line where it begins.
     fn next(&mut self) -> Result<Option<u64>, BadLine> {
-        self.left.set(ROW_BYTES_MAX);
+        self.left.set(self.row_bytes_max);
         let began = self.lines_before + self.rows.position().line();
         let read = self.rows.read_record(&mut self.fields);
         let is_row = read.map_err(|error| match error.into_kind() {

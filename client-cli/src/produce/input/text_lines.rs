@@ -4,10 +4,7 @@ use std::io::{BufRead, Cursor, Read as _};
 
 use super::BadLine;
 use super::decoded::unreadable;
-
-/// Longest line that is read: a record of the largest size, each byte of it escaped or in base64, and
-/// what stands around it.
-const LINE_BYTES_MAX: u64 = 8 * 1024 * 1024;
+use crate::produce::record_limit::RecordLimit;
 
 /// Lines end with LF or CRLF. Only where a text has no LF at all, or none within the bytes that a line
 /// may have, a CR ends them.
@@ -18,17 +15,23 @@ pub(super) struct TextLines<B> {
     end: u8,
     buffer: Vec<u8>,
     number: u64,
+    limit: RecordLimit,
 }
 
 impl<B: BufRead> TextLines<B> {
-    pub(super) fn new(input: B) -> Self {
+    pub(super) fn new(input: B, limit: RecordLimit) -> Self {
         Self {
             ahead: Cursor::default(),
             input,
             end: b'\n',
             buffer: Vec::new(),
             number: 0,
+            limit,
         }
+    }
+
+    pub(super) fn limit(&self) -> RecordLimit {
+        self.limit
     }
 
     /// The number of the last line read, from 1.
@@ -56,7 +59,7 @@ impl<B: BufRead> TextLines<B> {
         }
         text = text.strip_suffix(b"\n").unwrap_or(text);
         text = text.strip_suffix(b"\r").unwrap_or(text);
-        if text.len() as u64 >= LINE_BYTES_MAX {
+        if text.len() >= self.limit.line_bytes() {
             return Err(BadLine::TooLong { line });
         }
         let text = std::str::from_utf8(text).map_err(|error| BadLine::Unreadable {
@@ -76,7 +79,7 @@ impl<B: BufRead> TextLines<B> {
             if self.buffer.is_empty() {
                 break true;
             }
-            if !self.buffer.trim_ascii().is_empty() || skipped.len() as u64 > LINE_BYTES_MAX {
+            if !self.buffer.trim_ascii().is_empty() || skipped.len() > self.limit.line_bytes() {
                 break false;
             }
         };
@@ -91,7 +94,7 @@ impl<B: BufRead> TextLines<B> {
         self.buffer.clear();
         (&mut self.ahead)
             .chain(&mut self.input)
-            .take(LINE_BYTES_MAX + 2)
+            .take(self.limit.line_bytes() as u64 + 2)
             .read_until(self.end, &mut self.buffer)
             .map_err(|error| unreadable(self.number, &error))?;
         Ok(())
@@ -108,7 +111,7 @@ mod tests {
     use super::*;
 
     fn lines(text: &str) -> Vec<String> {
-        let mut lines = TextLines::new(text.as_bytes());
+        let mut lines = TextLines::new(text.as_bytes(), RecordLimit::default());
         let mut all = Vec::new();
         while let Some(line) = lines.next().unwrap() {
             all.push(line.to_owned());
@@ -135,7 +138,7 @@ mod tests {
 
     #[test]
     fn a_look_ahead_loses_nothing() {
-        let mut lines = TextLines::new("a\n\n \nb\n\n".as_bytes());
+        let mut lines = TextLines::new("a\n\n \nb\n\n".as_bytes(), RecordLimit::default());
         assert_eq!(lines.next().unwrap(), Some("a"));
         assert!(!lines.is_over().unwrap());
         assert!(!lines.is_over().unwrap());
@@ -148,8 +151,8 @@ mod tests {
 
     #[test]
     fn a_line_is_bounded() {
-        let text = "x".repeat(LINE_BYTES_MAX as usize + 5);
-        let mut lines = TextLines::new(text.as_bytes());
+        let text = "x".repeat(RecordLimit::default().line_bytes() + 5);
+        let mut lines = TextLines::new(text.as_bytes(), RecordLimit::default());
         assert_eq!(lines.next(), Err(BadLine::TooLong { line: 1 }));
     }
 }

@@ -6,7 +6,7 @@ use super::plan::{CleanPlan, SegmentFacts, first_dirty, plan};
 use super::settings::CompactionSettings;
 use crate::disk::OpenHow;
 use crate::log::open::partition_of;
-use crate::log::reader::{LogReader, largest_timestamp};
+use crate::log::reader::LogReader;
 use crate::log::shared::{SegmentView, Shared};
 use crate::segment::header_hop::HeaderHop;
 use crate::segment::names::SegmentFile;
@@ -54,7 +54,7 @@ impl LogReader {
                         .then(|| first_timestamp(shared, &view))
                         .flatten(),
                     largest_timestamp: looks(settings.lag_ms_min > 0)
-                        .then(|| largest_timestamp(shared, &view).ok().flatten())
+                        .then(|| shared.compaction_lag_start(&view, settings.lag_ms_min, now))
                         .flatten(),
                 }
             })

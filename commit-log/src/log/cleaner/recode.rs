@@ -1,6 +1,7 @@
 //! The records of a batch without their compression, and back.
 
-use trimaran_records::{FilteredBatch, RecordBatch};
+use trimaran_records::{BatchTooLarge, FilteredBatch, RecordBatch};
+use trimaran_types::limits::{BATCH_BYTES_DEFAULT, DECOMPRESSED_BYTES_MAX};
 
 use super::error::RecordsError;
 use trimaran_records::{Codec, DecompressError, DecompressLimits, PlainRecords, decompress};
@@ -10,22 +11,30 @@ pub(super) fn plain(batch: &RecordBatch) -> Result<PlainRecords, DecompressError
     decompress(batch, &DecompressLimits::default())
 }
 
-/// The batch of the records that stay, compressed as its source was.
+/// The batch of the records that remain, compressed with the source's codec.
 ///
 /// # Errors
-/// It would be too large: the source was near the limit, and compressed better than we do. The source
-/// must not take its place, since what it holds beside these records must go.
+/// The batch would be too large, which can happen only if it gets a delete horizon.
 pub(super) fn rebuild(
     source: &RecordBatch,
     kept: FilteredBatch,
 ) -> Result<RecordBatch, RecordsError> {
-    let codec = source.header().attributes.compression();
-    let built = match Codec::of(codec) {
-        None => kept.build(),
-        Some(level) => {
-            let block = level.compress_bytes(kept.records())?;
-            kept.build_compressed(codec, &block)
-        }
+    let attributes = source.header().attributes;
+    let codec = attributes.compression();
+    let block = Codec::of(codec).map(|level| level.compress_bytes(kept.records()));
+    // Compression can enlarge its input. Validation guarantees that the uncompressed records fit a batch.
+    let block = block.transpose()?;
+    let built = match block.filter(|block| block.len() <= DECOMPRESSED_BYTES_MAX) {
+        Some(block) => kept.build_compressed(codec, &block)?,
+        None => kept.build()?,
     };
-    Ok(built?)
+    // A delete horizon lengthens every timestamp delta. It must not make a batch unreadable for a replica that
+    // still runs a release with the lower size limit.
+    let (bytes, bytes_max) = (built.bytes().len(), BATCH_BYTES_DEFAULT);
+    let gained_horizon =
+        built.header().attributes.has_delete_horizon() && !attributes.has_delete_horizon();
+    if gained_horizon && bytes > bytes_max && source.bytes().len() <= bytes_max {
+        return Err(BatchTooLarge { bytes, bytes_max }.into());
+    }
+    Ok(built)
 }

@@ -92,7 +92,8 @@ fn first_in_batch(
     log_start: Offset,
     at_least: Timestamp,
 ) -> Result<Option<(Timestamp, Offset)>, ReadError> {
-    if batch.header().max_timestamp < at_least {
+    let header = batch.header();
+    if header.max_timestamp < at_least && !header.may_understate_max_timestamp() {
         return Ok(None);
     }
     for record in batches::open(batch)?.views() {

@@ -159,7 +159,7 @@ impl LogReader {
         self.walk(from, end, |batch| {
             let header = *batch.header();
             if promised(&header).is_some_and(|promised| beats(promised, best)) {
-                if header.base_offset < log_start {
+                if header.base_offset < log_start || header.may_understate_max_timestamp() {
                     best = later(best, max_of_batch(&batch, log_start)?);
                 } else if latest
                     .as_ref()
@@ -191,7 +191,11 @@ impl LogReader {
 /// What a batch may hold at best; `None` of one that compaction has emptied, whose header keeps the
 /// timestamp of what is gone.
 fn promised(header: &BatchHeader) -> Option<Found> {
-    (header.record_count > 0).then_some((header.max_timestamp, header.base_offset))
+    let timestamp = match header.may_understate_max_timestamp() {
+        true => Timestamp(i64::MAX),
+        false => header.max_timestamp,
+    };
+    (header.record_count > 0).then_some((timestamp, header.base_offset))
 }
 
 /// Whether one record comes before `best` in the answer: it is later, or as late and further ahead.

@@ -48,6 +48,16 @@ impl SegmentFacts {
         };
         Some(u64::try_from(now.0.saturating_sub(youngest.0)).unwrap_or(0))
     }
+
+    /// Whether only the largest timestamp makes the segment expire, so that a wrong value would delete it early.
+    pub(crate) fn expires_by_timestamp_alone(&self, age_ms_max: u64, now: Timestamp) -> bool {
+        let is_expired = |facts: &Self| facts.age_ms(now).is_some_and(|age| age > age_ms_max);
+        let by_write_time = Self {
+            largest_timestamp: None,
+            ..*self
+        };
+        is_expired(self) && !is_expired(&by_write_time)
+    }
 }
 
 /// Where the log may start: the end of the last segment that goes. `None` when none goes.

@@ -1,6 +1,6 @@
 //! [`Log::retain`]: the log start rises as the settings ask.
 //!
-//! Touches no file of a segment but to look at it; see [`Log::delete_segments`] for what follows.
+//! It only reads segment files; see [`Log::delete_segments`] for what follows.
 
 use std::io;
 
@@ -14,6 +14,10 @@ use crate::log::{DeleteError, Log};
 use crate::segment::header_hop::HopError;
 use crate::segment::names::SegmentFile;
 use crate::segment::open_files::SegmentId;
+
+/// The bytes of records that one call may read itself. It runs on the task that serves the partition, so it leaves
+/// more to [`LogReader::scan_for_retention`](crate::LogReader::scan_for_retention).
+const INLINE_SCAN_BYTES: u64 = 256 * 1024;
 
 /// What a segment's files say about its age, remembered for the one that is next to go.
 #[derive(Debug, Clone, Copy)]
@@ -58,11 +62,23 @@ impl Log {
         };
         let segments = self.shared.read().segments.clone();
         let mut oldest = self.oldest_age;
+        let (mut scan_budget, mut unscanned) = (INLINE_SCAN_BYTES, None);
         let facts = segments.iter().enumerate().map(|(at, segment)| {
             let end = segments.get(at + 1).map_or(self.log_end, |next| next.base);
-            self.facts(segment, end, &limits, &mut oldest)
+            let facts = self.facts(segment, end, &limits, &mut oldest);
+            let verified = self.verify_age(segment, facts, &limits, now, &mut scan_budget);
+            unscanned = verified.is_none().then_some(*segment);
+            // A segment of unknown age does not expire.
+            verified.unwrap_or(SegmentFacts {
+                largest_timestamp: None,
+                written_at: None,
+                ..facts
+            })
         });
         let planned = plan(facts, &limits, now);
+        // Only the segment at which planning stopped can be waiting for a scan.
+        let unscanned = unscanned.filter(|segment| planned.is_none_or(|end| segment.base >= end));
+        self.shared.request_record_scan(unscanned);
         self.oldest_age = oldest;
         let Some(end) = planned else {
             return Ok(None);
@@ -126,6 +142,30 @@ impl Log {
             written_at: age.written_at,
             ..facts
         }
+    }
+
+    /// Replaces the headers' largest timestamp with that of the records if the segment's expiry depends on it. Returns
+    /// `None` if the records cannot be read within the budget.
+    fn verify_age(
+        &self,
+        segment: &SegmentView,
+        facts: SegmentFacts,
+        limits: &RetentionLimits,
+        now: Timestamp,
+        budget: &mut u64,
+    ) -> Option<SegmentFacts> {
+        let is_in_doubt = |age_ms_max| facts.expires_by_timestamp_alone(age_ms_max, now);
+        if facts.end > limits.high_watermark || !limits.age_ms_max.is_some_and(is_in_doubt) {
+            return Some(facts);
+        }
+        let allowed = usize::try_from(*budget).unwrap_or(usize::MAX);
+        *budget = budget.saturating_sub(segment.bytes);
+        // After a read error, the background scan retries and reports it.
+        let largest = self.shared.largest_record_timestamp(segment, allowed);
+        Some(SegmentFacts {
+            largest_timestamp: Some(largest.ok()??),
+            ..facts
+        })
     }
 
     /// Looks into the segment's files. One that cannot be looked into now is kept for now.

@@ -41,7 +41,8 @@ pub(in crate::http) async fn batch(
             return Err(refusal.into());
         }
     };
-    let body = request_body::read(&app.body_budget, &headers, body).await?;
+    let bytes_max = request_body::produce_limit(&service, &topic, &headers).await;
+    let body = request_body::read_up_to(bytes_max, &app.body_budget, &headers, body).await?;
     // The time that the client took to send it does not count.
     let deadline = Instant::now() + service.request_timeout();
     let found = topic_lookup::topic(&service, &topic, UNKNOWN_TOPIC_ON_PRODUCE).await?;

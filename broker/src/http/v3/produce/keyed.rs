@@ -26,7 +26,8 @@ pub(super) async fn send_whole(
     key: &[u8],
     (headers, body): (&HeaderMap, Body),
 ) -> Answer {
-    let body = request_body::read(&app.body_budget, headers, body).await?;
+    let bytes_max = request_body::produce_limit(service, &context.topic, headers).await;
+    let body = request_body::read_up_to(bytes_max, &app.body_budget, headers, body).await?;
     // The time that the client took to send it does not count.
     let deadline = Instant::now() + service.request_timeout();
     let context = ChunkContext {
@@ -52,7 +53,7 @@ pub(super) async fn send_whole(
 }
 
 fn objects(body: &[u8]) -> Result<Vec<Bytes>, ApiError> {
-    let mut splitter = Splitter::default();
+    let mut splitter = Splitter::new(body.len());
     splitter.push(body);
     let mut objects = Vec::new();
     while let Some(object) = splitter.next().map_err(broken)? {

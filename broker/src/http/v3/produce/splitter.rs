@@ -4,15 +4,14 @@
 //! once, however small the pieces are.
 
 use bytes::{Bytes, BytesMut};
-use trimaran_types::limits::RECORD_BYTES_MAX;
 
-/// Longest text of one record: what base64 and JSON's escapes can make of the largest one, and some
-/// room for the rest.
-pub(super) const RECORD_TEXT_BYTES_MAX: usize = 2 * RECORD_BYTES_MAX + 64 * 1024;
+const RETAINED_BYTES_MAX: usize = 1024 * 1024;
 
 /// Cuts a stream into objects.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Splitter {
+    /// The longest text of one object.
+    object_bytes_max: usize,
     buffer: BytesMut,
     /// Bytes of the current object that were looked at.
     scanned: usize,
@@ -31,14 +30,30 @@ pub(super) enum SplitError {
         byte: u8,
     },
     /// An object that is longer than any record.
-    #[error("a record's text is longer than {RECORD_TEXT_BYTES_MAX} bytes")]
-    TooLong,
+    #[error(
+        "a record's text is longer than {bytes_max} bytes, a limit that follows the topic's max.message.bytes"
+    )]
+    TooLong {
+        /// The limit.
+        bytes_max: usize,
+    },
     /// The stream ended inside an object.
     #[error("the stream is not valid JSON: it ends inside a record")]
     Truncated,
 }
 
 impl Splitter {
+    pub(super) fn new(object_bytes_max: usize) -> Self {
+        Self {
+            object_bytes_max,
+            buffer: BytesMut::new(),
+            scanned: 0,
+            depth: 0,
+            in_string: false,
+            escaped: false,
+        }
+    }
+
     /// Takes the next piece of the stream.
     pub(super) fn push(&mut self, piece: &[u8]) {
         self.buffer.extend_from_slice(piece);
@@ -80,13 +95,19 @@ impl Splitter {
             }
         }
         let scanned = end.unwrap_or(self.buffer.len());
-        if scanned > RECORD_TEXT_BYTES_MAX {
-            return Err(SplitError::TooLong);
+        let bytes_max = self.object_bytes_max;
+        if scanned > bytes_max {
+            return Err(SplitError::TooLong { bytes_max });
         }
         match end {
             Some(end) => {
                 self.scanned = 0;
-                Ok(Some(self.buffer.split_to(end).freeze()))
+                let object = self.buffer.split_to(end).freeze();
+                // The rest of the stream must not keep the memory of a large record allocated.
+                if object.len() > self.buffer.len().max(RETAINED_BYTES_MAX) {
+                    self.buffer = BytesMut::from(&self.buffer[..]);
+                }
+                Ok(Some(object))
             }
             None => {
                 self.scanned = scanned;

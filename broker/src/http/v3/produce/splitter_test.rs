@@ -2,10 +2,12 @@
 
 use proptest::prelude::*;
 
-use super::splitter::{RECORD_TEXT_BYTES_MAX, SplitError, Splitter};
+use super::splitter::{SplitError, Splitter};
+
+const TEXT_BYTES_MAX: usize = 200_000;
 
 fn split(pieces: &[&[u8]]) -> (Vec<String>, Result<(), SplitError>) {
-    let mut splitter = Splitter::default();
+    let mut splitter = Splitter::new(TEXT_BYTES_MAX);
     let mut objects = Vec::new();
     for piece in pieces {
         splitter.push(piece);
@@ -50,7 +52,7 @@ fn what_is_no_stream_of_objects_ends_it() {
 
 #[test]
 fn an_object_longer_than_any_record_is_not_waited_for() {
-    let mut splitter = Splitter::default();
+    let mut splitter = Splitter::new(TEXT_BYTES_MAX);
     splitter.push(b"{\"a\":\"");
     let piece = vec![b'x'; 64 * 1024];
     let mut pushed = 0;
@@ -58,9 +60,10 @@ fn an_object_longer_than_any_record_is_not_waited_for() {
         splitter.push(&piece);
         pushed += piece.len();
         match splitter.next() {
-            Ok(None) => assert!(pushed <= RECORD_TEXT_BYTES_MAX, "{pushed}"),
+            Ok(None) => assert!(pushed <= TEXT_BYTES_MAX, "{pushed}"),
             Err(error) => {
-                assert_eq!(error, SplitError::TooLong);
+                let bytes_max = TEXT_BYTES_MAX;
+                assert_eq!(error, SplitError::TooLong { bytes_max });
                 break;
             }
             Ok(Some(_)) => panic!("the object has no end"),

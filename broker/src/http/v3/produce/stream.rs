@@ -19,14 +19,15 @@ use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};
 
 use super::chunk::{Chunk, ChunkContext};
 use super::receipt::push_error;
-use super::splitter::{RECORD_TEXT_BYTES_MAX, SplitError, Splitter};
+use super::splitter::{SplitError, Splitter};
 use crate::http::{Service, text_body};
 use crate::metrics::Metrics;
+use crate::produce::produce_body_bytes_max;
 
 /// Records under way at once.
 const CHUNK_RECORDS_MAX: usize = 1_000;
-/// Bytes that are read while a chunk is under way; at least one whole record.
-const READ_AHEAD_BYTES: usize = RECORD_TEXT_BYTES_MAX + 1024 * 1024;
+/// Bytes that are read while a chunk is under way.
+const READ_AHEAD_BYTES: usize = 3 * 1024 * 1024;
 /// How long a stream may be silent.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// How long a client may leave its receipts unread.
@@ -61,10 +62,11 @@ struct Input {
 impl ProduceStream {
     /// Runs until the body ends, the stream breaks, or the client is gone.
     pub(super) async fn run(self, body: Body) {
+        let text_bytes_max = produce_body_bytes_max(&self.service.image(), &self.context.topic);
         let mut input = Input {
             body,
             share: self.budget.share(),
-            splitter: Splitter::default(),
+            splitter: Splitter::new(text_bytes_max.min(self.budget.bytes_max())),
             objects: VecDeque::new(),
             body_is_over: false,
             cause: None,
@@ -89,7 +91,7 @@ impl ProduceStream {
                         return;
                     }
                 }
-                () = input.read(), if input.has_space() => {}
+                () = input.read(), if input.has_space(chunk.is_some()) => {}
             }
         }
         if !input.saw_records && input.end.is_none() {
@@ -153,9 +155,10 @@ impl Input {
         objects + self.splitter.buffered_bytes()
     }
 
-    /// Whether more may be read now.
-    fn has_space(&self) -> bool {
-        !self.body_is_over && self.waiting_bytes() < READ_AHEAD_BYTES
+    /// Whether more may be read now. If no chunk is being sent, the buffer holds an incomplete record, whose size the
+    /// splitter limits.
+    fn has_space(&self, is_sending: bool) -> bool {
+        !self.body_is_over && (!is_sending || self.waiting_bytes() < READ_AHEAD_BYTES)
     }
 
     /// Reads the next piece of the body.
@@ -213,7 +216,7 @@ impl Input {
 
 pub(super) fn broken(error: SplitError) -> ApiError {
     let code = match error {
-        SplitError::TooLong => 413,
+        SplitError::TooLong { .. } => 413,
         SplitError::NoObject { .. } | SplitError::Truncated => 400,
     };
     ApiError::new(code, error.to_string())

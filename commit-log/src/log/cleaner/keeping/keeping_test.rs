@@ -2,7 +2,7 @@
 
 use trimaran_records::{BatchBuilder, Compression, TimestampType};
 use trimaran_types::Offset;
-use trimaran_types::limits::BATCH_BYTES_MAX;
+use trimaran_types::limits::BATCH_BYTES_DEFAULT;
 
 use super::*;
 
@@ -83,7 +83,7 @@ fn snappy_with_period(plain: &[u8], period: usize) -> Vec<u8> {
 }
 
 #[test]
-fn what_stays_of_a_batch_must_fit_or_the_pass_ends() {
+fn a_batch_that_compresses_worse_than_its_source_is_still_cleaned() {
     // Another encoder has found matches at a distance at which ours does not look.
     let small = keyed(&[("k", Some(b"v"))]);
     let mut seed = 1_u64;
@@ -112,8 +112,9 @@ fn what_stays_of_a_batch_must_fit_or_the_pass_ends() {
     let period = whole.records().len() / count as usize;
     let block = snappy_with_period(whole.records(), period);
     let batch = whole.build_compressed(Compression::Snappy, &block).unwrap();
-    let kept = judged(&batch, 1000, &[("k100", 900)]);
-    assert!(matches!(kept, Err(RecordsError::TooLarge(_))), "{kept:?}");
+    let kept = part(judged(&batch, 1000, &[("k100", 900)]));
+    assert_eq!(kept.header().record_count, count - 1);
+    assert!(kept.bytes().len() > BATCH_BYTES_DEFAULT);
     // Nothing goes: nothing needs to be written again.
     assert_eq!(judged(&batch, 1000, &[]), Ok(Kept::Whole));
 }
@@ -128,7 +129,7 @@ fn tombstones_stay_where_their_horizon_does_not_fit() {
     assert!(push("dead", None) && push("old", Some(b"1")));
     while push("filler", Some(&[1; 500])) {}
     let batch = builder.build().unwrap().stamped(Offset(0), LeaderEpoch(0));
-    assert!(batch.bytes().len() > BATCH_BYTES_MAX - 1000);
+    assert!(batch.bytes().len() > BATCH_BYTES_DEFAULT - 1000);
     let kept = part(judged(&batch, i64::MAX, &[("dead", 0), ("old", 1 << 40)]));
     assert!(!kept.header().attributes.has_delete_horizon());
     assert_eq!(kept.header().record_count, batch.header().record_count - 1);

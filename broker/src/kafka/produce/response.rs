@@ -1,0 +1,179 @@
+//! The Produce response: the result of each partition, and the current leaders of those that this broker does not lead.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use trimaran_records::{RejectedRecord, ValidationError};
+use trimaran_types::{BrokerId, KafkaError, Offset, Timestamp, TopicIdPartition};
+
+use crate::kafka::metadata::{kafka_address, number};
+use crate::kafka::refusal::with_disks;
+use crate::kafka::topics::Named;
+use crate::kafka::{Context, Refused, Writer};
+
+/// Most record errors in one response, apart from the first one of each partition.
+pub(super) const RECORD_ERRORS_MAX: usize = 100_000;
+
+const STORAGE_ERROR_FROM: i16 = 4;
+const LOG_START_OFFSET_FROM: i16 = 5;
+/// KIP-467.
+const RECORD_ERRORS_FROM: i16 = 8;
+/// KIP-951.
+const CURRENT_LEADER_FROM: i16 = 10;
+
+/// The result for one partition of the request.
+pub(super) struct PartitionResult {
+    /// `None` if the batch was rejected before the partition was involved.
+    pub(super) partition: Option<TopicIdPartition>,
+    pub(super) outcome: Result<Appended, Failure>,
+}
+
+pub(super) struct Appended {
+    pub(super) base_offset: Option<Offset>,
+    pub(super) log_append_time: Option<Timestamp>,
+}
+
+pub(super) struct Failure {
+    pub(super) cause: Refused,
+    records: Vec<RejectedRecord>,
+}
+
+impl From<Refused> for Failure {
+    fn from(cause: Refused) -> Self {
+        let records = Vec::new();
+        Self { cause, records }
+    }
+}
+
+impl Failure {
+    /// Lists as many of the invalid records as `budget` still allows, and at least one.
+    pub(super) fn of_validation(error: ValidationError, budget: &AtomicUsize) -> Self {
+        let cause = Refused::new(error.kafka_error(), error.to_string());
+        let ValidationError::Records { mut rejected, .. } = error else {
+            return cause.into();
+        };
+        // The appends of a request run on one task, so the two steps do not race.
+        let left = budget.load(Ordering::Relaxed);
+        budget.store(left.saturating_sub(rejected.len()), Ordering::Relaxed);
+        rejected.truncate(left.max(1));
+        rejected.shrink_to_fit();
+        let records = rejected;
+        Self { cause, records }
+    }
+}
+
+/// Writes the response. `results` has one entry for each partition index in `topics`.
+pub(super) fn write(
+    context: &Context,
+    reply: &mut Writer,
+    version: i16,
+    topics: &[(Named, Vec<i32>)],
+    results: Vec<PartitionResult>,
+) {
+    let mut results = results.into_iter();
+    let mut leaders = BTreeSet::new();
+    reply.structs(topics, |reply, (topic, indexes)| {
+        topic.write(reply);
+        reply.array(indexes, |reply, index| {
+            let Some(result) = results.next() else {
+                return;
+            };
+            reply.i32(*index);
+            write_result(context, reply, version, &result);
+            let leader = current_leader(context, version, &result, &mut leaders);
+            reply.tagged(leader.as_slice());
+        });
+    });
+    let throttle_time_ms = 0;
+    reply.i32(throttle_time_ms);
+    reply.tagged(node_endpoints(context, &leaders).as_slice());
+}
+
+fn write_result(context: &Context, reply: &mut Writer, version: i16, result: &PartitionResult) {
+    let (appended, failure) = (result.outcome.as_ref().ok(), result.outcome.as_ref().err());
+    let error = failure.map(|it| with_disks(it.cause.error, version >= STORAGE_ERROR_FROM));
+    reply.i16(error.map_or(0, KafkaError::code));
+    reply.i64(
+        appended
+            .and_then(|it| it.base_offset)
+            .map_or(-1, |offset| offset.0),
+    );
+    reply.i64(
+        appended
+            .and_then(|it| it.log_append_time)
+            .map_or(-1, |time| time.0),
+    );
+    if version >= LOG_START_OFFSET_FROM {
+        let local = context.service.router().local();
+        let partition = result.partition.filter(|_| has_log_start_offset(error));
+        let offsets = partition.and_then(|partition| local.own_offsets(partition).ok());
+        reply.i64(offsets.map_or(-1, |offsets| offsets.log_start.0));
+    }
+    if version >= RECORD_ERRORS_FROM {
+        let records = failure.map_or(&[][..], |failure| &failure.records);
+        reply.structs(records, |reply, record| {
+            reply.i32(record.index.cast_signed());
+            reply.string(&record.fault.to_string());
+        });
+        reply.nullable_string(failure.map(|failure| failure.cause.message.as_str()));
+    }
+}
+
+/// Kafka omits the log start offset with these errors. With the others, an idempotent producer uses it to tell lost
+/// records from deleted ones.
+const fn has_log_start_offset(error: Option<KafkaError>) -> bool {
+    !matches!(
+        error,
+        Some(
+            KafkaError::NotLeaderOrFollower
+                | KafkaError::MessageTooLarge
+                | KafkaError::RecordListTooLarge
+                | KafkaError::CorruptMessage
+                | KafkaError::KafkaStorageError
+        )
+    )
+}
+
+/// The tagged field `CurrentLeader`, if the partition has one to report. Adds the leader to `leaders`.
+fn current_leader(
+    context: &Context,
+    version: i16,
+    result: &PartitionResult,
+    leaders: &mut BTreeSet<BrokerId>,
+) -> Option<Bytes> {
+    let error = result.outcome.as_ref().err()?.cause.error;
+    if version < CURRENT_LEADER_FROM || error != KafkaError::NotLeaderOrFollower {
+        return None;
+    }
+    let image = context.service.image();
+    let state = image.partition(result.partition?)?;
+    let leader = state.leader?;
+    leaders.insert(leader);
+    let mut field = Writer::plain_flexible();
+    field.i32(number(leader));
+    field.i32(state.leader_epoch.0);
+    field.tags();
+    Some(field.into_bytes())
+}
+
+/// The tagged field `NodeEndpoints`, unless it would be empty.
+fn node_endpoints(context: &Context, leaders: &BTreeSet<BrokerId>) -> Option<Bytes> {
+    if leaders.is_empty() {
+        return None;
+    }
+    let image = context.service.image();
+    let endpoint = |id: &BrokerId| {
+        let broker = image.brokers.get(*id)?;
+        Some((*id, kafka_address(broker)?, broker.rack.as_deref()))
+    };
+    let endpoints: Vec<_> = leaders.iter().filter_map(endpoint).collect();
+    let mut field = Writer::plain_flexible();
+    field.structs(&endpoints, |field, (id, (host, port), rack)| {
+        field.i32(number(*id));
+        field.string(host);
+        field.i32(i32::from(*port));
+        field.nullable_string(*rack);
+    });
+    (!endpoints.is_empty()).then(|| field.into_bytes())
+}
