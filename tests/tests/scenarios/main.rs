@@ -21,6 +21,7 @@ mod every_process_killed;
 mod full_disk;
 mod group_commands;
 mod kafka_clients;
+mod large_messages;
 mod leader_cut_off;
 mod log_dir_fails;
 mod log_scrub;
