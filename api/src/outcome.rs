@@ -43,6 +43,7 @@ const fn outcome_of_error(error: KafkaError) -> WriteOutcome {
         | E::NotEnoughReplicas
         | E::InvalidRequiredAcks
         | E::TransactionalIdAuthorizationFailed
+        | E::TopicAuthorizationFailed
         | E::ClusterAuthorizationFailed
         | E::InvalidTimestamp
         | E::TopicAlreadyExists
@@ -78,6 +79,9 @@ const fn outcome_of_error(error: KafkaError) -> WriteOutcome {
         | E::TransactionCoordinatorFenced
         | E::UnsupportedVersion
         | E::UnsupportedEndpointType
+        | E::MismatchedEndpointType
+        | E::FetchSessionTopicIdError
+        | E::ReplicaNotAvailable
         | E::SecurityDisabled
         | E::FetchSessionIdNotFound
         | E::InvalidFetchSessionEpoch

@@ -53,7 +53,7 @@ impl<'a> DecompressStream<'a> {
         let decoder = match codec {
             Codec::Gzip { .. } => Ok(Decoder::Gzip(Box::new(MultiGzDecoder::new(block)))),
             Codec::Snappy => Ok(Decoder::Snappy(snappy::BlockDecoder::new(block))),
-            Codec::Lz4 => lz4::FrameDecoder::new(block).map(Decoder::Lz4),
+            Codec::Lz4 | Codec::Lz4High { .. } => lz4::FrameDecoder::new(block).map(Decoder::Lz4),
             Codec::Zstd { .. } => {
                 zstd::StreamDecoder::new(block, ZSTD_CONTEXT.take()).map(Decoder::Zstd)
             }
