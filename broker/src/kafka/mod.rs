@@ -20,6 +20,7 @@ mod groups;
 mod inbox;
 mod init_producer_id;
 mod leader_epoch;
+mod leader_hint;
 mod list_offsets;
 mod listener;
 mod metadata;

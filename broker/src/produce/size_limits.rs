@@ -11,7 +11,7 @@ const ENVELOPE_BYTES: usize = 512 * 1024;
 /// The largest batch that every broker of the cluster can read. A broker of `metadata.version` 2 would treat a batch
 /// above the default size as corruption.
 pub(crate) fn cluster_batch_bytes_max(image: &MetadataImage) -> usize {
-    if image.metadata_version() > MetadataVersion::V2 {
+    if image.metadata_version() >= MetadataVersion::V3 {
         BATCH_BYTES_MAX
     } else {
         BATCH_BYTES_DEFAULT
@@ -48,7 +48,7 @@ mod tests {
                 produce_body_bytes_max(&image, &topic),
             )
         };
-        let (old, new) = (MetadataVersion::V2, MetadataVersion(3));
+        let (old, new) = (MetadataVersion::V2, MetadataVersion::V3);
         assert_eq!(limits(1_000, new), (1_000, 8 * MIB));
         assert_eq!(limits(101 * MIB, old), (9 * MIB, 14 * MIB));
         assert_eq!(limits(101 * MIB, new), (101 * MIB, 152 * MIB));

@@ -14,6 +14,7 @@ use crate::dir::context::LogContext;
 use crate::dir::tail_budget::HasTail;
 use crate::log::cleaner::CleaningGate;
 use crate::log::record_times::RecordTimes;
+use crate::log::swap::purged_end::Purges;
 use crate::log::tail::HotTail;
 use crate::segment::aborted::{AbortedSums, AbortedTail};
 use crate::segment::epochs::EpochCache;
@@ -59,6 +60,7 @@ pub(crate) struct Shared {
     /// Keeps the cleaner and the end of the log apart.
     pub cleaning: CleaningGate,
     pub record_times: Mutex<RecordTimes>,
+    pub purges: Purges,
     gaps_allowed: AtomicBool,
     has_ended: AtomicBool,
     state: RwLock<ReadState>,
@@ -77,6 +79,7 @@ impl Shared {
             dir,
             cleaning: CleaningGate::open(),
             record_times: Mutex::new(RecordTimes::new()),
+            purges: Purges::none(),
             gaps_allowed: AtomicBool::new(gaps_allowed),
             has_ended: AtomicBool::new(false),
             state: RwLock::new(state),

@@ -88,7 +88,7 @@ impl Replicas {
         let log_end = state_of(&handle)?.offsets.log_end;
         let reader = handle.reader().clone();
         let search = move || search(&reader, query, log_end);
-        match self.searches.run(search).await? {
+        match self.searches.run(&handle, search).await? {
             Ok(found) => Ok(found),
             Err(error) => Err(self.search_failed(&handle, log_end, error).await),
         }

@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use bytes::Bytes;
 use trimaran_records::{RejectedRecord, ValidationError};
-use trimaran_types::{BrokerId, KafkaError, Offset, Timestamp, TopicIdPartition};
+use trimaran_types::{KafkaError, Offset, Timestamp, TopicIdPartition};
 
-use crate::kafka::metadata::{kafka_address, number};
+use crate::kafka::leader_hint::{current_leader, node_endpoints};
 use crate::kafka::refusal::with_disks;
 use crate::kafka::topics::Named;
 use crate::kafka::{Context, Refused, Writer};
@@ -72,6 +71,7 @@ pub(super) fn write(
     results: Vec<PartitionResult>,
 ) {
     let mut results = results.into_iter();
+    let image = context.service.image();
     let mut leaders = BTreeSet::new();
     reply.structs(topics, |reply, (topic, indexes)| {
         topic.write(reply);
@@ -81,13 +81,18 @@ pub(super) fn write(
             };
             reply.i32(*index);
             write_result(context, reply, version, &result);
-            let leader = current_leader(context, version, &result, &mut leaders);
-            reply.tagged(leader.as_slice());
+            let error = result.outcome.err().map(|failure| failure.cause.error);
+            let is_redirected =
+                version >= CURRENT_LEADER_FROM && error == Some(KafkaError::NotLeaderOrFollower);
+            let partition = result.partition.filter(|_| is_redirected);
+            let state = partition.and_then(|partition| image.partition(partition));
+            leaders.extend(state.and_then(|state| state.leader));
+            reply.tagged(&[current_leader(state)]);
         });
     });
     let throttle_time_ms = 0;
     reply.i32(throttle_time_ms);
-    reply.tagged(node_endpoints(context, &leaders).as_slice());
+    reply.tagged(&[node_endpoints(&image, &leaders)]);
 }
 
 fn write_result(context: &Context, reply: &mut Writer, version: i16, result: &PartitionResult) {
@@ -107,8 +112,8 @@ fn write_result(context: &Context, reply: &mut Writer, version: i16, result: &Pa
     if version >= LOG_START_OFFSET_FROM {
         let local = context.service.router().local();
         let partition = result.partition.filter(|_| has_log_start_offset(error));
-        let offsets = partition.and_then(|partition| local.own_offsets(partition).ok());
-        reply.i64(offsets.map_or(-1, |offsets| offsets.log_start.0));
+        let state = partition.and_then(|partition| local.replica_state(partition).ok());
+        reply.i64(state.map_or(-1, |state| state.offsets.log_start.0));
     }
     if version >= RECORD_ERRORS_FROM {
         let records = failure.map_or(&[][..], |failure| &failure.records);
@@ -133,47 +138,4 @@ const fn has_log_start_offset(error: Option<KafkaError>) -> bool {
                 | KafkaError::KafkaStorageError
         )
     )
-}
-
-/// The tagged field `CurrentLeader`, if the partition has one to report. Adds the leader to `leaders`.
-fn current_leader(
-    context: &Context,
-    version: i16,
-    result: &PartitionResult,
-    leaders: &mut BTreeSet<BrokerId>,
-) -> Option<Bytes> {
-    let error = result.outcome.as_ref().err()?.cause.error;
-    if version < CURRENT_LEADER_FROM || error != KafkaError::NotLeaderOrFollower {
-        return None;
-    }
-    let image = context.service.image();
-    let state = image.partition(result.partition?)?;
-    let leader = state.leader?;
-    leaders.insert(leader);
-    let mut field = Writer::plain_flexible();
-    field.i32(number(leader));
-    field.i32(state.leader_epoch.0);
-    field.tags();
-    Some(field.into_bytes())
-}
-
-/// The tagged field `NodeEndpoints`, unless it would be empty.
-fn node_endpoints(context: &Context, leaders: &BTreeSet<BrokerId>) -> Option<Bytes> {
-    if leaders.is_empty() {
-        return None;
-    }
-    let image = context.service.image();
-    let endpoint = |id: &BrokerId| {
-        let broker = image.brokers.get(*id)?;
-        Some((*id, kafka_address(broker)?, broker.rack.as_deref()))
-    };
-    let endpoints: Vec<_> = leaders.iter().filter_map(endpoint).collect();
-    let mut field = Writer::plain_flexible();
-    field.structs(&endpoints, |field, (id, (host, port), rack)| {
-        field.i32(number(*id));
-        field.string(host);
-        field.i32(i32::from(*port));
-        field.nullable_string(*rack);
-    });
-    (!endpoints.is_empty()).then(|| field.into_bytes())
 }
