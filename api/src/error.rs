@@ -111,7 +111,8 @@ const fn error_code_of(error: KafkaError) -> u32 {
         E::TransactionalIdAuthorizationFailed
         | E::TopicAuthorizationFailed
         | E::ClusterAuthorizationFailed => 40301,
-        E::MessageTooLarge => 413,
+        E::MessageTooLarge | E::RecordListTooLarge => 413,
+        E::UnsupportedCompressionType => 415,
         E::OffsetOutOfRange
         | E::InvalidTopicException
         | E::InvalidRequiredAcks

@@ -23,6 +23,7 @@ mod full_disk;
 mod group_commands;
 mod http_commits;
 mod kafka_clients;
+mod large_messages;
 mod leader_cut_off;
 mod leader_isolated;
 mod log_dir_fails;

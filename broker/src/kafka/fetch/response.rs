@@ -4,13 +4,12 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use trimaran_api::replica::Isolation;
-use trimaran_metadata::{MetadataImage, PartitionState};
-use trimaran_types::{BrokerId, KafkaError};
+use trimaran_types::KafkaError;
 
 use super::asked::Fetch;
 use super::found::Found;
 use super::{NO_SESSION, Place};
-use crate::kafka::metadata::{kafka_address, number};
+use crate::kafka::leader_hint::{current_leader, node_endpoints, tagged_field};
 use crate::kafka::refusal::with_disks;
 use crate::kafka::topics::Named;
 use crate::kafka::{Context, Writer};
@@ -128,45 +127,10 @@ fn write_partition(
     reply.pieces(found.map_or(&[], |found| &found.batches));
 }
 
-/// Encodes the value of a tagged field, or returns no bytes, which omits the field.
-fn tagged_field<T>(value: Option<T>, encode: impl FnOnce(&mut Writer, T)) -> Bytes {
-    value.map_or_else(Bytes::new, |value| {
-        let mut field = Writer::plain_flexible();
-        encode(&mut field, value);
-        field.into_bytes()
-    })
-}
-
 fn diverging_epoch(place: &Place) -> Bytes {
     tagged_field(place.diverging, |field, (epoch, end)| {
         field.i32(epoch.0);
         field.i64(end.0);
         field.tags();
     })
-}
-
-fn current_leader(state: Option<&PartitionState>) -> Bytes {
-    tagged_field(state, |field, state| {
-        field.i32(state.leader.map_or(-1, number));
-        field.i32(state.leader_epoch.0);
-        field.tags();
-    })
-}
-
-fn node_endpoints(image: &MetadataImage, leaders: &BTreeSet<BrokerId>) -> Bytes {
-    let brokers = leaders.iter().filter_map(|id| image.brokers.get(*id));
-    let brokers: Vec<_> = brokers
-        .filter_map(|it| Some((it, kafka_address(it)?)))
-        .collect();
-    tagged_field(
-        (!brokers.is_empty()).then_some(brokers),
-        |field, brokers| {
-            field.structs(brokers, |field, (broker, (host, port))| {
-                field.i32(number(broker.broker_id));
-                field.string(host);
-                field.i32(port.into());
-                field.nullable_string(broker.rack.as_deref());
-            });
-        },
-    )
 }
