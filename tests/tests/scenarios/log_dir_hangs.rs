@@ -31,7 +31,7 @@ struct Setup {
 }
 
 fn with_disk(brokers: u32, body: impl AsyncFnOnce(&mut Cluster, &SlowDisk) -> Result<()>) {
-    let Some(disk) = SlowDisk::build().unwrap() else {
+    let Some(disk) = SlowDisk::build().expect("the slow-disk library builds") else {
         return;
     };
     let spec = disk.under(ClusterSpec::new(1, brokers).broker_setting("num.network.threads", 1));
