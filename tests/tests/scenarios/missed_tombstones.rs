@@ -51,6 +51,7 @@ fn a_restarted_leader_knows_of_purges_in_the_log_that_it_copied() {
         cluster.restart(successor).await?;
         wait_for_isr(&admin, 2).await?;
         cluster.kill(NodeName::Broker(1))?;
+        admin.wait_for_isr_without(TOPIC, 1, TIMEOUT).await?;
         cluster.node_mut(successor)?.terminate(TIMEOUT).await?;
         cluster.restart(successor).await?;
         cluster.restart(NodeName::Broker(LATE)).await?;
