@@ -9,18 +9,27 @@ use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener as StdListener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
 use super::NodeName;
 
 /// Pairs of nodes that do not hear each other, the lesser name first.
 type Cuts = BTreeSet<(NodeName, NodeName)>;
+
+/// Finding the owner of a connection scans `/proc`. Unbounded scans would starve the nodes, whose timeouts then
+/// cause more connections.
+static OWNER_LOOKUPS: Semaphore = Semaphore::const_new(2);
+
+/// The system's list of sockets, and when reading it began. A read is slow when many sockets exist, so one read
+/// serves all connections that were accepted before it.
+static SOCKETS: Mutex<Option<(Instant, String)>> = Mutex::new(None);
 
 /// The relays of a cluster.
 #[derive(Debug)]
@@ -49,10 +58,13 @@ impl Links {
             while let Ok((stream, peer)) = listener.accept().await {
                 let (cuts, configs, target) = (cuts.subscribe(), configs.clone(), target.clone());
                 tokio::spawn(async move {
-                    let find = move || patiently(|| owner_of(peer, address, &configs));
-                    let from = tokio::task::spawn_blocking(find);
+                    let accepted = Instant::now();
+                    let permit = OWNER_LOOKUPS.acquire().await;
+                    let find = move || owner_of(peer, address, accepted, &configs);
+                    let from = tokio::task::spawn_blocking(find).await;
+                    drop(permit);
                     // Who has gone already is not let through: what it has sent may be for a link that is cut.
-                    let Some(from) = from.await.ok().flatten() else {
+                    let Some(from) = from.ok().flatten() else {
                         return;
                     };
                     let ends = in_order(from, node);
@@ -138,7 +150,7 @@ async fn pass_on(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut link: Link
 
 /// Looks again for a while: the system's list of sockets may lack one while others come and go.
 fn patiently<T>(look: impl Fn() -> Option<T>) -> Option<T> {
-    (0..20).find_map(|_| {
+    (0..3).find_map(|_| {
         let found = look();
         if found.is_none() {
             std::thread::sleep(Duration::from_millis(10));
@@ -148,8 +160,16 @@ fn patiently<T>(look: impl Fn() -> Option<T>) -> Option<T> {
 }
 
 /// The node of this cluster whose process has connected from `peer` to `relay`.
-fn owner_of(peer: SocketAddr, relay: SocketAddr, configs: &Path) -> Option<NodeName> {
-    let inode = inode_of(peer, relay)?;
+fn owner_of(
+    peer: SocketAddr,
+    relay: SocketAddr,
+    accepted: Instant,
+    configs: &Path,
+) -> Option<NodeName> {
+    // A socket that its process has closed is still listed, with inode 0.
+    let inode = inode_of(peer, relay, accepted)
+        .or_else(|| patiently(|| inode_of(peer, relay, Instant::now())))
+        .filter(|inode| inode != "0")?;
     let socket = format!("socket:[{inode}]");
     let processes = std::fs::read_dir("/proc").ok()?.flatten();
     processes.into_iter().find_map(|process| {
@@ -178,14 +198,15 @@ fn node_of(process: &Path, configs: &Path) -> Option<NodeName> {
 
 /// The inode of the TCP socket from `own` to `other`. One end alone does not tell: connections to different places
 /// share ports, also with those that are closed.
-fn inode_of(own: SocketAddr, other: SocketAddr) -> Option<String> {
-    let (own, other) = (as_listed(own)?, as_listed(other)?);
-    let sockets = std::fs::read_to_string("/proc/net/tcp").ok()?;
-    sockets.lines().find_map(|line| {
-        let mut fields = line.split_whitespace().skip(1);
-        (fields.next()? == own && fields.next()? == other).then_some(())?;
-        fields.nth(6).map(str::to_owned)
-    })
+fn inode_of(own: SocketAddr, other: SocketAddr, since: Instant) -> Option<String> {
+    let ends = format!(" {} {} ", as_listed(own)?, as_listed(other)?);
+    let mut cached = SOCKETS.lock();
+    if cached.as_ref().is_none_or(|(read_at, _)| *read_at < since) {
+        let read_at = Instant::now();
+        *cached = Some((read_at, std::fs::read_to_string("/proc/net/tcp").ok()?));
+    }
+    let (_, fields) = cached.as_ref()?.1.split_once(&ends)?;
+    fields.split_whitespace().nth(6).map(str::to_owned)
 }
 
 /// An address as the system's list of sockets spells it.
@@ -237,7 +258,7 @@ mod tests {
         let shared = listener.local_addr().unwrap();
         let _clients = [(); 2].map(|()| StdStream::connect(shared).unwrap());
         for (socket, other) in &[(); 2].map(|()| listener.accept().unwrap()) {
-            let inode = patiently(|| inode_of(shared, *other)).unwrap();
+            let inode = patiently(|| inode_of(shared, *other, Instant::now())).unwrap();
             let link = std::fs::read_link(format!("/proc/self/fd/{}", socket.as_raw_fd()));
             assert_eq!(link.unwrap(), Path::new(&format!("socket:[{inode}]")));
         }
