@@ -9,6 +9,7 @@ pub(crate) mod atomic_file;
 pub(crate) mod change_error;
 pub(crate) mod checksum_line;
 pub(crate) mod copied;
+mod descriptor_reserve;
 mod dir_health;
 mod real;
 mod remover;

@@ -34,6 +34,7 @@ impl Disk for RealDisk {
     fn open(&self, path: &Path, how: OpenHow) -> io::Result<Arc<dyn DiskFile>> {
         // Its name and its place may have to come from the device.
         may_wait()?;
+        super::descriptor_reserve::check()?;
         let mut options = OpenOptions::new();
         options.read(true).write(true);
         match how {
