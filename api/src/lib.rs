@@ -16,6 +16,7 @@ pub mod headers;
 mod json_words;
 mod outcome;
 pub mod paths;
+pub mod problems;
 pub mod replica;
 pub mod rest;
 pub mod time_text;

@@ -62,6 +62,8 @@ pub const MOVING_REPLICAS: &str = "/v1/replica/moving";
 pub const LARGE_REPLICAS: &str = "/v1/replica/large";
 /// How far a broker's replicas of some partitions go: `POST`.
 pub const REPLICA_ENDS: &str = "/v1/replica/ends";
+/// A leader asks a follower whether it knows of a later leader: `GET`.
+pub const REPLICA_LEADERSHIPS: &str = "/v1/replica/leaderships";
 /// A broker appends a client's batches at the leader: `POST`, record batches.
 pub const PARTITION_APPEND: &str = "/v1/partitions/{topic_id}/{partition}/append";
 /// A broker opens its stream of small appends: `GET`, with an upgrade.
@@ -86,6 +88,10 @@ pub const FILE_SETTINGS: &str = "/v1/file-settings";
 pub const HEALTHZ: &str = "/healthz";
 /// Ready, or the reasons why not: `GET`, on every listener.
 pub const READYZ: &str = "/readyz";
+/// The current problems of one broker: `GET`, on both listeners of a broker.
+pub const PROBLEMS: &str = "/v1/problems";
+/// The current problems of all brokers in service: `GET`, on the client listener.
+pub const BROKER_PROBLEMS: &str = "/v1/brokers/problems";
 /// Prometheus text: `GET`, on every listener.
 pub const METRICS: &str = "/metrics";
 

@@ -3,13 +3,14 @@
 //! Any controller answers; the active one answers soonest, so its address, which every answer
 //! carries, is tried first. Users' admin requests do not go through here.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use http::HeaderMap;
 use parking_lot::Mutex;
 use reqwest::{Client, RequestBuilder, Response};
 use serde::de::DeserializeOwned;
-use trimaran_api::client::{CallError, call_bytes, read_body};
+use trimaran_api::client::{CallError, Controllers, call_bytes, read_body};
 use trimaran_api::{body, headers};
 use trimaran_types::KafkaError;
 
@@ -23,6 +24,8 @@ pub struct ControllerLink {
     has_joined: AtomicBool,
     /// That a controller belongs to another cluster is in the log.
     foreign_told: AtomicBool,
+    /// Another client, which is directed to the active controller whenever that responds here.
+    directed: Option<Arc<Controllers>>,
 }
 
 impl ControllerLink {
@@ -35,7 +38,15 @@ impl ControllerLink {
             active: Mutex::new(None),
             has_joined: AtomicBool::new(false),
             foreign_told: AtomicBool::new(false),
+            directed: None,
         }
+    }
+
+    /// Makes `controllers` prefer the active controller whenever that responds on this link.
+    #[must_use]
+    pub fn directing(mut self, controllers: Arc<Controllers>) -> Self {
+        self.directed = Some(controllers);
+        self
     }
 
     /// The client, for a call that must go to one certain controller.
@@ -150,6 +161,11 @@ impl ControllerLink {
         match call_bytes(request, &address).await {
             Ok(response) => {
                 self.learn(response.headers());
+                if let Some(controllers) = &self.directed
+                    && active_controller(response.headers()) == Some(&address)
+                {
+                    controllers.prefer(&address);
+                }
                 Ok((address, response))
             }
             Err(error) => {
@@ -164,18 +180,20 @@ impl ControllerLink {
 
     /// Takes the active controller's address from an answer, where it stands.
     fn learn(&self, answer: &HeaderMap) {
-        let told = answer
-            .get(headers::CONTROLLER_LEADER)
-            .and_then(|value| value.to_str().ok())
-            .and_then(|text| text.split_once('@'))
-            .map(|(_, address)| address);
-        if let Some(address) = told {
+        if let Some(address) = active_controller(answer) {
             let mut active = self.active.lock();
             if active.as_deref() != Some(address) {
                 *active = Some(address.to_owned());
             }
         }
     }
+}
+
+/// The address of the active controller according to a controller's response. It is absent if that controller
+/// is not in contact with a quorum, so its metadata may be stale.
+pub(crate) fn active_controller(response: &HeaderMap) -> Option<&str> {
+    let value = response.get(headers::CONTROLLER_LEADER)?.to_str().ok()?;
+    value.split_once('@').map(|(_, address)| address)
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ pub mod metadata_follower;
 pub mod metrics;
 mod network;
 mod node_stream;
+pub mod problems;
 pub mod produce;
 pub mod producer_ids;
 pub mod readiness;

@@ -9,6 +9,7 @@ use trimaran_metadata::MetadataImage;
 use trimaran_types::{BrokerEpoch, BrokerId};
 
 use crate::config::ReplicationConfig;
+use crate::failures::Failures;
 use crate::lease::Lease;
 use crate::network::Network;
 use crate::partition::LogDefaults;
@@ -30,6 +31,8 @@ pub struct BrokerContext {
     pub replication: ReplicationConfig,
     /// The settings of a log whose topic says nothing.
     pub log_defaults: Arc<LogDefaults>,
+    /// Where components record failures that persist.
+    pub failures: Arc<Failures>,
 }
 
 impl BrokerContext {

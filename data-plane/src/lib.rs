@@ -15,6 +15,7 @@ pub mod codec_work;
 pub mod config;
 pub mod context;
 mod error_chain;
+pub mod failures;
 pub mod fetcher;
 pub mod isr_changes;
 pub mod lease;

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use trimaran_replication::leader::{IsrAnswer, IsrProposal};
 use trimaran_types::replica::{FetchQuestion, ReplicaFetchResponse};
 use trimaran_types::{
-    BrokerEpoch, BrokerId, LeaderEpoch, TopicId, TopicIdPartition, TopicPartition,
+    BrokerEpoch, BrokerId, LeaderEpoch, MetadataOffset, TopicId, TopicIdPartition, TopicPartition,
 };
 
 /// A question without an answer, and why. Whoever was asked may have acted on it all the same.
@@ -40,6 +41,26 @@ pub trait Network: Debug + Send + Sync {
         partition: &'a TopicPartition,
         timeout: Duration,
     ) -> BoxFuture<'a, Option<Leadership>>;
+
+    /// Asks the broker `follower` at `address` what its metadata shows about this broker's leaderships.
+    /// This broker has applied the metadata before `metadata_end`. Returns `None` if there is no response
+    /// within `timeout`.
+    fn follower_view<'a>(
+        &'a self,
+        follower: BrokerId,
+        address: &'a str,
+        metadata_end: MetadataOffset,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Option<FollowerView>>;
+}
+
+/// What another broker's metadata shows about this broker's leaderships.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum FollowerView {
+    /// The other broker has no newer metadata than this broker.
+    NotNewer,
+    /// The other broker has newer metadata, in which this broker leads these partitions in these epochs.
+    Newer(Arc<BTreeMap<TopicIdPartition, LeaderEpoch>>),
 }
 
 /// Who leads a partition.

@@ -52,6 +52,13 @@ impl Controllers {
         }
     }
 
+    /// Tries `address` first from now on, if it is one of the addresses.
+    pub fn prefer(&self, address: &str) {
+        if let Some(index) = self.addresses.iter().position(|it| it == address) {
+            self.preferred.store(index, Ordering::Relaxed);
+        }
+    }
+
     /// The pooled client, for calls that do not fit [`Controllers::call`].
     pub fn http(&self) -> &Client {
         &self.http

@@ -2,9 +2,11 @@
 
 pub mod append_stream;
 pub mod fetch_stream;
+mod leaderships;
 mod queries;
 mod transaction;
 
+pub use leaderships::{LeadershipsQuery, LeadershipsResponse};
 pub use queries::{
     ABORTED, AppendQuery, DeleteRecordsQuery, DeleteRecordsResponse, HIGH_WATERMARK, LAST_STABLE,
     LEADER_EPOCH, LOG_START, OffsetsQuery, REPLICA_FETCH_PROTOCOL,

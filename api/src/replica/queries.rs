@@ -20,6 +20,9 @@ pub struct OffsetsQuery {
     /// The record that is looked for beside the bounds, if one is.
     #[serde(default)]
     pub timestamp: Option<TimestampQuery>,
+    /// The caller uses only the log start offset, so the leader need not confirm its leadership.
+    #[serde(default)]
+    pub log_start_only: bool,
 }
 
 /// Query of `POST /v1/partitions/{topic_id}/{partition}/trim`, the deletion of a partition's oldest

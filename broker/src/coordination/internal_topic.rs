@@ -19,7 +19,7 @@ pub struct InternalTopicConfig {
     pub name: &'static str,
     /// How many partitions it gets. Never changed afterwards, since it decides where something belongs.
     pub partitions: u32,
-    /// Absent, what every new topic gets.
+    /// If absent, the topic is created on the brokers that exist and grows to the cluster's default.
     pub replication_factor: Option<i64>,
     /// Small, so that a new coordinator has little to read.
     pub segment_bytes: u64,

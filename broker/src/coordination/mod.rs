@@ -14,6 +14,7 @@ mod internal_topic;
 mod loading;
 mod owner;
 mod partition_log;
+mod replica_growth;
 mod state;
 
 pub use coordinators::{Coordinator, Coordinators};
@@ -22,6 +23,7 @@ pub use handle::Handle;
 pub use internal_topic::{InternalTopicConfig, partition_of_key};
 pub use loading::Loading;
 pub use partition_log::{LogRecord, Written};
+pub use replica_growth::ReplicaGrowth;
 pub use state::{CoordinatedState, Place};
 
 use crate::groups::OFFSETS_TOPIC;

@@ -14,6 +14,7 @@ use super::origin::origin;
 use super::{Refusal, RestCompat, Service};
 use crate::config::RequestsConfig;
 use crate::metrics::Metrics;
+use crate::problems::Problems;
 use crate::readiness::Readiness;
 
 /// Streams of other brokers at one time; each broker has one for appends and one for fetches.
@@ -27,6 +28,8 @@ const FETCH_SESSION_BYTES_MAX: usize = 64 * 1024 * 1024;
 pub struct App {
     /// Whether the broker serves.
     pub readiness: Arc<Readiness>,
+    /// The broker's current problems.
+    pub problems: Problems,
     /// What is counted.
     pub metrics: Arc<Metrics>,
     /// The bound on request bodies in memory.
@@ -47,6 +50,7 @@ impl App {
     pub fn new(readiness: Arc<Readiness>, metrics: Arc<Metrics>, bounds: &RequestsConfig) -> Self {
         Self {
             readiness,
+            problems: Problems::default(),
             metrics,
             body_budget: ByteBudget::new(bounds.body_bytes_max),
             answer_budget: ByteBudget::new(bounds.answer_bytes_max),

@@ -7,13 +7,14 @@ use axum::routing::get;
 use trimaran_api::paths;
 
 use super::openapi::Routes;
-use super::{App, health, measure, metrics_page, route_errors};
+use super::{App, health, measure, metrics_page, problems, route_errors};
 
 /// The routes that all have.
 pub(super) fn routes() -> Routes {
     Routes::new()
         .route(paths::HEALTHZ, get(health::healthz))
         .route(paths::READYZ, get(health::readyz))
+        .route(paths::PROBLEMS, get(problems::of_this_broker))
         .route(paths::METRICS, get(metrics_page::metrics))
 }
 

@@ -274,6 +274,7 @@ fn view_routes() -> Routes {
             post(cluster_changes::remove_controller),
         )
         .route(paths::BROKERS, get(views::view))
+        .route(paths::BROKER_PROBLEMS, get(super::problems::of_all_brokers))
         .route(paths::BROKER_REMOVE, post(cluster_changes::forget_broker))
         .route(
             paths::FEATURES,

@@ -32,6 +32,7 @@ mod openapi;
 mod origin;
 mod partition_refusal;
 mod path_names;
+mod problems;
 mod query;
 mod rebalance;
 mod record_refusal;

@@ -9,12 +9,14 @@ use axum::body::Body;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderValue, Uri};
 use axum::response::Response;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use reqwest::RequestBuilder;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 use trimaran_api::client::{CallError, Controllers, call_bytes};
 use trimaran_api::controller::{BrokersResponse, ClusterStatus, QuorumStatus};
-use trimaran_api::{ApiError, headers, paths};
+use trimaran_api::{ApiError, paths};
 use trimaran_listener::Peer;
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::KafkaError;
@@ -23,6 +25,7 @@ use super::admin::{for_clients, json_bytes};
 use super::app::ForClients;
 use super::path_names::{PathParts, topic_name};
 use super::{Answer, Service};
+use crate::controller_link::active_controller;
 
 /// A page of the log may be waited for this long, and a little longer.
 const LOG_TIMEOUT: Duration = Duration::from_secs(70);
@@ -32,6 +35,8 @@ const VIEW_TIMEOUT: Duration = Duration::from_secs(10);
 const STATUS_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// The leader of the quorum either answers soon, or another controller's view has to do.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a controller may take to say whether it has a quorum.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long controllers that cannot be reached are tried in turn.
 const TIMEOUT: Duration = Duration::from_secs(2);
 const ROUND_PAUSE: Duration = Duration::from_millis(50);
@@ -76,10 +81,18 @@ async fn quorum_view(
     Ok(leaders.unwrap_or(response))
 }
 
-/// The same as a value.
+/// The quorum as its leader sees it, for Kafka's clients.
+///
+/// # Errors
+/// `NOT_CONTROLLER` while there is no leader: in Kafka only the leader describes the quorum.
 pub(crate) async fn quorum_status(service: &Service) -> Result<QuorumStatus, ApiError> {
     let (uri, headers) = (Uri::from_static(paths::QUORUM), HeaderMap::new());
-    read(quorum_view(service, &uri, &headers).await?).await
+    let status: QuorumStatus = read(quorum_view(service, &uri, &headers).await?).await?;
+    if status.leader_id.is_none() {
+        let message = "there is no active controller; `trimaran explain quorum` shows why";
+        return Err(ApiError::kafka(KafkaError::NotController, message));
+    }
+    Ok(status)
 }
 
 /// Every registered broker, as the active controller sees it.
@@ -98,8 +111,7 @@ async fn read<T: DeserializeOwned>(response: reqwest::Response) -> Result<T, Api
 
 /// The leader of the quorum by an answer of `address`, where that is another controller.
 fn leader_elsewhere(answer: &HeaderMap, address: &str) -> Option<String> {
-    let told = answer.get(headers::CONTROLLER_LEADER)?.to_str().ok()?;
-    let (_, leader) = told.split_once('@')?;
+    let leader = active_controller(answer)?;
     (leader != address).then(|| leader.to_owned())
 }
 
@@ -175,8 +187,43 @@ fn view_call(
     }
 }
 
-/// The answer of the first controller that gives one, and its address.
+/// Returns a controller's response and its address. A controller without a quorum may be cut off from the
+/// others, so its view is used only if no other controller has a quorum.
 async fn ask(
+    service: &Service,
+    uri: &Uri,
+    headers: &HeaderMap,
+) -> Result<(String, reqwest::Response), ApiError> {
+    let first = ask_first_reachable(service, uri, headers).await;
+    let lacks_quorum = match &first {
+        Ok((_, response)) => active_controller(response.headers()).is_none(),
+        Err(error) => error.body.kafka_error == Some(KafkaError::NotController),
+    };
+    if lacks_quorum && let Some(address) = find_with_quorum(service.controllers()).await {
+        service.controllers().prefer(address);
+        return ask_first_reachable(service, uri, headers).await;
+    }
+    first
+}
+
+/// Probes all controllers at once, and returns the first that is in contact with a quorum.
+async fn find_with_quorum(controllers: &Controllers) -> Option<&str> {
+    let mut probes = FuturesUnordered::new();
+    for address in controllers.addresses() {
+        let url = format!("http://{address}{}", paths::CLUSTER);
+        let request = controllers.http().get(url).timeout(PROBE_TIMEOUT);
+        probes.push(async move { (address, call_bytes(request, address).await) });
+    }
+    while let Some((address, response)) = probes.next().await {
+        if response.is_ok_and(|response| active_controller(response.headers()).is_some()) {
+            return Some(address);
+        }
+    }
+    None
+}
+
+/// Returns the response of the first controller that responds, and its address.
+async fn ask_first_reachable(
     service: &Service,
     uri: &Uri,
     headers: &HeaderMap,

@@ -48,12 +48,21 @@ impl From<PartitionError> for Refused {
     }
 }
 
-/// What REST is told, which has Kafka's name of it.
+/// Converts an error of the operations that the HTTP and Kafka front ends share.
 impl From<ApiError> for Refused {
     fn from(refusal: ApiError) -> Self {
-        let error = refusal.body.kafka_error;
+        let error = match refusal.body.kafka_error {
+            // No controller could decide. A Kafka broker that cannot forward a request reports a timeout,
+            // which clients treat as retriable.
+            Some(
+                KafkaError::NotController
+                | KafkaError::BrokerNotAvailable
+                | KafkaError::NetworkException,
+            ) => KafkaError::RequestTimedOut,
+            error => error.unwrap_or(KafkaError::UnknownServerError),
+        };
         Self {
-            error: error.unwrap_or(KafkaError::UnknownServerError),
+            error,
             message: refusal.body.message,
         }
     }

@@ -8,7 +8,9 @@ use trimaran_metadata::MetadataImage;
 use super::data_plane::DataPlane;
 use super::tasks::Tasks;
 use crate::config::BrokerConfig;
+use crate::coordination::ReplicaGrowth;
 use crate::groups::Coordinators;
+use crate::problems::Problems;
 use crate::routing::PartitionRouter;
 use crate::transactions::{MarkerWriter, SharedByTransactions, TransactionCoordinators};
 
@@ -17,6 +19,7 @@ pub(super) fn start(
     images: &watch::Receiver<Arc<MetadataImage>>,
     data_plane: &DataPlane,
     router: &PartitionRouter,
+    problems: &Problems,
     tasks: &Tasks,
 ) -> (Arc<Coordinators>, Arc<TransactionCoordinators>) {
     let replicas = &data_plane.replicas;
@@ -42,5 +45,20 @@ pub(super) fn start(
     ));
     let running = Arc::clone(&transactions).run();
     tasks.run_forever("transaction coordinators", &data_plane.stop, running);
+    for (topic, loading) in [
+        (&config.groups.topic, groups.loading()),
+        (&config.transactions.topic, transactions.loading()),
+    ] {
+        problems.watch_coordinators(topic.name, loading.clone());
+        let growth = Arc::new(ReplicaGrowth::new(
+            config.broker_id,
+            topic.clone(),
+            images.clone(),
+            Arc::clone(&data_plane.controllers),
+        ));
+        let running = Arc::clone(&growth).run();
+        tasks.run_forever("internal topic replicas", &data_plane.stop, running);
+        problems.add_source(move || growth.problem().into_iter().collect());
+    }
     (groups, transactions)
 }

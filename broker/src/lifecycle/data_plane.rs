@@ -49,8 +49,7 @@ pub(super) async fn open(
     tasks: &Tasks,
 ) -> Result<DataPlane, Fatal> {
     let stop = CancellationToken::new();
-    let controllers = Controllers::new(member.http.clone(), config.controllers.clone());
-    let controllers = Arc::new(controllers);
+    let controllers = member.controllers;
     let context = BrokerContext {
         broker_id: config.broker_id,
         broker_epoch: epochs(&member.state, tasks, &stop),
@@ -67,6 +66,7 @@ pub(super) async fn open(
             broker_id: config.broker_id,
             log: config.logs.log_defaults(),
         }),
+        failures: Arc::default(),
     };
     let LogDirs { dirs, unusable } = member.taken;
     let dirs = DataDirs::new(dirs, unusable).map_err(|cause| Fatal::System {
@@ -162,6 +162,8 @@ fn keep_logs(
     tasks.run_forever("free space", stop, watch);
     let writes = Arc::clone(replicas).watch_writes();
     tasks.run_forever("written partitions", stop, writes);
+    let failures = Arc::clone(replicas).watch_failures();
+    tasks.run_forever("failures", stop, failures);
 }
 
 /// Tells the controllers, by heartbeat, which directories have failed; without one, the broker is

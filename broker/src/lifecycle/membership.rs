@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use trimaran_api::client::http_client;
+use trimaran_api::client::{Controllers, http_client};
 use trimaran_commit_log::LogDir;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{BrokerEpoch, ClusterId, DirectoryId, IncarnationId};
@@ -34,6 +34,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 pub(super) struct Member {
     pub(super) cluster_id: ClusterId,
     pub(super) http: reqwest::Client,
+    /// The client for all requests to the controllers except the metadata feed and the session.
+    pub(super) controllers: Arc<Controllers>,
     pub(super) taken: LogDirs,
     pub(super) image: watch::Receiver<Arc<MetadataImage>>,
     /// What the metadata log removed while the broker catches up.
@@ -92,9 +94,9 @@ pub(super) async fn join(
     tracing::info!(epoch = %registered.broker_epoch, "registered");
     let (offline_directories, reported) = watch::channel(Vec::new());
     let (damage, damage_reported) = watch::channel(Arc::default());
+    let controllers = Arc::new(Controllers::new(http.clone(), config.controllers.clone()));
     let session = Session::new(SessionStart {
-        // Its own connections: those of others may hang with the threads that made them.
-        link: Arc::new(ControllerLink::new(client()?, config.controllers.clone())),
+        link: session_link(&controllers)?,
         identity,
         cluster_id,
         state: SessionState::registered(registered.broker_epoch),
@@ -111,6 +113,7 @@ pub(super) async fn join(
     Ok(Member {
         cluster_id,
         http,
+        controllers,
         taken,
         image,
         removed,
@@ -121,6 +124,13 @@ pub(super) async fn join(
         offline_directories,
         damage,
     })
+}
+
+/// The session has its own connections, because others may hang with the threads that made them. Heartbeats
+/// find a new active controller first, so they direct the other requests to it.
+fn session_link(controllers: &Arc<Controllers>) -> Result<Arc<ControllerLink>, Fatal> {
+    let link = ControllerLink::new(client()?, controllers.addresses().to_vec());
+    Ok(Arc::new(link.directing(Arc::clone(controllers))))
 }
 
 fn client() -> Result<reqwest::Client, Fatal> {

@@ -114,6 +114,9 @@ async fn start(
     let (images, feed, cluster_id) = (member.image.clone(), member.feed.clone(), member.cluster_id);
     follow_fencing(readiness, &state, tasks, stop);
     let data_plane = data_plane::open(config, member, image, readiness, tasks).await?;
+    let problems = &app.problems;
+    problems.watch_metadata_feed(feed.clone());
+    problems.watch_replicas(Arc::clone(&data_plane.replicas));
     let observed = Observed {
         broker_id: config.broker_id,
         image: images.clone(),
@@ -133,7 +136,8 @@ async fn start(
     let local = Arc::clone(&data_plane.replicas);
     let remote = Remote::new(data_plane.http.clone(), cluster_id);
     let router = PartitionRouter::new(config.broker_id, images.clone(), local, remote);
-    let (groups, transactions) = coordinators::start(config, &images, &data_plane, &router, tasks);
+    let (groups, transactions) =
+        coordinators::start(config, &images, &data_plane, &router, problems, tasks);
     app.serve(Service::new(ServiceParts {
         broker_id: config.broker_id,
         cluster_id,

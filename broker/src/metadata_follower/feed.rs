@@ -8,7 +8,7 @@ use trimaran_api::controller::{MetadataLogPage, MetadataLogQuery};
 use trimaran_api::{headers, paths};
 use trimaran_types::ClusterId;
 
-use crate::controller_link::ControllerLink;
+use crate::controller_link::{ControllerLink, active_controller};
 
 /// How long a controller may keep a poll open while nothing happens. Short, so that one that hangs
 /// is noticed within [`PAGE_TIMEOUT`].
@@ -25,6 +25,8 @@ const SMALL_PAGE_BYTES: usize = 128 * 1024;
 pub(super) struct Page {
     pub(super) address: String,
     pub(super) page: MetadataLogPage,
+    /// Whether that controller is in contact with a quorum. If not, an empty page proves nothing.
+    pub(super) has_quorum: bool,
 }
 
 /// Whether a page is waited for when there is nothing new.
@@ -61,10 +63,15 @@ pub(super) async fn page(
         of_cluster(request, cluster_id)
     });
     let (address, response) = within(PAGE_TIMEOUT, opening, (link, &asked)).await?;
+    let has_quorum = active_controller(response.headers()).is_some();
     let time = time_for(response.content_length().unwrap_or_default());
     let reading = link.read(response, &address);
     let page = within(time, reading, (link, &address)).await?;
-    Ok(Page { address, page })
+    Ok(Page {
+        address,
+        page,
+        has_quorum,
+    })
 }
 
 /// How long a page of so many bytes may take.

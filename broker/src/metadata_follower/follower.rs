@@ -142,7 +142,11 @@ impl MetadataFollower {
         };
         let from = self.proven.first_index(&image, &self.start.link.address());
         let asked = feed::page(&self.start.link, self.cluster_id(), from, poll).await;
-        let feed::Page { address, page } = match asked {
+        let feed::Page {
+            address,
+            page,
+            has_quorum,
+        } = match asked {
             Ok(page) => page,
             Err(error) => return self.failed(&error).await,
         };
@@ -156,7 +160,14 @@ impl MetadataFollower {
             self.catch_up_to.get_or_insert(page.applied_end);
         }
         match step {
-            Ok(Step::Idle) => self.answered(&address, page.applied_end, None),
+            Ok(Step::Idle) => {
+                self.answered(&address, page.applied_end, None);
+                // The other controllers may have a quorum and newer metadata. An empty page ends a long poll,
+                // so rotating only after one keeps this loop slow while no controller has a quorum.
+                if !has_quorum && page.entries.is_empty() && page.snapshot.is_none() {
+                    self.start.link.failed(&address);
+                }
+            }
             Ok(Step::Advanced(image)) => {
                 // Before the image is shown that lacks them.
                 self.removed.note(&page);

@@ -3,7 +3,8 @@
 //! Publishes each new image; keeps one on disk, so that a restart replays only what is new. While no
 //! controller answers, the last image stays in force. Another cluster's controller ends a broker that
 //! has not caught up yet; later it is left for another one, as is one that lags behind: the follower
-//! never goes back. One whose history is not the one replayed here is not believed; when it is the
+//! never goes back. A controller without a quorum is left as soon as it has nothing new.
+//! One whose history is not the one replayed here is not believed; when it is the
 //! quorum's, a broker that has not opened its logs yet begins again from it, and one that serves says
 //! that it must be restarted.
 

@@ -7,14 +7,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt as _};
-use trimaran_api::client::{CallError, Controllers};
+use trimaran_api::client::{CallError, Controllers, call};
 use trimaran_api::controller::{
     AlterPartitionsRequest, AlterPartitionsResponse, IsrMember, PartitionAlteration, TopicStatus,
 };
+use trimaran_api::replica::{LeadershipsQuery, LeadershipsResponse};
 use trimaran_api::{body, headers, paths};
-use trimaran_data_plane::network::{FetchStream, Leadership, Network, NoAnswer};
+use trimaran_data_plane::network::{FetchStream, FollowerView, Leadership, Network, NoAnswer};
 use trimaran_replication::leader::{IsrAnswer, IsrProposal, ProposedMember};
-use trimaran_types::{BrokerEpoch, BrokerId, ClusterId, TopicIdPartition, TopicPartition};
+use trimaran_types::{
+    BrokerEpoch, BrokerId, ClusterId, MetadataOffset, TopicIdPartition, TopicPartition,
+};
 
 /// How long the controllers may take to decide on ISR changes.
 const ISR_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -103,6 +106,32 @@ impl Network for NodeNetwork {
                 topic_id: topic.topic_id,
                 leader: state.and_then(|state| Some((state.leader?, state.leader_epoch))),
             })
+        }
+        .boxed()
+    }
+
+    fn follower_view<'a>(
+        &'a self,
+        follower: BrokerId,
+        address: &'a str,
+        metadata_end: MetadataOffset,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Option<FollowerView>> {
+        let request = self
+            .http
+            .get(format!("http://{address}{}", paths::REPLICA_LEADERSHIPS))
+            .header(headers::CLUSTER_ID, self.cluster_id.to_string())
+            .header(headers::TARGET_NODE, format!("broker-{follower}"))
+            .timeout(timeout)
+            .query(&LeadershipsQuery {
+                leader: self.broker_id,
+                metadata_end,
+            });
+        async move {
+            let response: LeadershipsResponse = call(request, address).await.ok()?;
+            Some(response.newer.map_or(FollowerView::NotNewer, |led| {
+                FollowerView::Newer(Arc::new(led.into_iter().collect()))
+            }))
         }
         .boxed()
     }

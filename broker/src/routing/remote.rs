@@ -10,7 +10,7 @@ use trimaran_api::replica::append_stream::STREAMED_BYTES_MAX;
 use trimaran_api::replica::{
     ABORTED, Aborted, AppendQuery, AppendResponse, DeleteRecordsQuery, DeleteRecordsResponse,
     HIGH_WATERMARK, LAST_STABLE, LEADER_EPOCH, LOG_START, OffsetsQuery, PartitionOffsets,
-    ReadQuery, RequiredAcks, TimestampQuery,
+    ReadQuery, RequiredAcks,
 };
 use trimaran_api::{headers, paths};
 use trimaran_records::RecordBatch;
@@ -148,13 +148,13 @@ impl Remote {
     pub(super) async fn offsets(
         &self,
         callee: &Callee,
-        wanted: Option<TimestampQuery>,
+        query: OffsetsQuery,
         timeout: Duration,
     ) -> Result<PartitionOffsets, CallError> {
         let request = self
             .http
             .get(callee.url(paths::PARTITION_OFFSETS))
-            .query(&OffsetsQuery { timestamp: wanted })
+            .query(&query)
             .timeout(timeout.saturating_add(NETWORK_SLACK));
         call(self.marked(request, callee), &callee.address).await
     }

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use trimaran_api::client::CallError;
 use trimaran_api::replica::{
-    AppendResponse, PartitionOffsets, ReadQuery, RequiredAcks, TimestampQuery,
+    AppendResponse, OffsetsQuery, PartitionOffsets, ReadQuery, RequiredAcks, TimestampQuery,
 };
 use trimaran_api::rest::WriteOutcome;
 use trimaran_metadata::MetadataImage;
@@ -152,17 +152,42 @@ impl PartitionRouter {
         partition: TopicIdPartition,
         wanted: Option<TimestampQuery>,
     ) -> Result<PartitionOffsets, RoutingError> {
+        let query = OffsetsQuery {
+            timestamp: wanted,
+            log_start_only: false,
+        };
+        self.query_offsets(partition, query).await
+    }
+
+    /// Requests the log start offset from the leader. Unlike [`PartitionRouter::offsets`], this succeeds when
+    /// the leader cannot confirm its leadership: a stale log start offset hides no record.
+    pub async fn log_start(&self, partition: TopicIdPartition) -> Result<Offset, RoutingError> {
+        let query = OffsetsQuery {
+            timestamp: None,
+            log_start_only: true,
+        };
+        Ok(self.query_offsets(partition, query).await?.log_start)
+    }
+
+    async fn query_offsets(
+        &self,
+        partition: TopicIdPartition,
+        query: OffsetsQuery,
+    ) -> Result<PartitionOffsets, RoutingError> {
         let deadline = Instant::now() + READ_TIMEOUT;
         until_deadline(&self.image, self.me, partition, deadline, |place| async {
             match callee(place, partition) {
+                None if query.log_start_only => {
+                    self.local.own_offsets(partition).map_err(failed_question)
+                }
                 None => self
                     .local
-                    .offsets(partition, wanted)
+                    .offsets(partition, query.timestamp)
                     .await
                     .map_err(failed_question),
                 Some(callee) => {
                     let timeout = deadline.saturating_duration_since(Instant::now());
-                    let asked = self.remote.offsets(&callee, wanted, timeout);
+                    let asked = self.remote.offsets(&callee, query, timeout);
                     let asked = self
                         .unless_replaced(&callee, GiveUp::WhenItDoesNotLead, asked)
                         .await;

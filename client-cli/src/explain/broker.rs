@@ -3,7 +3,7 @@
 use trimaran_metadata::{BrokerRegistration, FenceReason};
 use trimaran_types::BrokerId;
 
-use super::{Explanation, Facts};
+use super::{Explanation, Facts, has_disk_trouble, reported_problems};
 use crate::output::{age, counted, grouped};
 
 /// Explains a broker; `None` when none is registered under this id.
@@ -27,9 +27,7 @@ pub(crate) fn broker(facts: &Facts, id: BrokerId) -> Option<Explanation> {
             );
             told.helps(facts.restart_of_broker(id));
         }
-        if let Some(disks) = facts.disks.get(&id) {
-            disks.explain(facts, id, &mut told);
-        }
+        add_own_reports(facts, id, &mut told);
         if in_sync < hosted {
             let lacking = counted(hosted - in_sync, "replica");
             told.because(format!(
@@ -77,6 +75,17 @@ pub(crate) fn broker(facts: &Facts, id: BrokerId) -> Option<Explanation> {
         ));
     }
     Some(told)
+}
+
+/// Adds what broker `id` reports about its disks and its other problems.
+fn add_own_reports(facts: &Facts, id: BrokerId, explanation: &mut Explanation) {
+    if let Some(disks) = facts.disks.get(&id).filter(|_| has_disk_trouble(facts, id)) {
+        disks.explain(facts, id, explanation);
+    }
+    for (_, problem) in reported_problems(facts).filter(|(broker, _)| *broker == id) {
+        explanation.because(format!("{}: {}", problem.summary, problem.cause));
+        explanation.helps(&problem.remedy);
+    }
 }
 
 /// Why a broker that lives does not follow the metadata log; `None` while it does, or nobody can tell.

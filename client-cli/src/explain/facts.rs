@@ -4,12 +4,15 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use futures_util::future::join_all;
 use trimaran_api::controller::{BrokerStatus, FeaturesStatus, QuorumStatus};
 use trimaran_api::paths;
+use trimaran_api::problems::BrokerProblems;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{BrokerId, Timestamp};
 
 use super::disks::{self, DiskReport};
+use super::problems;
 use crate::connection::Connection;
 use crate::failure::Result;
 use crate::metadata::Source;
@@ -18,6 +21,9 @@ use crate::{broker, dev, features};
 
 /// A node may take a second to say what it knows.
 const FEATURES_WAIT: Duration = Duration::from_secs(2);
+
+/// How long another broker may take to report the quorum.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What is known of a cluster at one moment.
 #[derive(Debug, Clone)]
@@ -30,14 +36,29 @@ pub(crate) struct Facts {
     pub(crate) features: Option<FeaturesStatus>,
     /// What the brokers in service say of their disks, as far as they could be asked.
     pub(crate) disks: BTreeMap<BrokerId, DiskReport>,
+    /// The problems that the brokers in service report.
+    pub(crate) problems: Vec<BrokerProblems>,
     pub(crate) now: Timestamp,
     /// Whether `trimaran dev` runs the nodes.
     pub(crate) is_dev: bool,
 }
 
 impl Facts {
-    /// Asks the cluster.
+    /// Collects the facts from the cluster. A broker may reach only controllers that have lost the quorum, so
+    /// the other brokers are tried before the quorum is reported as lost.
     pub(crate) async fn gather(connection: &Connection) -> Result<Self> {
+        let facts = Self::gather_through(connection).await?;
+        if facts.quorum.leader_id.is_none()
+            && let Some(other) = broker_with_quorum(&facts.image).await
+            && let Ok(newer) = Self::gather_through(&other).await
+        {
+            let is_dev = facts.is_dev;
+            return Ok(Self { is_dev, ..newer });
+        }
+        Ok(facts)
+    }
+
+    async fn gather_through(connection: &Connection) -> Result<Self> {
         let quorum: QuorumStatus = connection.get(paths::QUORUM, &[]).await?;
         let brokers = broker::all(connection).await?.brokers;
         let image = Source::Now.image(connection).await?;
@@ -47,7 +68,8 @@ impl Facts {
             Some(_) => asked.await.ok().and_then(Result::ok),
             None => None,
         };
-        let disks = disks::ask_brokers(&image).await;
+        let (disks, problems) =
+            tokio::join!(disks::ask_brokers(&image), problems::request(connection));
         let own = dev::running_brokers(Path::new(".")).unwrap_or_default();
         let is_dev = own.iter().any(|it| connection.addresses().contains(it));
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -58,6 +80,7 @@ impl Facts {
             quorum,
             features,
             disks,
+            problems: problems?,
             now: Timestamp(now.unwrap_or(0)),
             is_dev,
         })
@@ -95,4 +118,18 @@ impl Facts {
             format!("systemctl start trimaran-{kind}@{id}   (on the machine of {kind} {id})")
         }
     }
+}
+
+/// A connection to a broker that reaches an active controller, if there is one.
+async fn broker_with_quorum(image: &MetadataImage) -> Option<Connection> {
+    let probes = image.brokers.iter().map(|broker| async {
+        let connection = Connection::open(vec![broker.client_address.clone()]).ok()?;
+        let response = connection.try_once(|http, base| {
+            let url = format!("{base}{}", paths::QUORUM);
+            http.get(url).timeout(QUORUM_TIMEOUT)
+        });
+        let quorum: QuorumStatus = response.await.ok()?;
+        quorum.leader_id.map(|_| connection)
+    });
+    join_all(probes).await.into_iter().flatten().next()
 }

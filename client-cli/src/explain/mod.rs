@@ -7,6 +7,7 @@ mod facts;
 mod features;
 mod losses;
 mod partition;
+mod problems;
 mod quorum;
 mod reassignment;
 
@@ -18,6 +19,7 @@ pub(crate) use explanation::Explanation;
 pub(crate) use facts::Facts;
 pub(crate) use features::features;
 pub(crate) use partition::of as partition_at_hand;
+pub(crate) use problems::{has_disk_trouble, problem, reported_problems};
 pub(crate) use quorum::quorum;
 
 use crate::connection::Connection;

@@ -104,6 +104,7 @@ pub(crate) fn facts(
         image,
         brokers: Vec::new(),
         features: None,
+        problems: Vec::new(),
         disks: std::collections::BTreeMap::new(),
         quorum: serde_json::from_value(quorum).unwrap(),
         now: Timestamp(14_000),

@@ -1,6 +1,7 @@
 //! The verdict goes by what can still be done.
 
 use trimaran_api::controller::BrokerStatus;
+use trimaran_api::problems::{BrokerProblems, Problem, Severity, kinds};
 use trimaran_metadata::{ChangeReason, FenceReason};
 use trimaran_types::BrokerId;
 
@@ -179,4 +180,41 @@ async fn nobody_there_is_unknown() {
         .await;
     let code = failure.unwrap_err().exit_code();
     assert_eq!(code, std::process::ExitCode::from(UNKNOWN));
+}
+
+#[test]
+fn the_severity_of_a_reported_problem_decides_the_state() {
+    let verdict = |kind: &str, severity| {
+        let mut facts = facts(&[], (Some(1), &[1, 2, 3], ChangeReason::Created), HEARD);
+        let problem = Problem {
+            kind: kind.to_owned(),
+            severity,
+            summary: "the summary".to_owned(),
+            cause: "the cause".to_owned(),
+            remedy: "the remedy".to_owned(),
+            partitions: 1,
+        };
+        facts.problems = vec![BrokerProblems {
+            broker_id: BrokerId(2),
+            problems: vec![problem],
+        }];
+        Verdict::of(&facts)
+    };
+    for (kind, severity, state) in [
+        (
+            kinds::INTERNAL_TOPIC_REPLICAS,
+            Severity::Note,
+            State::Healthy,
+        ),
+        ("of-a-later-release", Severity::Degraded, State::Degraded),
+        (kinds::DAMAGED_LOG, Severity::Critical, State::Critical),
+    ] {
+        let verdict = verdict(kind, severity);
+        assert_eq!(verdict.state, state);
+        let explanation = "broker 2: the summary\n  why: the cause\n  try: the remedy";
+        assert!(verdict.text().ends_with(explanation), "{}", verdict.text());
+    }
+    let summary = verdict(kinds::WRITES_TIMING_OUT, Severity::Critical).summary;
+    assert!(summary.starts_with("0 of 1 partitions can be written"));
+    assert!(summary.contains("3 brokers in service, 1 with problems"));
 }

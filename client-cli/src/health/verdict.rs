@@ -1,6 +1,10 @@
 //! [`Verdict`]: whether a cluster is well, from what is known of it. Pure.
 
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
 use serde::Serialize;
+use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_types::BrokerId;
 
 use crate::explain::{self, Explanation, Facts};
@@ -32,6 +36,8 @@ pub(super) struct Partitions {
     under_min_isr: usize,
     /// With fewer replicas in sync than there are to be.
     under_replicated: usize,
+    /// With a leader and enough in-sync replicas, but writes time out.
+    timing_out: usize,
 }
 
 /// Whether a cluster is well, and why not.
@@ -52,74 +58,50 @@ impl Verdict {
     pub(super) fn of(facts: &Facts) -> Self {
         let strength = Strength::of(&facts.quorum);
         let has_leader = facts.quorum.leader_id.is_some();
+        let brokers = Brokers::of(facts);
+        let (mut partitions, unusable_partitions) = count(facts);
+        let mut reported: Vec<_> = explain::reported_problems(facts).collect();
+        reported.sort_by_key(|(_, problem)| Reverse(problem.severity));
+        let timing_out = reported.iter().map(|(_, problem)| problem);
+        let timing_out = timing_out.filter(|it| it.kind == kinds::WRITES_TIMING_OUT);
+        partitions.timing_out = timing_out.map(|it| it.partitions).sum();
+        let is_critical = reported
+            .iter()
+            .any(|(_, it)| it.severity == Severity::Critical);
+        let (noted, reported): (Vec<_>, Vec<_>) = reported
+            .into_iter()
+            .partition(|(_, problem)| problem.severity == Severity::Note);
+        let explain_reported =
+            |(id, problem): &(BrokerId, &Problem)| explain::problem(*id, problem);
+
         let mut problems = Vec::new();
         if !has_leader || strength.alive < strength.voters {
             problems.push(explain::quorum(facts));
         }
-        let (partitions, mut worst) = count(facts);
-        let mut lacking = 0;
-        let brokers = || facts.image.brokers.iter();
-        let in_service = brokers().filter(|it| it.is_active()).count();
-        for broker in brokers().filter(|it| !it.is_active()) {
-            // One that was emptied and stopped is missed by nobody.
-            let id = broker.broker_id;
-            if facts.image.partitions_hosted_on(id).next().is_some() {
-                lacking += 1;
-                problems.extend(explain::broker(facts, id));
-            }
-        }
-        // They live, and go by what they knew last.
-        let astray: Vec<BrokerId> = brokers()
-            .filter(|it| it.is_active())
-            .map(|it| it.broker_id)
-            .filter(|id| explain::trouble_of_broker(facts, *id).is_some())
-            .collect();
-        problems.extend(astray.iter().filter_map(|id| explain::broker(facts, *id)));
-        let with_disks = with_disk_trouble(facts, &astray);
-        problems.extend(
-            with_disks
-                .iter()
-                .filter_map(|id| explain::broker(facts, *id)),
-        );
-        problems.append(&mut worst);
-        let unusable = partitions.leaderless + partitions.under_min_isr;
-        // Where no broker follows, no change reaches anybody.
-        let state = if !has_leader || unusable > 0 || in_service == astray.len() {
+        let faulty = brokers.missing.iter().chain(&brokers.astray);
+        let faulty = faulty.chain(&brokers.with_disk_trouble);
+        problems.extend(faulty.filter_map(|id| explain::broker(facts, *id)));
+        problems.extend(reported.iter().map(explain_reported));
+        problems.extend(unusable_partitions);
+        let mut notes = explain::features(facts);
+        notes.extend(noted.iter().map(explain_reported));
+
+        // If no broker follows the controllers, no metadata change takes effect.
+        let is_frozen = !has_leader || brokers.in_service == brokers.astray.len();
+        let state = if is_frozen || is_critical || partitions.unusable() > 0 {
             State::Critical
         } else if problems.is_empty() && partitions.under_replicated == 0 {
             State::Healthy
         } else {
             State::Degraded
         };
-        let usable = grouped(partitions.all - unusable);
-        let mut summary = format!(
-            "{usable} of {} partitions can be written, {} under-replicated; {} in service",
-            grouped(partitions.all),
-            grouped(partitions.under_replicated),
-            counted(in_service, "broker")
-        );
-        for (count, what) in [
-            (lacking, "missing"),
-            (astray.len(), "not following the controllers"),
-            (with_disks.len(), "with a full or failed disk"),
-        ] {
-            if count > 0 {
-                summary.push_str(&format!(", {count} {what}"));
-            }
-        }
-        summary.push_str(&match (has_leader, strength.spare) {
-            (false, _) => "; NO QUORUM".to_owned(),
-            (true, spare) => format!(
-                "; {} of {} controllers, {spare} more may fail",
-                strength.alive, strength.voters
-            ),
-        });
+        let reporting: BTreeSet<BrokerId> = reported.iter().map(|(id, _)| *id).collect();
         Self {
             state,
-            summary,
+            summary: summary(facts, partitions, &brokers, reporting.len()),
             partitions,
             problems,
-            notes: explain::features(facts),
+            notes,
         }
     }
 
@@ -153,11 +135,75 @@ fn in_short(told: &Explanation) -> String {
     text
 }
 
-/// The brokers in service whose disks need somebody, without those that have worse troubles.
-fn with_disk_trouble(facts: &Facts, worse: &[BrokerId]) -> Vec<BrokerId> {
-    let troubled = facts.disks.iter().filter(|(_, disks)| !disks.is_well());
-    let troubled = troubled.map(|(id, _)| *id);
-    troubled.filter(|id| !worse.contains(id)).collect()
+impl Partitions {
+    /// The number of partitions that cannot be written.
+    const fn unusable(&self) -> usize {
+        self.leaderless + self.under_min_isr + self.timing_out
+    }
+}
+
+/// The brokers by their state. Each is in at most one of the lists.
+struct Brokers {
+    in_service: usize,
+    /// Out of service while they host replicas. An empty broker that was stopped is not missing.
+    missing: Vec<BrokerId>,
+    /// In service, but with stale metadata.
+    astray: Vec<BrokerId>,
+    /// In service, with a full or failed disk.
+    with_disk_trouble: Vec<BrokerId>,
+}
+
+impl Brokers {
+    fn of(facts: &Facts) -> Self {
+        let ids = facts.image.brokers.iter().map(|it| it.broker_id);
+        let (active, mut missing): (Vec<_>, Vec<_>) =
+            ids.partition(|id| facts.image.brokers.is_active(*id));
+        missing.retain(|id| facts.image.partitions_hosted_on(*id).next().is_some());
+        let in_service = active.len();
+        let (astray, mut with_disk_trouble): (Vec<_>, Vec<_>) = active
+            .into_iter()
+            .partition(|id| explain::trouble_of_broker(facts, *id).is_some());
+        with_disk_trouble.retain(|id| explain::has_disk_trouble(facts, *id));
+        Self {
+            in_service,
+            missing,
+            astray,
+            with_disk_trouble,
+        }
+    }
+}
+
+/// The first line of the verdict. `reporting` is the number of brokers that report problems.
+fn summary(facts: &Facts, partitions: Partitions, brokers: &Brokers, reporting: usize) -> String {
+    let mut summary = format!(
+        "{} of {} partitions can be written, {} under-replicated; {} in service",
+        grouped(partitions.all.saturating_sub(partitions.unusable())),
+        grouped(partitions.all),
+        grouped(partitions.under_replicated),
+        counted(brokers.in_service, "broker")
+    );
+    for (count, state) in [
+        (brokers.missing.len(), "missing"),
+        (brokers.astray.len(), "not following the controllers"),
+        (
+            brokers.with_disk_trouble.len(),
+            "with a full or failed disk",
+        ),
+        (reporting, "with problems"),
+    ] {
+        if count > 0 {
+            summary.push_str(&format!(", {count} {state}"));
+        }
+    }
+    let strength = Strength::of(&facts.quorum);
+    summary.push_str(&match facts.quorum.leader_id {
+        None => "; NO QUORUM".to_owned(),
+        Some(_) => format!(
+            "; {} of {} controllers, {} more may fail",
+            strength.alive, strength.voters, strength.spare
+        ),
+    });
+    summary
 }
 
 /// Counts the partitions, and explains the first that cannot be written.

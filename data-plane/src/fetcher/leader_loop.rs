@@ -15,6 +15,7 @@ use super::followed::FollowedPartitions;
 use super::positions::Positions;
 use super::throttle::Throttle;
 use crate::context::BrokerContext;
+use crate::failures::FailureKind;
 use crate::network::{FetchStream, NoAnswer};
 
 /// An empty answer that comes sooner than this is no long poll: the loop slows down by itself.
@@ -111,6 +112,8 @@ impl LeaderLoop {
         match self.exchange(&place.0, &question).await {
             Ok(response) => {
                 self.backoff.succeeded();
+                let failures = &self.context.failures;
+                failures.resolve(FailureKind::FetchFailing, self.leader);
                 let is_empty = response.partitions.is_empty();
                 self.positions.deliver(response, &self.throttle).await;
                 let is_early = question.wait_ms > 10 && begun.elapsed() < ANSWER_SOONEST;
@@ -122,6 +125,8 @@ impl LeaderLoop {
             Err(_) if is_kept => {}
             Err(error) => {
                 let pause = self.backoff.failed();
+                let failures = &self.context.failures;
+                failures.record(FailureKind::FetchFailing, self.leader, &error);
                 if self.backoff.is_first() {
                     tracing::warn!(
                         leader = %self.leader,

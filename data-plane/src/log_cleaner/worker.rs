@@ -10,6 +10,7 @@ use trimaran_commit_log::{
 
 use super::Shared;
 use super::topic::{CleanerOverrides, cleaner_overrides, compaction_settings};
+use crate::failures::FailureKind;
 use crate::partition::{Clock, PartitionHandle, TopicSettings};
 use crate::replicas::Suspected;
 
@@ -108,6 +109,7 @@ impl Shared {
         let start = Instant::now();
         let partition = due.handle.topic();
         let cleaned = catch_unwind(AssertUnwindSafe(|| self.pass(cleaner, due, plan)));
+        let (failures, id) = (&self.replicas.context().failures, due.handle.id());
         let reason = match cleaned {
             Ok(Ok(report)) => {
                 self.stats.cleaned(&report);
@@ -123,10 +125,12 @@ impl Shared {
                     );
                 }
                 self.queue.lock().cleaned(&due.handle);
+                failures.resolve(FailureKind::CompactionFailing, id);
                 return;
             }
             Ok(Err(error)) if !error.is_lasting() => {
                 if !matches!(error, CleanError::Stopped | CleanError::Changed) {
+                    failures.record(FailureKind::CompactionFailing, id, &error);
                     self.stats.failed();
                     tracing::warn!(
                         %partition,
@@ -149,6 +153,7 @@ impl Shared {
              restart"
         );
         self.queue.lock().leave(&due.handle);
+        failures.record(FailureKind::CompactionAbandoned, id, &reason);
     }
 
     fn backoff(&self) -> Duration {
@@ -185,6 +190,10 @@ impl Shared {
             ?suspected,
             "compaction has found a damaged log: check the disk"
         );
+        if suspected == Suspected::LastInSync {
+            let failures = &self.replicas.context().failures;
+            failures.record(FailureKind::CompactionAbandoned, handle.id(), error);
+        }
         self.leave_suspected(handle, suspected);
     }
 

@@ -54,6 +54,8 @@ pub(crate) enum Event {
     ProducerEnds(oneshot::Sender<Vec<ProducerEnd>>),
     /// Somebody looks at the producers.
     AllProducers(oneshot::Sender<Vec<SnapshotProducer>>),
+    /// The leadership check needs the followers in the maximal ISR.
+    MaximalIsr(oneshot::Sender<Vec<trimaran_types::BrokerId>>),
     /// The cleaner has a segment to be swapped in.
     ReplaceSegments(
         Box<(

@@ -13,6 +13,7 @@ use super::Clock;
 use super::event::{Fetched, FollowerNext};
 use super::owner::Owner;
 use super::role::Role;
+use crate::failures::FailureKind;
 
 impl Owner {
     /// Takes in an answer, and tells the fetcher how to go on once the records are synced.
@@ -155,7 +156,14 @@ impl Owner {
     /// Says why the replica cannot follow: once, until it has moved.
     fn warn_about_stall(&mut self, cause: &str) {
         let (leader_epoch, log_end) = (self.role.leader_epoch(), self.log.log_end());
-        if self.reported_stall.is_news(leader_epoch, log_end, cause) {
+        let (failures, kind) = (&self.broker.failures, FailureKind::FollowerStalled);
+        let is_new = self.reported_stall.is_news(leader_epoch, log_end, cause);
+        if is_new {
+            // The replica has made progress since the previous stall, or the cause has changed.
+            failures.resolve(kind, self.id);
+        }
+        failures.record(kind, self.id, &cause);
+        if is_new {
             tracing::warn!(
                 partition = %self.name, ?leader_epoch, %log_end, cause,
                 "cannot append what the leader sends; fetching it again"

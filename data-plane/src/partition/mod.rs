@@ -30,6 +30,7 @@ mod held;
 mod keys;
 mod log_reads;
 mod mailbox;
+mod maximal_isr;
 mod owner;
 mod parked_fetches;
 mod parts;

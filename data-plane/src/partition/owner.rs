@@ -194,6 +194,7 @@ impl Owner {
                 Event::AllProducers(reply) => {
                     let _ = reply.send(self.log.all_producers());
                 }
+                Event::MaximalIsr(reply) => self.report_maximal_isr(reply),
                 Event::ReplaceSegments(asked) => self.replace_segments(&asked.0, asked.1),
                 Event::SpaceFound => {
                     self.found_space();

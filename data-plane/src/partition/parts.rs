@@ -9,6 +9,7 @@ use super::{Alarms, Clock, DiskReads, FullDiskGate, LogStartWriter, RetentionCal
 use crate::byte_budget::ByteBudget;
 use crate::codec_work::CodecWork;
 use crate::config::ReplicationConfig;
+use crate::failures::Failures;
 use crate::isr_changes::IsrChanges;
 
 /// What all replicas of a broker share. Cheap to clone.
@@ -34,6 +35,8 @@ pub struct BrokerParts {
     pub alarms: Arc<Alarms>,
     /// Which partitions are written to.
     pub written: Arc<Written>,
+    /// Where replicas record failures that persist.
+    pub failures: Arc<Failures>,
 }
 
 impl BrokerParts {
@@ -51,6 +54,7 @@ impl BrokerParts {
             clock: Clock::start(),
             alarms: Arc::default(),
             written: Arc::default(),
+            failures: Arc::default(),
         }
     }
 }

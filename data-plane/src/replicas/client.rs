@@ -58,7 +58,9 @@ impl Replicas {
         let _counted = self.count_in(handle.topic())?;
         let turn = Turn::default();
         let appended = handle.append_in_turn(turn, author, batches, acks, timeout);
-        appended.await
+        let result = appended.await;
+        self.observe_append(partition, acks, timeout, &result);
+        result
     }
 
     /// Appends a client's batches, and ends the `turn` when nothing that comes later can overtake them.
@@ -76,7 +78,9 @@ impl Replicas {
         let handle = self.hosted(partition)?;
         let _counted = self.count_in(handle.topic())?;
         let appended = handle.append_in_turn(turn, Author::Client, batches, acks, timeout);
-        appended.await
+        let result = appended.await;
+        self.observe_append(partition, acks, timeout, &result);
+        result
     }
 
     /// What the log of a partition that this broker leads knows of its producers.
@@ -94,8 +98,8 @@ impl Replicas {
     ///
     /// # Errors
     /// As there, and `NOT_LEADER_OR_FOLLOWER` when this broker has no replica. That an offset lies
-    /// beyond the log's end is said only once the controllers confirm that this broker leads;
-    /// `OFFSET_NOT_AVAILABLE` while they cannot.
+    /// beyond the log's end is reported only after the controllers or the followers confirm that this
+    /// broker leads; `OFFSET_NOT_AVAILABLE` while neither can.
     pub async fn read(
         &self,
         partition: TopicIdPartition,
@@ -108,7 +112,7 @@ impl Replicas {
                 if query.offset > status.log_start =>
             {
                 let epoch = status.leader_epoch;
-                self.leader_proof.by_controllers(&handle, epoch).await?;
+                self.leader_proof.confirm(&handle, epoch).await?;
                 Err(refusal)
             }
             Err(refusal) if refusal.kafka_error() == KafkaError::KafkaStorageError => {
@@ -131,11 +135,11 @@ impl Replicas {
     /// The bounds of a partition that this broker leads; see [`PartitionHandle::offsets`].
     ///
     /// The end never lies behind what another reader was shown before the question: without a lease
-    /// the controllers are asked who leads.
+    /// the controllers or the followers must confirm that this broker still leads.
     ///
     /// # Errors
     /// As there, and `NOT_LEADER_OR_FOLLOWER` when this broker has no replica or does not lead any
-    /// more; `OFFSET_NOT_AVAILABLE` while no controller can say.
+    /// more; `OFFSET_NOT_AVAILABLE` while neither can confirm it.
     pub async fn offsets(
         &self,
         partition: TopicIdPartition,
@@ -156,7 +160,7 @@ impl Replicas {
             return Ok(offsets);
         }
         let epoch = Some(offsets.leader_epoch);
-        self.leader_proof.by_controllers(handle, epoch).await?;
+        self.leader_proof.confirm(handle, epoch).await?;
         Ok(offsets)
     }
 

@@ -12,6 +12,7 @@ use trimaran_types::heartbeat::DamageCause;
 
 use super::damage::{Damage, Found};
 use super::{DataDir, Replicas};
+use crate::failures::{FailureKind, Subject};
 use crate::partition::{Closing, Event, PartitionHandle, PartitionRole};
 
 /// How soon an owner is found that gave up by itself.
@@ -58,6 +59,9 @@ impl Replicas {
         if let Err(cause) = handle.close(Closing::Discard).await {
             tracing::warn!(partition = %handle.topic(), cause, "a damaged replica did not close its log");
         }
+        // The replica that replaces this one starts without its failures.
+        let replica = Subject::Replica(partition);
+        self.context.failures.retain(|_, it| it != replica);
         // It was assigned from images no newer than this one.
         let image = self.context.current_image();
         let state = image.partition(partition);
@@ -81,7 +85,12 @@ impl Replicas {
             .partition(handle.id())
             .is_some_and(|state| state.isr.iter().any(|member| *member != own));
         match others {
-            false => Suspected::LastInSync,
+            false => {
+                let cause = "a read found damaged bytes, and no other replica can replace them";
+                let failures = &self.context.failures;
+                failures.record(FailureKind::LastReplicaDamaged, handle.id(), &cause);
+                Suspected::LastInSync
+            }
             true if self.table.suspect(handle) => Suspected::TakenOut,
             true => Suspected::Gone,
         }

@@ -1,35 +1,49 @@
-//! [`LeaderProof`]: whether this broker still leads, known or asked before an answer that only the true leader may
-//! give.
+//! [`LeaderProof`]: confirms that this broker still leads, before it reports where a log ends.
 //!
-//! A broker that was paused leads on in its own eyes until it hears otherwise. A reader that has
-//! seen more than such a log holds must not be told that its offset does not exist, nor that the log
-//! ends earlier: it would start over. Where the lease does not rule that out, the controllers are
-//! asked first (promise P-VISIBLE).
+//! A broker that was paused or cut off believes that it leads until its metadata says otherwise. A consumer
+//! that has read further from a later leader must not get an earlier log end or `OFFSET_OUT_OF_RANGE`, or it
+//! would start over (promise P-VISIBLE). There are three proofs:
+//! - the lease from the last heartbeat, which costs nothing (ADR 0015);
+//! - a linearizable read from the controllers;
+//! - without a controller quorum, a response from every replica that could have been elected (ADR 0033).
 
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use tokio::time::Instant;
 use trimaran_types::{BrokerId, LeaderEpoch, TopicIdPartition};
 
 use super::single_flight::SingleFlight;
 use crate::context::BrokerContext;
-use crate::network::Leadership;
+use crate::network::{FollowerView, Leadership};
 use crate::partition::{PartitionError, PartitionHandle};
 
-/// How long the controllers may take to say who leads.
+/// How long the controllers may take to confirm a leadership.
 const CONFIRM_TIMEOUT: Duration = Duration::from_millis(300);
+/// How long a follower may take to confirm a leadership.
+const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Who can prove that this broker leads.
+/// Proves that this broker leads.
 #[derive(Debug)]
 pub(super) struct LeaderProof {
     context: BrokerContext,
     questions: SingleFlight<Option<Leadership>>,
+    /// One request to each follower broker serves all partitions that wait for it.
+    follower_requests: SingleFlight<Option<FollowerView>, BrokerId>,
+    /// The controllers failed to respond and no lease has held since, so the followers are tried first.
+    quorum_is_unavailable: AtomicBool,
 }
 
 impl LeaderProof {
     pub(super) fn new(context: BrokerContext) -> Self {
-        let questions = SingleFlight::default();
-        Self { context, questions }
+        Self {
+            context,
+            questions: SingleFlight::default(),
+            follower_requests: SingleFlight::default(),
+            quorum_is_unavailable: AtomicBool::new(false),
+        }
     }
 
     /// Whether no later leader can have shown more than this broker, which leads in `epoch` in its own
@@ -46,14 +60,80 @@ impl LeaderProof {
             let may_go = goes || state.adding_replicas.contains(&own);
             state.leader == Some(own) && state.leader_epoch == epoch && !may_go
         });
-        leads && lease.holds(Instant::now(), image.position.next_offset)
+        let holds = lease.holds(Instant::now(), image.position.next_offset);
+        if holds {
+            self.quorum_is_unavailable.store(false, Ordering::Relaxed);
+        }
+        leads && holds
+    }
+
+    /// Confirms through the controllers or the followers that this broker leads in `epoch`.
+    ///
+    /// # Errors
+    /// `Deposed` if it does not lead; `Unconfirmed`, which is retriable, if neither can confirm it.
+    pub(super) async fn confirm(
+        &self,
+        handle: &PartitionHandle,
+        epoch: Option<LeaderEpoch>,
+    ) -> Result<(), PartitionError> {
+        if self.quorum_is_unavailable.load(Ordering::Relaxed) {
+            return match self.by_followers(handle, epoch).await {
+                Err(PartitionError::Unconfirmed) => self.by_controllers(handle, epoch).await,
+                result => result,
+            };
+        }
+        match self.by_controllers(handle, epoch).await {
+            Err(PartitionError::Unconfirmed) => self.by_followers(handle, epoch).await,
+            result => result,
+        }
+    }
+
+    /// Confirms that no replica that could have been elected in this broker's place knows of a later epoch.
+    /// A replica leads only after its metadata says so, so no later leader had begun when this was called.
+    async fn by_followers(
+        &self,
+        handle: &PartitionHandle,
+        epoch: Option<LeaderEpoch>,
+    ) -> Result<(), PartitionError> {
+        let (own, partition) = (self.context.broker_id, handle.id());
+        let deposed = || PartitionError::Deposed { partition };
+        let in_isr =
+            tokio::time::timeout(FOLLOWER_TIMEOUT, handle.followers_in_maximal_isr()).await;
+        let in_isr = in_isr.map_err(|_| PartitionError::Unconfirmed)?;
+        let mut electable = BTreeSet::from_iter(in_isr.ok_or_else(deposed)?);
+        let image = self.context.current_image();
+        let state = image.partition(partition).ok_or_else(deposed)?;
+        electable.extend(state.isr.iter().chain(&state.eligible_leader_replicas));
+        electable.remove(&own);
+        let views = join_all(electable.into_iter().map(|it| self.follower_view(it))).await;
+        // The followers compared their metadata with an image that may be newer than the one above.
+        let image = self.context.current_image();
+        let state = image.partition(partition).ok_or_else(deposed)?;
+        if state.leader != Some(own) || Some(state.leader_epoch) != epoch {
+            return Err(deposed());
+        }
+        judge_followers(&views, partition, state.leader_epoch)
+    }
+
+    async fn follower_view(&self, follower: BrokerId) -> Option<FollowerView> {
+        let request = async {
+            let image = self.context.current_image();
+            let address = &image.brokers.get(follower)?.inter_node_address;
+            let (network, end) = (&self.context.network, image.position.next_offset);
+            let response = network.follower_view(follower, address, end, FOLLOWER_TIMEOUT);
+            response.await
+        };
+        let shared = self
+            .follower_requests
+            .ask(follower, FOLLOWER_TIMEOUT, request);
+        shared.await.flatten()
     }
 
     /// Asks the controllers whether this broker leads under `epoch`.
     ///
     /// # Errors
     /// It does not: the reader is sent to the true leader. Nobody can say: it may ask again.
-    pub(super) async fn by_controllers(
+    async fn by_controllers(
         &self,
         handle: &PartitionHandle,
         epoch: Option<LeaderEpoch>,
@@ -61,8 +141,29 @@ impl LeaderProof {
         let (network, partition) = (&self.context.network, handle.id());
         let question = network.leadership(handle.topic(), CONFIRM_TIMEOUT);
         let answer = self.questions.ask(partition, CONFIRM_TIMEOUT, question);
-        let own = (self.context.broker_id, epoch);
-        judge(answer.await.flatten(), partition, own)
+        let answer = answer.await.flatten();
+        self.quorum_is_unavailable
+            .store(answer.is_none(), Ordering::Relaxed);
+        judge(answer, partition, (self.context.broker_id, epoch))
+    }
+}
+
+/// One follower can refute the leadership, but only all of them together confirm it.
+fn judge_followers(
+    views: &[Option<FollowerView>],
+    partition: TopicIdPartition,
+    epoch: LeaderEpoch,
+) -> Result<(), PartitionError> {
+    let refutes = |view: &FollowerView| match view {
+        FollowerView::NotNewer => false,
+        FollowerView::Newer(led) => led.get(&partition) != Some(&epoch),
+    };
+    if views.iter().flatten().any(refutes) {
+        Err(PartitionError::Deposed { partition })
+    } else if views.contains(&None) {
+        Err(PartitionError::Unconfirmed)
+    } else {
+        Ok(())
     }
 }
 
@@ -90,6 +191,30 @@ mod tests {
 
     const OWN: BrokerId = BrokerId(1);
     const EPOCH: LeaderEpoch = LeaderEpoch(4);
+
+    #[test]
+    fn every_electable_follower_must_confirm_and_any_can_refute() {
+        let partition = TopicIdPartition {
+            topic_id: "AAAAAAAAAAAAAAAAAAAAAQ".parse().unwrap(),
+            partition: PartitionIndex(0),
+        };
+        let newer = |epoch: Option<LeaderEpoch>| {
+            let led = epoch.map(|epoch| (partition, epoch)).into_iter().collect();
+            Some(FollowerView::Newer(std::sync::Arc::new(led)))
+        };
+        let deposed = Err(PartitionError::Deposed { partition });
+        let same = Some(FollowerView::NotNewer);
+        for (views, expected) in [
+            (vec![], Ok(())),
+            (vec![same.clone(), newer(Some(EPOCH))], Ok(())),
+            (vec![same.clone(), None], Err(PartitionError::Unconfirmed)),
+            (vec![same, newer(Some(EPOCH.next()))], deposed.clone()),
+            (vec![None, newer(None)], deposed),
+        ] {
+            let result = judge_followers(&views, partition, EPOCH);
+            assert_eq!(result, expected, "{views:?}");
+        }
+    }
 
     #[test]
     fn only_the_leader_of_this_epoch_may_say_where_the_log_ends() {

@@ -16,6 +16,7 @@ mod damage;
 mod damaged;
 mod data_dirs;
 mod delete;
+mod failure_watch;
 mod fetch;
 mod follower_session;
 mod found_logs;
@@ -77,7 +78,10 @@ impl Replicas {
         Arc::new(Self {
             dirs,
             table: Arc::default(),
-            parts: Arc::new(BrokerParts::new(context.broker_id, &context.replication)),
+            parts: Arc::new(BrokerParts {
+                failures: Arc::clone(&context.failures),
+                ..BrokerParts::new(context.broker_id, &context.replication)
+            }),
             appends: TaskTracker::new(),
             leader_proof: leader_proof::LeaderProof::new(context.clone()),
             searches: by_time::Searches::default(),

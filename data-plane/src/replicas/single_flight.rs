@@ -1,11 +1,12 @@
-//! [`SingleFlight`]: one question at a time about each partition, shared by all who ask meanwhile.
+//! [`SingleFlight`]: one question at a time about each partition or broker, shared by all who ask meanwhile.
 //!
 //! An answer tells how things stood after its question was begun. So it counts for those who asked
 //! before that, and for nobody who came later: they share the next question.
 //!
-//! Bounds: one question for each partition, [`QUESTIONS_MAX`] together.
+//! Bounds: one question for each key, [`QUESTIONS_MAX`] together.
 
 use std::collections::HashMap;
+use std::hash::Hash;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -18,8 +19,8 @@ const QUESTIONS_MAX: usize = 64;
 
 /// The questions that are open. `T` is what an answer says.
 #[derive(Debug)]
-pub(super) struct SingleFlight<T> {
-    topics: Mutex<HashMap<TopicIdPartition, Arc<Topic<T>>>>,
+pub(super) struct SingleFlight<T, K = TopicIdPartition> {
+    topics: Mutex<HashMap<K, Arc<Topic<T>>>>,
     places: Semaphore,
 }
 
@@ -32,7 +33,7 @@ struct Topic<T> {
     last: tokio::sync::Mutex<Option<(u64, T)>>,
 }
 
-impl<T> Default for SingleFlight<T> {
+impl<T, K> Default for SingleFlight<T, K> {
     fn default() -> Self {
         Self {
             topics: Mutex::default(),
@@ -41,16 +42,16 @@ impl<T> Default for SingleFlight<T> {
     }
 }
 
-impl<T: Clone> SingleFlight<T> {
+impl<T: Clone, K: Copy + Eq + Hash> SingleFlight<T, K> {
     /// The answer to a question that was begun after this call: one's own or another's. `None` while
     /// too many others are open: there was no place for it before `timeout` was over.
     pub(super) async fn ask(
         &self,
-        partition: TopicIdPartition,
+        key: K,
         timeout: std::time::Duration,
         question: impl Future<Output = T>,
     ) -> Option<T> {
-        let asking = self.begin(partition);
+        let asking = self.begin(key);
         let seen = asking.topic.begun.load(Ordering::SeqCst);
         let mut last = asking.topic.last.lock().await;
         if let Some((number, answer)) = &*last
@@ -66,9 +67,9 @@ impl<T: Clone> SingleFlight<T> {
         Some(answer)
     }
 
-    fn begin(&self, partition: TopicIdPartition) -> Asking<'_, T> {
+    fn begin(&self, key: K) -> Asking<'_, T, K> {
         let mut topics = self.topics.lock();
-        let topic = topics.entry(partition).or_insert_with(|| {
+        let topic = topics.entry(key).or_insert_with(|| {
             Arc::new(Topic {
                 begun: AtomicU64::new(0),
                 last: tokio::sync::Mutex::new(None),
@@ -76,26 +77,26 @@ impl<T: Clone> SingleFlight<T> {
         });
         Asking {
             questions: self,
-            partition,
+            key,
             topic: Arc::clone(topic),
         }
     }
 }
 
 /// Somebody who asks about a partition; the last one to go clears up.
-struct Asking<'a, T> {
-    questions: &'a SingleFlight<T>,
-    partition: TopicIdPartition,
+struct Asking<'a, T, K: Eq + Hash> {
+    questions: &'a SingleFlight<T, K>,
+    key: K,
     topic: Arc<Topic<T>>,
 }
 
-impl<T> Drop for Asking<'_, T> {
+impl<T, K: Eq + Hash> Drop for Asking<'_, T, K> {
     fn drop(&mut self) {
         let topics = &self.questions.topics;
         let mut topics = topics.lock();
         // The map's and this one.
         if Arc::strong_count(&self.topic) <= 2 {
-            topics.remove(&self.partition);
+            topics.remove(&self.key);
         }
     }
 }

@@ -20,6 +20,12 @@ pub(super) enum IsrState {
 }
 
 impl Leader {
+    /// The followers that the controllers may have in the ISR, and may therefore elect.
+    pub fn followers_in_maximal_isr(&self) -> Vec<BrokerId> {
+        let followers = self.followers.iter().map(|(id, _)| *id);
+        followers.filter(|id| self.is_in_maximal_isr(*id)).collect()
+    }
+
     /// Whether the replica may be in the ISR, as far as the leader can know.
     pub(super) fn is_in_maximal_isr(&self, id: BrokerId) -> bool {
         if self.committed.isr.contains(&id) {

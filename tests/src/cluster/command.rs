@@ -1,15 +1,19 @@
 //! The `trimaran` command at a cluster, as an operator has it.
 
-use std::process::Stdio;
+use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use tokio::process::Command;
 
-use super::{Cluster, find_binary};
+use super::{Cluster, NodeName, find_binary};
 
 /// How long a command may take: some wait until partitions have moved.
 const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// How long `trimaran health` may take to reach a state, and the pause before each run.
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(45);
+const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Cluster {
     /// Runs `trimaran` with these arguments and returns what it says.
@@ -17,17 +21,45 @@ impl Cluster {
     /// # Errors
     /// It fails; the error has its words.
     pub async fn trimaran(&self, arguments: &[&str]) -> Result<String> {
-        let line = format!("trimaran {}", arguments.join(" "));
-        let mut command = Command::new(find_binary("trimaran")?);
-        command
-            .args(arguments)
-            .env("TRIMARAN_SERVER", self.broker_addresses().join(","))
-            .stdin(Stdio::null())
-            .kill_on_drop(true);
-        let ended = tokio::time::timeout(TIMEOUT, command.output()).await;
-        let output = ended.with_context(|| format!("`{line}` does not end"))??;
-        let told = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "`{line}` failed: {told}");
+        let output = run(&self.broker_addresses().join(","), arguments).await?;
+        let (line, stderr) = (arguments.join(" "), String::from_utf8_lossy(&output.stderr));
+        ensure!(
+            output.status.success(),
+            "`trimaran {line}` failed: {stderr}"
+        );
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
+
+    /// Runs `trimaran health` through one broker until its output begins with `state` and contains all of
+    /// `parts`, and returns that output.
+    pub async fn wait_for_health(
+        &self,
+        broker: u32,
+        state: &str,
+        parts: &[&str],
+    ) -> Result<String> {
+        let server = self.node(NodeName::Broker(broker))?.address();
+        let what = format!("health to report {state} {parts:?}");
+        crate::until(&what, HEALTH_TIMEOUT, async || {
+            tokio::time::sleep(HEALTH_INTERVAL).await;
+            let output = run(server, &["health"]).await?;
+            let text =
+                String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+            let matches = text.starts_with(state) && parts.iter().all(|part| text.contains(part));
+            ensure!(matches, "{text}");
+            Ok(Some(text))
+        })
+        .await
+    }
+}
+
+async fn run(servers: &str, arguments: &[&str]) -> Result<Output> {
+    let mut command = Command::new(find_binary("trimaran")?);
+    command
+        .args(arguments)
+        .env("TRIMARAN_SERVER", servers)
+        .stdin(Stdio::null())
+        .kill_on_drop(true);
+    let ended = tokio::time::timeout(TIMEOUT, command.output()).await;
+    Ok(ended.with_context(|| format!("`trimaran {}` does not end", arguments.join(" ")))??)
 }

@@ -8,6 +8,7 @@ mod delete_records;
 mod fetch;
 mod file_settings;
 mod identity;
+mod leaderships;
 mod moving;
 mod offsets;
 mod partition_path;
@@ -39,6 +40,7 @@ pub fn inter_node_router(app: Arc<App>) -> Router {
             paths::REPLICA_ENDS,
             post(replica_ends::ends).layer(DefaultBodyLimit::max(REQUEST_BODY_BYTES_MAX)),
         )
+        .route(paths::REPLICA_LEADERSHIPS, get(leaderships::leaderships))
         .route(paths::PARTITION_APPEND, post(append::append))
         .route(paths::APPEND_STREAM, get(append_stream::open))
         .route(paths::PARTITION_READ, get(read::read))

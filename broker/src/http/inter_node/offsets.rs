@@ -22,7 +22,11 @@ pub(super) async fn offsets(
 ) -> Answer {
     let Query(query) = query.map_err(|error| bad_query(&error))?;
     let local = service.router().local();
-    let offsets = local.offsets(partition(&path)?, query.timestamp).await;
+    let offsets = if query.log_start_only {
+        local.own_offsets(partition(&path)?)
+    } else {
+        local.offsets(partition(&path)?, query.timestamp).await
+    };
     let offsets = offsets.map_err(RoutingError::Here)?;
     let kind = [(CONTENT_TYPE, headers::MSGPACK)];
     Ok((kind, msgpack_bytes(&offsets)?).into_response())

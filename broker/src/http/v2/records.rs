@@ -325,17 +325,13 @@ impl From {
     ) -> Result<Offset, ApiError> {
         let time = match self {
             Self::At(offset) => return Ok(*offset),
-            Self::Earliest | Self::Latest => None,
+            Self::Earliest => return Ok(service.router().log_start(partition).await?),
+            Self::Latest => None,
             Self::Time(time) => Some(*time),
         };
         let told = service.router().offsets(partition, time).await?;
-        Ok(match self {
-            Self::Earliest => told.log_start,
-            _ => {
-                let end = told.end_for(isolation);
-                told.found.map_or(end, |found| found.offset.min(end))
-            }
-        })
+        let end = told.end_for(isolation);
+        Ok(told.found.map_or(end, |found| found.offset.min(end)))
     }
 }
 

@@ -9,10 +9,10 @@ use futures_util::future::{BoxFuture, FutureExt as _};
 use parking_lot::Mutex;
 use trimaran_replication::leader::{IsrAnswer, IsrProposal};
 use trimaran_types::replica::{FetchQuestion, ReplicaFetchResponse};
-use trimaran_types::{BrokerEpoch, BrokerId, TopicIdPartition, TopicPartition};
+use trimaran_types::{BrokerEpoch, BrokerId, MetadataOffset, TopicIdPartition, TopicPartition};
 
 use super::quorum::Quorum;
-use crate::network::{FetchStream, Leadership, Network, NoAnswer};
+use crate::network::{FetchStream, FollowerView, Leadership, Network, NoAnswer};
 use crate::replicas::{FollowerSession, Replicas};
 
 /// What happens before a fetch is answered.
@@ -94,6 +94,17 @@ impl Network for Links {
         _partition: &'a TopicPartition,
         _timeout: Duration,
     ) -> BoxFuture<'a, Option<Leadership>> {
+        std::future::ready(None).boxed()
+    }
+
+    /// The followers do not respond either, so only a lease confirms a leadership.
+    fn follower_view<'a>(
+        &'a self,
+        _follower: BrokerId,
+        _address: &'a str,
+        _metadata_end: MetadataOffset,
+        _timeout: Duration,
+    ) -> BoxFuture<'a, Option<FollowerView>> {
         std::future::ready(None).boxed()
     }
 }

@@ -216,6 +216,7 @@ impl Pair {
                 broker_id: id,
                 log: LogConfig::default(),
             }),
+            failures: Arc::default(),
         }
     }
 

@@ -3,6 +3,7 @@
 use axum::http::Method;
 use serde_json::Value;
 use trimaran_api::paths;
+use trimaran_api::problems::{ClusterProblemsResponse, ProblemsResponse};
 
 use super::{Family, JSON, Operation};
 
@@ -24,6 +25,17 @@ pub(super) fn operations() -> Vec<Operation> {
             "Whether requests should come here, or why not",
         )
         .answers::<Value>(200)
+        .answers::<Value>(503),
+        get(
+            paths::PROBLEMS,
+            "The current problems of this broker, with causes and remedies",
+        )
+        .answers::<ProblemsResponse>(200),
+        get(
+            paths::BROKER_PROBLEMS,
+            "The current problems of all brokers in service",
+        )
+        .answers::<ClusterProblemsResponse>(200)
         .answers::<Value>(503),
         get(paths::METRICS, "Metrics, for Prometheus")
             .answers_as::<String>(200, &["text/plain", "application/openmetrics-text"]),

@@ -55,11 +55,13 @@ pub(super) async fn at(
     partitions: Vec<TopicIdPartition>,
 ) -> Vec<(TopicIdPartition, Result<Offset, ApiError>)> {
     let asked = partitions.into_iter().map(|id| async move {
-        let told = service.router().offsets(id, None).await;
-        let offset = told.map(|told| match end {
-            OffsetReset::Earliest => told.log_start,
-            OffsetReset::Latest => told.end_for(isolation),
-        });
+        let offset = match end {
+            OffsetReset::Earliest => service.router().log_start(id).await,
+            OffsetReset::Latest => {
+                let offsets = service.router().offsets(id, None).await;
+                offsets.map(|offsets| offsets.end_for(isolation))
+            }
+        };
         (id, offset.map_err(ApiError::from))
     });
     stream::iter(asked)

@@ -1,0 +1,88 @@
+//! The problems that brokers report about themselves.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use trimaran_types::BrokerId;
+
+/// The values of [`Problem::kind`]. Later releases may add more.
+pub mod kinds {
+    /// The process has used up, or nearly used up, its file descriptors.
+    pub const FILE_DESCRIPTORS: &str = "file-descriptors";
+    /// Writes to partitions that the broker leads do not complete.
+    pub const WRITES_TIMING_OUT: &str = "writes-timing-out";
+    /// The log cleaner keeps failing on a log, or has given up on it.
+    pub const COMPACTION: &str = "compaction";
+    /// A damaged log stays in service because no other replica is in sync.
+    pub const DAMAGED_LOG: &str = "damaged-log";
+    /// Replicas are damaged or cannot be opened.
+    pub const REPLICAS_OFFLINE: &str = "replicas-offline";
+    /// The broker cannot replicate from a leader.
+    pub const REPLICATION: &str = "replication";
+    /// A log directory is full or has failed.
+    pub const LOG_DIRECTORY: &str = "log-directory";
+    /// The broker does not follow the metadata log.
+    pub const METADATA_FEED: &str = "metadata-feed";
+    /// A group or transaction coordinator does not finish loading.
+    pub const COORDINATOR_LOADING: &str = "coordinator-loading";
+    /// An internal topic has fewer replicas than its replication factor.
+    pub const INTERNAL_TOPIC_REPLICAS: &str = "internal-topic-replicas";
+    /// The broker keeps logging the same warning or error.
+    pub const RECURRING_LOG_LINE: &str = "recurring-log-line";
+    /// The broker is in service but did not respond to the request for its problems.
+    pub const UNREACHABLE: &str = "unreachable";
+}
+
+/// How much a problem affects clients.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum Severity {
+    /// Worth knowing; the cluster still counts as healthy.
+    Note,
+    /// Requests succeed, but an operator needs to act.
+    Degraded,
+    /// Requests fail.
+    Critical,
+}
+
+/// A current problem of one broker.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Problem {
+    /// A stable name for programs, such as `file-descriptors`.
+    pub kind: String,
+    /// How much it affects clients.
+    pub severity: Severity,
+    /// What is wrong.
+    pub summary: String,
+    /// Why it is wrong.
+    pub cause: String,
+    /// What an operator can do.
+    pub remedy: String,
+    /// The number of affected partitions; 0 if the problem is not about particular partitions.
+    #[serde(default)]
+    pub partitions: usize,
+}
+
+/// Response to `GET /v1/problems`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ProblemsResponse {
+    /// The problems of the responding broker, the most severe first.
+    pub problems: Vec<Problem>,
+}
+
+/// The problems of one broker in a [`ClusterProblemsResponse`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BrokerProblems {
+    /// The broker.
+    pub broker_id: BrokerId,
+    /// Its problems, the most severe first.
+    pub problems: Vec<Problem>,
+}
+
+/// Response to `GET /v1/brokers/problems`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ClusterProblemsResponse {
+    /// Every broker in service, by id.
+    pub brokers: Vec<BrokerProblems>,
+}

@@ -1,0 +1,24 @@
+//! A leader asks whether this broker's metadata shows that the leader was replaced.
+
+use axum::Json;
+use axum::extract::Query;
+use axum::extract::rejection::QueryRejection;
+use trimaran_api::replica::{LeadershipsQuery, LeadershipsResponse};
+
+use super::partition_path::bad_query;
+use crate::http::Refusal;
+use crate::http::app::ForBrokers;
+
+/// Lists the partitions that the caller leads, if this broker has newer metadata than the caller.
+pub(super) async fn leaderships(
+    ForBrokers(service): ForBrokers,
+    query: Result<Query<LeadershipsQuery>, QueryRejection>,
+) -> Result<Json<LeadershipsResponse>, Refusal> {
+    let Query(query) = query.map_err(|error| bad_query(&error))?;
+    let image = service.image();
+    let newer = (image.position.next_offset > query.metadata_end).then(|| {
+        let led = image.partitions_led_by(query.leader);
+        led.map(|it| (it.id(), it.state.leader_epoch)).collect()
+    });
+    Ok(Json(LeadershipsResponse { newer }))
+}

@@ -1,0 +1,54 @@
+//! The problems that brokers report about themselves, as explanations.
+
+use std::time::Duration;
+
+use reqwest::StatusCode;
+use trimaran_api::client::CallError;
+use trimaran_api::paths;
+use trimaran_api::problems::{BrokerProblems, ClusterProblemsResponse, Problem, kinds};
+use trimaran_types::BrokerId;
+
+use super::{Explanation, Facts, trouble_of_broker};
+use crate::connection::Connection;
+use crate::failure::{Failure, Result};
+
+/// Requests the problems of all brokers in service.
+pub(super) async fn request(connection: &Connection) -> Result<Vec<BrokerProblems>> {
+    let response = connection.read(paths::BROKER_PROBLEMS, &[], Duration::ZERO, None);
+    match response.await {
+        Ok(ClusterProblemsResponse { brokers }) => Ok(brokers),
+        // A broker of an earlier release does not have the route.
+        Err(CallError::Refused(error)) if error.status == StatusCode::NOT_FOUND => Ok(Vec::new()),
+        Err(error) => Err(Failure::of_read(&error)),
+    }
+}
+
+/// The reported problems, without those that other facts already explain. Those facts also cover brokers of
+/// earlier releases.
+pub(crate) fn reported_problems(facts: &Facts) -> impl Iterator<Item = (BrokerId, &Problem)> {
+    let reports = facts.problems.iter();
+    let in_service = reports.filter(|it| facts.image.brokers.is_active(it.broker_id));
+    let all = in_service.flat_map(|it| it.problems.iter().map(|problem| (it.broker_id, problem)));
+    all.filter(|(id, problem)| match problem.kind.as_str() {
+        kinds::LOG_DIRECTORY => !has_disk_trouble(facts, *id),
+        kinds::METADATA_FEED => trouble_of_broker(facts, *id).is_none(),
+        _ => true,
+    })
+}
+
+/// Whether broker `id` has a full or failed disk. A broker without file descriptors rejects appends as if its
+/// disk were full, but needs a different remedy, so its own problem report explains it instead.
+pub(crate) fn has_disk_trouble(facts: &Facts, id: BrokerId) -> bool {
+    let reports = facts.problems.iter().filter(|it| it.broker_id == id);
+    let mut problems = reports.flat_map(|it| &it.problems);
+    facts.disks.get(&id).is_some_and(|disks| !disks.is_well())
+        && !problems.any(|problem| problem.kind == kinds::FILE_DESCRIPTORS)
+}
+
+/// Explains a problem that broker `id` reports.
+pub(crate) fn problem(id: BrokerId, problem: &Problem) -> Explanation {
+    let mut explanation = Explanation::of(format!("broker {id}: {}", problem.summary));
+    explanation.because(&problem.cause);
+    explanation.helps(&problem.remedy);
+    explanation
+}
