@@ -108,8 +108,11 @@ const fn error_code_of(error: KafkaError) -> u32 {
     match error {
         E::UnknownTopicOrPartition | E::UnknownTopicId | E::UnknownMemberId => 40403,
         E::GroupIdNotFound | E::TransactionalIdNotFound => 404,
-        E::TransactionalIdAuthorizationFailed | E::ClusterAuthorizationFailed => 40301,
-        E::MessageTooLarge => 413,
+        E::TransactionalIdAuthorizationFailed
+        | E::TopicAuthorizationFailed
+        | E::ClusterAuthorizationFailed => 40301,
+        E::MessageTooLarge | E::RecordListTooLarge => 413,
+        E::UnsupportedCompressionType => 415,
         E::OffsetOutOfRange
         | E::InvalidTopicException
         | E::InvalidRequiredAcks
@@ -121,6 +124,7 @@ const fn error_code_of(error: KafkaError) -> u32 {
         | E::InvalidConfig
         | E::InvalidRequest
         | E::PolicyViolation
+        | E::TopicDeletionDisabled
         | E::InvalidRecord
         | E::InvalidRegistration
         | E::OffsetMetadataTooLarge
@@ -130,6 +134,8 @@ const fn error_code_of(error: KafkaError) -> u32 {
         | E::InvalidRegularExpression
         | E::UnsupportedVersion
         | E::UnsupportedEndpointType
+        | E::MismatchedEndpointType
+        | E::FetchSessionTopicIdError
         | E::SecurityDisabled
         | E::InvalidTransactionTimeout
         | E::IllegalSaslState
@@ -151,6 +157,7 @@ const fn error_code_of(error: KafkaError) -> u32 {
         E::ThrottlingQuotaExceeded => 42901,
         E::LeaderNotAvailable
         | E::NotLeaderOrFollower
+        | E::ReplicaNotAvailable
         | E::BrokerNotAvailable
         | E::NotController
         | E::CoordinatorLoadInProgress

@@ -22,7 +22,7 @@ use trimaran_api::{ApiError, headers, paths};
 use trimaran_coordinator::GroupError;
 use trimaran_listener::Peer;
 use trimaran_types::limits::LONG_POLL_MS_MAX;
-use trimaran_types::{BrokerId, KafkaError};
+use trimaran_types::{Backoff, BrokerId, KafkaError};
 
 use super::app::{App, ForClients};
 use super::group_search::GroupSearch;
@@ -31,8 +31,8 @@ use super::{Refusal, Service, path_names, request_body};
 use crate::groups::{CoordinationError, Coordinator, CoordinatorHandle};
 use crate::routing::RoutingError;
 
-/// Pause before a group is looked for again.
-const PAUSE: Duration = Duration::from_millis(25);
+/// Delays between attempts to reach a group's coordinator.
+const RETRY_BACKOFF: Backoff = Backoff::from_millis(10, 200);
 /// What a coordinator may take for an answer, beside what its client wants to wait.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(LONG_POLL_MS_MAX + 15_000);
 /// How long an answer may take that is a stream of records.
@@ -82,6 +82,7 @@ pub(super) async fn at_coordinator(
         path_names::check(&service, &params)?;
         let body = request_body::read(&routes.app.body_budget, &parts.headers, body).await?;
         as_utf8(&mut parts.headers);
+        number_poll(&mut parts);
         let asked = Asked {
             service: &service,
             prefix: routes.prefix,
@@ -131,6 +132,20 @@ fn as_utf8(headers: &mut HeaderMap) {
     headers.remove(header::CONTENT_LENGTH);
 }
 
+/// Gives a poll a random `read` number if the client sent none. If this broker retries the poll after losing the
+/// coordinator's response, the records are then delivered again instead of being acknowledged.
+fn number_poll(request: &mut Parts) {
+    let (path, query) = (request.uri.path(), request.uri.query().unwrap_or_default());
+    if request.method != Method::GET || !path.starts_with("/consumers/") {
+        return;
+    }
+    // The first `read` argument counts, so a number from the client takes precedence. Other routes ignore it.
+    let numbered = format!("{path}?{query}&read={}", rand::random::<u64>());
+    if let Ok(uri) = numbered.parse() {
+        request.uri = uri;
+    }
+}
+
 /// A request that may have to be made more than once.
 struct Asked<'a> {
     service: &'a Service,
@@ -142,6 +157,7 @@ struct Asked<'a> {
 impl Asked<'_> {
     async fn answer(&self, group: &str, next: Next) -> Result<Response, ApiError> {
         let mut search = GroupSearch::begin(Instant::now());
+        let mut backoff = RETRY_BACKOFF;
         loop {
             let tried_at = Instant::now();
             let refusal = match self.service.groups().find(group).await? {
@@ -170,7 +186,7 @@ impl Asked<'_> {
                 refusal.headers_mut().remove(headers::NOT_COORDINATOR);
                 return Ok(refusal);
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(backoff.next_delay()).await;
         }
     }
 
@@ -349,6 +365,10 @@ pub(super) fn refusal_of(error: CoordinationError) -> ApiError {
         | E::NothingToRead
         | E::ReadElsewhere
         | E::NotAssigned { .. }
+        | E::OffsetRefused {
+            error: KafkaError::IllegalGeneration,
+            ..
+        }
         | E::Group(GroupError::MembersCommit { .. }) => Some(40903),
         _ => None,
     };
@@ -356,5 +376,27 @@ pub(super) fn refusal_of(error: CoordinationError) -> ApiError {
     match code {
         Some(code) => refusal.with_code(code),
         None => refusal,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::query::QueryArgs;
+    use super::*;
+
+    #[tokio::test]
+    async fn every_poll_gets_a_read_number_and_the_number_of_the_client_wins() {
+        let number = async |query: &str| {
+            let request =
+                axum::http::Request::get(format!("/consumers/g/instances/a/records{query}"));
+            let (mut parts, ()) = request.body(()).unwrap().into_parts();
+            number_poll(&mut parts);
+            let arguments = QueryArgs::from_request_parts(&mut parts, &())
+                .await
+                .unwrap();
+            arguments.number("read").unwrap().unwrap()
+        };
+        assert_ne!(number("").await, number("?timeout=0").await);
+        assert_eq!(number("?read=7").await, 7);
     }
 }

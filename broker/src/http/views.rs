@@ -19,7 +19,7 @@ use trimaran_api::controller::{BrokersResponse, ClusterStatus, QuorumStatus};
 use trimaran_api::{ApiError, paths};
 use trimaran_listener::Peer;
 use trimaran_metadata::MetadataVersion;
-use trimaran_types::KafkaError;
+use trimaran_types::{Backoff, KafkaError};
 
 use super::admin::{for_clients, json_bytes};
 use super::app::ForClients;
@@ -39,7 +39,7 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long controllers that cannot be reached are tried in turn.
 const TIMEOUT: Duration = Duration::from_secs(2);
-const ROUND_PAUSE: Duration = Duration::from_millis(50);
+const ROUND_BACKOFF: Backoff = Backoff::from_millis(50, 200);
 
 /// Who answers here: this broker, and its cluster.
 pub(super) async fn cluster(ForClients(service): ForClients) -> Answer {
@@ -236,6 +236,7 @@ async fn ask_first_reachable(
     };
     let deadline = Instant::now() + TIMEOUT;
     let mut tries = 0_usize;
+    let mut backoff = ROUND_BACKOFF;
     loop {
         let address = controllers.preferred().to_owned();
         let call = view_call(controllers, &address, uri, headers).timeout(timeout);
@@ -252,7 +253,7 @@ async fn ask_first_reachable(
             return Err(ApiError::kafka(KafkaError::BrokerNotAvailable, message));
         }
         if is_round_over {
-            tokio::time::sleep(ROUND_PAUSE).await;
+            tokio::time::sleep(backoff.next_delay()).await;
         }
     }
 }

@@ -2,8 +2,10 @@
 //!
 //! A batch is always sent whole: the client skips what lies before its offset.
 
+mod admission;
 mod asked;
 mod found;
+mod response;
 mod session;
 
 use std::time::Duration;
@@ -14,15 +16,17 @@ use trimaran_api::replica::{Isolation, ReadQuery};
 use trimaran_data_plane::byte_budget::ByteShare;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::limits::LONG_POLL_MS_MAX;
-use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicIdPartition};
+use trimaran_types::{KafkaError, Offset, TopicIdPartition};
 
 use super::Answer;
 use super::context::Context;
-use super::refusal::{code, for_kafka_clients, with_disks};
+use super::leader_epoch::check_epoch;
+use super::refusal::for_kafka_clients;
 use super::request::Request;
 use super::topics::Named;
 use super::wire::Writer;
-pub(super) use asked::isolation_of;
+use admission::{DivergingEpoch, admit_all, out_of_range_error};
+pub(super) use asked::{CONSUMER_ID, isolation_of};
 use asked::{Fetch, StartAt};
 use found::Found;
 pub(super) use session::Session;
@@ -37,13 +41,20 @@ const NO_SESSION: i32 = 0;
 /// Pause before too few records are read again with those that have come: an append may bring few of them.
 const GATHER_PAUSE: Duration = Duration::from_millis(5);
 
+/// Pause before partitions in a stalled log directory are read again.
+const STALLED_PAUSE: Duration = Duration::from_millis(50);
+
 /// A partition that exists, with what was found there at last.
 struct Place {
     id: Result<TopicIdPartition, KafkaError>,
     from: StartAt,
     found: Result<Found, KafkaError>,
+    /// Set instead of reading records if the client's log has diverged from this one.
+    diverging: Option<DivergingEpoch>,
     /// Behind the records that were found.
     next: Offset,
+    /// The last read was abandoned because the partition's log directory is stalled.
+    is_stalled: bool,
 }
 
 impl Place {
@@ -65,11 +76,16 @@ impl Place {
 
 pub(super) async fn answer(context: &Context, request: Request, reply: &mut Writer) -> Answer {
     let mut fetch = asked::read(request)?;
-    let kept = context.fetch_session.lock().take();
-    let mut session = match Session::after(kept, &mut fetch, &context.app.fetch_session_budget) {
+    if !fetch.has_valid_isolation {
+        response::write_invalid_isolation(reply, &fetch);
+        return Ok(());
+    }
+    let budget = &context.app.fetch_session_budget;
+    let session = Session::after(&mut context.fetch_session.lock(), &mut fetch, budget);
+    let mut session = match session {
         Ok(session) => session,
         Err(error) => {
-            write(reply, &fetch, Err(error), &[]);
+            response::write_error(reply, fetch.version, error);
             return Ok(());
         }
     };
@@ -87,6 +103,7 @@ pub(super) async fn answer(context: &Context, request: Request, reply: &mut Writ
         let mut share = context.app.answer_budget.share();
         let mut places: Vec<&mut Place> =
             topics.iter_mut().flat_map(|topic| &mut topic.1).collect();
+        admit_all(context, &mut places, &fetch).await;
         let is_enough = read_all(context, &mut places, &fetch, &mut share).await;
         if is_enough || Instant::now() >= deadline {
             reply.keep(share);
@@ -118,25 +135,22 @@ pub(super) async fn answer(context: &Context, request: Request, reply: &mut Writ
         session.keep_news(&mut topics);
     }
     let session_id = session.as_ref().map_or(NO_SESSION, Session::id);
-    *context.fetch_session.lock() = session;
-    write(reply, &fetch, Ok(session_id), &topics);
+    if session.is_some() {
+        *context.fetch_session.lock() = session;
+    }
+    response::write(context, reply, &fetch, session_id, &topics);
     Ok(())
 }
 
 fn place(image: &MetadataImage, topic: &Named, from: &StartAt) -> Place {
-    let id = topic.find(image).and_then(|topic| {
-        let partition = u32::try_from(from.partition).map(PartitionIndex).ok();
-        let partition = partition.filter(|partition| topic.partition(*partition).is_some());
-        Ok(TopicIdPartition {
-            topic_id: topic.topic_id,
-            partition: partition.ok_or(KafkaError::UnknownTopicOrPartition)?,
-        })
-    });
+    let id = topic.partition(image, from.partition);
     Place {
         id,
         from: from.clone(),
         found: id.map(|_| Found::NOTHING),
+        diverging: None,
         next: Offset(from.offset),
+        is_stalled: false,
     }
 }
 
@@ -152,7 +166,7 @@ async fn read_all(
     let mut bytes = 0;
     let mut is_enough = places.is_empty();
     for place in places {
-        let Ok(id) = place.id else {
+        let (Ok(id), None) = (place.id, place.diverging) else {
             is_enough = true;
             continue;
         };
@@ -161,17 +175,27 @@ async fn read_all(
         // The first batch of an answer is sent however large it is, so that its reader gets past it.
         let (is_first, has_room) = (bytes == 0, bytes == 0 || bytes_max > 0);
         let query = query(&place.from, bytes_max.max(1), fetch.isolation);
-        let found = if is_first {
-            Found::read_when_free(context, id, query, share).await
-        } else if has_room {
-            Found::read(context, id, query).await
-        } else {
+        let read = unless_stalled(context, id, async {
+            if is_first {
+                Found::read_when_free(context, id, query, share).await
+            } else if has_room {
+                Found::read(context, id, query).await
+            } else {
+                Found::bounds(context, id)
+            }
+        });
+        let found = read.await;
+        place.is_stalled = found.is_none();
+        let found = found.unwrap_or_else(|| {
+            share.shrink_to(bytes);
             Found::bounds(context, id)
-        };
+        });
         let found = found.map_err(|error| for_kafka_clients(&error));
         let known_epoch = place.from.known_epoch;
         place.found = match found {
-            Err(KafkaError::OffsetOutOfRange) => Err(not_there(context, id, known_epoch)),
+            Err(KafkaError::OffsetOutOfRange) => {
+                Err(out_of_range_error(context, id, known_epoch, fetch))
+            }
             found => found.and_then(|found| in_epoch(found, known_epoch)),
         };
         let Ok(found) = &mut place.found else {
@@ -193,6 +217,23 @@ async fn read_all(
     is_enough || bytes >= fetch.bytes_min
 }
 
+/// The result of `read`, or `None` if it has to wait for a stalled log directory. The response then carries no records
+/// for this partition, so that those from other directories are not held up. The abandoned read still fills the page
+/// cache for the next attempt.
+async fn unless_stalled<T>(
+    context: &Context,
+    id: TopicIdPartition,
+    read: impl Future<Output = T>,
+) -> Option<T> {
+    // Created only if the read is not ready at once.
+    let stalled = async { context.service.router().local().directory_stalled(id).await };
+    tokio::select! {
+        biased;
+        result = read => Some(result),
+        () = stalled => None,
+    }
+}
+
 /// A read that does not wait.
 fn query(from: &StartAt, bytes_max: usize, isolation: Isolation) -> ReadQuery {
     ReadQuery {
@@ -204,28 +245,9 @@ fn query(from: &StartAt, bytes_max: usize, isolation: Isolation) -> ReadQuery {
     }
 }
 
-/// A client that knows another epoch than the leader's is told so (KIP-320).
+/// Fails a read whose client knows a different leader epoch (KIP-320).
 fn in_epoch(found: Found, known: i32) -> Result<Found, KafkaError> {
-    let epoch = found.bounds.leader_epoch.0;
-    match known {
-        -1 => Ok(found),
-        known if known < epoch => Err(KafkaError::FencedLeaderEpoch),
-        known if known > epoch => Err(KafkaError::UnknownLeaderEpoch),
-        _ => Ok(found),
-    }
-}
-
-/// What a client hears whose offset the leader does not have. If it knows another epoch, that comes first: its
-/// records may have been lost with an unclean leader, and it goes on where the two logs part. Of the offset
-/// alone it would begin anew, at the first record or behind the last.
-fn not_there(context: &Context, id: TopicIdPartition, known_epoch: i32) -> KafkaError {
-    if known_epoch < 0 {
-        return KafkaError::OffsetOutOfRange;
-    }
-    let bounds = Found::bounds(context, id);
-    let bounds = bounds.map_err(|error| for_kafka_clients(&error));
-    let in_epoch = bounds.and_then(|found| in_epoch(found, known_epoch));
-    in_epoch.err().unwrap_or(KafkaError::OffsetOutOfRange)
+    check_epoch(known, found.bounds.leader_epoch).map(|()| found)
 }
 
 /// Waits until one of the partitions has more than was found there, or is led by another broker.
@@ -234,70 +256,27 @@ async fn news(context: &Context, places: &[&mut Place], isolation: Isolation, de
     let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(LONG_POLL_MS_MAX) + 1;
     let local = context.service.router().local();
     let waits = places.iter().filter_map(|place| {
-        let id = place.id.ok().filter(|_| place.found.is_ok())?;
+        let id = place
+            .id
+            .ok()
+            .filter(|_| place.found.is_ok() && !place.is_stalled)?;
         let query = ReadQuery {
             offset: place.next,
             wait_ms,
             ..query(&place.from, 1, isolation)
         };
-        Some(local.read(id, query))
+        Some(local.read_replica(id, query))
     });
     let waits: Vec<_> = waits.collect();
-    if waits.is_empty() {
-        tokio::time::sleep_until(deadline).await;
+    let until = if places.iter().any(|place| place.is_stalled) {
+        deadline.min(Instant::now() + STALLED_PAUSE)
     } else {
-        let (_, _, others) = select_all(waits).await;
-        drop::<Vec<_>>(others);
+        deadline
+    };
+    if waits.is_empty() {
+        tokio::time::sleep_until(until).await;
+    } else {
+        // A read can outlast its own wait if the disk hangs.
+        drop(tokio::time::timeout_at(until, select_all(waits)).await);
     }
-}
-
-fn write(
-    reply: &mut Writer,
-    fetch: &Fetch,
-    session_id: Result<i32, KafkaError>,
-    topics: &[(Named, Vec<Place>)],
-) {
-    reply.i32(0);
-    if fetch.version >= 7 {
-        reply.i16(code(&session_id));
-        reply.i32(session_id.unwrap_or(NO_SESSION));
-    }
-    reply.array(topics, |reply, (topic, places)| {
-        topic.write(reply);
-        reply.array(places, |reply, place| {
-            write_place(reply, fetch.version, fetch.isolation, place);
-        });
-        reply.tags();
-    });
-    reply.tags();
-}
-
-fn write_place(reply: &mut Writer, version: i16, isolation: Isolation, place: &Place) {
-    let found = place.found.as_ref().ok();
-    let bounds = found.map(|found| &found.bounds);
-    reply.i32(place.from.partition);
-    let error = place.found.as_ref().err();
-    reply.i16(error.map_or(0, |error| with_disks(*error, version >= 6).code()));
-    reply.i64(bounds.map_or(-1, |bounds| bounds.high_watermark.0));
-    reply.i64(bounds.map_or(-1, |bounds| bounds.last_stable.0));
-    if version >= 5 {
-        reply.i64(bounds.map_or(-1, |bounds| bounds.log_start.0));
-    }
-    match isolation {
-        Isolation::ReadUncommitted => reply.no_array(),
-        Isolation::ReadCommitted => {
-            let aborted = bounds.map_or(&[][..], |bounds| &bounds.aborted);
-            reply.array(aborted, |reply, transaction| {
-                reply.i64(transaction.producer.0);
-                reply.i64(transaction.first.0);
-                reply.tags();
-            });
-        }
-    }
-    if version >= 11 {
-        // No replica is better than the leader.
-        reply.i32(-1);
-    }
-    reply.pieces(found.map_or(&[], |found| &found.batches));
-    reply.tags();
 }

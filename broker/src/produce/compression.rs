@@ -6,6 +6,7 @@ use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_metadata::MetadataImage;
 use trimaran_records::{
     CompressError, DecompressError, DecompressLimits, RecordBatch, TopicCompression,
+    decompression_effort,
 };
 use trimaran_types::{KafkaError, TopicName};
 
@@ -24,7 +25,8 @@ pub fn topic_compression(image: &MetadataImage, topic: &TopicName) -> TopicCompr
     // -1 asks for the default, too.
     let gzip = set("compression.gzip.level").and_then(|level| level.parse().ok());
     let zstd = set("compression.zstd.level").and_then(|level| level.parse().ok());
-    wanted.with_levels(gzip, zstd)
+    let lz4 = set("compression.lz4.level").and_then(|level| level.parse().ok());
+    wanted.with_levels(gzip, zstd).with_lz4_level(lz4)
 }
 
 /// The batches as the topic wants them.
@@ -39,8 +41,8 @@ pub(crate) async fn compress(
     let unsuited: usize = batches
         .iter()
         .filter(|batch| !compression.suits(batch))
-        .map(|batch| batch.bytes().len())
-        .sum();
+        .map(|batch| decompression_effort(batch.header(), batch.bytes()).max(batch.bytes().len()))
+        .fold(0, usize::saturating_add);
     if unsuited == 0 {
         return Ok(batches);
     }
@@ -100,6 +102,9 @@ mod tests {
             ];
             assert_eq!(of(&configs), gzip(expected));
         }
+        let lz4 = [("compression.type", "lz4"), ("compression.lz4.level", "12")];
+        let high = TopicCompression::Codec(Codec::Lz4High { level: 12 });
+        assert_eq!(of(&lz4), high);
         let zstd = [
             ("compression.type", "zstd"),
             ("compression.zstd.level", "-5"),

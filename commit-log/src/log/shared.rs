@@ -7,12 +7,14 @@
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
+use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use trimaran_types::Offset;
 
 use crate::dir::context::LogContext;
 use crate::dir::tail_budget::HasTail;
 use crate::log::cleaner::CleaningGate;
+use crate::log::record_times::RecordTimes;
+use crate::log::swap::purged_end::Purges;
 use crate::log::tail::HotTail;
 use crate::segment::aborted::{AbortedSums, AbortedTail};
 use crate::segment::epochs::EpochCache;
@@ -57,6 +59,8 @@ pub(crate) struct Shared {
     pub dir: PathBuf,
     /// Keeps the cleaner and the end of the log apart.
     pub cleaning: CleaningGate,
+    pub record_times: Mutex<RecordTimes>,
+    pub purges: Purges,
     gaps_allowed: AtomicBool,
     has_ended: AtomicBool,
     state: RwLock<ReadState>,
@@ -74,6 +78,8 @@ impl Shared {
             context,
             dir,
             cleaning: CleaningGate::open(),
+            record_times: Mutex::new(RecordTimes::new()),
+            purges: Purges::none(),
             gaps_allowed: AtomicBool::new(gaps_allowed),
             has_ended: AtomicBool::new(false),
             state: RwLock::new(state),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::replica::{FetchQuestion, ReplicaFetchResponse};
@@ -32,6 +32,7 @@ pub(super) struct LeaderLoop {
     throttle: Arc<Throttle>,
     leader: BrokerId,
     followed: Arc<FollowedPartitions>,
+    fetch_failed: Arc<Notify>,
     positions: Positions,
     backoff: Backoff,
     /// The connection of the last exchange, for the next one.
@@ -49,6 +50,7 @@ impl LeaderLoop {
         (context, throttle): (BrokerContext, Arc<Throttle>),
         leader: BrokerId,
         followed: Arc<FollowedPartitions>,
+        fetch_failed: Arc<Notify>,
     ) -> Self {
         Self {
             context,
@@ -56,6 +58,7 @@ impl LeaderLoop {
             leader,
             positions: Positions::new(Arc::clone(&followed)),
             followed,
+            fetch_failed,
             backoff: Backoff::default(),
             stream: None,
         }
@@ -114,6 +117,7 @@ impl LeaderLoop {
                 self.backoff.succeeded();
                 let failures = &self.context.failures;
                 failures.resolve(FailureKind::FetchFailing, self.leader);
+                self.followed.leader_responded();
                 let is_empty = response.partitions.is_empty();
                 self.positions.deliver(response, &self.throttle).await;
                 let is_early = question.wait_ms > 10 && begun.elapsed() < ANSWER_SOONEST;
@@ -122,8 +126,9 @@ impl LeaderLoop {
                 }
             }
             // A stream that has ended since the last fetch says nothing about the leader: a new one is tried at once.
-            Err(_) if is_kept => {}
+            Err(_) if is_kept => self.fetch_failed.notify_one(),
             Err(error) => {
+                self.fetch_failed.notify_one();
                 let pause = self.backoff.failed();
                 let failures = &self.context.failures;
                 failures.record(FailureKind::FetchFailing, self.leader, &error);
@@ -148,6 +153,7 @@ impl LeaderLoop {
         question: &FetchQuestion,
     ) -> Result<ReplicaFetchResponse, NoAnswer> {
         let wait_ms = question.wait_ms;
+        let progress = crate::transfer_progress::TransferProgress::default();
         let asking = async {
             let mut stream = match self.stream.take() {
                 Some((_, stream)) => stream,
@@ -156,13 +162,15 @@ impl LeaderLoop {
                     network.connect(self.leader, address).await?
                 }
             };
+            stream.report_progress_to(&progress);
             // New partitions must not wait for the long poll to end.
             let hurry = self.followed.additions().boxed();
             let response = stream.ask(question, hurry).await?;
             self.stream = Some((address.to_owned(), stream));
             Ok(response)
         };
-        match tokio::time::timeout(Duration::from_millis(wait_ms) + GRACE, asking).await {
+        let limit = Duration::from_millis(wait_ms) + GRACE;
+        match progress.unless_stalled(limit, asking).await {
             Ok(answer) => answer,
             Err(_) => Err(NoAnswer(format!(
                 "no answer within {wait_ms} ms and {} s more",

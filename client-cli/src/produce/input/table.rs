@@ -9,18 +9,17 @@ use std::rc::Rc;
 
 use csv::{Reader, ReaderBuilder, StringRecord};
 use serde_json::value::{RawValue, to_raw_value};
-use trimaran_types::limits::RECORD_BYTES_MAX;
 
 use super::decoded::unreadable;
 use super::header_line::{HeaderLine, LineEnd};
-use super::{BadLine, Plan, Stop, Take};
+use super::{BadLine, Keys, Plan, Stop, Take};
 use crate::produce::bad_line::shown;
 
 /// Stands behind the input. Where a quote is never closed, the last field swallows it.
 const END: &str = "\u{1}\u{1}\u{1}";
 
-/// Bytes that one row may take before it is given up: as with [`END`], a quote may be open.
-const ROW_BYTES_MAX: usize = 8 * RECORD_BYTES_MAX;
+/// The most column names that an error lists.
+const LISTED_COLUMNS_MAX: usize = 100;
 
 /// How a table is written.
 #[derive(Debug, Clone, Copy, Default)]
@@ -46,7 +45,7 @@ pub(super) fn read<B: BufRead>(
     let Some(header) = HeaderLine::read(&mut input, skip_lines, delimiter, usual)? else {
         return Ok(());
     };
-    let left = Rc::new(Cell::new(ROW_BYTES_MAX));
+    let left = Rc::new(Cell::new(plan.limit.line_bytes()));
     let end = format!("\n{END}\n");
     let input = Cursor::new(header.text).chain(input).chain(end.as_bytes());
     let input = Bounded {
@@ -61,6 +60,7 @@ pub(super) fn read<B: BufRead>(
             .from_reader(input),
         fields: StringRecord::new(),
         left,
+        row_bytes_max: plan.limit.line_bytes(),
         lines_before: header.line - 1,
         line_end: header.end,
         count: 0,
@@ -69,10 +69,13 @@ pub(super) fn read<B: BufRead>(
         return Ok(());
     };
     let columns = columns(&rows.fields, line)?;
+    if let Keys::Field(field) = &plan.keys {
+        check_key_column(&rows.fields, field, line)?;
+    }
     while let Some(line) = rows.next()? {
         if rows.fields.iter().any(|field| !field.trim().is_empty()) {
             let object = object(&columns, &rows.fields, line, plan)?;
-            if object.get().len() > RECORD_BYTES_MAX {
+            if object.get().len() > plan.limit.record_bytes() {
                 return Err(BadLine::TooLong { line }.into());
             }
             take((line, plan.record(line, object)?))?;
@@ -85,6 +88,8 @@ struct Rows<R> {
     rows: Reader<R>,
     fields: StringRecord,
     left: Rc<Cell<usize>>,
+    /// A longer row is rejected; it probably has an unclosed quote.
+    row_bytes_max: usize,
     lines_before: u64,
     line_end: LineEnd,
     count: u64,
@@ -93,7 +98,7 @@ struct Rows<R> {
 impl<R: Read> Rows<R> {
     /// Reads the next row; the number of the line where it begins.
     fn next(&mut self) -> Result<Option<u64>, BadLine> {
-        self.left.set(ROW_BYTES_MAX);
+        self.left.set(self.row_bytes_max);
         let began = self.lines_before + self.rows.position().line();
         let read = self.rows.read_record(&mut self.fields);
         let is_row = read.map_err(|error| match error.into_kind() {
@@ -147,6 +152,30 @@ fn columns(header: &StringRecord, line: u64) -> Result<Vec<Option<String>>, BadL
     }
     let quoted = |name: &&str| (!name.is_empty()).then(|| json_string(name));
     Ok(names.iter().map(quoted).collect())
+}
+
+/// Fails with the list of columns if `--key-field` names none of them.
+fn check_key_column(header: &StringRecord, field: &str, line: u64) -> Result<(), BadLine> {
+    let names = header.iter().map(str::trim).filter(|name| !name.is_empty());
+    let names: Vec<&str> = names.collect();
+    if names.contains(&field) {
+        return Ok(());
+    }
+    let listed = names.iter().take(LISTED_COLUMNS_MAX);
+    let mut listed: Vec<_> = listed.map(|name| format!("'{}'", shown(name))).collect();
+    if names.len() > listed.len() {
+        listed.push(format!("and {} more", names.len() - listed.len()));
+    }
+    Err(BadLine::Table {
+        line,
+        cause: format!(
+            "the header has no column '{}' to take the key from; its columns are {}",
+            shown(field),
+            listed.join(", ")
+        ),
+        fix: "give --key-field one of these names; if the header is further down: --skip-lines N; \
+              if the columns were not split: --delimiter",
+    })
 }
 
 fn object(
@@ -326,6 +355,22 @@ mod tests {
             );
             assert!(bad.fix().contains("--delimiter"), "{bad:?}");
         }
+    }
+
+    #[test]
+    fn an_unknown_key_field_is_reported_with_the_columns() {
+        let mut plan = Plan::of(Some(InputFormat::Csv));
+        plan.keys = Keys::Field("ID".to_owned());
+        let (found, bad) = plan.found(TABLE);
+        assert!(found.is_empty());
+        assert_eq!(
+            bad.unwrap().to_string(),
+            "line 1: the header has no column 'ID' to take the key from; its columns are 'id', \
+             'name', 'price'"
+        );
+        let wide: Vec<_> = (0..103).map(|column| format!("c{column}")).collect();
+        let (_, bad) = plan.found(&format!("{0}\n{0}\n", wide.join(",")));
+        assert!(bad.unwrap().to_string().ends_with("'c99', and 3 more"));
     }
 
     #[test]
