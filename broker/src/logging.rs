@@ -47,10 +47,11 @@ pub fn start(config: &LoggingConfig) -> Result<(), ParseError> {
     let lines = tracing_subscriber::fmt()
         .with_env_filter(trimaran_logging::with_summaries(filter))
         .with_writer(std::io::stderr);
+    let observer = crate::problems::observe_log_event;
     match config.format {
-        LogFormat::Text => trimaran_logging::init(lines.with_ansi(false).finish(), |_| {}),
+        LogFormat::Text => trimaran_logging::init(lines.with_ansi(false).finish(), observer),
         LogFormat::Json => {
-            trimaran_logging::init(lines.json().flatten_event(true).finish(), |_| {})
+            trimaran_logging::init(lines.json().flatten_event(true).finish(), observer)
         }
     }
     Ok(())

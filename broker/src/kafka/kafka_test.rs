@@ -448,7 +448,7 @@ async fn offsets_are_found_by_time_and_by_what_stands_for_one() {
 #[tokio::test]
 async fn changes_of_topics_are_for_the_controllers_which_are_gone_here() {
     let mut client = Client::connected().await;
-    let gone = KafkaError::BrokerNotAvailable.code();
+    let gone = KafkaError::RequestTimedOut.code();
     for version in versions::<CreateTopicsRequest>() {
         let topic = CreatableTopic::default()
             .with_name(name("new"))

@@ -41,7 +41,7 @@ use crate::kafka::kafka_test::{Client, batch, produce, versions};
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
-const GONE: KafkaError = KafkaError::BrokerNotAvailable;
+const GONE: KafkaError = KafkaError::RequestTimedOut;
 
 fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
