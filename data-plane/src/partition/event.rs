@@ -56,6 +56,8 @@ pub(crate) enum Event {
     PurgeLimit(oneshot::Sender<Option<Offset>>),
     /// Somebody looks at the producers.
     AllProducers(oneshot::Sender<Vec<SnapshotProducer>>),
+    /// The leadership check needs the followers in the maximal ISR.
+    MaximalIsr(oneshot::Sender<Vec<trimaran_types::BrokerId>>),
     /// The cleaner has a segment to be swapped in.
     ReplaceSegments(
         Box<(

@@ -16,6 +16,7 @@ mod damage;
 mod damaged;
 mod data_dirs;
 mod delete;
+mod failure_watch;
 mod fetch;
 mod follower_reads;
 mod follower_session;
@@ -79,7 +80,10 @@ impl Replicas {
         Arc::new(Self {
             dirs,
             table: Arc::default(),
-            parts: Arc::new(BrokerParts::new(context.broker_id, &context.replication)),
+            parts: Arc::new(BrokerParts {
+                failures: Arc::clone(&context.failures),
+                ..BrokerParts::new(context.broker_id, &context.replication)
+            }),
             appends: TaskTracker::new(),
             leader_proof: leader_proof::LeaderProof::new(context.clone()),
             searches: by_time::Searches::default(),
