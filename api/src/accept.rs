@@ -1,15 +1,15 @@
-//! [`accepted`]: the media types of an `Accept` header, the most wanted first.
+//! [`accepted_media_types`]: parses an `Accept` header into media types in order of preference.
 
 use std::cmp::Reverse;
 
 use http::{HeaderMap, header};
 
-/// What the caller accepts, without parameters and in small letters; `None` when it says nothing,
-/// and takes anything.
+/// Returns the media types that the caller accepts, in lower case and without parameters. Returns
+/// `None` if the request names none, which means that any type is acceptable.
 ///
-/// Ordered by weight, then the exact types before those with a `*`, then as they were written. What
-/// has the weight 0 is not accepted and left out.
-pub fn accepted(headers: &HeaderMap) -> Option<Vec<String>> {
+/// The types are ordered by weight, then with exact types before wildcards, then as in the header.
+/// Types with weight 0 are omitted.
+pub fn accepted_media_types(headers: &HeaderMap) -> Option<Vec<String>> {
     let lists = headers.get_all(header::ACCEPT).iter();
     let mut ranges: Vec<(Reverse<u16>, bool, String)> = lists
         .filter_map(|list| list.to_str().ok())
@@ -25,22 +25,22 @@ pub fn accepted(headers: &HeaderMap) -> Option<Vec<String>> {
         return None;
     }
     ranges.retain(|(Reverse(weight), ..)| *weight > 0);
-    ranges.sort_by_key(|(weight, has_star, _)| (*weight, *has_star));
+    ranges.sort_by_key(|(weight, is_wildcard, _)| (*weight, *is_wildcard));
     Some(ranges.into_iter().map(|(.., essence)| essence).collect())
 }
 
-/// The weight in thousandths; 1000 where none is given, or none that can be read.
+/// Returns the `q` parameter in thousandths, or 1000 if it is missing or invalid.
 fn weight(parameters: &str) -> u16 {
     let value = parameters.split(';').find_map(|parameter| {
         let (name, value) = parameter.split_once('=')?;
         name.trim().eq_ignore_ascii_case("q").then_some(value)
     });
-    let (whole, part) =
+    let (whole, fraction) =
         match value.map(|value| value.trim().split_once('.').unwrap_or((value.trim(), ""))) {
-            Some(("0", part)) => (0, part),
+            Some(("0", fraction)) => (0, fraction),
             _ => return 1_000,
         };
-    let digits = part.bytes().chain(std::iter::repeat(b'0')).take(3);
+    let digits = fraction.bytes().chain(std::iter::repeat(b'0')).take(3);
     digits.fold(whole, |sum, digit| {
         sum * 10 + u16::from(digit.saturating_sub(b'0').min(9))
     })
@@ -53,8 +53,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_most_wanted_comes_first_and_what_is_refused_not_at_all() {
-        for (sent, expected) in [
+    fn media_types_are_sorted_by_weight_and_weight_zero_is_omitted() {
+        for (accept, expected) in [
             ("", None),
             (" , ", None),
             ("a/b", Some(vec!["a/b"])),
@@ -66,10 +66,10 @@ mod tests {
             ("a/b;q=0, a/c;q=0.000", Some(vec![])),
             ("a/b;q=soon", Some(vec!["a/b"])),
         ] {
-            let headers = HeaderMap::from_iter([(header::ACCEPT, HeaderValue::from_static(sent))]);
+            let headers = HeaderMap::from_iter([(header::ACCEPT, HeaderValue::from_static(accept))]);
             let expected = expected.map(|types| types.into_iter().map(str::to_owned).collect());
-            assert_eq!(accepted(&headers), expected, "{sent}");
+            assert_eq!(accepted_media_types(&headers), expected, "{accept}");
         }
-        assert_eq!(accepted(&HeaderMap::new()), None);
+        assert_eq!(accepted_media_types(&HeaderMap::new()), None);
     }
 }

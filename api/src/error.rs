@@ -1,45 +1,46 @@
-//! [`ApiError`]: every refusal on every listener, and its one mapping to status and code.
+//! [`ApiError`]: the error response of every HTTP listener, and the mapping from Kafka errors to HTTP statuses and codes.
 
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::KafkaError;
 
-/// The JSON body of every answer that is not a success.
+/// The JSON body of every error response.
 ///
-/// `error_code` and `message` are those of Confluent's REST APIs, so that their clients understand
-/// them; `kafka_error` and `retriable` say what those leave out.
+/// `error_code` and `message` follow Confluent's REST APIs, so that their clients understand them.
+/// `kafka_error` and `retriable` are additions.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ErrorBody {
-    /// The HTTP status, or a status and two more digits: 404, 40403.
+    /// The HTTP status, optionally followed by two more digits, such as 404 or 40403.
     pub error_code: u32,
-    /// What went wrong, for people, with the values concerned.
+    /// A human-readable description of the error, with the values concerned.
     pub message: String,
-    /// Kafka's name of the error, where it has one.
+    /// Kafka's name for the error, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kafka_error: Option<KafkaError>,
-    /// Whether the same request may succeed later with nothing changed by the caller.
+    /// Whether the same request may succeed later without any change by the caller.
     #[serde(default)]
     pub retriable: bool,
-    /// Facts that let a program repair its request.
+    /// Structured details with which a program can correct its request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub details: Option<serde_json::Value>,
 }
 
-/// A refusal: its HTTP status and its body.
+/// An error response: its HTTP status and its body.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[error("{} (HTTP {status}, error_code {})", body.message, body.error_code)]
 pub struct ApiError {
     /// The HTTP status.
     pub status: StatusCode,
-    /// What the caller reads.
+    /// The JSON body of the response.
     pub body: Box<ErrorBody>,
 }
 
 impl ApiError {
-    /// A refusal with a five-digit or three-digit code; the status is its first three digits.
+    /// Creates an error from a code of three or five digits, whose first three digits are the HTTP
+    /// status.
     ///
-    /// A code whose first three digits are no HTTP status becomes status 500.
+    /// If those digits are not a valid status, the status is 500.
     pub fn new(error_code: u32, message: impl Into<String>) -> Self {
         let digits = if error_code < 600 {
             error_code
@@ -63,34 +64,35 @@ impl ApiError {
         }
     }
 
-    /// The refusal that stands for a Kafka error.
+    /// Creates the error response for a Kafka error.
     pub fn kafka(error: KafkaError, message: impl Into<String>) -> Self {
-        let mut refusal = Self::new(error_code_of(error), message);
-        refusal.body.kafka_error = Some(error);
-        refusal.body.retriable = error.is_retriable();
-        refusal
+        let mut api_error = Self::new(rest_error_code(error), message);
+        api_error.body.kafka_error = Some(error);
+        api_error.body.retriable = error.is_retriable();
+        api_error
     }
 
-    /// 42901: a quota or a limit is reached; the same may work later.
+    /// Creates error 42901: a quota or a limit is reached, and the same request may succeed later.
     pub fn throttled(message: impl Into<String>) -> Self {
         Self::kafka(KafkaError::ThrottlingQuotaExceeded, message)
     }
 
-    /// The same with facts for a program.
+    /// Adds structured details for programs.
     #[must_use]
     pub fn with_details(mut self, details: serde_json::Value) -> Self {
         self.body.details = Some(details);
         self
     }
 
-    /// The same, marked as worth another try.
+    /// Marks the error as retriable.
     #[must_use]
     pub fn retriable(mut self) -> Self {
         self.body.retriable = true;
         self
     }
 
-    /// The same under another code (and its status); used where REST has a code of its own.
+    /// Replaces the error code and the status, for cases in which the REST API defines its own
+    /// code.
     #[must_use]
     pub fn with_code(mut self, error_code: u32) -> Self {
         let other = Self::new(error_code, "");
@@ -100,10 +102,11 @@ impl ApiError {
     }
 }
 
-/// The REST code of a Kafka error: Confluent's table (Confluent's table of error codes) where it has a row.
+/// Returns the REST error code for a Kafka error, following Confluent's table of error codes where
+/// that has an entry.
 ///
-/// Exhaustive on purpose: a new error must be given its code here.
-const fn error_code_of(error: KafkaError) -> u32 {
+/// The match is exhaustive on purpose, so that every new error gets a code here.
+const fn rest_error_code(error: KafkaError) -> u32 {
     use KafkaError as E;
     match error {
         E::UnknownTopicOrPartition | E::UnknownTopicId | E::UnknownMemberId => 40403,
@@ -178,21 +181,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_kafka_error_has_a_status_of_its_kind() {
+    fn every_kafka_error_maps_to_an_error_status_and_503_is_retriable() {
         for error in KafkaError::ALL {
-            let refusal = ApiError::kafka(*error, "x");
-            assert!(refusal.status.is_client_error() || refusal.status.is_server_error());
-            if refusal.status == StatusCode::SERVICE_UNAVAILABLE {
+            let api_error = ApiError::kafka(*error, "x");
+            assert!(api_error.status.is_client_error() || api_error.status.is_server_error());
+            if api_error.status == StatusCode::SERVICE_UNAVAILABLE {
                 assert!(
-                    refusal.body.retriable,
-                    "{error} answers 503 and is not retriable"
+                    api_error.body.retriable,
+                    "{error} maps to status 503 but is not retriable"
                 );
             }
         }
     }
 
     #[test]
-    fn five_digits_give_their_status() {
+    fn status_is_the_first_three_digits_of_the_error_code() {
         assert_eq!(ApiError::new(40403, "x").status, StatusCode::NOT_FOUND);
         let throttled = ApiError::kafka(KafkaError::ThrottlingQuotaExceeded, "x");
         assert_eq!(throttled.body.error_code, 42901);

@@ -1,28 +1,29 @@
-//! [`exposition`]: the page of metrics in the format that its reader asks for.
+//! [`exposition`]: renders the metrics page in the format that the client requests.
 //!
-//! Nodes write OpenMetrics. Prometheus' own text format, which whoever says nothing gets, calls a
-//! counter by the name that its samples have, and has no end mark.
+//! Nodes produce OpenMetrics. The default response format is Prometheus' text format, which names a
+//! counter like its samples (with `_total`) and has no end marker.
 
 use std::collections::HashSet;
 
 use http::HeaderMap;
 
-use crate::accept::accepted;
+use crate::accept::accepted_media_types;
 
 /// OpenMetrics 1.0.
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 /// Prometheus' text format.
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// The page and its content type, from its OpenMetrics text and the headers of the request.
+/// Returns the content type and the page for a request with `headers`, given the page in
+/// OpenMetrics format.
 pub fn exposition(headers: &HeaderMap, open_metrics: String) -> (&'static str, String) {
-    let wanted = accepted(headers).unwrap_or_default();
-    let known = wanted.iter().find_map(|wanted| match wanted.as_str() {
+    let media_type = accepted_media_types(headers).unwrap_or_default();
+    let prefers_open_metrics = media_type.iter().find_map(|media_type| match media_type.as_str() {
         "application/openmetrics-text" => Some(true),
         "text/plain" | "text/*" | "*/*" => Some(false),
         _ => None,
     });
-    if known == Some(true) {
+    if prefers_open_metrics == Some(true) {
         return (OPEN_METRICS, open_metrics);
     }
     (PROMETHEUS, prometheus_text(&open_metrics))
@@ -60,8 +61,8 @@ mod tests {
                         # UNIT a_age_seconds seconds\na_age_seconds 2\n# EOF\n";
 
     #[test]
-    fn each_reader_gets_the_format_that_it_asks_for() {
-        for (accept, is_open) in [
+    fn accept_header_selects_the_metrics_format() {
+        for (accept, is_open_metrics) in [
             ("", false),
             ("*/*", false),
             ("text/plain", false),
@@ -79,22 +80,22 @@ mod tests {
         ] {
             let accept = HeaderValue::from_static(accept);
             let headers = HeaderMap::from_iter([(header::ACCEPT, accept.clone())]);
-            let (kind, page) = exposition(&headers, PAGE.to_owned());
-            let (expected, has_end) = if is_open {
+            let (content_type, page) = exposition(&headers, PAGE.to_owned());
+            let (expected, has_eof) = if is_open_metrics {
                 (OPEN_METRICS, true)
             } else {
                 (PROMETHEUS, false)
             };
             assert_eq!(
-                (kind, page.ends_with("# EOF\n")),
-                (expected, has_end),
+                (content_type, page.ends_with("# EOF\n")),
+                (expected, has_eof),
                 "{accept:?}"
             );
         }
     }
 
     #[test]
-    fn prometheus_text_calls_a_counter_as_its_samples() {
+    fn prometheus_text_adds_total_to_counter_names() {
         let expected = "# HELP a_bytes_total Bytes.\n# TYPE a_bytes_total counter\n\
                         a_bytes_total{b=\"c d\"} 1\n# HELP a_age_seconds Age.\n\
                         # TYPE a_age_seconds gauge\na_age_seconds 2\n";

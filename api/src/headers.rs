@@ -1,48 +1,50 @@
-//! Names of the headers that are the cluster's own.
+//! The names of Trimaran's own HTTP headers and media types.
 
-/// The cluster that the caller belongs to; on every call between nodes.
+/// The caller's cluster id. Every request between nodes has it.
 pub const CLUSTER_ID: &str = "trimaran-cluster-id";
 
-/// The node that the caller means to reach (`broker-1`, `controller-2`); a mismatch is refused.
+/// The node that the caller intends to reach (`broker-1`, `controller-2`). Any other node rejects
+/// the request.
 pub const TARGET_NODE: &str = "trimaran-target-node";
 
-/// Set on a forwarded call: it is answered here or refused, never forwarded again.
+/// Marks a forwarded request. The receiver handles or rejects it, and never forwards it again.
 pub const FORWARDED: &str = "trimaran-forwarded";
 
-/// On answers of a controller: the active controller as `id@host:port`, where it is known.
+/// In a controller's response: the active controller as `id@host:port`, if it is known.
 pub const CONTROLLER_LEADER: &str = "trimaran-controller-leader";
 
-/// On the refusal of a broker that does not coordinate the group that it was asked about. Any value.
+/// Marks the error response of a broker that does not coordinate the requested group. The value is
+/// ignored.
 pub const NOT_COORDINATOR: &str = "trimaran-not-coordinator";
 
-/// On calls to controllers: milliseconds within which the caller wants an answer. What could not be
-/// begun by then is refused as not done, and is not done later.
+/// In a request to a controller: the caller's timeout in milliseconds. The controller rejects a
+/// request that it could not start in that time, and never executes it later.
 pub const TIMEOUT_MS: &str = "trimaran-timeout-ms";
 
-/// On a question to the controllers: only a controller that a majority follows while it answers may
-/// answer. Any value.
+/// In a query to the controllers: only a controller that a majority currently follows may respond.
+/// The value is ignored.
 pub const LINEARIZABLE: &str = "trimaran-linearizable";
 
 /// On produce requests: `all` (default, also `-1`), `leader` (also `1`) or `none` (also `0`).
 pub const KAFKA_ACKS: &str = "kafka-acks";
 
-/// On produce requests: a name that the client gives the request. The same request under the same name is
+/// In a produce request: a key that the client chooses. The same request with the same key is
 /// stored once, however often it is sent.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
-/// On answers to produce requests with [`IDEMPOTENCY_KEY`]: `true` where an earlier request had stored all of
-/// the records.
+/// In the response to a produce request with [`IDEMPOTENCY_KEY`]: `true` if an earlier request had
+/// already stored all the records.
 pub const IDEMPOTENT_REPLAYED: &str = "idempotent-replayed";
 
-/// On answers with a partition's records: the offset to ask for next. It lies behind everything that was looked
-/// at, also where that had nothing to show.
+/// In a response with a partition's records: the offset to request next. It follows everything that
+/// the broker scanned, including batches without records to return.
 pub const NEXT_OFFSET: &str = "kafka-next-offset";
 
-/// On requests to the v2 API: the REST proxy whose answers the client expects.
+/// In a request to the v2 API: the REST proxy whose responses the client expects.
 pub const REST_COMPAT: &str = "kafka-rest-compat";
 
 /// MessagePack with field names, the compact form of every message between nodes.
 pub const MSGPACK: &str = "application/msgpack";
 
-/// Record batches v2, concatenated, as they lie in the log.
+/// Concatenated record batches in format v2, as stored in the log.
 pub const RECORD_BATCHES: &str = "application/vnd.kafka.batch";

@@ -1,9 +1,10 @@
-//! What crosses HTTP: paths, messages and errors, for clients and between nodes.
+//! The HTTP paths, messages and errors that clients and nodes use.
 //!
-//! Three listeners, three modules: [`rest`] is what users call on a broker, [`replica`] what brokers
-//! call on each other, [`controller`] what brokers and operators call on a controller. The messages
-//! decide nothing; whoever receives them validates. With the feature `client` there is a client for
-//! the calls that nodes and tools make.
+//! Each of the three listeners has a module. Users call [`rest`] on a broker, brokers call
+//! [`replica`] on each other, and brokers and operators call [`controller`] on a controller. All of
+//! them report failures as an [`ApiError`], which is the place to start reading. The messages
+//! contain no logic, so their receiver validates them. The feature `client` adds an HTTP client for
+//! nodes and tools.
 
 mod accept;
 pub mod body;
@@ -13,7 +14,7 @@ pub mod controller;
 mod error;
 mod exposition;
 pub mod headers;
-mod json_words;
+mod parse_errors;
 mod outcome;
 pub mod paths;
 pub mod problems;
@@ -22,9 +23,9 @@ pub mod rest;
 pub mod time_text;
 mod tree;
 
-pub use accept::accepted;
+pub use accept::accepted_media_types;
 pub use error::{ApiError, ErrorBody};
 pub use exposition::exposition;
-pub use json_words::{json_words, query_words};
-pub use outcome::{outcome_of, unknown_outcome, with_outcome};
+pub use parse_errors::{describe_json_error, describe_query_error};
+pub use outcome::{write_outcome, unknown_outcome, with_outcome};
 pub use tree::subtree;

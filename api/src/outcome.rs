@@ -1,8 +1,8 @@
-//! What a refused append means for its records.
+//! Determines whether a failed append may have written its records.
 //!
-//! The one place that knows which refusals guarantee that nothing was written. A refusal may say so
-//! itself, under `outcome` in its details; the leader that refuses knows best. Without a word, the
-//! error decides, and doubt counts as "unknown".
+//! This is the only place that knows which errors guarantee that nothing was written. An error may
+//! state the outcome under `outcome` in its details, and that takes precedence, because the leader
+//! knows best. Otherwise the error code decides, and any doubt means "unknown".
 
 use serde_json::{Value, json};
 use trimaran_types::KafkaError;
@@ -10,27 +10,29 @@ use trimaran_types::KafkaError;
 use crate::ApiError;
 use crate::rest::WriteOutcome;
 
-/// Whether the records of a refused append may have been written.
-pub fn outcome_of(refusal: &ApiError) -> WriteOutcome {
-    if let Some(told) = refusal
+/// Returns whether the records of a failed append may have been written.
+pub fn write_outcome(api_error: &ApiError) -> WriteOutcome {
+    if let Some(stated_outcome) = api_error
         .body
         .details
         .as_ref()
-        .and_then(|facts| facts.get("outcome"))
-        && let Ok(outcome) = serde_json::from_value(told.clone())
+        .and_then(|details| details.get("outcome"))
+        && let Ok(outcome) = serde_json::from_value(stated_outcome.clone())
     {
         return outcome;
     }
-    match refusal.body.kafka_error {
-        Some(error) => outcome_of_error(error),
-        // A refusal of REST's own is made before anything is done, unless the server failed.
-        None if refusal.status.is_client_error() => WriteOutcome::NothingWritten,
+    match api_error.body.kafka_error {
+        Some(error) => kafka_error_outcome(error),
+        // The REST layer rejects a request before it writes anything, so only a server error leaves
+        // doubt.
+        None if api_error.status.is_client_error() => WriteOutcome::NothingWritten,
         None => WriteOutcome::Unknown,
     }
 }
 
-/// A new error that surely writes nothing belongs in one of these lists; until then it counts as unknown.
-const fn outcome_of_error(error: KafkaError) -> WriteOutcome {
+/// Returns the outcome that a Kafka error implies. An error counts as unknown until it is added to
+/// this list or to the list of coordinator errors.
+const fn kafka_error_outcome(error: KafkaError) -> WriteOutcome {
     use KafkaError as E;
     match error {
         E::OffsetOutOfRange
@@ -86,13 +88,14 @@ const fn outcome_of_error(error: KafkaError) -> WriteOutcome {
         | E::FetchSessionIdNotFound
         | E::InvalidFetchSessionEpoch
         | E::ThrottlingQuotaExceeded => WriteOutcome::NothingWritten,
-        other => outcome_of_coordinator_error(other),
+        other => coordinator_error_outcome(other),
     }
 }
 
-/// Coordinators refuse before they write. Whatever is in no list may have written: a leader may be deposed
-/// with the records in its log, so its own word is needed.
-const fn outcome_of_coordinator_error(error: KafkaError) -> WriteOutcome {
+/// Returns the outcome that a coordinator's error implies: coordinators reject a request before
+/// they write. Any unlisted error may follow a write. For example, a leader may be deposed with the
+/// records in its log, so it must state the outcome itself.
+const fn coordinator_error_outcome(error: KafkaError) -> WriteOutcome {
     use KafkaError as E;
     match error {
         E::OffsetMetadataTooLarge
@@ -129,23 +132,23 @@ const fn outcome_of_coordinator_error(error: KafkaError) -> WriteOutcome {
     }
 }
 
-/// The refusal with the outcome in its details, for clients and for other brokers.
-pub fn with_outcome(mut refusal: ApiError, outcome: WriteOutcome) -> ApiError {
-    let told = json!(outcome);
-    match refusal.body.details.as_mut() {
-        Some(Value::Object(facts)) => {
-            facts.insert("outcome".to_owned(), told);
+/// Adds the outcome to the error's details, for clients and other brokers.
+pub fn with_outcome(mut api_error: ApiError, outcome: WriteOutcome) -> ApiError {
+    let stated_outcome = json!(outcome);
+    match api_error.body.details.as_mut() {
+        Some(Value::Object(details)) => {
+            details.insert("outcome".to_owned(), stated_outcome);
         }
-        _ => refusal.body.details = Some(json!({ "outcome": told })),
+        _ => api_error.body.details = Some(json!({ "outcome": stated_outcome })),
     }
-    refusal
+    api_error
 }
 
-/// The refusal of an append that may have been done: 50003.
+/// Creates error 50003, for an append that may have been written.
 pub fn unknown_outcome(error: KafkaError, cause: &str) -> ApiError {
     let message = format!("{cause}; the records may have been written");
-    let refusal = ApiError::kafka(error, message).with_code(50003).retriable();
-    with_outcome(refusal, WriteOutcome::Unknown)
+    let api_error = ApiError::kafka(error, message).with_code(50003).retriable();
+    with_outcome(api_error, WriteOutcome::Unknown)
 }
 
 #[cfg(test)]
@@ -153,33 +156,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_refusal_s_own_word_counts_before_the_error() {
+    fn stated_outcome_takes_precedence_over_the_error_code() {
         let deposed = ApiError::kafka(KafkaError::NotLeaderOrFollower, "deposed");
-        assert_eq!(outcome_of(&deposed), WriteOutcome::Unknown);
-        let told = with_outcome(deposed, WriteOutcome::NothingWritten);
-        assert_eq!(outcome_of(&told), WriteOutcome::NothingWritten);
+        assert_eq!(write_outcome(&deposed), WriteOutcome::Unknown);
+        let with_stated_outcome = with_outcome(deposed, WriteOutcome::NothingWritten);
+        assert_eq!(write_outcome(&with_stated_outcome), WriteOutcome::NothingWritten);
         let timed_out = unknown_outcome(KafkaError::RequestTimedOut, "no answer in time");
-        assert_eq!(outcome_of(&timed_out), WriteOutcome::Unknown);
+        assert_eq!(write_outcome(&timed_out), WriteOutcome::Unknown);
         assert_eq!(timed_out.body.error_code, 50003);
         assert!(timed_out.body.message.ends_with("may have been written"));
     }
 
     #[test]
-    fn other_facts_are_kept() {
-        let refusal = ApiError::new(400, "x").with_details(json!({ "record": 3 }));
-        assert_eq!(outcome_of(&refusal), WriteOutcome::NothingWritten);
-        let told = with_outcome(refusal, WriteOutcome::Unknown);
+    fn with_outcome_keeps_other_details() {
+        let api_error = ApiError::new(400, "x").with_details(json!({ "record": 3 }));
+        assert_eq!(write_outcome(&api_error), WriteOutcome::NothingWritten);
+        let with_stated_outcome = with_outcome(api_error, WriteOutcome::Unknown);
         assert_eq!(
-            told.body.details,
+            with_stated_outcome.body.details,
             Some(json!({ "record": 3, "outcome": "unknown" }))
         );
     }
 
     #[test]
-    fn doubt_is_unknown() {
-        assert_eq!(outcome_of(&ApiError::new(500, "x")), WriteOutcome::Unknown);
+    fn outcome_is_unknown_unless_the_error_rules_out_a_write() {
+        assert_eq!(write_outcome(&ApiError::new(500, "x")), WriteOutcome::Unknown);
         assert_eq!(
-            outcome_of(&ApiError::kafka(KafkaError::NotEnoughReplicas, "x")),
+            write_outcome(&ApiError::kafka(KafkaError::NotEnoughReplicas, "x")),
             WriteOutcome::NothingWritten
         );
     }

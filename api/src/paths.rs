@@ -1,115 +1,117 @@
-//! The paths of the controller's and the inter-node listener, as axum routes and as builders.
+//! The paths of the controller's listener and of the inter-node listener, in axum's route syntax.
 //!
-//! The client listener's paths are those of the REST APIs it speaks and stand with its router.
+//! The client listener serves the paths of the REST APIs, which are defined with its router.
 
-/// Quorum, voters, lag: `GET`.
+/// `GET` describes the quorum, its voters and their lag.
 pub const QUORUM: &str = "/v1/quorum";
-/// Have another controller lead: `POST`.
+/// `POST` transfers the quorum's leadership to another controller.
 pub const QUORUM_TRANSFER: &str = "/v1/quorum/transfer";
-/// Make a controller a voter: `POST`.
+/// `POST` adds a controller to the voters.
 pub const QUORUM_ADD: &str = "/v1/quorum/add";
-/// Take a voter out of the quorum: `POST`.
+/// `POST` removes a voter from the quorum.
 pub const QUORUM_REMOVE: &str = "/v1/quorum/remove";
-/// Who this node is: `GET`.
+/// `GET` identifies this node and its cluster.
 pub const CLUSTER: &str = "/v1/cluster";
-/// First start of a quorum: `GET` and `POST`.
+/// `GET` and `POST` coordinate the first start of a quorum.
 pub const BOOTSTRAP: &str = "/v1/bootstrap";
-/// The registered brokers: `GET`; register one: `POST`.
+/// `GET` lists the registered brokers, and `POST` registers one.
 pub const BROKERS: &str = "/v1/brokers";
-/// Have the cluster forget a broker that is stopped and empty: `POST`.
+/// `POST` unregisters a broker that is stopped and has no replicas.
 pub const BROKER_REMOVE: &str = "/v1/brokers/remove";
-/// A broker says that it lives: `POST`.
+/// `POST` sends a broker's heartbeat.
 pub const BROKER_HEARTBEAT: &str = "/v1/brokers/heartbeat";
-/// A response that never ends while both sides live: `GET`.
+/// `GET` opens a broker's session connection: a response that stays open while both processes run.
 pub const BROKER_SESSION: &str = "/v1/brokers/{broker_id}/session";
-/// ISR changes: `POST`.
+/// `POST` proposes ISR changes.
 pub const ALTER_PARTITIONS: &str = "/v1/partitions/alter";
-/// The cluster's level, and what each node knows: `GET`; switch to another level: `POST`.
+/// `GET` returns the cluster's feature level and the levels that each node supports. `POST` changes
+/// the level.
 pub const FEATURES: &str = "/v1/features";
-/// A block of ids for idempotent producers: `POST`.
+/// `POST` allocates a block of ids for idempotent producers.
 pub const PRODUCER_IDS: &str = "/v1/producer-ids";
-/// List: `GET`; create: `POST`.
+/// `GET` lists the topics, and `POST` creates one.
 pub const TOPICS: &str = "/v1/topics";
-/// Describe: `GET`; delete: `DELETE`.
+/// `GET` describes a topic, and `DELETE` deletes it.
 pub const TOPIC: &str = "/v1/topics/{topic}";
-/// Change settings: `POST`.
+/// `POST` changes a topic's settings.
 pub const TOPIC_CONFIGS: &str = "/v1/topics/{topic}/configs";
-/// Add partitions: `POST`.
+/// `POST` adds partitions to a topic.
 pub const TOPIC_PARTITIONS: &str = "/v1/topics/{topic}/partitions";
-/// Move the replicas of partitions to other brokers: `POST`.
+/// `POST` moves the replicas of partitions to other brokers.
 pub const REASSIGNMENTS: &str = "/v1/reassignments";
-/// Give leaderships back to the preferred replicas, or to whoever is left: `POST`.
+/// `POST` starts preferred or unclean leader elections.
 pub const LEADERS: &str = "/v1/leaders";
-/// How partitions would best be shared out over the brokers: `GET` by clients, `POST` by a broker that
-/// knows their sizes.
+/// Computes a plan that balances the partitions across the brokers. Clients use `GET`, and a broker
+/// that knows the partitions' sizes uses `POST`.
 pub const REBALANCE: &str = "/v1/rebalance";
-/// Change what brokers are told while they run: `POST`.
+/// `POST` changes dynamic broker settings.
 pub const BROKER_CONFIGS: &str = "/v1/broker-configs";
-/// The metadata log, a long poll: `GET`.
+/// `GET` reads the metadata log with a long poll.
 pub const METADATA_LOG: &str = "/v1/metadata/log";
-/// The image as records: `GET`.
+/// `GET` returns the metadata image as records.
 pub const METADATA_SNAPSHOT: &str = "/v1/metadata/snapshot";
-/// The image as a tree: `GET`.
+/// `GET` returns the metadata image as a JSON tree.
 pub const METADATA_TREE: &str = "/v1/metadata/get";
-/// A part of the tree: `GET`.
+/// `GET` returns a subtree of the metadata image.
 pub const METADATA_GET: &str = "/v1/metadata/get/{*path}";
 
-/// A follower opens its stream of fetches at a leader: `GET`, with an upgrade.
+/// `GET` with an upgrade opens a follower's fetch stream to a leader.
 pub const REPLICA_FETCH: &str = "/v1/replica/fetch";
-/// How large a broker's replicas are of partitions that are being moved: `GET`.
+/// `GET` returns the sizes of a broker's replicas that are being reassigned.
 pub const MOVING_REPLICAS: &str = "/v1/replica/moving";
-/// The largest replicas of a broker: `GET`.
+/// `GET` returns the largest replicas of a broker.
 pub const LARGE_REPLICAS: &str = "/v1/replica/large";
-/// How far a broker's replicas of some partitions go: `POST`.
+/// `POST` returns the log ends of a broker's replicas of the given partitions.
 pub const REPLICA_ENDS: &str = "/v1/replica/ends";
 /// A leader asks a follower whether it knows of a later leader: `GET`.
 pub const REPLICA_LEADERSHIPS: &str = "/v1/replica/leaderships";
-/// A broker appends a client's batches at the leader: `POST`, record batches.
+/// `POST` forwards a client's record batches to the partition's leader.
 pub const PARTITION_APPEND: &str = "/v1/partitions/{topic_id}/{partition}/append";
-/// A broker opens its stream of small appends: `GET`, with an upgrade.
+/// `GET` with an upgrade opens a broker's stream for forwarding small appends.
 pub const APPEND_STREAM: &str = "/v1/append-stream";
-/// A broker reads for a client at the leader: `GET`, record batches.
+/// `GET` reads record batches from the partition's leader on behalf of a client.
 pub const PARTITION_READ: &str = "/v1/partitions/{topic_id}/{partition}/read";
-/// A broker asks the leader for a partition's offsets, and where a time lies: `GET`.
+/// `GET` returns a partition's offsets from its leader, and optionally searches by timestamp.
 pub const PARTITION_OFFSETS: &str = "/v1/partitions/{topic_id}/{partition}/offsets";
-/// A broker has the leader delete the oldest records: `POST`.
+/// `POST` makes the partition's leader delete the oldest records.
 pub const PARTITION_DELETE_RECORDS: &str = "/v1/partitions/{topic_id}/{partition}/trim";
-/// A partition's leader asks the coordinator of a transaction whether the partition is part of it: `POST`.
+/// `POST` verifies with a transaction's coordinator that a partition is part of the transaction.
+/// The partition's leader sends it.
 pub const TRANSACTION_PARTITION: &str = "/v1/transactions/partition";
-/// Below it stand the client listener's paths of consumers and groups, for the broker that coordinates
-/// the group.
+/// The prefix under which a broker forwards a client's consumer and group requests to the group's
+/// coordinator.
 pub const COORDINATOR: &str = "/v1/coordinator";
-/// The groups that a broker coordinates: `GET`.
+/// `GET` lists the groups that a broker coordinates.
 pub const COORDINATED_GROUPS: &str = "/v1/coordinated-groups";
-/// A broker asks what stands in the file of another one: `GET`.
+/// `GET` returns the settings in a broker's configuration file to another broker.
 pub const FILE_SETTINGS: &str = "/v1/file-settings";
 
-/// Alive: `GET`, on every listener.
+/// `GET` reports that the process is alive. Every listener serves it.
 pub const HEALTHZ: &str = "/healthz";
-/// Ready, or the reasons why not: `GET`, on every listener.
+/// `GET` reports that the node is ready, or why it is not. Every listener serves it.
 pub const READYZ: &str = "/readyz";
 /// The current problems of one broker: `GET`, on both listeners of a broker.
 pub const PROBLEMS: &str = "/v1/problems";
 /// The current problems of all brokers in service: `GET`, on the client listener.
 pub const BROKER_PROBLEMS: &str = "/v1/brokers/problems";
-/// Prometheus text: `GET`, on every listener.
+/// `GET` returns the metrics in Prometheus' text format. Every listener serves it.
 pub const METRICS: &str = "/metrics";
 
-/// Fills the `{…}` parts of a path, in order. Parts are ids and legal topic names, which need no
-/// escaping.
+/// Replaces the `{…}` placeholders of `path` with `parts`, in order. The parts are ids and valid
+/// topic names, which need no escaping.
 pub fn fill(path: &str, parts: &[&dyn std::fmt::Display]) -> String {
     let mut filled = String::with_capacity(path.len() + 32);
     let mut parts = parts.iter();
-    for (place, piece) in path.split('/').enumerate() {
-        if place > 0 {
+    for (index, segment) in path.split('/').enumerate() {
+        if index > 0 {
             filled.push('/');
         }
-        match (piece.starts_with('{'), parts.as_slice().first()) {
+        match (segment.starts_with('{'), parts.as_slice().first()) {
             (true, Some(part)) => {
                 filled.push_str(&part.to_string());
                 parts.next();
             }
-            _ => filled.push_str(piece),
+            _ => filled.push_str(segment),
         }
     }
     filled
@@ -120,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parts_fill_in_order() {
+    fn fill_replaces_placeholders_in_order() {
         assert_eq!(
             fill(PARTITION_READ, &[&"abc", &7]),
             "/v1/partitions/abc/7/read"

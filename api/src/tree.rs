@@ -1,25 +1,26 @@
-//! [`subtree`]: a part of a JSON tree, by the names on the way to it.
+//! [`subtree`]: selects a part of a JSON tree by its path.
 
 use serde_json::Value;
 
-/// What lies at `path`, names with slashes between them; an item of a list goes by its number.
+/// Returns the value at `path`, which consists of object keys and array indexes separated by
+/// slashes.
 ///
 /// # Errors
-/// The name that is not there, and where it is not.
+/// Returns a message that names the missing key and the path that led to it.
 pub fn subtree(mut tree: Value, path: &str) -> Result<Value, String> {
-    let mut walked = String::new();
+    let mut visited_path = String::new();
     for name in path.split('/').filter(|name| !name.is_empty()) {
-        let inner = match &mut tree {
+        let child = match &mut tree {
             Value::Object(map) => map.remove(name),
             Value::Array(items) => name
                 .parse()
                 .ok()
-                .and_then(|place: usize| items.get(place).cloned()),
+                .and_then(|index: usize| items.get(index).cloned()),
             _ => None,
         };
-        tree = inner.ok_or_else(|| format!("no '{name}' in the metadata at '/{walked}'"))?;
-        walked.push_str(name);
-        walked.push('/');
+        tree = child.ok_or_else(|| format!("no '{name}' in the metadata at '/{visited_path}'"))?;
+        visited_path.push_str(name);
+        visited_path.push('/');
     }
     Ok(tree)
 }
@@ -30,7 +31,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn the_way_leads_through_names_and_numbers() {
+    fn subtree_follows_object_keys_and_array_indexes() {
         let tree = json!({ "topics": { "t": [{ "leader": 7 }] } });
         assert_eq!(subtree(tree.clone(), "").unwrap(), tree);
         assert_eq!(subtree(tree.clone(), "/topics/t/0/leader/").unwrap(), 7);

@@ -1,7 +1,7 @@
-//! [`BrokerConfig`]: what a broker is told, under Kafka's names where the meaning is Kafka's.
+//! [`BrokerConfig`]: the broker's configuration. Settings that have a Kafka equivalent use Kafka's name.
 //!
-//! Refuses unknown keys and values out of bounds. Every time is in
-//! milliseconds in the file and a [`Duration`] here.
+//! Unknown keys and out-of-range values are rejected. Times are in milliseconds in the file and are
+//! a [`Duration`] here.
 
 mod addresses;
 mod checked;
@@ -27,62 +27,63 @@ use crate::http::RestCompat;
 use crate::transactions::TransactionsConfig;
 pub use logs::LogsConfig;
 
-/// How a broker runs.
+/// The configuration of a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerConfig {
     /// `node.id`: unique among the brokers of the cluster.
     pub broker_id: BrokerId,
     /// `broker.rack`: the failure domain, for the placement of replicas.
     pub rack: Option<String>,
-    /// Where the logs lie, and how they are kept.
+    /// The log directories and their maintenance.
     pub logs: LogsConfig,
-    /// `controller.quorum.bootstrap.servers`: controllers to ask, `host:port`; at least one.
+    /// `controller.quorum.bootstrap.servers`: at least one controller address, as `host:port`.
     pub controllers: Vec<String>,
-    /// Where it listens.
+    /// The listeners and their advertised addresses.
     pub listeners: ListenersConfig,
-    /// How it keeps in touch with the controllers.
+    /// The session with the controllers.
     pub session: SessionConfig,
-    /// How it copies partitions.
+    /// The replication of partitions.
     pub replication: ReplicationConfig,
-    /// Bounds of what clients may ask.
+    /// The limits on client requests.
     pub requests: RequestsConfig,
-    /// `num.network.threads`: threads that serve connections and own partitions; default half of
-    /// the processors, at least 1. Syncs have threads of their own.
+    /// `num.network.threads`: the threads that serve connections and own partitions. The default is
+    /// half of the processors, and at least 1. Syncs run on separate threads.
     pub network_threads: usize,
-    /// What a new topic gets where its creator says nothing.
+    /// The defaults for new topics.
     pub topics: TopicDefaults,
-    /// How consumer groups are kept.
+    /// The group coordinator.
     pub groups: GroupsConfig,
-    /// How transactions are kept.
+    /// The transaction coordinator.
     pub transactions: TransactionsConfig,
-    /// How logs are compacted.
+    /// Log compaction.
     pub log_cleaner: LogCleanerConfig,
-    /// How logs are looked through for damage.
+    /// The background check of logs for corruption.
     pub log_scrub: LogScrubConfig,
-    /// What it logs.
+    /// The level and format of the process log.
     pub logging: LoggingConfig,
     /// What was set of all this, in the file or on the command line, by name, without units.
-    pub set: BTreeMap<String, String>,
-    /// What holds where nothing is set, by name; on this machine.
+    pub explicit_settings: BTreeMap<String, String>,
+    /// The default value of each setting on this machine, by name.
     pub defaults: BTreeMap<String, String>,
 }
 
-/// Registration, heartbeats, shutdown.
+/// The intervals and timeouts of registration, heartbeats and shutdown.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SessionConfig {
     /// `broker.heartbeat.interval.ms`: default 250.
     pub heartbeat_interval: Duration,
-    /// `broker.session.timeout.ms`: as the controllers have it; default 9,000. A heartbeat waits at
-    /// most half of it for its answer (KAFKA-14392).
+    /// `broker.session.timeout.ms`: should match the controllers' value; default 9,000. A heartbeat
+    /// times out after half of it (KAFKA-14392).
     pub session_timeout: Duration,
-    /// `initial.broker.registration.timeout.ms`: how long an earlier run may block the
+    /// `initial.broker.registration.timeout.ms`: how long a previous process may block the
     /// registration; default 60,000.
     pub registration_timeout: Duration,
-    /// `controlled.shutdown.timeout.ms`: how long leaderships get to move away; default 30,000.
+    /// `controlled.shutdown.timeout.ms`: how long to wait for the leaderships to move; default
+    /// 30,000.
     pub shutdown_timeout: Duration,
 }
 
-/// Bounds of client requests.
+/// The limits on client requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RequestsConfig {
     /// `request.timeout.ms`: how long a produce or admin request waits for its result; default
@@ -93,8 +94,9 @@ pub struct RequestsConfig {
     pub body_bytes_max: usize,
     /// `queued.max.response.bytes`: records read for clients and other brokers that wait to be sent,
     /// all connections together; default 256 MiB.
-    pub answer_bytes_max: usize,
-    /// `rest.compat`: whose clients the v2 API serves where a request does not say; default `confluent`.
+    pub response_bytes_max: usize,
+    /// `rest.compat`: the proxy that the v2 API imitates unless a request selects one; default
+    /// `confluent`.
     pub rest_compat: RestCompat,
 }
 
@@ -103,16 +105,17 @@ pub struct RequestsConfig {
 pub struct TopicDefaults {
     /// `num.partitions`: default 1.
     pub partitions: i64,
-    /// `default.replication.factor`: absent, the controllers take 3 or what the brokers allow.
+    /// `default.replication.factor`: if unset, the controllers use 3, or fewer if there are fewer
+    /// brokers.
     pub replication_factor: Option<i64>,
-    /// `auto.create.topics.enable`: whether a topic comes into being when a Kafka client asks for it;
-    /// default true. REST never makes one unasked.
+    /// `auto.create.topics.enable`: whether a topic is created when a Kafka client requests it;
+    /// default true. The REST API never creates topics automatically.
     pub auto_create: bool,
     /// `delete.topic.enable`: whether this broker accepts requests to delete topics; default true.
     pub delete_enabled: bool,
 }
 
-/// What is logged, and how.
+/// The level and format of the process log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoggingConfig {
     /// `logging.level`: `error`, `warn`, `info`, `debug`, or a filter such as
@@ -122,12 +125,12 @@ pub struct LoggingConfig {
     pub format: LogFormat,
 }
 
-/// The form of a log line.
+/// The format of a log line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
@@ -153,18 +156,18 @@ impl std::str::FromStr for LogFormat {
 }
 
 impl BrokerConfig {
-    /// Reads the file at `path`; `overrides` (key and value) win over it.
+    /// Reads the file at `path`. The key-value pairs in `overrides` take precedence over it.
     ///
     /// # Errors
-    /// The first thing in it that cannot be used.
+    /// Returns the first invalid setting.
     pub fn load(path: &Path, overrides: &[(String, String)]) -> Result<Self, ConfigError> {
         Self::from_settings(Settings::load(path, overrides)?)
     }
 
-    /// Takes settings that are not typed yet.
+    /// Parses and validates untyped settings.
     ///
     /// # Errors
-    /// The first of them that cannot be used, an unknown key included.
+    /// Returns the first invalid setting or unknown key.
     pub fn from_settings(mut settings: Settings) -> Result<Self, ConfigError> {
         kafka::translate(&mut settings)?;
         let request_timeout = ms(&settings, "request.timeout.ms", 30_000, 100, 600_000)?;
@@ -194,7 +197,7 @@ impl BrokerConfig {
             requests: RequestsConfig {
                 timeout: request_timeout,
                 body_bytes_max: request_bytes_max(&settings)?,
-                answer_bytes_max: settings.limit(
+                response_bytes_max: settings.limit(
                     "queued.max.response.bytes",
                     256 * MIB,
                     32 * MIB,
@@ -210,7 +213,7 @@ impl BrokerConfig {
             )?,
             topics: TopicDefaults {
                 partitions: settings.bounded("num.partitions", 1, 1, 10_000)?,
-                replication_factor: checked::factor(&settings, "default.replication.factor")?,
+                replication_factor: checked::replication_factor(&settings, "default.replication.factor")?,
                 auto_create: settings.or("auto.create.topics.enable", true)?,
                 delete_enabled: settings.or("delete.topic.enable", true)?,
             },
@@ -219,16 +222,16 @@ impl BrokerConfig {
             log_cleaner: log_cleaner::from_settings(&settings)?,
             log_scrub: log_scrub::from_settings(&settings)?,
             logging: LoggingConfig {
-                level: checked::level(&settings)?,
+                level: checked::log_level(&settings)?,
                 format: settings.or("logging.format", LogFormat::Text)?,
             },
-            set: BTreeMap::new(),
+            explicit_settings: BTreeMap::new(),
             defaults: settings.defaults(),
         };
-        config.set = settings.finish()?;
+        config.explicit_settings = settings.finish()?;
         if config.logs.is_retention_unlimited {
             // Topics inherit the value under this name, whichever unit the file uses.
-            let retention = config.set.entry("log.retention.ms".to_owned());
+            let retention = config.explicit_settings.entry("log.retention.ms".to_owned());
             retention.or_insert_with(|| "-1".to_owned());
         }
         Ok(config)
@@ -237,7 +240,8 @@ impl BrokerConfig {
 
 const NETWORK_THREADS_MAX: usize = 1_024;
 
-/// The other half is for syncs, for the kernel's part of the network, and for who else lives here.
+/// Returns half of the processors. The other half is left for syncs, kernel networking and other
+/// processes.
 fn network_threads_default() -> usize {
     let processors = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     (processors / 2).clamp(1, NETWORK_THREADS_MAX)

@@ -1,7 +1,7 @@
-//! [`ControllerLink`]: the broker's own calls to the quorum, with a memory of who is active.
+//! [`ControllerLink`]: the broker's own requests to the controller quorum, with tracking of the active controller.
 //!
-//! Any controller answers; the active one answers soonest, so its address, which every answer
-//! carries, is tried first. Users' admin requests do not go through here.
+//! Any controller can respond, but the active one is fastest. Every response carries its address,
+//! which is then tried first. Users' admin requests do not use this link.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -14,30 +14,31 @@ use trimaran_api::client::{CallError, Controllers, call_bytes, read_body};
 use trimaran_api::{body, headers};
 use trimaran_types::KafkaError;
 
-/// The controllers as a broker reaches them.
+/// A broker's client for the controller quorum.
 #[derive(Debug)]
 pub struct ControllerLink {
     http: Client,
     bootstrap: Vec<String>,
-    turn: AtomicUsize,
+    counter: AtomicUsize,
     active: Mutex<Option<String>>,
     has_joined: AtomicBool,
-    /// That a controller belongs to another cluster is in the log.
-    foreign_told: AtomicBool,
+    /// Whether a controller of another cluster has already been logged.
+    foreign_cluster_logged: AtomicBool,
     /// Another client, which is directed to the active controller whenever that responds here.
     directed: Option<Arc<Controllers>>,
 }
 
 impl ControllerLink {
-    /// Over these `host:port` addresses; at least one.
+    /// Creates a link to the `bootstrap` addresses (`host:port`), of which there must be at least
+    /// one.
     pub fn new(http: Client, bootstrap: Vec<String>) -> Self {
         Self {
             http,
             bootstrap,
-            turn: AtomicUsize::new(0),
+            counter: AtomicUsize::new(0),
             active: Mutex::new(None),
             has_joined: AtomicBool::new(false),
-            foreign_told: AtomicBool::new(false),
+            foreign_cluster_logged: AtomicBool::new(false),
             directed: None,
         }
     }
@@ -49,59 +50,60 @@ impl ControllerLink {
         self
     }
 
-    /// The client, for a call that must go to one certain controller.
+    /// Returns the HTTP client, for a request that must go to one specific controller.
     pub const fn http(&self) -> &Client {
         &self.http
     }
 
-    /// The addresses from the configuration.
+    /// Returns the configured controller addresses.
     pub fn bootstrap(&self) -> &[String] {
         &self.bootstrap
     }
 
-    /// Where the next call goes: the active controller where it is known.
+    /// Returns the address for the next request, which is the active controller's if that is known.
     pub fn address(&self) -> String {
         let active = self.active.lock();
         if let Some(address) = active.as_ref() {
             return address.clone();
         }
-        let turn = self.turn.load(Ordering::Relaxed);
-        let place = turn.checked_rem(self.bootstrap.len()).unwrap_or_default();
-        self.bootstrap.get(place).cloned().unwrap_or_default()
+        let counter = self.counter.load(Ordering::Relaxed);
+        let index = counter.checked_rem(self.bootstrap.len()).unwrap_or_default();
+        self.bootstrap.get(index).cloned().unwrap_or_default()
     }
 
-    /// The next call goes elsewhere, unless it does so already.
-    pub fn failed(&self, address: &str) {
+    /// Switches to the next controller, unless the link has already moved on from `address`.
+    pub fn mark_failed(&self, address: &str) {
         if self.address() != address {
             return;
         }
         let mut active = self.active.lock();
         *active = None;
-        self.turn.fetch_add(1, Ordering::Relaxed);
+        self.counter.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// The broker belongs to the controllers' cluster. Whoever of them refuses it from now on because of its cluster
-    /// was founded anew, or has the address of one that is gone: another one is asked.
-    pub fn joined(&self) {
+    /// Records that the broker has joined the cluster. From now on a cluster id mismatch means that
+    /// the controller was reformatted or has taken over an old address, so another controller is
+    /// tried.
+    pub fn mark_joined(&self) {
         self.has_joined.store(true, Ordering::Relaxed);
     }
 
-    /// What the error means to a broker that has joined, or not yet.
-    fn judged(&self, error: CallError, address: &str) -> CallError {
+    /// Turns a cluster id mismatch into a retriable error if the broker has already joined.
+    fn classify_error(&self, error: CallError, address: &str) -> CallError {
         let foreign = match &error {
-            CallError::Refused(refusal) => Some(&refusal.body)
+            CallError::Refused(rejection) => Some(&rejection.body)
                 .filter(|it| it.kafka_error == Some(KafkaError::InconsistentClusterId)),
             _ => None,
         };
-        let Some(refusal) = foreign.filter(|_| self.has_joined.load(Ordering::Relaxed)) else {
+        let Some(rejection) = foreign.filter(|_| self.has_joined.load(Ordering::Relaxed)) else {
             return error;
         };
-        let cause = refusal.message.clone();
-        if !self.foreign_told.swap(true, Ordering::Relaxed) {
+        let cause = rejection.message.clone();
+        if !self.foreign_cluster_logged.swap(true, Ordering::Relaxed) {
             tracing::error!(
                 address,
                 cause,
-                "a controller belongs to another cluster; the others are asked. Check its \
+                "a controller belongs to another cluster; trying the others. Check its \
                  metadata.log.dir, and this broker's controller.quorum.bootstrap.servers"
             );
         }
@@ -109,10 +111,12 @@ impl ControllerLink {
         CallError::Unreachable { address, cause }
     }
 
-    /// One call at [`ControllerLink::address`]; `request` gets the client and the base URL.
+    /// Sends one request to [`ControllerLink::address`] and decodes the response. `request`
+    /// receives the client and the base URL.
     ///
     /// # Errors
-    /// As the call says; after one that another controller may answer, the next goes elsewhere.
+    /// Returns the request's error. After a retriable one, the next request goes to another
+    /// controller.
     pub async fn call<T: DeserializeOwned>(
         &self,
         request: impl FnOnce(&Client, &str) -> RequestBuilder,
@@ -121,10 +125,11 @@ impl ControllerLink {
         self.read(response, &address).await
     }
 
-    /// Reads the answer that `address` gave, JSON or MessagePack by its content type.
+    /// Decodes a response from `address` as JSON or MessagePack, according to its content type.
     ///
     /// # Errors
-    /// When it breaks off or is something else; the next call then goes elsewhere.
+    /// Fails if the body is truncated or malformed. The next request then goes to another
+    /// controller.
     pub async fn read<T: DeserializeOwned>(
         &self,
         response: Response,
@@ -136,14 +141,14 @@ impl ControllerLink {
             .is_some_and(|kind| kind.as_bytes().starts_with(headers::MSGPACK.as_bytes()));
         let bytes = read_body(response, address)
             .await
-            .inspect_err(|_| self.failed(address))?;
-        let read = if is_msgpack {
+            .inspect_err(|_| self.mark_failed(address))?;
+        let decoded = if is_msgpack {
             body::from_msgpack(&bytes).map_err(|error| error.to_string())
         } else {
             serde_json::from_slice(&bytes).map_err(|error| error.to_string())
         };
-        read.map_err(|cause| {
-            self.failed(address);
+        decoded.map_err(|cause| {
+            self.mark_failed(address);
             CallError::Unreadable {
                 address: address.to_owned(),
                 cause,
@@ -151,7 +156,7 @@ impl ControllerLink {
         })
     }
 
-    /// One call whose answer is read by the caller; also tells where it went.
+    /// Sends one request, and returns the controller's address and the unread response.
     pub async fn open(
         &self,
         request: impl FnOnce(&Client, &str) -> RequestBuilder,
@@ -160,7 +165,7 @@ impl ControllerLink {
         let request = request(&self.http, &format!("http://{address}"));
         match call_bytes(request, &address).await {
             Ok(response) => {
-                self.learn(response.headers());
+                self.update_active(response.headers());
                 if let Some(controllers) = &self.directed
                     && active_controller(response.headers()) == Some(&address)
                 {
@@ -169,18 +174,18 @@ impl ControllerLink {
                 Ok((address, response))
             }
             Err(error) => {
-                let error = self.judged(error, &address);
+                let error = self.classify_error(error, &address);
                 if error.is_retriable() {
-                    self.failed(&address);
+                    self.mark_failed(&address);
                 }
                 Err(error)
             }
         }
     }
 
-    /// Takes the active controller's address from an answer, where it stands.
-    fn learn(&self, answer: &HeaderMap) {
-        if let Some(address) = active_controller(answer) {
+    /// Stores the active controller's address, if the response headers have it.
+    fn update_active(&self, response_headers: &HeaderMap) {
+        if let Some(address) = active_controller(response_headers) {
             let mut active = self.active.lock();
             if active.as_deref() != Some(address) {
                 *active = Some(address.to_owned());
@@ -209,34 +214,34 @@ mod tests {
     fn the_active_controller_comes_first_until_it_fails() {
         let link = link();
         assert_eq!(link.address(), "a:1");
-        let mut answer = HeaderMap::new();
-        answer.insert(headers::CONTROLLER_LEADER, "3@c:3".parse().unwrap());
-        link.learn(&answer);
+        let mut response_headers = HeaderMap::new();
+        response_headers.insert(headers::CONTROLLER_LEADER, "3@c:3".parse().unwrap());
+        link.update_active(&response_headers);
         assert_eq!(link.address(), "c:3");
-        link.failed("c:3");
+        link.mark_failed("c:3");
         assert_eq!(link.address(), "b:2");
-        link.failed("b:2");
+        link.mark_failed("b:2");
         assert_eq!(link.address(), "a:1");
     }
 
     #[test]
     fn a_controller_of_another_cluster_is_fatal_only_to_a_broker_that_has_not_joined() {
         let link = link();
-        let refusal = ApiError::kafka(KafkaError::InconsistentClusterId, "no");
-        let refusal = CallError::Refused(refusal);
-        assert_eq!(link.judged(refusal.clone(), "a:1"), refusal);
-        link.joined();
-        assert!(link.judged(refusal, "a:1").is_retriable());
+        let rejection = ApiError::kafka(KafkaError::InconsistentClusterId, "no");
+        let rejection = CallError::Refused(rejection);
+        assert_eq!(link.classify_error(rejection.clone(), "a:1"), rejection);
+        link.mark_joined();
+        assert!(link.classify_error(rejection, "a:1").is_retriable());
         let other = CallError::Refused(ApiError::kafka(KafkaError::InvalidRequest, "no"));
-        assert_eq!(link.judged(other.clone(), "a:1"), other);
+        assert_eq!(link.classify_error(other.clone(), "a:1"), other);
     }
 
     #[test]
     fn a_late_failure_of_another_address_changes_nothing() {
         let link = link();
-        link.failed("b:2");
+        link.mark_failed("b:2");
         assert_eq!(link.address(), "a:1");
-        link.learn(&HeaderMap::new());
+        link.update_active(&HeaderMap::new());
         assert_eq!(link.address(), "a:1");
     }
 }

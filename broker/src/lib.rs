@@ -1,9 +1,11 @@
-//! The data broker: serves its partitions over HTTP, and any partition through the broker that
-//! leads it.
+//! The broker. It hosts partition replicas, serves the Kafka protocol and the HTTP API, and runs
+//! the group and transaction coordinators. HTTP requests for a partition that another broker leads
+//! are forwarded to that broker.
 //!
-//! Reading order: `lifecycle` (how a broker starts and stops), `metadata_follower` and `session`
-//! (what it knows, and whether it is in service), `http` (what clients may ask), `routing` (which
-//! broker does the work), then the data plane behind it, a crate of its own.
+//! Start with `lifecycle`, which starts and stops a broker. Then read `metadata_follower` and
+//! `session`, which maintain the metadata image and the registration with the controllers; `kafka`
+//! and `http`, the two client front ends; and `routing`, which selects the broker for a request.
+//! The replicas themselves are in the `trimaran-data-plane` crate.
 
 pub mod config;
 pub mod controller_link;

@@ -1,15 +1,15 @@
-//! The process's log: text for people, or one JSON object a line.
+//! The process log, as human-readable text or as one JSON object per line.
 
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::{LevelFilter, ParseError};
 
 use crate::config::{LogFormat, LoggingConfig};
 
-/// Whether `level` can be used: a level, or such a filter as `info,trimaran_broker=debug`.
+/// Checks that `level` is a level or a filter such as `info,trimaran_broker=debug`.
 ///
 /// # Errors
-/// What is wrong with it. A bare word that is no level would be taken for the name of a module and
-/// silence the rest.
+/// Returns a description of the problem. A bare word that is not a level is rejected, because it
+/// would be read as a module name and silence everything else.
 pub fn check_level(level: &str) -> Result<(), String> {
     EnvFilter::try_new(level).map_err(|error| error.to_string())?;
     let bare = level.split(',').map(str::trim);
@@ -24,24 +24,24 @@ pub fn check_level(level: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// The same filter, in which `trimaran_broker` means the data plane, too: a crate of its own, and yet a part
-/// of the broker.
+/// Extends a filter so that its `trimaran_broker` directives also apply to the data plane, which is
+/// a separate crate but part of the broker.
 fn with_data_plane(level: &str) -> String {
     let parts = level.split(',');
-    let own = parts.filter(|part| part.trim_start().starts_with("trimaran_broker"));
-    let meant = own.map(|part| {
+    let broker_directives = parts.filter(|part| part.trim_start().starts_with("trimaran_broker"));
+    let data_plane_directives = broker_directives.map(|part| {
         format!(
             ",{}",
             part.replace("trimaran_broker", "trimaran_data_plane")
         )
     });
-    format!("{level}{}", meant.collect::<String>())
+    format!("{level}{}", data_plane_directives.collect::<String>())
 }
 
-/// Starts logging to standard error; counts once in a process.
+/// Starts logging to standard error. Call it only once per process.
 ///
 /// # Errors
-/// The level is no filter.
+/// Fails if the level is not a valid filter.
 pub fn start(config: &LoggingConfig) -> Result<(), ParseError> {
     let filter = EnvFilter::try_new(with_data_plane(&config.level))?;
     let lines = tracing_subscriber::fmt()

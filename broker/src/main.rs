@@ -1,4 +1,7 @@
-//! `trimaran-broker`: one data broker of a cluster.
+//! `trimaran-broker`: the executable of a data broker.
+//!
+//! It parses the arguments, loads the `BrokerConfig` and builds the runtime. Start reading at
+//! `lifecycle::run`, which starts and stops all components.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -13,35 +16,31 @@ use trimaran_config::ConfigError;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// A data broker: keeps replicas of partitions and serves records over HTTP.
+/// A data broker: stores partition replicas and serves records over HTTP and the Kafka protocol.
 #[derive(Debug, Parser)]
 #[command(name = "trimaran-broker", version, after_help = EXAMPLE)]
 struct Arguments {
-    /// The configuration: TOML, under Kafka's names.
+    /// The configuration file: TOML with Kafka's setting names.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// Sets a key over the file's value; may be given several times.
+    /// Overrides a setting of the file; may be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = key_and_value)]
     settings: Vec<(String, String)>,
-    /// Checks the configuration and ends.
+    /// Checks the configuration and exits.
     #[arg(long)]
     check_config: bool,
 }
 
-const EXAMPLE: &str = "\
-The smallest configuration:
-  node.id = 1
-  log.dirs = '/var/lib/trimaran/broker-1'
-  controller.quorum.bootstrap.servers = ['127.0.0.1:9093']
+const EXAMPLE: &str = "Minimal configuration:\n  node.id = 1\n  log.dirs = '/var/lib/trimaran/broker-1'\n  \
+     controller.quorum.bootstrap.servers = ['127.0.0.1:9093']\n\nSIGTERM or SIGINT hands over \
+     the leaderships, closes the logs and ends the process.\n\nExit status: 0 after a clean \
+     stop, 2 if an operator must intervene before a restart can succeed\n(an invalid \
+     configuration, a directory of another node), 1 if a restart may help.";
 
-SIGTERM or SIGINT moves leaderships away, closes the logs and ends the process.
-
-Exit status: 0 after a stop, 2 when starting it again cannot help before somebody has changed something
-(the configuration, a directory of another node), 1 when it may.";
-
-/// Status for a mistake that only an operator can put right, as clap has it for the command line: a
-/// service manager must not start the process again (`RestartPreventExitStatus=` in deploy/systemd).
-const EXIT_REFUSED: u8 = 2;
+/// The exit status for an error that only an operator can fix, the same that clap uses for usage
+/// errors. A service manager must not restart the process (`RestartPreventExitStatus=` in
+/// deploy/systemd).
+const EXIT_NEEDS_OPERATOR: u8 = 2;
 
 fn key_and_value(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
@@ -53,17 +52,17 @@ fn key_and_value(text: &str) -> Result<(String, String), String> {
 }
 
 fn main() -> ExitCode {
-    // mimalloc asks for huge pages. What thousands of partitions need for a moment would keep most of them in memory.
-    // A system that has none refuses this.
+    // mimalloc requests huge pages, most of which would stay resident after a brief allocation peak
+    // of thousands of partitions. The call fails harmlessly on systems without huge pages.
     let _ = rustix::thread::disable_transparent_huge_pages(true);
     match start(&Arguments::parse()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // Logging may not have begun, or may go elsewhere: the reason stands here in any case.
+            // Logging may not be started or may be redirected, so always print the error here.
             eprintln!("trimaran-broker: {error:#}");
             let fatal = error.downcast_ref::<Fatal>();
             if error.is::<ConfigError>() || fatal.is_some_and(Fatal::needs_operator) {
-                ExitCode::from(EXIT_REFUSED)
+                ExitCode::from(EXIT_NEEDS_OPERATOR)
             } else {
                 ExitCode::FAILURE
             }
@@ -84,18 +83,18 @@ fn start(arguments: &Arguments) -> anyhow::Result<()> {
         version = env!("CARGO_PKG_VERSION"),
         "broker starts"
     );
-    let runtime = runtime(config.network_threads).context("the system gives no threads")?;
-    let ended = lifecycle::run(&runtime, config);
-    // What still runs is not waited for: after an error nothing may be written any more.
+    let runtime = runtime(config.network_threads).context("cannot start the worker threads")?;
+    let result = lifecycle::run(&runtime, config);
+    // Do not wait for running tasks, because nothing may be written after a fatal error.
     runtime.shutdown_background();
-    if let Err(fatal) = &ended {
+    if let Err(fatal) = &result {
         tracing::error!(error = %fatal, "the broker ends");
     }
-    Ok(ended?)
+    Ok(result?)
 }
 
-/// One thread runs everything by itself; handing work to another one that sleeps costs more than
-/// most requests do. Several threads steal each other's work.
+/// Builds the runtime. A single thread uses the current-thread runtime, because waking another
+/// thread costs more than most requests. Several threads use work stealing.
 fn runtime(threads: usize) -> std::io::Result<tokio::runtime::Runtime> {
     let mut runtime = match threads {
         1 => tokio::runtime::Builder::new_current_thread(),

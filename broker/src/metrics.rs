@@ -1,7 +1,8 @@
-//! [`Metrics`]: what the broker counts, and the page that shows it.
+//! [`Metrics`]: the broker's counters and the metrics page.
 //!
-//! What happens is counted as it happens; what is (partitions, positions) is asked for when the page
-//! is read, from whoever registered an observer. Labels are routes and statuses, both bounded.
+//! Events are counted as they happen. Current state, such as partitions and positions, is read from
+//! the registered observers on each scrape. The labels are routes and statuses, both of which are
+//! bounded.
 
 mod sync_times;
 
@@ -20,7 +21,7 @@ use prometheus_client::registry::Registry;
 pub use sync_times::SyncTimes;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Answered {
+struct RequestLabels {
     route: String,
     status: u16,
 }
@@ -36,14 +37,14 @@ pub type DirObservation = (&'static str, &'static str, String, u64);
 type DirObserver = Box<dyn Fn() -> Vec<DirObservation> + Send + Sync>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct OfDir {
+struct DirLabels {
     dir: String,
 }
 
-/// What the broker counts.
+/// The broker's counters and metric observers.
 #[derive(Default)]
 pub struct Metrics {
-    requests: Family<Answered, Counter>,
+    requests: Family<RequestLabels, Counter>,
     produced_records: Counter,
     produced_bytes: Counter,
     fetched_records: Counter,
@@ -60,40 +61,42 @@ impl std::fmt::Debug for Metrics {
 }
 
 impl Metrics {
-    /// A request was answered.
-    pub fn answered(&self, route: &str, status: StatusCode) {
-        let labels = Answered {
+    /// Counts a completed HTTP request.
+    pub fn count_request(&self, route: &str, status: StatusCode) {
+        let labels = RequestLabels {
             route: route.to_owned(),
             status: status.as_u16(),
         };
         self.requests.get_or_create(&labels).inc();
     }
 
-    /// Records were sent to their leaders; `bytes` of batches.
+    /// Counts records that were sent to their leaders, and the `bytes` of their batches.
     pub fn produced(&self, records: usize, bytes: usize) {
         self.produced_records.inc_by(records as u64);
         self.produced_bytes.inc_by(bytes as u64);
     }
 
-    /// Records were read for clients; `bytes` of batches.
+    /// Counts records that were read for clients, and the `bytes` of their batches.
     pub fn fetched(&self, records: usize, bytes: usize) {
         self.fetched_records.inc_by(records as u64);
         self.fetched_bytes.inc_by(bytes as u64);
     }
 
-    /// How long syncs take.
+    /// Returns the histograms of sync durations.
     pub const fn sync_times(&self) -> &SyncTimes {
         &self.sync_times
     }
 
-    /// Who tells the broker's state when the page is read. Counts once.
+    /// Sets the observer that reports the broker's state on each scrape. Only the first call has an
+    /// effect.
     pub fn observe(&self, observer: impl Fn() -> Vec<Observation> + Send + Sync + 'static) {
         if self.observer.set(Box::new(observer)).is_err() {
             tracing::error!("metrics are observed twice; the first observer stays");
         }
     }
 
-    /// Who tells the state of the log directories when the page is read. Counts once.
+    /// Sets the observer that reports the state of the log directories on each scrape. Only the
+    /// first call has an effect.
     pub fn observe_dirs(&self, observer: impl Fn() -> Vec<DirObservation> + Send + Sync + 'static) {
         if self.dir_observer.set(Box::new(observer)).is_err() {
             tracing::error!("log directories are observed twice; the first observer stays");
@@ -102,40 +105,41 @@ impl Metrics {
 
     fn register_dirs(&self, registry: &mut Registry) {
         let observed = self.dir_observer.get().map(|observe| observe());
-        let mut families: BTreeMap<_, Family<OfDir, Gauge<u64, AtomicU64>>> = BTreeMap::new();
+        let mut families: BTreeMap<_, Family<DirLabels, Gauge<u64, AtomicU64>>> = BTreeMap::new();
         for (name, help, dir, value) in observed.unwrap_or_default() {
             let family = families.entry((name, help)).or_default();
-            family.get_or_create(&OfDir { dir }).set(value);
+            family.get_or_create(&DirLabels { dir }).set(value);
         }
         for ((name, help), family) in families {
             registry.register(name, help, family);
         }
     }
 
-    /// The OpenMetrics text of this moment. `more` adds what had to be asked for, under full names.
-    pub fn text(&self, more: impl FnOnce(&mut Registry)) -> String {
-        let mut page = Registry::default();
-        more(&mut page);
-        let registry = page.sub_registry_with_prefix("trimaran_broker");
+    /// Renders the current metrics as OpenMetrics text. `register_extra` adds metrics that the
+    /// caller has collected, under their full names.
+    pub fn text(&self, register_extra: impl FnOnce(&mut Registry)) -> String {
+        let mut root_registry = Registry::default();
+        register_extra(&mut root_registry);
+        let registry = root_registry.sub_registry_with_prefix("trimaran_broker");
         registry.register(
             "http_requests",
-            "Requests answered, by route and status",
+            "Completed requests, by route and status",
             self.requests.clone(),
         );
         for (name, help, counter) in [
             (
                 "produced_records",
-                "Records taken from clients",
+                "Records received from clients",
                 &self.produced_records,
             ),
             (
                 "produced_bytes",
-                "Bytes of record batches taken from clients",
+                "Bytes of record batches received from clients",
                 &self.produced_bytes,
             ),
             (
                 "fetched_records",
-                "Records given to clients",
+                "Records sent to clients",
                 &self.fetched_records,
             ),
             (
@@ -155,7 +159,7 @@ impl Metrics {
         }
         self.register_dirs(registry);
         let mut text = String::new();
-        if let Err(error) = encode(&mut text, &page) {
+        if let Err(error) = encode(&mut text, &root_registry) {
             tracing::error!(%error, "metrics cannot be written");
         }
         text
@@ -166,20 +170,20 @@ impl Metrics {
 mod tests {
     use std::time::Duration;
 
-    use trimaran_commit_log::Synced;
+    use trimaran_commit_log::SyncEvent;
 
     use super::*;
 
     #[test]
-    fn what_was_counted_and_observed_is_shown() {
+    fn counters_and_observations_appear_in_the_output() {
         let metrics = Metrics::default();
-        metrics.answered("/topics/{topic}", StatusCode::OK);
-        metrics.answered("/topics/{topic}", StatusCode::OK);
+        metrics.count_request("/topics/{topic}", StatusCode::OK);
+        metrics.count_request("/topics/{topic}", StatusCode::OK);
         metrics.produced(3, 100);
-        let synced = |ms| Synced {
-            what: "journal",
-            took: Duration::from_millis(ms),
-            waited: 3,
+        let synced = |ms| SyncEvent {
+            kind: "journal",
+            duration: Duration::from_millis(ms),
+            waiting_partitions: 3,
         };
         metrics.sync_times().observe("/a", synced(3));
         metrics.sync_times().observe("/a", synced(1500));

@@ -1,4 +1,4 @@
-//! [`ProducerIds`]: ids for idempotent producers, out of blocks that the controllers hand out.
+//! [`ProducerIds`]: allocates producer ids from blocks that the controllers assign to this broker.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -8,55 +8,57 @@ use trimaran_api::controller::{ProducerIdBlock, ProducerIdsRequest};
 use trimaran_api::{headers, paths};
 use trimaran_types::{ClusterId, ProducerId};
 
-/// How long the controllers may take for a block.
+/// Timeout of a request for a block.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The ids that this broker has and has not given away. They end with the process: nobody gets one twice.
+/// The unused ids of this broker's current block. They are discarded when the process exits, so no
+/// id is issued twice.
 #[derive(Debug)]
 pub struct ProducerIds {
-    /// Locked while a block is asked for, so that all who wait share it.
-    left: tokio::sync::Mutex<Range<u64>>,
+    /// Locked while a block is requested, so that all waiting callers share that block.
+    remaining: tokio::sync::Mutex<Range<u64>>,
 }
 
 impl Default for ProducerIds {
     fn default() -> Self {
-        let left = tokio::sync::Mutex::new(0..0);
-        Self { left }
+        let remaining = tokio::sync::Mutex::new(0..0);
+        Self { remaining }
     }
 }
 
 impl ProducerIds {
-    /// Gives it a block without asking anybody.
+    /// Installs a block without contacting the controllers.
     #[cfg(test)]
     pub(crate) fn fill(&self, block: Range<u64>) {
-        *self.left.try_lock().expect("nobody asks yet") = block;
+        *self.remaining.try_lock().expect("no allocation is in progress") = block;
     }
 
-    /// An id that nobody has.
+    /// Returns an unused producer id.
     ///
     /// # Errors
-    /// No controller has a block for this broker now.
+    /// Fails if a new block is needed and the controllers cannot assign one.
     pub async fn next(
         &self,
         controllers: &Controllers,
         cluster_id: ClusterId,
-        me: &ProducerIdsRequest,
+        request: &ProducerIdsRequest,
     ) -> Result<ProducerId, CallError> {
-        let mut left = self.left.lock().await;
+        let mut remaining = self.remaining.lock().await;
         loop {
-            if let Some(id) = left.next() {
+            if let Some(id) = remaining.next() {
                 return Ok(ProducerId(id.cast_signed()));
             }
-            // A block whose answer is lost is lost, too; there are enough.
+            // If the response is lost, its block is never used. The id space is large enough for
+            // that.
             let block: ProducerIdBlock = controllers
                 .call(TIMEOUT, |http, base| {
                     http.post(format!("{base}{}", paths::PRODUCER_IDS))
                         .header(headers::CLUSTER_ID, cluster_id.to_string())
                         .timeout(TIMEOUT)
-                        .json(me)
+                        .json(request)
                 })
                 .await?;
-            *left = block.first..block.end;
+            *remaining = block.first..block.end;
         }
     }
 }

@@ -1,71 +1,72 @@
-//! [`Readiness`]: whether the broker may be sent requests, or every reason why not.
+//! [`Readiness`]: whether the broker is ready for requests, and if not, why.
 
 use std::sync::OnceLock;
 
 use tokio::sync::watch;
 use trimaran_data_plane::replicas::DataDirStatus;
 
-/// How far the broker's start, or its end, has come.
+/// The phase of the broker's start-up or shutdown.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Phase {
-    /// It waits for the metadata log.
+    /// The broker is catching up with the metadata log.
     Metadata {
-        /// Why there is no answer; absent while it catches up.
+        /// Why the metadata feed is failing, if it is.
         problem: Option<String>,
     },
-    /// It waits to be registered.
+    /// The broker is registering with the controllers.
     Registering,
-    /// It opens its logs.
+    /// The broker is opening its logs.
     Recovering {
-        /// Logs that are open.
+        /// The number of open logs.
         done: usize,
-        /// Logs that it has.
+        /// The total number of logs.
         total: usize,
     },
-    /// It is ready, and the controllers have not put it into service yet.
+    /// The broker is ready, and is waiting to be unfenced.
     WaitingToServe,
-    /// It serves.
+    /// The broker is serving.
     Serving,
-    /// It hands over before it stops.
+    /// The broker is handing over its leaderships before it stops.
     Stopping,
 }
 
-/// The broker's phase, told by its start and asked for by its listeners.
+/// The broker's readiness, which the lifecycle updates and the listeners read.
 #[derive(Debug)]
 pub struct Readiness {
     phase: watch::Sender<Phase>,
     is_fenced: watch::Sender<bool>,
     failure: OnceLock<String>,
-    replicas: OnceLock<ReplicasOut>,
-    dirs: OnceLock<Dirs>,
+    replicas: OnceLock<ReplicaStatusProbe>,
+    dirs: OnceLock<DirStatusProbe>,
 }
 
-/// Asks which replicas are out of service.
-struct ReplicasOut(Box<dyn Fn() -> OutOfService + Send + Sync>);
+/// A callback that returns the replicas that are out of service.
+struct ReplicaStatusProbe(Box<dyn Fn() -> OutOfService + Send + Sync>);
 
 /// Replicas that cannot serve.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct OutOfService {
-    /// The partitions of all of them, `topic-n`, in order.
+    /// The names of their partitions (`topic-n`), sorted.
     pub names: Vec<String>,
-    /// Why, and what happens next or a person has to do; of the first hundred of each kind.
+    /// The cause and the next step or remedy, for the first hundred replicas of each kind.
     pub reasons: Vec<String>,
-    /// The partitions that take no appends here for want of free space, `topic-n`, in order.
+    /// The partitions (`topic-n`, sorted) that reject appends on this broker because the disk is
+    /// full.
     pub lacking_space: Vec<String>,
-    /// Logs that are kept although no committed record explains them.
+    /// The number of stray logs, which are retained although no committed metadata explains them.
     pub strays_kept: u64,
 }
 
-impl std::fmt::Debug for ReplicasOut {
+impl std::fmt::Debug for ReplicaStatusProbe {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("ReplicasOut")
     }
 }
 
-/// Asks how the log directories are.
-struct Dirs(Box<dyn Fn() -> Vec<DataDirStatus> + Send + Sync>);
+/// A callback that returns the status of the log directories.
+struct DirStatusProbe(Box<dyn Fn() -> Vec<DataDirStatus> + Send + Sync>);
 
-impl std::fmt::Debug for Dirs {
+impl std::fmt::Debug for DirStatusProbe {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Dirs")
     }
@@ -84,63 +85,68 @@ impl Default for Readiness {
 }
 
 impl Readiness {
-    /// The broker has come to `phase`.
-    pub fn reached(&self, phase: Phase) {
+    /// Sets the current phase.
+    pub fn set_phase(&self, phase: Phase) {
         self.phase.send_replace(phase);
     }
 
-    /// The controllers hold the broker in service, or out of it.
-    pub fn fenced(&self, is_fenced: bool) {
+    /// Records whether the controllers have fenced the broker.
+    pub fn set_fenced(&self, is_fenced: bool) {
         self.is_fenced.send_replace(is_fenced);
     }
 
-    /// Something has failed for good, while the rest goes on; the first failure stays.
-    pub fn failed(&self, failure: String) {
-        // A later failure says less than the first.
+    /// Records a permanent failure that does not stop the process. Only the first failure is
+    /// retained.
+    pub fn set_failure(&self, failure: String) {
+        // The first failure is the most informative one.
         let _ = self.failure.set(failure);
     }
 
-    /// From now on `replicas` tells which partitions have a replica here that cannot serve.
-    pub fn ask_for_replicas(&self, replicas: impl Fn() -> OutOfService + Send + Sync + 'static) {
+    /// Sets the callback that reports the local replicas that cannot serve.
+    pub fn set_replica_probe(&self, replicas: impl Fn() -> OutOfService + Send + Sync + 'static) {
         // The data plane is opened once.
-        let _ = self.replicas.set(ReplicasOut(Box::new(replicas)));
+        let _ = self.replicas.set(ReplicaStatusProbe(Box::new(replicas)));
     }
 
-    /// Partitions whose replica here is damaged or failed. The broker serves the others, and
-    /// forwards what it does not lead, so this alone is no reason to send requests elsewhere.
+    /// Returns the partitions whose local replica is corrupt or has failed. This alone does not
+    /// make the broker unready, because it serves the other partitions and forwards requests for
+    /// those that it does not lead.
     pub fn out_of_service(&self) -> OutOfService {
         self.replicas
             .get()
             .map_or_else(OutOfService::default, |replicas| (replicas.0)())
     }
 
-    /// From now on `dirs` tells how the log directories are.
-    pub fn ask_for_dirs(&self, dirs: impl Fn() -> Vec<DataDirStatus> + Send + Sync + 'static) {
+    /// Sets the callback that reports the status of the log directories.
+    pub fn set_dir_probe(&self, dirs: impl Fn() -> Vec<DataDirStatus> + Send + Sync + 'static) {
         // The data plane is opened once.
-        let _ = self.dirs.set(Dirs(Box::new(dirs)));
+        let _ = self.dirs.set(DirStatusProbe(Box::new(dirs)));
     }
 
-    /// The log directories; none before they are taken. While one works the broker serves.
+    /// Returns the status of the log directories, or nothing before they are opened. The broker
+    /// serves as long as one is online.
     pub fn log_dirs(&self) -> Vec<DataDirStatus> {
         self.dirs.get().map_or_else(Vec::new, |dirs| (dirs.0)())
     }
 
-    /// The phase now.
+    /// Returns the current phase.
     pub fn phase(&self) -> Phase {
         self.phase.borrow().clone()
     }
 
-    /// Whether client requests may be worked on: the broker has served once and is not stopped.
-    pub fn takes_requests(&self) -> bool {
+    /// Returns whether client requests are accepted, which they are from the first time that the
+    /// broker serves until it has stopped.
+    pub fn accepts_requests(&self) -> bool {
         matches!(*self.phase.borrow(), Phase::Serving | Phase::Stopping)
     }
 
-    /// Whether the controllers hold the broker out of service.
+    /// Returns whether the controllers have fenced the broker.
     pub fn is_fenced(&self) -> bool {
         *self.is_fenced.borrow()
     }
 
-    /// Why new requests should go to another broker; none when all is well.
+    /// Returns the reasons why new requests should go to another broker. The list is empty if the
+    /// broker is ready.
     pub fn reasons(&self) -> Vec<String> {
         let mut reasons = self
             .phase_reason()
@@ -178,9 +184,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_phase_but_service_has_its_reason() {
+    fn every_phase_except_unfenced_serving_has_a_reason() {
         let readiness = Readiness::default();
-        assert!(!readiness.takes_requests());
+        assert!(!readiness.accepts_requests());
         for (phase, part) in [
             (Phase::Metadata { problem: None }, "metadata log"),
             (
@@ -195,17 +201,17 @@ mod tests {
             (Phase::Stopping, "shutting down"),
             (Phase::Serving, "fenced"),
         ] {
-            readiness.reached(phase);
+            readiness.set_phase(phase);
             assert!(
                 readiness.reasons()[0].contains(part),
                 "{:?}",
                 readiness.reasons()
             );
         }
-        readiness.fenced(false);
+        readiness.set_fenced(false);
         assert!(readiness.reasons().is_empty());
-        assert!(readiness.takes_requests());
-        readiness.failed("the log directory has failed".to_owned());
+        assert!(readiness.accepts_requests());
+        readiness.set_failure("the log directory has failed".to_owned());
         assert_eq!(readiness.reasons(), ["the log directory has failed"]);
     }
 }

@@ -1,4 +1,4 @@
-//! [`Arguments`]: the command line, and where it finds a cluster.
+//! [`Arguments`]: the command line definition and the choice of brokers to connect to.
 
 use std::path::Path;
 
@@ -27,7 +27,7 @@ use crate::rebalance::RebalanceArguments;
 use crate::server_address::ServerAddress;
 use crate::topic::TopicCommand;
 
-/// Where a broker listens when nobody says otherwise.
+/// The default address of a broker's HTTP client listener.
 const DEFAULT_SERVER: &str = "127.0.0.1:8082";
 
 /// Runs, uses and inspects a Trimaran cluster.
@@ -47,7 +47,7 @@ const DEFAULT_SERVER: &str = "127.0.0.1:8082";
 pub(crate) struct Arguments {
     #[command(flatten)]
     pub(crate) server: ServerArguments,
-    /// How results are written: tables for people, JSON for programs.
+    /// Output format: tables for people, JSON for programs.
     #[arg(short, long, global = true, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
     /// Short for '--output json'.
@@ -57,11 +57,11 @@ pub(crate) struct Arguments {
     pub(crate) command: Command,
 }
 
-/// Which brokers to ask.
+/// The brokers to connect to.
 #[derive(Debug, Args)]
 pub(crate) struct ServerArguments {
-    /// Brokers to ask, comma-separated; any one of them knows the whole cluster. Default: the
-    /// development cluster that runs in this folder, else http://127.0.0.1:8082.
+    /// Brokers to connect to, comma-separated; one is enough to reach the whole cluster. Default:
+    /// the development cluster running in this directory, otherwise http://127.0.0.1:8082.
     #[arg(
         short,
         long = "server",
@@ -73,60 +73,60 @@ pub(crate) struct ServerArguments {
     pub(crate) servers: Vec<ServerAddress>,
 }
 
-/// What to do.
+/// The subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Start a cluster of real processes on this machine, or disturb it.
+    /// Start a local multi-process cluster, or inject faults into it.
     Dev(DevArguments),
-    /// Show on real data that killing a leader loses nothing.
+    /// Demonstrate that killing a leader loses no acknowledged records.
     Demo(DemoArguments),
-    /// Say in a line whether the cluster is well, and what to do if not.
+    /// Check cluster health and suggest remedies for any problems.
     Health(HealthArguments),
-    /// Explain why something is as it is, what that affects, and what helps.
+    /// Explain the state of a resource, its impact and possible remedies.
     #[command(subcommand)]
     Explain(ExplainCommand),
-    /// Show the controllers, have another lead, add and remove them.
+    /// Show the controller quorum, transfer leadership, and add or remove controllers.
     Quorum(QuorumArguments),
-    /// See which release the cluster's nodes run, and switch to what the newest brought.
+    /// Show the release of each node, and upgrade or downgrade metadata.version.
     #[command(subcommand)]
     Features(FeaturesCommand),
-    /// List the brokers, drain one, and unregister it.
+    /// List, drain and unregister brokers.
     #[command(subcommand)]
     Broker(BrokerCommand),
-    /// Elect another leader for a partition; if need be an unclean one, which may lose records.
+    /// Elect a preferred partition leader, or an unclean one, which may lose records.
     Elect(ElectArguments),
     /// Move partitions to other brokers, while they are in use.
     Reassign(ReassignArguments),
     /// Balance replicas, bytes and leaders over all brokers and racks.
     Rebalance(RebalanceArguments),
-    /// Read and change the settings of topics, brokers and the cluster while they run.
+    /// Read and change topic, broker and cluster settings at run time.
     #[command(subcommand)]
     Config(ConfigCommand),
     /// Create, list, describe, change and delete topics.
     #[command(subcommand)]
     Topic(TopicCommand),
-    /// Send a file, or what comes on standard input, to a topic: JSON, text, tables.
+    /// Send JSON, text or tabular data from a file or standard input to a topic.
     Produce(ProduceArguments),
     /// Read records of a topic.
     Consume(ConsumeArguments),
     /// Show consumer groups, and reset their offsets.
     #[command(subcommand)]
     Group(GroupCommand),
-    /// Read what the cluster knows, and how it came to know it.
+    /// Inspect cluster metadata and the metadata log.
     #[command(subcommand)]
     Metadata(MetadataCommand),
-    /// Read the files of partitions offline: show them, or check every byte.
+    /// Dump or verify partition files offline.
     #[command(subcommand)]
     Log(LogCommand),
-    /// Write the script by which a shell completes this command.
+    /// Print a shell completion script.
     Completion(CompletionArguments),
-    /// Write the manual pages of all commands into a folder.
+    /// Write the manual pages of all commands into a directory.
     #[command(hide = true)]
     Manual(ManualArguments),
 }
 
 impl Arguments {
-    /// How results are written.
+    /// Returns the selected output format.
     pub(crate) const fn format(&self) -> OutputFormat {
         if self.json {
             OutputFormat::Json
@@ -137,7 +137,8 @@ impl Arguments {
 }
 
 impl ServerArguments {
-    /// The brokers to ask, as given or as found.
+    /// Connects to the configured brokers, falling back to a running development cluster and then
+    /// to the default address.
     pub(crate) fn connect(&self) -> Result<Connection> {
         let mut addresses: Vec<String> = self
             .servers
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_of_usage_exit_with_two() {
+    fn usage_errors_exit_with_code_2() {
         for line in [
             vec!["trimaran", "quorums"],
             vec!["trimaran", "quorum", "add", "4"],

@@ -1,4 +1,4 @@
-//! `trimaran broker`: who is in service, and why not; and how one is emptied.
+//! `trimaran broker`: lists, drains and unregisters brokers.
 
 mod drain;
 
@@ -15,18 +15,19 @@ use crate::connection::Connection;
 use crate::failure::Result;
 use crate::output::{Printer, age, table};
 
-/// What to do with brokers.
+/// The `broker` subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum BrokerCommand {
-    /// List every registered broker with its state and the reason of it.
+    /// List every registered broker with its state and the reason for it.
     #[command(visible_alias = "ls")]
     List,
-    /// Move everything off a broker and keep new partitions off it, so that it can be taken away.
+    /// Move all replicas off a broker and stop assigning new ones, so that it can be removed.
     Drain {
         /// The broker's id.
         #[arg(value_name = "N")]
         broker: u32,
-        /// Cancel a drain: ongoing reassignments off the broker end, and it gets new partitions again.
+        /// Cancel a drain: stop the reassignments off the broker and let it receive new partitions
+        /// again.
         #[arg(long)]
         cancel: bool,
     },
@@ -41,17 +42,17 @@ pub(crate) enum BrokerCommand {
 impl BrokerCommand {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         match self {
-            Self::List => printer.result(&all(connection).await?, text),
+            Self::List => printer.result(&fetch_brokers(connection).await?, format_brokers),
             Self::Drain { broker, cancel } if cancel => {
                 let mut cancelled = drain::cancel(connection, BrokerId(broker)).await?;
-                let told = json!({ "cancelled": broker, "stay": cancelled.moves });
-                printer.result(&told, |_| match cancelled.was_draining {
+                let report = json!({ "cancelled": broker, "stay": cancelled.moves });
+                printer.result(&report, |_| match cancelled.was_draining {
                     true => format!(
                         "broker {broker} gets new partitions again; {} reassignments were cancelled",
                         cancelled.moves
                     ),
                     false => format!(
-                        "broker {broker} was not being drained; reassignments off it go on, if there are any"
+                        "broker {broker} was not being drained; any reassignments off it continue"
                     ),
                 })?;
                 let last = cancelled.failed.pop();
@@ -74,25 +75,25 @@ impl BrokerCommand {
                 let request = RemoveBrokerRequest {
                     broker_id: BrokerId(broker),
                 };
-                let left: RemoveBrokerResponse = connection
-                    .change(Method::POST, paths::BROKER_REMOVE, Some(&request))
+                let response: RemoveBrokerResponse = connection
+                    .send_mutation(Method::POST, paths::BROKER_REMOVE, Some(&request))
                     .await?;
-                printer.result(&left, |left| {
-                    let left = crate::output::list(&left.brokers);
-                    format!("broker {broker} has left the cluster; there are brokers {left}")
+                printer.result(&response, |remaining| {
+                    let remaining = crate::output::list(&remaining.brokers);
+                    format!("broker {broker} has left the cluster; remaining brokers: {remaining}")
                 })
             }
         }
     }
 }
 
-/// Every registered broker.
-pub(crate) async fn all(connection: &Connection) -> Result<BrokersResponse> {
+/// Fetches the status of every registered broker.
+pub(crate) async fn fetch_brokers(connection: &Connection) -> Result<BrokersResponse> {
     connection.get(paths::BROKERS, &[]).await
 }
 
-/// The brokers as a table.
-pub(crate) fn text(response: &BrokersResponse) -> String {
+/// Formats the brokers as a table.
+pub(crate) fn format_brokers(response: &BrokersResponse) -> String {
     let rows = response
         .brokers
         .iter()
@@ -130,16 +131,16 @@ fn state(broker: &BrokerStatus) -> String {
         BrokerState::Active => "active",
         BrokerState::ControlledShutdown => "shutting down",
     };
-    let emptied = match (broker.drained, broker.cordoned) {
+    let drain_suffix = match (broker.drained, broker.cordoned) {
         (true, _) => ", drained",
         (false, true) => ", cordoned",
         (false, false) => "",
     };
-    let astray = match broker.metadata_problem {
+    let metadata_suffix = match broker.metadata_problem {
         Some(_) => ", not following",
         None => "",
     };
-    format!("{state}{emptied}{astray}")
+    format!("{state}{drain_suffix}{metadata_suffix}")
 }
 
 #[cfg(test)]
@@ -147,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fenced_broker_says_why() {
+    fn fenced_broker_row_shows_the_reason() {
         let response: BrokersResponse = serde_json::from_value(serde_json::json!({ "brokers": [{
             "broker_id": 2, "broker_epoch": 17, "state": "fenced",
             "reason": "connection-refused", "client_address": "127.0.0.1:8083",
@@ -155,7 +156,7 @@ mod tests {
             "in_sync": 0, "last_contact_ms": 1200, "metadata_end": 40,
         }]}))
         .unwrap();
-        let text = text(&response);
+        let text = format_brokers(&response);
         assert!(
             text.contains("broker-2  fenced  0      0/6      1.2s ago   17"),
             "{text}"
@@ -164,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_is_drained_when_it_holds_nothing_any_more() {
+    fn state_distinguishes_cordoned_from_drained() {
         let state = |cordoned: bool, drained: bool| {
             let broker = serde_json::from_value::<BrokerStatus>(serde_json::json!({
                 "broker_id": 2, "broker_epoch": 17, "state": "active", "reason": "caught-up",

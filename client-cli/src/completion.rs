@@ -1,5 +1,5 @@
-//! `trimaran completion` and `trimaran manual`: what shells and `man` know of the command line, made
-//! from its definition.
+//! `trimaran completion` and `trimaran manual`: generate shell completions and manual pages from
+//! the command line definition.
 
 use std::path::{Path, PathBuf};
 
@@ -10,7 +10,7 @@ use crate::arguments::Arguments;
 use crate::failure::{Failure, Result};
 use crate::output::Printer;
 
-/// For which shell.
+/// Arguments of `trimaran completion`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 For the shell that runs:    source <(trimaran completion bash)      (fish: trimaran completion fish | source)
@@ -23,10 +23,10 @@ pub(crate) struct CompletionArguments {
     shell: Shell,
 }
 
-/// Where to.
+/// Arguments of `trimaran manual`.
 #[derive(Debug, Args)]
 pub(crate) struct ManualArguments {
-    /// A folder that exists; `man -M` takes the one above it when it is called man1.
+    /// An existing directory. Name it man1 and pass its parent to `man -M`.
     #[arg(value_name = "DIR")]
     folder: PathBuf,
 }
@@ -51,8 +51,8 @@ impl ManualArguments {
     }
 }
 
-fn write_pages(folder: &Path) -> std::io::Result<()> {
-    clap_mangen::generate_to(Arguments::command(), folder)
+fn write_pages(directory: &Path) -> std::io::Result<()> {
+    clap_mangen::generate_to(Arguments::command(), directory)
 }
 
 fn script(shell: Shell) -> Vec<u8> {
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_shell_gets_a_script_that_knows_the_commands() {
+    fn completion_scripts_contain_commands_and_flags() {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
             let script = String::from_utf8(script(shell)).unwrap();
             for word in ["describe", "replication-factor", "follow"] {
@@ -79,8 +79,8 @@ mod tests {
 
     #[test]
     fn bash_completes_a_command_and_its_flags() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("trimaran.bash");
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("trimaran.bash");
         std::fs::write(&file, script(Shell::Bash)).unwrap();
         for (line, expected) in [
             (&["trimaran", "top"][..], "topic"),
@@ -90,7 +90,8 @@ mod tests {
             ),
             (&["trimaran", "--output", "j"], "json"),
         ] {
-            // As bash calls it: the command, the word to complete and the one before.
+            // Call the function as bash does: with the command, the word to complete and the
+            // previous word.
             let call = "source \"$0\" && COMP_WORDS=(\"$@\") COMP_CWORD=$(($# - 1)) && \
                         _trimaran trimaran \"${@: -1}\" \"${@: -2:1}\" && echo \"${COMPREPLY[@]}\"";
             let completed = Command::new("bash")
@@ -99,16 +100,16 @@ mod tests {
                 .args(line)
                 .output()
                 .unwrap();
-            let told = String::from_utf8_lossy(&completed.stdout);
-            assert_eq!(told.trim(), expected, "{line:?}: {completed:?}");
+            let completions = String::from_utf8_lossy(&completed.stdout);
+            assert_eq!(completions.trim(), expected, "{line:?}: {completed:?}");
         }
     }
 
     #[test]
     fn each_command_has_a_page() {
-        let folder = tempfile::tempdir().unwrap();
-        write_pages(folder.path()).unwrap();
-        let page = std::fs::read_to_string(folder.path().join("trimaran-topic-create.1")).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        write_pages(directory.path()).unwrap();
+        let page = std::fs::read_to_string(directory.path().join("trimaran-topic-create.1")).unwrap();
         assert!(page.contains("replication"), "{page}");
     }
 }

@@ -1,4 +1,4 @@
-//! [`Connection`]: the cluster as a command sees it, some brokers of which any one will do.
+//! [`Connection`]: an HTTP client that fails over between the brokers of a cluster.
 
 use std::time::Duration;
 
@@ -15,23 +15,24 @@ use crate::failure::{Failure, Result};
 
 /// How long to wait for a TCP connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long one call may take, beyond what it asks the cluster to wait.
+/// Timeout of one request, in addition to any long-poll wait that it specifies.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long a read goes on trying while the cluster says "later".
+/// How long a read is retried after retriable errors.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long an answer to a change may take: a topic is answered when its leaders serve.
+/// Timeout of a mutating request. It is long because topic creation waits until the partition
+/// leaders are serving.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(45);
 /// Pause between rounds over all servers.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
 
-/// Calls brokers by their client listener. Remembers which one answered last.
+/// Sends requests to the brokers' client listeners, preferring the broker that responded last.
 #[derive(Debug)]
 pub(crate) struct Connection {
     servers: Controllers,
 }
 
 impl Connection {
-    /// Over these `host:port` addresses, at least one.
+    /// Creates a connection to one or more `host:port` addresses.
     pub(crate) fn open(addresses: Vec<String>) -> Result<Self> {
         let http = http_client(CONNECT_TIMEOUT)
             .map_err(|error| Failure::failed(format!("cannot make an HTTP client: {error}")))?;
@@ -40,20 +41,21 @@ impl Connection {
         })
     }
 
-    /// The same cluster with the server at `place` (modulo their number) as the first choice.
-    pub(crate) fn starting_at(&self, place: usize) -> Result<Self> {
+    /// Returns a connection that prefers the server at `index`, modulo the number of servers.
+    pub(crate) fn starting_at(&self, index: usize) -> Result<Self> {
         let mut addresses = self.servers.addresses().to_vec();
-        let first = place % addresses.len().max(1);
+        let first = index % addresses.len().max(1);
         addresses.rotate_left(first);
         Self::open(addresses)
     }
 
-    /// Every server, `host:port`.
+    /// Returns the `host:port` address of every server.
     pub(crate) fn addresses(&self) -> &[String] {
         self.servers.addresses()
     }
 
-    /// One call at the preferred server, no second try; the next one goes elsewhere if it fails.
+    /// Sends one request to the preferred server without retrying. After a failure, the next
+    /// request uses another server.
     pub(crate) async fn try_once<T: DeserializeOwned>(
         &self,
         request: impl Fn(&Client, &str) -> RequestBuilder,
@@ -61,7 +63,7 @@ impl Connection {
         self.servers.try_once(request).await
     }
 
-    /// Reads `path` (its segments, unescaped) with `query`.
+    /// Sends a `GET` for `path`, which is given unescaped, with `query`.
     pub(crate) async fn get<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -70,18 +72,18 @@ impl Connection {
         self.get_waiting(path, query, Duration::ZERO).await
     }
 
-    /// Reads as [`Connection::get`] does, where the cluster may take up to `wait` to answer.
+    /// Like [`Connection::get`], for a long poll that may take up to `wait`.
     pub(crate) async fn get_waiting<T: DeserializeOwned>(
         &self,
         path: &str,
         query: &[(&str, String)],
         wait: Duration,
     ) -> Result<T> {
-        let answer = self.read(path, query, wait, None).await;
-        answer.map_err(|error| Failure::of_read(&error))
+        let response = self.read(path, query, wait, None).await;
+        response.map_err(|error| Failure::from_read_error(&error))
     }
 
-    /// Reads with an `Accept` of its own, and leaves the error as it came.
+    /// Sends a `GET` with an optional `Accept` header, and returns errors unconverted.
     pub(crate) async fn read<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -89,11 +91,11 @@ impl Connection {
         wait: Duration,
         accept: Option<&str>,
     ) -> Result<T, CallError> {
-        let (_, answer) = self.read_with_headers(path, query, wait, accept).await?;
-        Ok(answer)
+        let (_, response) = self.read_with_headers(path, query, wait, accept).await?;
+        Ok(response)
     }
 
-    /// The same, with the answer's headers.
+    /// Like `read`, but also returns the response headers.
     pub(crate) async fn read_with_headers<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -111,11 +113,11 @@ impl Connection {
             }
             request
         };
-        self.persistently(request).await
+        self.send_with_retries(request).await
     }
 
-    /// Sends a change that may be made twice without harm, and tries again as for a read.
-    pub(crate) async fn repeat<B, T>(
+    /// Sends an idempotent mutating request, retrying it like a read.
+    pub(crate) async fn send_idempotent<B, T>(
         &self,
         method: reqwest::Method,
         path: &str,
@@ -129,11 +131,11 @@ impl Connection {
             let request = http.request(method.clone(), url(base, path));
             request.timeout(CALL_TIMEOUT).json(body)
         };
-        let (_, answer) = self.persistently(request).await?;
-        Ok(answer)
+        let (_, response) = self.send_with_retries(request).await?;
+        Ok(response)
     }
 
-    async fn persistently<T: DeserializeOwned>(
+    async fn send_with_retries<T: DeserializeOwned>(
         &self,
         request: impl Fn(&Client, &str) -> RequestBuilder,
     ) -> Result<(HeaderMap, T), CallError> {
@@ -141,14 +143,14 @@ impl Connection {
         let mut tries = 0_usize;
         let mut unreachable = 0_usize;
         loop {
-            let answer = self.servers.try_once_with_headers(&request).await;
-            let Err(error) = answer else { return answer };
+            let response = self.servers.try_once_with_headers(&request).await;
+            let Err(error) = response else { return response };
             tries += 1;
             unreachable += usize::from(matches!(error, CallError::Unreachable { .. }));
             let is_round_over = tries.is_multiple_of(self.servers.addresses().len().max(1));
-            let is_nobody_there = is_round_over && unreachable == tries;
-            let is_final = !error.is_retriable() || is_missing(&error);
-            if is_final || is_nobody_there || Instant::now() >= deadline {
+            let all_unreachable = is_round_over && unreachable == tries;
+            let is_final = !error.is_retriable() || is_not_found(&error);
+            if is_final || all_unreachable || Instant::now() >= deadline {
                 return Err(error);
             }
             if is_round_over {
@@ -157,8 +159,9 @@ impl Connection {
         }
     }
 
-    /// Sends a change. Another server is tried only where the first has surely done nothing.
-    pub(crate) async fn change<B, T>(
+    /// Sends a mutating request. Fails over to another server only if the request certainly had no
+    /// effect.
+    pub(crate) async fn send_mutation<B, T>(
         &self,
         method: reqwest::Method,
         path: &str,
@@ -170,7 +173,7 @@ impl Connection {
     {
         let mut tries = 0_usize;
         loop {
-            let answer = self
+            let response = self
                 .try_once(|http, base| {
                     let request = http
                         .request(method.clone(), url(base, path))
@@ -182,14 +185,14 @@ impl Connection {
                 })
                 .await;
             tries += 1;
-            match answer {
-                Err(error) if did_nothing(&error) && tries < self.servers.addresses().len() => {}
-                answer => return answer.map_err(Into::into),
+            match response {
+                Err(error) if had_no_effect(&error) && tries < self.servers.addresses().len() => {}
+                response => return response.map_err(Into::into),
             }
         }
     }
 
-    /// The cluster's id.
+    /// Fetches the cluster id.
     pub(crate) async fn cluster_id(&self) -> Result<ClusterId> {
         let clusters: ResourceList<ClusterData> = self.get("v3/clusters", &[]).await?;
         clusters
@@ -200,42 +203,45 @@ impl Connection {
     }
 }
 
-/// Whether the server was not there, or says that it is not in service.
-fn did_nothing(error: &CallError) -> bool {
+/// Returns whether the server was unreachable, or reported that it is unavailable and wrote
+/// nothing.
+fn had_no_effect(error: &CallError) -> bool {
     match error {
         CallError::Unreachable { .. } => true,
-        CallError::Refused(refusal) => {
-            let outcome = refusal
+        CallError::Refused(api_error) => {
+            let outcome = api_error
                 .body
                 .details
                 .as_ref()
-                .and_then(|it| it.get("outcome"));
-            refusal.body.kafka_error == Some(KafkaError::BrokerNotAvailable)
+                .and_then(|details| details.get("outcome"));
+            api_error.body.kafka_error == Some(KafkaError::BrokerNotAvailable)
                 && outcome.is_some_and(|outcome| outcome == "nothing-written")
         }
         _ => false,
     }
 }
 
-/// What does not exist is an answer, though Kafka calls it retriable.
-fn is_missing(error: &CallError) -> bool {
-    matches!(error, CallError::Refused(refusal) if refusal.status == reqwest::StatusCode::NOT_FOUND)
+/// Returns whether the error is a 404, which is final here although Kafka classifies it as
+/// retriable.
+fn is_not_found(error: &CallError) -> bool {
+    matches!(error, CallError::Refused(api_error) if api_error.status == reqwest::StatusCode::NOT_FOUND)
 }
 
-/// A name as one segment of a path for [`Connection`], whatever characters it has.
-pub(crate) fn segment(name: &str) -> String {
+/// Escapes a name so that [`Connection`] treats it as a single path segment.
+pub(crate) fn escape_segment(name: &str) -> String {
     name.replace('%', "%25").replace('/', "%2F")
 }
 
-/// `base` with the segments of `path` escaped, so that nothing typed can leave its place.
+/// Appends `path` to `base`, escaping each segment so that user input cannot alter the URL
+/// structure.
 fn url(base: &str, path: &str) -> String {
     let Ok(mut url) = Url::parse(base) else {
         return format!("{base}/{path}");
     };
     if let Ok(mut segments) = url.path_segments_mut() {
-        let typed = path.split('/').filter(|segment| !segment.is_empty());
-        let typed = typed.map(|segment| segment.replace("%2F", "/").replace("%25", "%"));
-        segments.clear().extend(typed);
+        let input_segments = path.split('/').filter(|segment| !segment.is_empty());
+        let input_segments = input_segments.map(|segment| segment.replace("%2F", "/").replace("%25", "%"));
+        segments.clear().extend(input_segments);
     }
     url.into()
 }
@@ -245,7 +251,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_typed_stays_in_its_segment() {
+    fn path_segments_are_escaped() {
         let base = "http://127.0.0.1:8082";
         assert_eq!(url(base, "/v1/quorum"), "http://127.0.0.1:8082/v1/quorum");
         assert_eq!(
@@ -253,12 +259,12 @@ mod tests {
             "http://127.0.0.1:8082/a%20b/c%3Fd%23e"
         );
         assert_eq!(url(base, "v1//x/"), "http://127.0.0.1:8082/v1/x");
-        let group = segment("a/b %2F");
+        let group = escape_segment("a/b %2F");
         assert_eq!(url(base, &group), "http://127.0.0.1:8082/a%2Fb%20%252F");
     }
 
     #[tokio::test]
-    async fn nobody_there_fails_at_once() {
+    async fn request_fails_immediately_if_all_servers_are_unreachable() {
         let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = free.local_addr().unwrap().to_string();
         drop(free);

@@ -1,4 +1,4 @@
-//! `trimaran elect`: another leader, by command, and what that may cost.
+//! `trimaran elect`: runs a preferred or unclean leader election and reports possible data loss.
 
 use clap::Args;
 use reqwest::Method;
@@ -9,27 +9,30 @@ use trimaran_types::TopicPartition;
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 use crate::output::{Printer, list, timestamp};
-use crate::reassign::{partition_name, path_below};
+use crate::reassign::{partition_name, partition_resource_path};
 
-/// Which partitions need another leader, and at what price.
+/// Arguments of `trimaran elect`.
 #[derive(Debug, Args)]
 pub(crate) struct ElectArguments {
     /// The partitions, such as orders-0.
     #[arg(value_name = "TOPIC-P", value_parser = partition_name, required = true)]
     partitions: Vec<TopicPartition>,
-    /// Where no replica with every acknowledged record is left: go on with the one that has most. What it
-    /// lacks is LOST. Without this word the preferred replica leads again, which loses nothing.
+    /// If no replica with all acknowledged records is available, elect the one with the most data.
+    /// Records that it does not have are LOST. Without this flag the preferred replica is elected,
+    /// which loses nothing.
     #[arg(long)]
     unclean: bool,
-    /// Show who would lead, and what would be lost.
+    /// Show which replica would be elected and what would be lost.
     #[arg(long)]
     dry_run: bool,
 }
 
 impl ElectArguments {
+    /// Runs the election for each partition and prints the new leaders.
+    ///
     /// # Errors
-    /// When the cluster refuses for one of them; the others have their new leaders, and are told of. Or when it
-    /// does not answer, and then those behind that one are not tried.
+    /// Fails if an election is rejected, after trying the other partitions. If the cluster does not
+    /// respond, the remaining partitions are skipped.
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         let body = ElectionBody {
             election_type: match self.unclean {
@@ -39,10 +42,10 @@ impl ElectArguments {
             validate_only: self.dry_run,
         };
         let (elected, mut failed) =
-            of_each(&self.partitions, |it| elect(connection, it, &body)).await;
+            for_each_partition(&self.partitions, |target| elect(connection, target, &body)).await;
         if !elected.is_empty() {
             printer.result(&elected, |elected| {
-                let lines = elected.iter().map(|it| text(it, self.dry_run));
+                let lines = elected.iter().map(|election| format_election(election, self.dry_run));
                 lines.collect::<Vec<_>>().join("\n")
             })?;
         }
@@ -54,20 +57,20 @@ impl ElectArguments {
     }
 }
 
-/// What came of each partition's change. That one is refused is no reason to leave out the next; that nobody
-/// answers is.
-pub(crate) async fn of_each<'a, T, F: Future<Output = Result<T>>>(
+/// Applies `send_mutation` to each partition and collects the results. Continues after a rejection,
+/// but stops if the cluster does not respond.
+pub(crate) async fn for_each_partition<'a, T, F: Future<Output = Result<T>>>(
     partitions: &'a [TopicPartition],
     change: impl Fn(&'a TopicPartition) -> F,
 ) -> (Vec<T>, Vec<Failure>) {
     let (mut done, mut failed) = (Vec::with_capacity(partitions.len()), Vec::new());
     for partition in partitions {
         match change(partition).await {
-            Ok(made) => done.push(made),
+            Ok(result) => done.push(result),
             Err(failure) => {
-                let has_answered = failure.is_refusal();
+                let was_rejected = failure.is_api_error();
                 failed.push(failure);
-                if !has_answered {
+                if !was_rejected {
                     break;
                 }
             }
@@ -81,44 +84,44 @@ async fn elect(
     partition: &TopicPartition,
     body: &ElectionBody,
 ) -> Result<ElectionData> {
-    let path = path_below(connection, partition, "election").await?;
-    let made = connection.change(Method::POST, &path, Some(body)).await;
-    made.map_err(|failure: Failure| {
+    let path = partition_resource_path(connection, partition, "election").await?;
+    let result = connection.send_mutation(Method::POST, &path, Some(body)).await;
+    result.map_err(|failure: Failure| {
         failure.try_next(format!("trimaran explain partition {partition}"))
     })
 }
 
-fn text(elected: &ElectionData, is_dry: bool) -> String {
+fn format_election(elected: &ElectionData, dry_run: bool) -> String {
     let (name, partition) = (&elected.topic_name, elected.partition_id);
     let leader = elected.leader_id;
-    let mut text = match is_dry {
+    let mut text = match dry_run {
         true => format!("{name}-{partition} could be led by broker {leader}; nothing is changed"),
         false => format!("{name}-{partition} is led by broker {leader}"),
     };
     if let Some(loss) = &elected.possible_loss {
-        let verb = if is_dry { "would be" } else { "are" };
+        let verb = if dry_run { "would be" } else { "are" };
         text.push_str(&format!(
             "\n  acknowledged records {verb} LOST {}",
-            cost(loss)
+            format_possible_loss(loss)
         ));
     }
     text
 }
 
-/// What may be lost, from where on, and who has it.
-fn cost(loss: &PossibleLoss) -> String {
+/// Describes which records may be lost and which brokers may still have them.
+fn format_possible_loss(loss: &PossibleLoss) -> String {
     let mut text = match loss.from_offset {
         Some(offset) => format!("from offset {offset} on, if there were any"),
-        None => "that it lacks; it does not say how far it goes".to_owned(),
+        None => "if this replica is missing any; its log end offset is unknown".to_owned(),
     };
     if loss.since.is_some() {
-        text.push_str(&format!("; its last one is of {}", timestamp(loss.since)));
+        text.push_str(&format!("; the new leader's last record is from {}", timestamp(loss.since)));
     }
     if !loss.held_by.is_empty() {
         let holders = list(&loss.held_by);
         text.push_str(&match loss.held_by.len() {
-            1 => format!("\n  broker {holders} may have them, until it comes back and follows"),
-            _ => format!("\n  brokers {holders} may have them, until they come back and follow"),
+            1 => format!("\n  broker {holders} may have them until it rejoins as a follower"),
+            _ => format!("\n  brokers {holders} may have them until they rejoin as followers"),
         });
     }
     text
@@ -131,27 +134,27 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_partition_that_needs_no_leader_leaves_no_other_without() {
+    async fn elections_continue_after_a_rejection_but_stop_without_a_response() {
         let partitions = ["t-0", "t-1", "t-2"].map(|name| partition_name(name).unwrap());
-        let refused = trimaran_api::ApiError::kafka(KafkaError::ElectionNotNeeded, "x");
-        let of_first = async |failure: Failure| {
-            let elect = |it: &TopicPartition| {
-                let is_first = it.partition.0 == 0;
+        let rejection = trimaran_api::ApiError::kafka(KafkaError::ElectionNotNeeded, "x");
+        let run_with_first_failing = async |failure: Failure| {
+            let elect = |target: &TopicPartition| {
+                let is_first = target.partition.0 == 0;
                 std::future::ready(if is_first {
                     Err(failure.clone())
                 } else {
                     Ok(())
                 })
             };
-            let (elected, failed) = of_each(&partitions, elect).await;
+            let (elected, failed) = for_each_partition(&partitions, elect).await;
             (elected.len(), failed.len())
         };
-        assert_eq!(of_first(Failure::of_refusal(&refused)).await, (2, 1));
-        assert_eq!(of_first(Failure::failed("nobody answers")).await, (0, 1));
+        assert_eq!(run_with_first_failing(Failure::from_api_error(&rejection)).await, (2, 1));
+        assert_eq!(run_with_first_failing(Failure::failed("nobody answers")).await, (0, 1));
     }
 
     #[test]
-    fn the_price_is_named() {
+    fn output_describes_possible_data_loss() {
         let mut elected: ElectionData = serde_json::from_value(serde_json::json!({
             "kind": "KafkaLeaderElection", "metadata": { "self": "x" },
             "cluster_id": "AAAAAAAAAAAAAAAAAAAAAg", "topic_name": "orders", "partition_id": 3,
@@ -160,13 +163,13 @@ mod tests {
         }))
         .unwrap();
         assert_eq!(
-            text(&elected, false),
-            "orders-3 is led by broker 2\n  acknowledged records are LOST from offset 17 on, if there were \
-             any; its last one is of 1970-01-01T00:00:00.000Z\n  broker 1 may have them, until it comes back \
-             and follows"
+            format_election(&elected, false),
+            "orders-3 is led by broker 2\n  acknowledged records are LOST from offset 17 on, if \
+             there were any; the new leader's last record is from 1970-01-01T00:00:00.000Z\n  \
+             broker 1 may have them until it rejoins as a follower"
         );
-        assert!(text(&elected, true).contains("could be led by broker 2; nothing is changed\n"));
+        assert!(format_election(&elected, true).contains("could be led by broker 2; nothing is changed\n"));
         elected.possible_loss = None;
-        assert_eq!(text(&elected, false), "orders-3 is led by broker 2");
+        assert_eq!(format_election(&elected, false), "orders-3 is led by broker 2");
     }
 }

@@ -1,4 +1,4 @@
-//! [`Failure`]: how a command ends when it does not succeed, and what to try next.
+//! [`Failure`]: the error of a command, with its exit code and a suggested next step.
 
 use std::process::ExitCode;
 
@@ -9,10 +9,10 @@ use trimaran_types::KafkaError;
 
 use crate::output::OutputFormat;
 
-/// What a command, or a step of it, comes to.
+/// The result of a command or of one of its steps.
 pub(crate) type Result<T = (), E = Failure> = std::result::Result<T, E>;
 
-/// Why a command did not do what was asked.
+/// The reason why a command did not succeed.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Failure(Box<Inner>);
 
@@ -22,7 +22,7 @@ struct Inner {
     message: String,
     try_next: Option<String>,
     body: Option<ErrorBody>,
-    /// Where it is not that of the kind.
+    /// Overrides the default exit code of `kind`.
     exit_code: Option<u8>,
 }
 
@@ -32,37 +32,38 @@ enum Kind {
     Usage,
     OutputClosed,
     Interrupted,
-    /// It has said all there is to say; this is its exit code.
+    /// The command has already printed its result and only needs to exit with this code.
     Verdict(u8),
 }
 
 impl Failure {
-    /// The command was understood and failed.
+    /// Creates a run-time failure (exit code 1).
     pub(crate) fn failed(message: impl Into<String>) -> Self {
         Self::new(Kind::Failed, message.into())
     }
 
-    /// The command was not understood.
+    /// Creates a usage error (exit code 2).
     pub(crate) fn usage(message: impl Into<String>) -> Self {
         Self::new(Kind::Usage, message.into())
     }
 
-    /// Whoever read the output has seen enough (`| head`): no failure of ours.
+    /// Signals that the reader closed standard output, as `| head` does. The command exits
+    /// successfully.
     pub(crate) fn output_closed() -> Self {
         Self::new(Kind::OutputClosed, String::new())
     }
 
-    /// Somebody ended it before it was done.
+    /// Signals that the user interrupted the command.
     pub(crate) fn interrupted(message: impl Into<String>) -> Self {
         Self::new(Kind::Interrupted, message.into())
     }
 
-    /// The command did its work, and what it found has this exit code.
+    /// Signals that a check completed and that its result maps to this exit code.
     pub(crate) fn verdict(code: u8) -> Self {
         Self::new(Kind::Verdict(code), String::new())
     }
 
-    /// The same failure under another exit code.
+    /// Overrides the exit code.
     pub(crate) fn with_exit_code(mut self, code: u8) -> Self {
         self.0.exit_code = Some(code);
         self
@@ -78,53 +79,55 @@ impl Failure {
         }))
     }
 
-    /// The same with a command worth trying.
+    /// Adds a suggested command for the user to try next.
     pub(crate) fn try_next(mut self, command: impl Into<String>) -> Self {
         self.0.try_next = Some(command.into());
         self
     }
 
-    /// A failed call, with the hint that fits it.
-    pub(crate) fn of_call(error: &CallError) -> Self {
+    /// Converts a failed request and adds a suitable hint.
+    pub(crate) fn from_call_error(error: &CallError) -> Self {
         match error {
             CallError::Unreachable { .. } => Self::failed(error.to_string()).try_next(
                 "trimaran dev   (starts a cluster here), or name a running broker: --server http://HOST:PORT",
             ),
             CallError::TimedOut { .. } | CallError::Broken { .. } => {
-                Self::failed(format!("{error}; the work may be done or not"))
-                    .try_next("trimaran broker list   (who is in service), then look before you repeat")
+                Self::failed(format!("{error}; the request may or may not have been applied"))
+                    .try_next("trimaran broker list   (shows live brokers), then check the result \
+                         before retrying")
             }
-            CallError::Refused(refusal) => Self::of_refusal(refusal),
+            CallError::Refused(api_error) => Self::from_api_error(api_error),
             CallError::Unreadable { .. } => Self::failed(error.to_string())
                 .try_next("check that --server names the client listener of a Trimaran broker"),
         }
     }
 
-    /// A failed question: nothing can have come of it, so that it may be asked again.
-    pub(crate) fn of_read(error: &CallError) -> Self {
+    /// Converts a failed read. Reads have no side effects, so the message does not warn about an
+    /// unknown outcome.
+    pub(crate) fn from_read_error(error: &CallError) -> Self {
         match error {
             CallError::TimedOut { .. } | CallError::Broken { .. } => {
                 Self::failed(error.to_string()).try_next("trimaran health")
             }
-            _ => Self::of_call(error),
+            _ => Self::from_call_error(error),
         }
     }
 
-    /// A refusal by the cluster, with the hint that fits it.
-    pub(crate) fn of_refusal(refusal: &ApiError) -> Self {
-        let body = refusal.body.as_ref();
+    /// Converts an error response and adds a suitable hint.
+    pub(crate) fn from_api_error(api_error: &ApiError) -> Self {
+        let body = api_error.body.as_ref();
         let mut failure = Self::failed(body.message.clone());
         failure.0.try_next = hint(body).map(ToOwned::to_owned);
         failure.0.body = Some(body.clone());
         failure
     }
 
-    /// Whether the cluster answered, and refused.
-    pub(crate) fn is_refusal(&self) -> bool {
+    /// Returns whether the cluster responded with an error.
+    pub(crate) fn is_api_error(&self) -> bool {
         self.0.body.is_some()
     }
 
-    /// Whether the cluster refused with this error.
+    /// Returns whether the cluster responded with this Kafka error.
     pub(crate) fn is_kafka(&self, error: KafkaError) -> bool {
         self.0
             .body
@@ -132,13 +135,13 @@ impl Failure {
             .is_some_and(|body| body.kafka_error == Some(error))
     }
 
-    /// What went wrong, without the hint.
+    /// Returns the error message without the hint.
     pub(crate) fn message(&self) -> &str {
         &self.0.message
     }
 
-    /// 1 for a failure, 2 for a mistake of usage, 0 when the reader left, 130 when it was interrupted
-    /// (128 and the number of SIGINT, as shells have it).
+    /// Returns 1 for a failure, 2 for a usage error, 0 if the output was closed, and 130 after an
+    /// interrupt (128 plus SIGINT, as in shells).
     pub(crate) fn exit_code(&self) -> ExitCode {
         if let Some(code) = self.0.exit_code {
             return ExitCode::from(code);
@@ -152,7 +155,7 @@ impl Failure {
         }
     }
 
-    /// Writes it on standard error, as text or as one JSON object.
+    /// Writes the failure to standard error as text or as one JSON object.
     pub(crate) fn report(&self, format: OutputFormat) {
         use std::io::Write as _;
         if matches!(self.0.kind, Kind::OutputClosed | Kind::Verdict(_)) {
@@ -162,7 +165,7 @@ impl Failure {
             OutputFormat::Table => self.text(),
             OutputFormat::Json => self.json().to_string(),
         };
-        // Nowhere is left to report a failure to report.
+        // A failure to write to standard error cannot be reported anywhere.
         let _ = writeln!(std::io::stderr(), "{text}");
     }
 
@@ -196,14 +199,14 @@ impl Failure {
 
 impl From<CallError> for Failure {
     fn from(error: CallError) -> Self {
-        Self::of_call(&error)
+        Self::from_call_error(&error)
     }
 }
 
-/// The topic is there, and has no such partition.
+/// The REST error code for an unknown partition of an existing topic.
 const UNKNOWN_PARTITION: u32 = 40402;
 
-/// The command that helps with a refusal; each is a whole line to paste or adapt.
+/// Returns a suggested next step for an error response, usually a command to paste or adapt.
 fn hint(body: &ErrorBody) -> Option<&'static str> {
     use KafkaError as E;
     match body.kafka_error {
@@ -213,7 +216,7 @@ fn hint(body: &ErrorBody) -> Option<&'static str> {
         Some(E::UnknownTopicOrPartition | E::UnknownTopicId) => Some("trimaran topic list"),
         Some(E::TopicAlreadyExists) => Some("trimaran topic describe TOPIC   (or another name)"),
         Some(E::InvalidReplicationFactor | E::InvalidReplicaAssignment) => {
-            Some("trimaran broker list   (how many are in service)")
+            Some("trimaran broker list   (shows live brokers)")
         }
         Some(E::NotController | E::RequestTimedOut) => Some("trimaran quorum"),
         Some(
@@ -226,9 +229,9 @@ fn hint(body: &ErrorBody) -> Option<&'static str> {
         Some(E::OffsetOutOfRange) => Some("--from earliest"),
         Some(E::GroupIdNotFound) => Some("trimaran group list"),
         Some(E::NonEmptyGroup) => {
-            Some("trimaran group members GROUP   (who has to leave before that)")
+            Some("trimaran group members GROUP   (these members must leave first)")
         }
-        _ if body.retriable => Some("the same again in a moment"),
+        _ if body.retriable => Some("the same command again in a moment"),
         _ => None,
     }
 }
@@ -238,9 +241,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_names_its_code_and_the_next_step() {
-        let refusal = ApiError::kafka(E::UnknownTopicOrPartition, "topic 'order' does not exist");
-        let failure = Failure::of_refusal(&refusal);
+    fn api_error_shows_its_code_and_a_hint() {
+        let api_error = ApiError::kafka(E::UnknownTopicOrPartition, "topic 'order' does not exist");
+        let failure = Failure::from_api_error(&api_error);
         assert_eq!(
             failure.text(),
             "error: topic 'order' does not exist\n code: 40403 UNKNOWN_TOPIC_OR_PARTITION\n  \
@@ -252,12 +255,12 @@ mod tests {
     use KafkaError as E;
 
     #[test]
-    fn nobody_there_says_how_to_start_one() {
+    fn unreachable_error_suggests_starting_a_cluster() {
         let error = CallError::Unreachable {
             address: "h:1".to_owned(),
             cause: "refused".to_owned(),
         };
-        let text = Failure::of_call(&error).text();
+        let text = Failure::from_call_error(&error).text();
         assert!(
             text.contains("cannot reach h:1") && text.contains("try: trimaran dev"),
             "{text}"
@@ -265,16 +268,16 @@ mod tests {
     }
 
     #[test]
-    fn only_of_a_change_is_it_said_that_it_may_be_made() {
+    fn only_mutations_warn_about_an_unknown_outcome() {
         let address = "h:1".to_owned();
         let error = CallError::TimedOut { address };
-        assert!(Failure::of_call(&error).text().contains("done or not"));
-        let read = Failure::of_read(&error).text();
+        assert!(Failure::from_call_error(&error).text().contains("may or may not have been applied"));
+        let read = Failure::from_read_error(&error).text();
         assert!(!read.contains("done") && read.contains("h:1"), "{read}");
     }
 
     #[test]
-    fn exit_codes_are_a_contract() {
+    fn exit_codes_are_stable() {
         assert_eq!(Failure::failed("x").exit_code(), ExitCode::from(1));
         assert_eq!(Failure::usage("x").exit_code(), ExitCode::from(2));
         assert_eq!(Failure::output_closed().exit_code(), ExitCode::SUCCESS);

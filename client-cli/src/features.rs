@@ -1,4 +1,4 @@
-//! `trimaran features`: the level of the cluster, in the words of Kafka's `kafka-features`.
+//! `trimaran features`: shows and changes `metadata.version`, modelled on Kafka's `kafka-features`.
 
 use clap::Subcommand;
 use reqwest::Method;
@@ -10,27 +10,27 @@ use crate::connection::Connection;
 use crate::failure::Result;
 use crate::output::{Printer, table};
 
-/// What to do with the cluster's level.
+/// The `features` subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum FeaturesCommand {
-    /// Show the metadata.version of the cluster, and what each node knows.
+    /// Show the cluster's metadata.version and the highest level that each node supports.
     #[command(visible_alias = "ls")]
     Describe,
-    /// Switch to what the new release brought, once every node runs it.
+    /// Raise metadata.version once every node runs the new release.
     Upgrade {
-        /// The metadata.version; default: the newest that every node knows.
+        /// The target level. Default: the highest that every node supports.
         #[arg(long, value_name = "LEVEL")]
         metadata_version: Option<u16>,
-        /// Check, and change nothing.
+        /// Validate the change without applying it.
         #[arg(long)]
         dry_run: bool,
     },
-    /// Go back, so that nodes of an earlier release can be among the others.
+    /// Lower metadata.version so that nodes of an earlier release can join.
     Downgrade {
         /// The metadata.version.
         #[arg(long, value_name = "LEVEL")]
         metadata_version: u16,
-        /// Check, and change nothing.
+        /// Validate the change without applying it.
         #[arg(long)]
         dry_run: bool,
     },
@@ -39,7 +39,7 @@ pub(crate) enum FeaturesCommand {
 impl FeaturesCommand {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         let request = match self {
-            Self::Describe => return printer.result(&status(connection).await?, text),
+            Self::Describe => return printer.result(&status(connection).await?, format_status),
             Self::Upgrade {
                 metadata_version,
                 dry_run,
@@ -58,52 +58,52 @@ impl FeaturesCommand {
             },
         };
         let updated: UpdateFeaturesResponse = connection
-            .change(Method::POST, paths::FEATURES, Some(&request))
+            .send_mutation(Method::POST, paths::FEATURES, Some(&request))
             .await
             .map_err(|failure| {
-                failure.try_next("trimaran features describe   (what each node knows)")
+                failure.try_next("trimaran features describe   (shows what each node supports)")
             })?;
-        printer.result(&updated, |updated| outcome(updated, request.validate_only))
+        printer.result(&updated, |updated| format_update(updated, request.validate_only))
     }
 }
 
-/// The cluster's level, and what each node knows.
+/// Fetches the cluster's level and the levels that each node supports.
 pub(crate) async fn status(connection: &Connection) -> Result<FeaturesStatus> {
     connection.get(paths::FEATURES, &[]).await
 }
 
-fn outcome(updated: &UpdateFeaturesResponse, is_dry: bool) -> String {
+fn format_update(updated: &UpdateFeaturesResponse, dry_run: bool) -> String {
     let UpdateFeaturesResponse { from, to } = updated;
     if from == to {
         format!("metadata.version is {to} already")
-    } else if is_dry {
+    } else if dry_run {
         format!("metadata.version could go from {from} to {to}; nothing is changed")
     } else {
         format!("metadata.version went from {from} to {to}")
     }
 }
 
-fn text(status: &FeaturesStatus) -> String {
+fn format_status(status: &FeaturesStatus) -> String {
     let level = status.metadata_version;
     let hint = match status.metadata_version_possible {
-        None => "; a node does not answer, so it stays there".to_owned(),
+        None => "; cannot upgrade while a node is unreachable".to_owned(),
         Some(possible) if possible > level => {
-            format!("; every node knows {possible}: trimaran features upgrade")
+            format!("; every node supports {possible}: trimaran features upgrade")
         }
         Some(_) => String::new(),
     };
     let row = |node: &trimaran_api::controller::NodeFeatures| {
-        let known = node.metadata_version_max;
+        let supported = node.metadata_version_max;
         vec![
             node.node.clone(),
             node.version
                 .clone()
-                .unwrap_or_else(|| "does not answer".to_owned()),
-            known.map_or_else(|| "-".to_owned(), |known| known.to_string()),
+                .unwrap_or_else(|| "unreachable".to_owned()),
+            supported.map_or_else(|| "-".to_owned(), |supported| supported.to_string()),
         ]
     };
     let rows = status.nodes.iter().map(row).collect();
-    let nodes = table(&["NODE", "RELEASE", "KNOWS UP TO"], rows);
+    let nodes = table(&["NODE", "RELEASE", "MAX LEVEL"], rows);
     format!("metadata.version: {level}{hint}\n\n{nodes}")
 }
 
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_says_when_the_cluster_can_go_on() {
+    fn status_shows_when_an_upgrade_is_possible() {
         let status = |possible: Option<u16>| -> FeaturesStatus {
             serde_json::from_value(serde_json::json!({
                 "metadata_version": 1, "metadata_version_possible": possible,
@@ -123,14 +123,14 @@ mod tests {
             }))
             .unwrap()
         };
-        let ready = text(&status(Some(2)));
-        assert!(ready.starts_with("metadata.version: 1; every node knows 2: trimaran features"));
-        let silent = text(&status(None));
-        assert!(silent.contains("a node does not answer"), "{silent}");
+        let ready = format_status(&status(Some(2)));
+        assert!(ready.starts_with("metadata.version: 1; every node supports 2: trimaran features"));
+        let silent = format_status(&status(None));
+        assert!(silent.contains("a node is unreachable"), "{silent}");
         assert!(
-            silent.ends_with("broker-3      does not answer  -"),
+            silent.ends_with("broker-3      unreachable  -"),
             "{silent}"
         );
-        assert!(!text(&status(Some(1))).contains(';'));
+        assert!(!format_status(&status(Some(1))).contains(';'));
     }
 }

@@ -11,24 +11,24 @@ use trimaran_api::rest::{
 };
 use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicName};
 
-use crate::connection::{Connection, segment};
+use crate::connection::{Connection, escape_segment};
 use crate::failure::Result;
 use crate::partition_reader::{BINARY, ReadRecord, decode};
 
-/// A member that reads its share of a topic, and commits when it is told to.
+/// A group member that reads its assigned partitions of a topic and commits manually.
 #[derive(Debug)]
 pub(crate) struct GroupMember<'a> {
     connection: &'a Connection,
     topic: &'a TopicName,
-    /// Its path.
+    /// The URL path of the consumer instance.
     path: String,
-    /// Reads that were answered.
+    /// The number of completed reads.
     reads: u64,
 }
 
 impl<'a> GroupMember<'a> {
-    /// Joins. Where nobody has committed, it begins at `reset`: `earliest` or `latest`. The group takes it
-    /// for dead when it does not read for `session`.
+    /// Joins the group. Partitions without a committed offset start at `reset` (`earliest` or
+    /// `latest`). The member expires if it does not read for `session`.
     pub(crate) async fn join(
         connection: &'a Connection,
         group: &str,
@@ -45,12 +45,12 @@ impl<'a> GroupMember<'a> {
             isolation_level: Some(isolation.as_str().to_owned()),
             ..CreateConsumerBody::default()
         };
-        let path = format!("consumers/{}", segment(group));
-        let created: CreatedConsumer = connection.change(Method::POST, &path, Some(&body)).await?;
+        let path = format!("consumers/{}", escape_segment(group));
+        let created: CreatedConsumer = connection.send_mutation(Method::POST, &path, Some(&body)).await?;
         let member = Self {
             connection,
             topic,
-            path: format!("{path}/instances/{}", segment(&created.instance_id)),
+            path: format!("{path}/instances/{}", escape_segment(&created.instance_id)),
             reads: 0,
         };
         let subscription = SubscriptionBody {
@@ -59,15 +59,15 @@ impl<'a> GroupMember<'a> {
         };
         let subscribe = format!("{}/subscription", member.path);
         connection
-            .repeat::<_, ()>(Method::POST, &subscribe, &subscription)
+            .send_idempotent::<_, ()>(Method::POST, &subscribe, &subscription)
             .await?;
         Ok(member)
     }
 
-    /// The next records; none when none come within `wait`.
+    /// Returns the next records, or none if none arrive within `wait`.
     pub(crate) async fn read(&mut self, wait: Duration) -> Result<Vec<ReadRecord>> {
         let path = format!("{}/records", self.path);
-        // By its number, a read whose answer was lost is known when it is tried again.
+        // The sequence number lets the broker recognise a retry of a read whose response was lost.
         let number = self.reads + 1;
         let query = [
             ("timeout", wait.as_millis().to_string()),
@@ -79,9 +79,9 @@ impl<'a> GroupMember<'a> {
         records.into_iter().map(decode).collect()
     }
 
-    /// Commits how far each partition was dealt with: its next offset.
-    pub(crate) async fn commit(&self, next: BTreeMap<PartitionIndex, Offset>) -> Result {
-        let offsets = next.into_iter().map(|(partition, offset)| ConsumerOffset {
+    /// Commits the offset of the next record to read in each partition.
+    pub(crate) async fn commit(&self, next_offsets: BTreeMap<PartitionIndex, Offset>) -> Result {
+        let offsets = next_offsets.into_iter().map(|(partition, offset)| ConsumerOffset {
             topic: self.topic.clone(),
             partition,
             offset,
@@ -92,14 +92,14 @@ impl<'a> GroupMember<'a> {
             partitions: Some(offsets.collect()),
         };
         let path = format!("{}/offsets", self.path);
-        self.connection.repeat(Method::POST, &path, &body).await
+        self.connection.send_idempotent(Method::POST, &path, &body).await
     }
 
     /// Commits the positions, which may lie beyond transaction markers that follow the last committed record.
     pub(crate) async fn commit_all(&self) -> Result {
         let path = format!("{}/offsets", self.path);
         let body = CommitBody::default();
-        match self.connection.repeat(Method::POST, &path, &body).await {
+        match self.connection.send_idempotent(Method::POST, &path, &body).await {
             Ok(serde::de::IgnoredAny) => Ok(()),
             // A partition was revoked. Its records are committed already, and its next owner skips the markers.
             Err(failure) if failure.is_kafka(KafkaError::IllegalGeneration) => Ok(()),
@@ -107,25 +107,26 @@ impl<'a> GroupMember<'a> {
         }
     }
 
-    /// How many partitions it has.
+    /// Returns the number of assigned partitions.
     pub(crate) async fn partition_count(&self) -> Result<usize> {
         let path = format!("{}/assignments", self.path);
-        let held: ConsumerPartitions = self.connection.get(&path, &[]).await?;
-        Ok(held.partitions.len())
+        let assignment: ConsumerPartitions = self.connection.get(&path, &[]).await?;
+        Ok(assignment.partitions.len())
     }
 
-    /// Leaves: others get its partitions at once, not when the group misses it.
+    /// Leaves the group, so that its partitions are reassigned without waiting for the session
+    /// timeout.
     pub(crate) async fn leave(self) -> Result {
         self.connection
-            .change::<(), ()>(Method::DELETE, &self.path, None)
+            .send_mutation::<(), ()>(Method::DELETE, &self.path, None)
             .await
     }
 }
 
-/// Behind the last of these records, by partition.
-pub(crate) fn ends(records: &[ReadRecord]) -> BTreeMap<PartitionIndex, Offset> {
-    let ends = records
+/// Returns the offset after the last of these records in each partition.
+pub(crate) fn end_offsets(records: &[ReadRecord]) -> BTreeMap<PartitionIndex, Offset> {
+    let end_offsets = records
         .iter()
         .map(|record| (record.partition, record.offset.next()));
-    ends.collect()
+    end_offsets.collect()
 }

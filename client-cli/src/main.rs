@@ -1,4 +1,8 @@
-//! The `trimaran` command: parses what was typed, runs it, turns its end into an exit code.
+//! The `trimaran` command, which runs development clusters and administers a cluster over HTTP.
+//!
+//! Start reading at `arguments.rs`, which defines the command line; each subcommand has its own
+//! module. Commands call brokers through `Connection` and write results through `Printer`. A failed
+//! command returns a `Failure`, which determines the error message and the exit code.
 
 mod arguments;
 mod broker;
@@ -39,12 +43,12 @@ use crate::output::Printer;
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let format = arguments.format();
-    let ended = match arguments.command {
-        // Replaces this process, so it must not start a runtime first.
+    let result = match arguments.command {
+        // This replaces the current process, so no runtime may be started first.
         Command::Dev(dev) if dev.launches_node() => dev.launch_node(),
         command => run(command, &arguments.server, Printer::to_stdout(format)),
     };
-    match ended {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             failure.report(format);
@@ -53,7 +57,8 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs on one thread: nodes that `dev` starts are tied to the life of the thread that starts them.
+/// Runs a command on a single thread, because nodes started by `dev` exit when the thread that
+/// spawned them exits.
 fn run(command: Command, server: &arguments::ServerArguments, printer: Printer) -> Result {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

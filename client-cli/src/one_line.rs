@@ -1,28 +1,28 @@
-//! [`one_line`]: JSON for who reads it by lines.
+//! [`one_line`]: compacts JSON for line-oriented output.
 
 use std::borrow::Cow;
 
 use serde_json::value::RawValue;
 
-/// The value without the blanks between its parts where it has several lines; others keep their text.
+/// Removes insignificant whitespace from a multi-line value. Returns a single-line value unchanged.
 pub(crate) fn one_line(value: &RawValue) -> Cow<'_, RawValue> {
     if !value.get().contains(['\n', '\r']) {
         return Cow::Borrowed(value);
     }
-    let (mut is_text, mut is_escaped) = (false, false);
+    let (mut in_string, mut is_escaped) = (false, false);
     let mut text = value.get().to_owned();
-    text.retain(|letter| {
-        let stays = is_text || !letter.is_ascii_whitespace();
-        match letter {
+    text.retain(|character| {
+        let keep = in_string || !character.is_ascii_whitespace();
+        match character {
             _ if is_escaped => is_escaped = false,
             '\\' => is_escaped = true,
-            '"' => is_text = !is_text,
+            '"' => in_string = !in_string,
             _ => {}
         }
-        stays
+        keep
     });
     let shorter =
-        RawValue::from_string(text).expect("blanks between the parts of JSON say nothing");
+        RawValue::from_string(text).expect("removing insignificant whitespace leaves valid JSON");
     Cow::Owned(shorter)
 }
 
@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_blanks_between_parts_go_and_only_where_there_are_lines() {
+    fn only_insignificant_whitespace_of_multi_line_values_is_removed() {
         for (text, expected) in [
             ("{\"a\": 1}", "{\"a\": 1}"),
             ("{\r\n  \"a b\" : [1,\t2.0]\n}", "{\"a b\":[1,2.0]}"),

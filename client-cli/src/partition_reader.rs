@@ -1,4 +1,4 @@
-//! [`PartitionReader`]: reads one partition from an offset on, by stateless long polls.
+//! [`PartitionReader`]: reads one partition from a given offset with stateless long polls.
 
 use std::time::Duration;
 
@@ -15,13 +15,13 @@ use trimaran_types::{KafkaError, Offset, PartitionIndex, Timestamp, TopicName};
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 
-/// Key and value come as base64: that carries any bytes, whatever their format.
+/// The media type that encodes keys and values as base64, so that any bytes can be read.
 pub(crate) const BINARY: &str = "application/vnd.kafka.binary.v2+json";
 
-/// Bytes asked for in one read; one record is always whole.
+/// Maximum bytes requested per read. A larger record is still returned whole.
 const READ_BYTES_MAX: usize = 1024 * 1024;
 
-/// A record as it lies in the log.
+/// A record with its key, value and headers decoded to raw bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ReadRecord {
     pub(crate) partition: PartitionIndex,
@@ -32,7 +32,7 @@ pub(crate) struct ReadRecord {
     pub(crate) headers: Vec<(String, Option<Vec<u8>>)>,
 }
 
-/// Where a partition begins, and where it ends now for readers of this isolation.
+/// Fetches the start and end offsets of a partition for this isolation level.
 pub(crate) async fn offsets(
     connection: &Connection,
     topic: &TopicName,
@@ -40,14 +40,14 @@ pub(crate) async fn offsets(
     isolation: Isolation,
 ) -> Result<OffsetsV2> {
     let path = format!("topics/{topic}/partitions/{partition}/offsets");
-    connection.get(&path, &in_query(isolation)).await
+    connection.get(&path, &isolation_query(isolation)).await
 }
 
-fn in_query(isolation: Isolation) -> Vec<(&'static str, String)> {
+fn isolation_query(isolation: Isolation) -> Vec<(&'static str, String)> {
     vec![("isolation_level", isolation.as_str().to_owned())]
 }
 
-/// The same, and the first record of a time or later.
+/// Fetches the start and end offsets of a partition, and the first record at or after `time`.
 pub(crate) async fn offsets_at_time(
     connection: &Connection,
     topic: &TopicName,
@@ -56,89 +56,90 @@ pub(crate) async fn offsets_at_time(
     time: Timestamp,
 ) -> Result<OffsetsAtTimeV2> {
     let path = format!("topics/{topic}/partitions/{partition}/offsets");
-    let mut query = in_query(isolation);
+    let mut query = isolation_query(isolation);
     query.push(("timestamp", time.0.to_string()));
     connection.get(&path, &query).await
 }
 
-/// A position in a partition.
+/// Reads one partition and tracks the position in it.
 #[derive(Debug)]
 pub(crate) struct PartitionReader<'a> {
     connection: &'a Connection,
     topic: &'a TopicName,
     partition: PartitionIndex,
-    next: Offset,
+    next_offset: Offset,
     isolation: Isolation,
 }
 
 impl<'a> PartitionReader<'a> {
-    /// Reads from `next` on.
+    /// Creates a reader that starts at `next_offset`.
     pub(crate) fn new(
         connection: &'a Connection,
         topic: &'a TopicName,
         partition: PartitionIndex,
-        next: Offset,
+        next_offset: Offset,
     ) -> Self {
         Self {
             connection,
             topic,
             partition,
-            next,
+            next_offset,
             isolation: Isolation::ReadUncommitted,
         }
     }
 
-    /// The same for somebody who sees transactions so.
+    /// Sets the isolation level.
     pub(crate) fn with_isolation(self, isolation: Isolation) -> Self {
         Self { isolation, ..self }
     }
 
-    /// The first offset that was not looked at yet.
+    /// Returns the next offset to read.
     pub(crate) fn position(&self) -> Offset {
-        self.next
+        self.next_offset
     }
 
-    /// The next records, after waiting at most `wait` for the first; none if none came.
+    /// Returns the next records, or none if none arrive within `wait`.
     pub(crate) async fn read(&mut self, wait: Duration) -> Result<Vec<ReadRecord>> {
         let path = format!(
             "topics/{}/partitions/{}/records",
             self.topic, self.partition
         );
-        let mut query = in_query(self.isolation);
+        let mut query = isolation_query(self.isolation);
         query.extend([
-            ("offset", self.next.to_string()),
+            ("offset", self.next_offset.to_string()),
             ("timeout", wait.as_millis().to_string()),
             ("max_bytes", READ_BYTES_MAX.to_string()),
         ]);
-        let answer = self
+        let response = self
             .connection
             .read_with_headers(&path, &query, wait, Some(BINARY))
             .await;
-        let (told, records): (HeaderMap, Vec<FetchedRecord>) =
-            answer.map_err(|error| self.explain(&error))?;
+        let (reported_offset, records): (HeaderMap, Vec<FetchedRecord>) =
+            response.map_err(|error| self.to_failure(&error))?;
         let records: Vec<ReadRecord> = records.into_iter().map(decode).collect::<Result<_>>()?;
         for record in &records {
-            if record.offset < self.next || record.partition != self.partition {
+            if record.offset < self.next_offset || record.partition != self.partition {
                 return Err(Failure::failed(format!(
-                    "asked {}-{} from offset {} and was given offset {} of partition {}",
-                    self.topic, self.partition, self.next, record.offset, record.partition
+                    "requested {}-{} from offset {} but received offset {} of partition {}",
+                    self.topic, self.partition, self.next_offset, record.offset, record.partition
                 )));
             }
-            self.next = record.offset.next();
+            self.next_offset = record.offset.next();
         }
-        // Markers of transactions, and what was aborted, have offsets and nothing to show.
-        let told = told
+        // Transaction markers and aborted records occupy offsets but are not returned, so skip past
+        // them.
+        let reported_offset = reported_offset
             .get(NEXT_OFFSET)
-            .and_then(|it| it.to_str().ok()?.parse().ok());
-        self.next = told.map_or(self.next, |told| self.next.max(Offset(told)));
+            .and_then(|header| header.to_str().ok()?.parse().ok());
+        self.next_offset = reported_offset.map_or(self.next_offset, |reported_offset| self.next_offset.max(Offset(reported_offset)));
         Ok(records)
     }
 
-    fn explain(&self, error: &CallError) -> Failure {
-        let failure = Failure::of_read(error);
+    fn to_failure(&self, error: &CallError) -> Failure {
+        let failure = Failure::from_read_error(error);
         match error {
-            CallError::Refused(refusal)
-                if refusal.body.kafka_error == Some(KafkaError::OffsetOutOfRange) =>
+            CallError::Refused(api_error)
+                if api_error.body.kafka_error == Some(KafkaError::OffsetOutOfRange) =>
             {
                 failure.try_next(format!(
                     "trimaran consume {} --partition {} --from earliest",
@@ -150,18 +151,18 @@ impl<'a> PartitionReader<'a> {
     }
 }
 
-/// The bytes of a record that came as base64.
+/// Decodes the base64 key, value and headers of a record.
 pub(crate) fn decode(record: FetchedRecord) -> Result<ReadRecord> {
     let bytes = |field: &str, value: Option<Value>| match value {
         None | Some(Value::Null) => Ok(None),
         Some(Value::String(text)) => STANDARD.decode(text).map(Some).map_err(|error| {
             Failure::failed(format!(
-                "the {field} at offset {} is no base64: {error}",
+                "the {field} at offset {} is not valid base64: {error}",
                 record.offset
             ))
         }),
         Some(other) => Err(Failure::failed(format!(
-            "the {field} at offset {} is no base64 text: {other}",
+            "the {field} at offset {} is not a base64 string: {other}",
             record.offset
         ))),
     };
@@ -199,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_come_in_their_order() {
+    fn header_order_is_preserved() {
         let mut record = fetched(Value::Null, Value::Null);
         record.headers = serde_json::from_str(
             r#"[{"key":"b","value":"AP8="},{"key":"a","value":null},{"key":"b","value":""}]"#,
@@ -211,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_base64_is_refused() {
+    fn invalid_base64_is_rejected() {
         for value in [Value::from("%"), Value::from(1)] {
             let failure = decode(fetched(Value::Null, value)).unwrap_err();
             assert!(

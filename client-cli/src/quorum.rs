@@ -1,4 +1,5 @@
-//! `trimaran quorum`: the controllers, in the words of Kafka's `kafka-metadata-quorum` and more.
+//! `trimaran quorum`: inspects and changes the controller quorum, modelled on Kafka's
+//! `kafka-metadata-quorum`.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -18,28 +19,28 @@ use crate::dev;
 use crate::failure::{Failure, Result};
 use crate::output::{OutputFormat, Printer, age, list, table};
 
-/// Look at the quorum, or change it.
+/// Arguments of `trimaran quorum`.
 #[derive(Debug, Args)]
 pub(crate) struct QuorumArguments {
     #[command(subcommand)]
     command: Option<QuorumCommand>,
 }
 
-/// What to do with the quorum; without a word, its status.
+/// The `quorum` subcommands. The default is `status`.
 #[derive(Debug, Subcommand)]
 enum QuorumCommand {
-    /// Show who leads, who lags, and how many more may fail.
+    /// Show the leader, follower lag, and how many more failures the quorum tolerates.
     Status,
     /// Transfer the leadership to another controller, such as before the leader's machine is restarted.
     Transfer {
-        /// Who is to lead; default: whoever has most of the log.
+        /// The new leader. Default: the controller with the longest log.
         #[arg(long, value_name = "N")]
         to: Option<u64>,
     },
     /// Add a running controller to the quorum as a voter.
     Add {
-        /// Its id, and where it listens.
-        #[arg(value_name = "N@HOST:PORT", value_parser = voter)]
+        /// The controller's id and listener address.
+        #[arg(value_name = "N@HOST:PORT", value_parser = parse_voter)]
         voter: AddControllerRequest,
     },
     /// Remove a controller from the quorum; stop it afterwards.
@@ -48,29 +49,32 @@ enum QuorumCommand {
         #[arg(value_name = "N")]
         controller: u64,
     },
-    /// Go on with one controller that is left, when a majority is lost for good. Tells what is lost, and asks.
+    /// Recover from one surviving controller after a majority is permanently lost. Shows the data
+    /// loss and prompts for confirmation.
     Recover(RecoverArguments),
 }
 
-/// What `trimaran-controller recover` is told, which does it: only that program reads a controller's folder.
+/// Arguments passed on to `trimaran-controller recover`, the only program that reads a controller's
+/// directory.
 #[derive(Debug, Args)]
 struct RecoverArguments {
-    /// The folder of that controller (its metadata.log.dir), on this machine. It must be stopped.
+    /// The surviving controller's metadata.log.dir on this machine. The controller must be stopped.
     #[arg(value_name = "DIR")]
     directory: PathBuf,
-    /// A log directory of a broker, stopped before, whose metadata is used where it is newer; may be repeated.
+    /// The log directory of a stopped broker, whose metadata is used if it is newer. May be
+    /// repeated.
     #[arg(long = "image", value_name = "LOG_DIR")]
     images: Vec<PathBuf>,
-    /// Do not ask for confirmation.
+    /// Skip the confirmation prompt.
     #[arg(long)]
     yes: bool,
-    /// Only tell what would be lost.
+    /// Only show what would be lost.
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
 }
 
 impl RecoverArguments {
-    /// Ends as that program does.
+    /// Runs `trimaran-controller recover` and propagates its exit code.
     fn run(self, format: OutputFormat) -> Result {
         let program = dev::controller_program()?;
         let mut command = Command::new(&program);
@@ -89,10 +93,10 @@ impl RecoverArguments {
                 .filter(|(_, is_set)| *is_set)
                 .map(|(flag, _)| flag),
         );
-        let ended = command.status().map_err(|error| {
+        let exit_status = command.status().map_err(|error| {
             Failure::failed(format!("cannot run {}: {error}", program.display()))
         })?;
-        match ended.code() {
+        match exit_status.code() {
             Some(0) => Ok(()),
             code => Err(Failure::verdict(
                 code.and_then(|it| u8::try_from(it).ok()).unwrap_or(1),
@@ -101,7 +105,7 @@ impl RecoverArguments {
     }
 }
 
-fn voter(text: &str) -> Result<AddControllerRequest, String> {
+fn parse_voter(text: &str) -> Result<AddControllerRequest, String> {
     let expected = || "expected an id and an address, such as 4@controller-4:9093".to_owned();
     let (id, address) = text.split_once('@').ok_or_else(expected)?;
     let (host, port) = address.rsplit_once(':').ok_or_else(expected)?;
@@ -119,45 +123,45 @@ impl QuorumArguments {
         let changed: QuorumChange = match self.command {
             None | Some(QuorumCommand::Status) => {
                 let status: QuorumStatus = connection.get(paths::QUORUM, &[]).await?;
-                return printer.result(&status, text);
+                return printer.result(&status, format_status);
             }
             Some(QuorumCommand::Recover(recover)) => return recover.run(printer.format()),
             Some(QuorumCommand::Transfer { to }) => {
                 let request = TransferLeadershipRequest {
                     to: to.map(ControllerId),
                 };
-                change(connection, paths::QUORUM_TRANSFER, &request).await?
+                send_quorum_change(connection, paths::QUORUM_TRANSFER, &request).await?
             }
             Some(QuorumCommand::Add { voter }) => {
-                change(connection, paths::QUORUM_ADD, &voter).await?
+                send_quorum_change(connection, paths::QUORUM_ADD, &voter).await?
             }
             Some(QuorumCommand::Remove { controller }) => {
                 let request = RemoveControllerRequest {
                     controller_id: ControllerId(controller),
                 };
-                change(connection, paths::QUORUM_REMOVE, &request).await?
+                send_quorum_change(connection, paths::QUORUM_REMOVE, &request).await?
             }
         };
         printer.result(&changed, |changed| {
             let leader = changed
                 .leader_id
-                .map_or_else(|| "nobody yet".to_owned(), |id| format!("controller {id}"));
+                .map_or_else(|| "no controller yet".to_owned(), |id| format!("controller {id}"));
             format!("voters {}, led by {leader}", list(&changed.voters))
         })
     }
 }
 
-async fn change<B: Serialize>(
+async fn send_quorum_change<B: Serialize>(
     connection: &Connection,
     path: &str,
     request: &B,
 ) -> Result<QuorumChange> {
-    let changed = connection.change(Method::POST, path, Some(request)).await;
+    let changed = connection.send_mutation(Method::POST, path, Some(request)).await;
     changed.map_err(|failure: Failure| failure.try_next("trimaran quorum"))
 }
 
-/// The status as text: facts, the voters, a verdict.
-pub(crate) fn text(status: &QuorumStatus) -> String {
+/// Formats the quorum status as a summary, a verdict and a table of voters.
+pub(crate) fn format_status(status: &QuorumStatus) -> String {
     let number = |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |n| n.to_string());
     let lag_max = status.voters.iter().filter_map(|voter| voter.lag).max();
     let facts = [
@@ -210,60 +214,61 @@ pub(crate) fn text(status: &QuorumStatus) -> String {
     text
 }
 
-/// How many of the voters take part.
+/// The number of reachable voters and the remaining fault tolerance.
 ///
-/// A voter counts as alive when the leader heard of it within the last two seconds; only a leader's view can
-/// tell.
+/// A voter counts as alive if the leader had contact with it in the last two seconds, so the counts
+/// are meaningful only in the leader's view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Strength {
+pub(crate) struct QuorumHealth {
     /// The leader, if one is known.
     leader: Option<ControllerId>,
-    /// All of them.
+    /// The total number of voters.
     pub(crate) voters: usize,
-    /// How many must take part.
+    /// The number of voters required for a quorum.
     pub(crate) majority: usize,
-    /// How many do.
+    /// The number of reachable voters.
     pub(crate) alive: usize,
-    /// How many more may fail.
+    /// The number of further failures that the quorum tolerates.
     pub(crate) spare: usize,
 }
 
-impl Strength {
-    /// Of a quorum as its leader sees it.
-    pub(crate) fn of(status: &QuorumStatus) -> Self {
+impl QuorumHealth {
+    /// Computes the counts from the leader's view of the quorum.
+    pub(crate) fn from_status(status: &QuorumStatus) -> Self {
         let voters = status.voters.len();
         let majority = voters / 2 + 1;
-        let mut strength = Self {
+        let mut health = Self {
             leader: status.leader_id,
             voters,
             majority,
             alive: 0,
             spare: 0,
         };
-        let alive = status.voters.iter().filter(|it| strength.is_alive(it));
-        strength.alive = alive.count();
-        strength.spare = strength.alive.saturating_sub(majority);
-        strength
+        let alive = status.voters.iter().filter(|it| health.is_alive(it));
+        health.alive = alive.count();
+        health.spare = health.alive.saturating_sub(majority);
+        health
     }
 
-    /// Whether the voter takes part.
+    /// Returns whether the voter is the leader or was in contact with it recently.
     pub(crate) fn is_alive(&self, voter: &VoterStatus) -> bool {
         /// Several heartbeats at the default of 250 ms.
-        const SILENT_MS: u64 = 2_000;
+        const CONTACT_TIMEOUT_MS: u64 = 2_000;
         self.leader == Some(voter.controller_id)
-            || voter.last_contact_ms.is_some_and(|ms| ms < SILENT_MS)
+            || voter.last_contact_ms.is_some_and(|ms| ms < CONTACT_TIMEOUT_MS)
     }
 }
 
-/// One line: does it work, and how much more can it lose. An observer that does not lead gives no number.
+/// Summarises in one line whether the quorum works and how many more failures it tolerates. Only
+/// the leader's view includes counts.
 fn verdict(status: &QuorumStatus) -> String {
-    let Strength {
+    let QuorumHealth {
         voters,
         majority,
         alive,
         spare,
         ..
-    } = Strength::of(status);
+    } = QuorumHealth::from_status(status);
     let Some(leader) = status.leader_id else {
         return format!(
             "Verdict:        NO QUORUM: no leader is known; {majority} of {voters} controllers must \
@@ -271,16 +276,18 @@ fn verdict(status: &QuorumStatus) -> String {
         );
     };
     if leader != status.observed_by {
-        return format!("Verdict:        led by controller-{leader}; ask again for its view");
+        return format!("Verdict:        led by controller-{leader}; run the command again for the leader's \
+             view");
     }
-    let word = if alive == voters {
+    let condition = if alive == voters {
         "HEALTHY"
     } else {
         "DEGRADED"
     };
     let s = if spare == 1 { "" } else { "s" };
     format!(
-        "Verdict:        {word}: {alive} of {voters} voters heard of, tolerates {spare} more failure{s}"
+        "Verdict:        {condition}: {alive} of {voters} voters reachable, tolerates {spare} \
+         more failure{s}"
     )
 }
 
@@ -321,16 +328,16 @@ mod tests {
     }
 
     #[test]
-    fn the_verdict_counts_what_may_still_fail() {
-        let healthy = text(&status(Some(1), [None, Some(43), Some(51)]));
-        assert!(healthy.contains("HEALTHY: 3 of 3 voters heard of, tolerates 1 more failure\n"));
+    fn verdict_reports_remaining_fault_tolerance() {
+        let healthy = format_status(&status(Some(1), [None, Some(43), Some(51)]));
+        assert!(healthy.contains("HEALTHY: 3 of 3 voters reachable, tolerates 1 more failure\n"));
         assert!(
             healthy.contains("controller-2  follower  214      0    43ms ago"),
             "{healthy}"
         );
-        let degraded = text(&status(Some(1), [None, Some(43), Some(9_000)]));
-        assert!(degraded.contains("DEGRADED: 2 of 3 voters heard of, tolerates 0 more failures"));
-        assert!(text(&status(None, [None, None, None])).contains("NO QUORUM"));
-        assert!(text(&status(Some(2), [None, None, None])).contains("led by controller-2"));
+        let degraded = format_status(&status(Some(1), [None, Some(43), Some(9_000)]));
+        assert!(degraded.contains("DEGRADED: 2 of 3 voters reachable, tolerates 0 more failures"));
+        assert!(format_status(&status(None, [None, None, None])).contains("NO QUORUM"));
+        assert!(format_status(&status(Some(2), [None, None, None])).contains("led by controller-2"));
     }
 }

@@ -15,7 +15,7 @@ use crate::one_line::one_line;
 use crate::partition_reader::ReadRecord;
 use crate::produce::{Datum, Header};
 
-/// A record for programs.
+/// The JSON output form of a record.
 #[derive(Debug, Serialize)]
 pub(crate) struct RecordJson<'a> {
     partition: PartitionIndex,
@@ -25,7 +25,8 @@ pub(crate) struct RecordJson<'a> {
     value: Data<'a>,
     key_type: Option<DataType>,
     value_type: Option<DataType>,
-    /// The bytes, where blanks of the JSON are missing above: around it, or because it had several lines.
+    /// The exact bytes, present if whitespace was removed from the JSON in `key` because it was
+    /// padded or had several lines.
     #[serde(skip_serializing_if = "Option::is_none")]
     key_base64: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -39,7 +40,7 @@ struct HeaderJson<'a> {
     value: Data<'a>,
 }
 
-/// Bytes in the most readable form that carries them whole.
+/// A key or value in its most readable lossless encoding.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 enum Data<'a> {
@@ -49,15 +50,15 @@ enum Data<'a> {
     Binary { base64: String },
 }
 
-/// What a key or value is, in the words of the REST API v3.
+/// The encoding of a key or value, named as in the REST API v3.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 enum DataType {
     /// The bytes are the JSON text.
     Json,
-    /// The bytes are the string's, without quotes.
+    /// The bytes are the contents of the string, without quotes.
     String,
-    /// The bytes stand in `base64`.
+    /// The bytes are encoded in the `base64` field.
     Binary,
 }
 
@@ -82,9 +83,9 @@ pub(crate) struct DataFormats {
 impl RecordJson<'_> {
     /// `key` or `value`, if its bytes do not fit the requested form and were written in another one.
     pub(crate) fn mismatched_part(&self, formats: DataFormats) -> Option<&'static str> {
-        let is_mismatch = |format, written| match (format, written) {
-            (Some(DataFormat::Text), Some(written)) => written != DataType::String,
-            (Some(DataFormat::Json), Some(written)) => written != DataType::Json,
+        let is_mismatch = |format, input| match (format, input) {
+            (Some(DataFormat::Text), Some(input)) => input != DataType::String,
+            (Some(DataFormat::Json), Some(input)) => input != DataType::Json,
             _ => false,
         };
         if is_mismatch(formats.key, self.key_type) {
@@ -96,8 +97,8 @@ impl RecordJson<'_> {
 
 /// The JSON form of `record`. Bytes that do not fit the requested form get one that preserves them.
 pub(crate) fn json(record: &ReadRecord, formats: DataFormats) -> RecordJson<'_> {
-    let (key, key_type, key_base64) = typed(record.key.as_deref(), formats.key);
-    let (value, value_type, value_base64) = typed(record.value.as_deref(), formats.value);
+    let (key, key_type, key_base64) = encode_with_type(record.key.as_deref(), formats.key);
+    let (value, value_type, value_base64) = encode_with_type(record.value.as_deref(), formats.value);
     let headers = record.headers.iter().map(|(key, value)| HeaderJson {
         key,
         value: value.as_deref().map_or(Data::Null, text_or_binary),
@@ -116,7 +117,7 @@ pub(crate) fn json(record: &ReadRecord, formats: DataFormats) -> RecordJson<'_> 
     }
 }
 
-fn typed(
+fn encode_with_type(
     bytes: Option<&[u8]>,
     format: Option<DataFormat>,
 ) -> (Data<'_>, Option<DataType>, Option<String>) {
@@ -131,8 +132,8 @@ fn typed(
         && let Ok(json) = serde_json::from_slice::<&RawValue>(bytes)
     {
         let json = one_line(json);
-        let is_whole = json.get().len() == bytes.len();
-        let base64 = (!is_whole).then(|| STANDARD.encode(bytes));
+        let is_lossless = json.get().len() == bytes.len();
+        let base64 = (!is_lossless).then(|| STANDARD.encode(bytes));
         return (Data::Json(json), Some(DataType::Json), base64);
     }
     let data = text_or_binary(bytes);
@@ -152,10 +153,10 @@ fn text_or_binary(bytes: &[u8]) -> Data<'_> {
     )
 }
 
-/// What is copied of a record.
+/// A record parsed from the JSON format, ready to be produced again.
 #[derive(Debug)]
 pub(crate) struct CopiedRecord {
-    /// Where it came from.
+    /// The source partition.
     pub(crate) partition: Option<PartitionIndex>,
     pub(crate) key: Option<Datum>,
     pub(crate) value: Option<Datum>,
@@ -165,7 +166,7 @@ pub(crate) struct CopiedRecord {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Written<'a> {
+struct RecordInput<'a> {
     #[serde(default)]
     partition: Option<PartitionIndex>,
     #[serde(default)]
@@ -176,7 +177,7 @@ struct Written<'a> {
     key: Option<&'a RawValue>,
     #[serde(borrow)]
     value: &'a RawValue,
-    /// Absent where a person wrote the record: then the key is JSON, and null no key.
+    /// May be absent in hand-written records. The key is then JSON, and null means no key.
     #[serde(default, deserialize_with = "present")]
     key_type: Option<Option<DataType>>,
     #[serde(default, deserialize_with = "present")]
@@ -186,12 +187,12 @@ struct Written<'a> {
     #[serde(default)]
     value_base64: Option<String>,
     #[serde(borrow, default)]
-    headers: Vec<WrittenHeader<'a>>,
+    headers: Vec<HeaderInput<'a>>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct WrittenHeader<'a> {
+struct HeaderInput<'a> {
     #[serde(borrow)]
     key: Cow<'a, str>,
     #[serde(default)]
@@ -205,76 +206,76 @@ enum TextOrBinary {
     Binary { base64: String },
 }
 
-/// Whether `text` is all that [`json`] writes of a record.
-pub(crate) fn is_copy(text: &str) -> bool {
-    serde_json::from_str::<Written<'_>>(text).is_ok_and(|written| {
-        written.partition.is_some()
-            && written.offset.is_some()
-            && written.key_type.is_some()
-            && written.value_type.is_some()
+/// Returns whether `text` is a complete record as written by [`json`].
+pub(crate) fn is_exported_record(text: &str) -> bool {
+    serde_json::from_str::<RecordInput<'_>>(text).is_ok_and(|input| {
+        input.partition.is_some()
+            && input.offset.is_some()
+            && input.key_type.is_some()
+            && input.value_type.is_some()
     })
 }
 
-/// Reads what [`json`] wrote, or a person in its form.
-pub(crate) fn read(text: &str) -> Result<CopiedRecord, String> {
-    let written: Written<'_> = serde_json::from_str(text).map_err(|error| error.to_string())?;
-    let headers = written.headers.into_iter().map(|header| {
+/// Parses a record written by [`json`], or by hand in that format.
+pub(crate) fn parse_record(text: &str) -> Result<CopiedRecord, String> {
+    let input: RecordInput<'_> = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    let headers = input.headers.into_iter().map(|header| {
         let value = match header.value {
             None => None,
             Some(TextOrBinary::Text(text)) => Some(text.into_bytes()),
-            Some(TextOrBinary::Binary { base64 }) => Some(decoded("a header", &base64)?),
+            Some(TextOrBinary::Binary { base64 }) => Some(decode_base64("a header", &base64)?),
         };
         Ok(Header::new(header.key.into_owned(), value.as_deref()))
     });
     Ok(CopiedRecord {
-        partition: written.partition,
-        key: datum("key", written.key, written.key_type, written.key_base64)?,
-        value: datum(
+        partition: input.partition,
+        key: parse_datum("key", input.key, input.key_type, input.key_base64)?,
+        value: parse_datum(
             "value",
-            Some(written.value),
-            written.value_type,
-            written.value_base64,
+            Some(input.value),
+            input.value_type,
+            input.value_base64,
         )?,
         headers: headers.collect::<Result<_, String>>()?,
-        timestamp: written.timestamp,
+        timestamp: input.timestamp,
     })
 }
 
-fn datum(
-    what: &str,
-    written: Option<&RawValue>,
+fn parse_datum(
+    field: &str,
+    input: Option<&RawValue>,
     kind: Option<Option<DataType>>,
     base64: Option<String>,
 ) -> Result<Option<Datum>, String> {
     if let Some(base64) = base64 {
-        return decoded(what, &base64).map(|bytes| Some(Datum::Bytes(bytes)));
+        return decode_base64(field, &base64).map(|bytes| Some(Datum::Bytes(bytes)));
     }
-    let written = written.unwrap_or(RawValue::NULL);
-    let wrong = |expected: &str| format!("{what} is not {expected}, as {what}_type says");
+    let input = input.unwrap_or(RawValue::NULL);
+    let type_mismatch = |expected: &str| format!("{field} is not {expected}, which {field}_type requires");
     let bytes = match kind {
-        None if written.get() == "null" => return Ok(None),
-        None => return Ok(Some(Datum::Json(written.to_owned()))),
-        Some(None) if written.get() == "null" => return Ok(None),
-        Some(None) => return Err(wrong("null")),
-        Some(Some(DataType::Json)) => written.get().as_bytes().to_vec(),
-        Some(Some(DataType::String)) => serde_json::from_str::<String>(written.get())
-            .map_err(|_| wrong("a string"))?
+        None if input.get() == "null" => return Ok(None),
+        None => return Ok(Some(Datum::Json(input.to_owned()))),
+        Some(None) if input.get() == "null" => return Ok(None),
+        Some(None) => return Err(type_mismatch("null")),
+        Some(Some(DataType::Json)) => input.get().as_bytes().to_vec(),
+        Some(Some(DataType::String)) => serde_json::from_str::<String>(input.get())
+            .map_err(|_| type_mismatch("a string"))?
             .into_bytes(),
-        Some(Some(DataType::Binary)) => match serde_json::from_str(written.get()) {
-            Ok(TextOrBinary::Binary { base64 }) => decoded(what, &base64)?,
-            _ => return Err(wrong("an object with 'base64'")),
+        Some(Some(DataType::Binary)) => match serde_json::from_str(input.get()) {
+            Ok(TextOrBinary::Binary { base64 }) => decode_base64(field, &base64)?,
+            _ => return Err(type_mismatch("an object with 'base64'")),
         },
     };
     Ok(Some(Datum::Bytes(bytes)))
 }
 
-fn decoded(what: &str, base64: &str) -> Result<Vec<u8>, String> {
+fn decode_base64(field: &str, base64: &str) -> Result<Vec<u8>, String> {
     STANDARD
         .decode(base64)
-        .map_err(|error| format!("{what} is not base64: {error}"))
+        .map_err(|error| format!("{field} is not base64: {error}"))
 }
 
-/// Tells a field that is null from one that is not there.
+/// Distinguishes a null field from an absent one.
 fn present<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
 where
     D: Deserializer<'de>,
@@ -303,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_of_bytes_has_its_form_and_comes_back_as_it_was() {
+    fn every_encoding_round_trips() {
         for (bytes, form, kind) in [
             (None, "null", "null"),
             (Some(&b"null"[..]), "null", "\"JSON\""),
@@ -324,11 +325,11 @@ mod tests {
             for (key, value) in [(None, bytes), (bytes, None)] {
                 let record = record(key, value);
                 let text = serde_json::to_string(&json(&record, DataFormats::default())).unwrap();
-                let what = if key.is_some() { "key" } else { "value" };
-                assert!(text.contains(&format!("\"{what}\":{form},")), "{text}");
-                assert!(text.contains(&format!("\"{what}_type\":{kind},")), "{text}");
-                assert!(is_copy(&text));
-                let copied = read(&text).unwrap();
+                let field = if key.is_some() { "key" } else { "value" };
+                assert!(text.contains(&format!("\"{field}\":{form},")), "{text}");
+                assert!(text.contains(&format!("\"{field}_type\":{kind},")), "{text}");
+                assert!(is_exported_record(&text));
+                let copied = parse_record(&text).unwrap();
                 let bytes = |datum: Option<Datum>| match datum {
                     None => None,
                     Some(Datum::Bytes(bytes)) => Some(bytes),
@@ -362,15 +363,15 @@ mod tests {
             for (part, key, value) in [("key", Some(format), None), ("value", None, Some(format))] {
                 let formats = DataFormats { key, value };
                 let record = record(Some(bytes), Some(bytes));
-                let written = json(&record, formats);
-                assert_eq!(written.mismatched_part(formats), (!fits).then_some(part));
-                let text = serde_json::to_string(&written).unwrap();
+                let input = json(&record, formats);
+                assert_eq!(input.mismatched_part(formats), (!fits).then_some(part));
+                let text = serde_json::to_string(&input).unwrap();
                 assert!(text.contains(&format!(r#""{part}":{form},"#)), "{text}");
                 assert!(
                     text.contains(&format!(r#""{part}_type":"{kind}","#)),
                     "{text}"
                 );
-                let copied = read(&text).unwrap();
+                let copied = parse_record(&text).unwrap();
                 for datum in [copied.key, copied.value] {
                     assert!(
                         matches!(datum, Some(Datum::Bytes(it)) if it == bytes),
@@ -382,8 +383,8 @@ mod tests {
     }
 
     #[test]
-    fn what_a_person_writes_is_json_and_mistakes_are_named() {
-        let copied = read(r#"{"key":"a","value":null}"#).unwrap();
+    fn untyped_fields_are_json_and_invalid_records_are_rejected() {
+        let copied = parse_record(r#"{"key":"a","value":null}"#).unwrap();
         assert!(matches!(copied.key, Some(Datum::Json(_))));
         assert!(copied.value.is_none());
         for (text, part) in [
@@ -399,8 +400,8 @@ mod tests {
                 "value is not base64",
             ),
         ] {
-            assert!(!is_copy(text));
-            let error = read(text).unwrap_err();
+            assert!(!is_exported_record(text));
+            let error = parse_record(text).unwrap_err();
             assert!(error.contains(part), "{text}: {error}");
         }
     }

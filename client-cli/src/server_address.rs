@@ -1,4 +1,4 @@
-//! [`ServerAddress`]: a broker as people write it.
+//! [`ServerAddress`]: a broker address parsed from the command line.
 
 use std::str::FromStr;
 
@@ -9,13 +9,13 @@ const PORT_DEFAULT: u16 = 8082;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ServerAddress(String);
 
-/// A text that names no server.
+/// The error for a string that is not a valid server address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum InvalidServerAddress {
-    /// Another scheme than HTTP.
-    #[error("'{0}': only http:// is spoken; there is no TLS yet")]
+    /// The scheme is not HTTP.
+    #[error("'{0}': only http:// is supported, not TLS")]
     Scheme(String),
-    /// No host, a path, or a port that is none.
+    /// The host is missing, the port is invalid, or there is a path.
     #[error("'{0}' is not http://host:port")]
     Form(String),
 }
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_way_to_write_a_server() {
+    fn valid_addresses_are_normalised_and_invalid_ones_rejected() {
         for (text, expected) in [
             ("http://127.0.0.1:8082", "127.0.0.1:8082"),
             ("http://localhost:1/", "localhost:1"),

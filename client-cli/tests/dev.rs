@@ -1,9 +1,9 @@
-//! `trimaran dev` as a process that runs processes. The nodes are stand-ins: this same test program,
-//! answering "ready" where their configuration says that they listen.
+//! Tests process supervision in `trimaran dev`. The nodes are stubs: this test binary, reporting
+//! readiness on the configured listener address.
 
 #![expect(
     clippy::unwrap_used,
-    reason = "a test that cannot go on says so by its panic"
+    reason = "tests report failures by panicking"
 )]
 
 use std::io::{Read as _, Write as _};
@@ -16,13 +16,13 @@ use parking_lot::{Mutex, MutexGuard};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-/// Set for a stand-in: the configuration it was started with.
+/// Environment variable that holds the configuration path of a stub node.
 const STAND_IN: &str = "TRIMARAN_TEST_STAND_IN";
 
-/// Longest wait for anything; only a failure waits that long.
+/// Timeout for every wait. Only a failing test reaches it.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// No test: what the stand-ins run. Does nothing when it runs among the tests.
+/// Entry point of the stub nodes. Does nothing when run as an ordinary test.
 #[test]
 fn stand_in() {
     let Ok(config) = std::env::var(STAND_IN) else {
@@ -54,24 +54,24 @@ fn stand_in() {
     }
 }
 
-/// A folder with stand-ins, and the cluster that runs in it.
+/// A development cluster in a temporary directory with stub node binaries.
 ///
-/// One at a time: a cluster that is stopped must find its ports free again.
-struct Dev {
-    _turn: MutexGuard<'static, ()>,
-    folder: tempfile::TempDir,
+/// Only one exists at a time, so that a restarted cluster finds its ports free.
+struct DevCluster {
+    _guard: MutexGuard<'static, ()>,
+    directory: tempfile::TempDir,
     process: Option<Child>,
 }
 
-impl Dev {
+impl DevCluster {
     fn new() -> Self {
         use std::os::unix::fs::PermissionsExt as _;
-        static TURN: Mutex<()> = Mutex::new(());
-        let turn = TURN.lock();
-        let folder = tempfile::tempdir().unwrap();
+        static CLUSTER_LOCK: Mutex<()> = Mutex::new(());
+        let guard = CLUSTER_LOCK.lock();
+        let directory = tempfile::tempdir().unwrap();
         let this = std::env::current_exe().unwrap();
         for name in ["trimaran-controller", "trimaran-broker"] {
-            let path = folder.path().join(name);
+            let path = directory.path().join(name);
             let script = format!(
                 "#!/bin/sh\n{STAND_IN}=\"$2\" exec '{}' --exact stand_in --nocapture\n",
                 this.display()
@@ -80,14 +80,14 @@ impl Dev {
             std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
         }
         Self {
-            _turn: turn,
-            folder,
+            _guard: guard,
+            directory,
             process: None,
         }
     }
 
     fn data(&self) -> PathBuf {
-        self.folder.path().join("data")
+        self.directory.path().join("data")
     }
 
     fn command(&self, arguments: &[&str]) -> Command {
@@ -96,7 +96,7 @@ impl Dev {
             .args(arguments)
             .arg("--data")
             .arg(self.data())
-            .env("TRIMARAN_BIN_DIR", self.folder.path())
+            .env("TRIMARAN_BIN_DIR", self.directory.path())
             .env_remove("TRIMARAN_SERVER")
             .stdin(Stdio::null());
         command
@@ -106,14 +106,14 @@ impl Dev {
         self.command(arguments).output().unwrap()
     }
 
-    /// Starts the cluster and waits until it says where it is.
+    /// Starts the cluster and waits until it prints its addresses.
     fn up(&mut self) {
-        let out = std::fs::File::create(self.folder.path().join("out")).unwrap();
+        let out = std::fs::File::create(self.directory.path().join("out")).unwrap();
         let arguments = ["-o", "json", "dev", "--controllers", "1", "--brokers", "2"];
         let process = self.command(&arguments).stdout(out).spawn().unwrap();
         self.process = Some(process);
         wait_for("the cluster to be ready", || {
-            let text = std::fs::read_to_string(self.folder.path().join("out")).unwrap();
+            let text = std::fs::read_to_string(self.directory.path().join("out")).unwrap();
             serde_json::from_str::<Value>(&text).ok()
         });
     }
@@ -157,13 +157,13 @@ impl Dev {
         kill_process(Pid::from_child(process), signal).unwrap();
     }
 
-    fn ended(&mut self) -> std::process::ExitStatus {
+    fn wait_for_exit(&mut self) -> std::process::ExitStatus {
         let mut process = self.process.take().unwrap();
         wait_for("the cluster to end", || process.try_wait().unwrap())
     }
 }
 
-impl Drop for Dev {
+impl Drop for DevCluster {
     fn drop(&mut self) {
         if let Some(mut process) = self.process.take() {
             let _ = process.kill();
@@ -172,19 +172,19 @@ impl Drop for Dev {
     }
 }
 
-fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+fn wait_for<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        if let Some(seen) = look() {
-            return seen;
+        if let Some(value) = poll() {
+            return value;
         }
-        assert!(Instant::now() < deadline, "waited in vain for {what}");
+        assert!(Instant::now() < deadline, "timed out waiting for {what}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
 
-/// Gone, or a zombie that its new parent does not wait for.
-fn is_gone(pid: u64) -> bool {
+/// Returns whether the process has exited, including as a zombie that has not been reaped.
+fn has_exited(pid: u64) -> bool {
     let stat = std::fs::read_to_string(Path::new("/proc").join(pid.to_string()).join("stat"));
     stat.map_or(true, |stat| {
         stat.rsplit_once(") ")
@@ -198,7 +198,7 @@ fn error_text(output: &Output) -> String {
 
 #[test]
 fn nodes_can_be_killed_stopped_and_started_from_another_terminal() {
-    let mut dev = Dev::new();
+    let mut dev = DevCluster::new();
     dev.up();
     assert_eq!(dev.pids().len(), 3);
 
@@ -226,7 +226,7 @@ fn nodes_can_be_killed_stopped_and_started_from_another_terminal() {
         "{output:?}"
     );
 
-    // A death that nobody asked for is reported, and nothing else.
+    // An unexpected exit is reported and does not affect the other nodes.
     let pid = dev.node("broker-1")["pid"].as_i64().unwrap();
     let pid = Pid::from_raw(pid.try_into().unwrap()).unwrap();
     kill_process(pid, Signal::KILL).unwrap();
@@ -235,8 +235,8 @@ fn nodes_can_be_killed_stopped_and_started_from_another_terminal() {
 }
 
 #[test]
-fn a_stopped_cluster_resumes_where_it_was() {
-    let mut dev = Dev::new();
+fn restarted_cluster_keeps_its_addresses() {
+    let mut dev = DevCluster::new();
     dev.up();
     let addresses = |nodes: Value| -> Vec<Value> {
         nodes
@@ -249,9 +249,9 @@ fn a_stopped_cluster_resumes_where_it_was() {
     let before = addresses(dev.nodes());
     let pids = dev.pids();
     dev.signal(Signal::TERM);
-    assert!(dev.ended().success());
+    assert!(dev.wait_for_exit().success());
     for pid in pids {
-        wait_for("a node to end", || is_gone(pid).then_some(()));
+        wait_for("a node to end", || has_exited(pid).then_some(()));
     }
     let output = dev.run(&["dev", "status"]);
     assert_eq!(output.status.code(), Some(1));
@@ -265,24 +265,24 @@ fn a_stopped_cluster_resumes_where_it_was() {
 
 #[test]
 fn nodes_die_with_the_process_that_started_them() {
-    let mut dev = Dev::new();
+    let mut dev = DevCluster::new();
     dev.up();
     let pids = dev.pids();
     assert_eq!(pids.len(), 3);
     dev.signal(Signal::KILL);
-    assert!(!dev.ended().success());
+    assert!(!dev.wait_for_exit().success());
     for pid in pids {
-        wait_for("a node to die", || is_gone(pid).then_some(()));
+        wait_for("a node to die", || has_exited(pid).then_some(()));
     }
-    // What a killed process leaves behind is in nobody's way.
+    // Files left by the killed process do not prevent a restart.
     dev.up();
 }
 
 #[test]
-fn a_node_that_dies_at_its_start_ends_the_cluster_and_shows_what_it_said() {
-    let dev = Dev::new();
+fn node_startup_failure_stops_the_cluster_and_shows_its_output() {
+    let dev = DevCluster::new();
     let script = "#!/bin/sh\necho 'cannot open the log directory'\nexit 3\n";
-    std::fs::write(dev.folder.path().join("trimaran-broker"), script).unwrap();
+    std::fs::write(dev.directory.path().join("trimaran-broker"), script).unwrap();
     let output = dev.run(&["dev", "--controllers", "1", "--brokers", "1"]);
     assert_eq!(output.status.code(), Some(1));
     let text = error_text(&output);
@@ -292,8 +292,8 @@ fn a_node_that_dies_at_its_start_ends_the_cluster_and_shows_what_it_said() {
 
 #[test]
 fn missing_programs_are_named() {
-    let dev = Dev::new();
-    std::fs::remove_file(dev.folder.path().join("trimaran-broker")).unwrap();
+    let dev = DevCluster::new();
+    std::fs::remove_file(dev.directory.path().join("trimaran-broker")).unwrap();
     let output = dev.run(&["dev"]);
     assert_eq!(output.status.code(), Some(1));
     let text = error_text(&output);

@@ -1,7 +1,7 @@
-//! What a pass of the cleaner costs: `cargo bench -p trimaran-commit-log --bench clean`.
+//! Benchmarks a cleaner pass: `cargo bench -p trimaran-commit-log --bench clean`.
 //!
-//! MB/s of the segments that it looks at, beside a plain copy of the same files in the same run, and
-//! bytes of memory for a key. Median of the rounds.
+//! Reports MB/s over the scanned segments, compared with a plain copy of the same files, and memory
+//! per key. Results are medians of the rounds.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -36,7 +36,8 @@ fn open(root: &Path) -> Log {
     logs::log_in(&context, &root.join("t-0"), &config())
 }
 
-/// Batches of 100 records of about `value_bytes`, over keys of which each comes `times` times.
+/// Appends batches of 100 records of about `value_bytes` each, in which each key occurs `times`
+/// times.
 fn fill(log: &mut Log, value_bytes: usize, times: u64, codec: Option<Codec>) -> u64 {
     let mut noise = Seeded(1);
     let records = LOG_BYTES / (value_bytes as u64 + 24);
@@ -84,21 +85,22 @@ fn clean(log: &mut Log) -> (CleanReport, f64) {
         now: NOW,
     };
     let start = Instant::now();
-    let mut owner = logs::SwapsHere { log, swaps: 0 };
+    let mut owner = logs::InlineSegmentReplacer { log, swaps: 0 };
     let report = Cleaner::new(CleanerSettings::default()).clean(&job, &mut owner);
     (report.expect("cleans"), start.elapsed().as_secs_f64())
 }
 
-/// Reads twice and writes once what a pass reads and writes, and syncs.
-fn plain(root: &Path, report: &CleanReport) -> f64 {
+/// Times a baseline that reads the input twice, writes the output once and syncs, as a cleaner pass
+/// does.
+fn baseline_seconds(root: &Path, report: &CleanReport) -> f64 {
     let path = root.join("plain");
     std::fs::write(&path, vec![7; report.bytes_before as usize]).expect("writes");
     let start = Instant::now();
     let bytes = std::fs::read(&path).expect("reads");
     let again = std::fs::read(&path).expect("reads");
-    let kept = &again[..report.bytes_after as usize];
+    let retained = &again[..report.bytes_after as usize];
     let file = std::fs::File::create(root.join("copy")).expect("makes");
-    std::io::Write::write_all(&mut &file, kept).expect("writes");
+    std::io::Write::write_all(&mut &file, retained).expect("writes");
     file.sync_data().expect("syncs");
     std::hint::black_box(bytes);
     start.elapsed().as_secs_f64()
@@ -110,22 +112,22 @@ fn median(mut values: Vec<f64>) -> f64 {
 }
 
 fn row(name: &str, value_bytes: usize, times: u64, codec: Option<Codec>) {
-    let (mut ours, mut plains, mut last) = (Vec::new(), Vec::new(), None);
+    let (mut cleaner_rates, mut plains, mut last) = (Vec::new(), Vec::new(), None);
     for _ in 0..ROUNDS {
         let root = tempfile::tempdir().expect("a directory");
         let mut log = open(root.path());
         fill(&mut log, value_bytes, times, codec);
         let (report, seconds) = clean(&mut log);
         let rate = |seconds: f64| report.bytes_before as f64 / seconds / 1e6;
-        ours.push(rate(seconds));
-        plains.push(rate(plain(root.path(), &report)));
+        cleaner_rates.push(rate(seconds));
+        plains.push(rate(baseline_seconds(root.path(), &report)));
         last = Some(report);
     }
     let report = last.expect("a round");
-    let (ours, plain) = (median(ours), median(plains));
+    let (cleaner_rates, plain) = (median(cleaner_rates), median(plains));
     println!(
-        "{name:<34} {ours:>8.0} {plain:>8.0} {:>6.0} % {:>9} {:>9.1} {:>7.0} %",
-        100.0 * ours / plain,
+        "{name:<34} {cleaner_rates:>8.0} {plain:>8.0} {:>6.0} % {:>9} {:>9.1} {:>7.0} %",
+        100.0 * cleaner_rates / plain,
         report.keys,
         report.map_bytes as f64 / report.keys as f64,
         100.0 * report.bytes_after as f64 / report.bytes_before as f64,

@@ -1,13 +1,14 @@
-//! How long a small sync takes at worst beside a broker's own large work on the same disk, with what the
-//! log does about it and without: `cargo bench -p trimaran-commit-log --bench pauses -- [GIGABYTES] [ROUNDS]`.
+//! Measures worst-case sync latency during bulk I/O on the same disk, with and without the log's
+//! I/O pacing: `cargo bench -p trimaran-commit-log --bench pauses -- [GIGABYTES] [ROUNDS]`.
 //!
-//! * Deletion: half a gigabyte of segments goes. Without: each file at once.
-//! * Appends that nobody syncs, as fast as the disk takes them: GIGABYTES of them (4), to four logs.
-//!   Without: they pile up in memory until the system writes them. It begins with a tenth of the free
-//!   memory and holds up everybody from 15 % on, so with less than that nothing is seen.
+//! * Deletion: removes half a gigabyte of segments. Without pacing, each file is removed at once.
+//! * Unsynced appends: writes GIGABYTES (default 4) to four logs as fast as possible. Without
+//! pacing, dirty pages accumulate until the kernel writes them back. Writeback starts at 10 % of
+//! free memory and blocks all writers from 15 %, so smaller amounts show no effect.
 //!
-//! One log is appended to and synced all the while, a record at a time; what is told are its syncs, and
-//! the longest append, which in a broker holds up a thread that serves others. Rows run in turn.
+//! Meanwhile, another log appends and syncs one record at a time. The benchmark reports its sync
+//! latencies and the longest bulk append, which in a broker would block a shared thread. The
+//! variants run alternately.
 
 #[path = "fixture/mod.rs"]
 mod fixture;
@@ -28,29 +29,29 @@ const LOGS: usize = 4;
 const BATCH_RECORDS: usize = 200;
 const DELETED_BYTES: u64 = 512 << 20;
 const SEGMENT_BYTES: u64 = 256 << 20;
-/// How long the syncs are watched after a deletion: the system gives blocks back later.
+/// How long syncs are measured after a deletion, because the file system frees blocks later.
 const AFTER: Duration = Duration::from_secs(3);
 
-/// What was seen of the log that is synced all the while, and of the others' appends.
+/// Latencies of the continuously synced log, and statistics of the bulk appends.
 #[derive(Debug, Default, Clone, Copy)]
-struct Seen {
+struct LatencyStats {
     sync_ms_max: f64,
     sync_ms_p99: f64,
     append_ms_max: f64,
     megabytes_per_second: f64,
 }
 
-struct Place {
+struct BenchDir {
     root: tempfile::TempDir,
     context: LogContext,
 }
 
-impl Place {
-    /// With what the log does about pauses, or without.
-    fn new(is_steady: bool) -> Self {
+impl BenchDir {
+    /// Creates a log directory with or without I/O pacing.
+    fn new(is_paced: bool) -> Self {
         let root = tempfile::tempdir().expect("a directory");
         let mut context = LogContext::standalone(Arc::new(RealDisk), root.path());
-        if !is_steady {
+        if !is_paced {
             let pace = RemovalSteps {
                 step_bytes: u64::MAX,
                 pause: Duration::ZERO,
@@ -76,8 +77,8 @@ impl Place {
         logs::log_in(&self.context, &dir, &config)
     }
 
-    /// Does `work` while one log is synced, and tells how its syncs went.
-    fn beside(&self, work: impl FnOnce() -> Seen) -> Seen {
+    /// Runs `work` while another log syncs continuously, and returns the sync latencies.
+    fn measure_syncs_during(&self, work: impl FnOnce() -> LatencyStats) -> LatencyStats {
         let (mut log, record) = (self.open(LOGS, 1), batch_bytes(1));
         let is_over = AtomicBool::new(false);
         std::thread::scope(|scope| {
@@ -86,50 +87,50 @@ impl Place {
                 while !is_over.load(Ordering::Relaxed) {
                     append(&mut log, &record, 1);
                     let request = log.begin_flush().expect("there is something");
-                    let began = Instant::now();
+                    let start = Instant::now();
                     for file in &request.files {
                         file.sync_data().expect("syncs");
                     }
-                    syncs.push(ms(began));
+                    syncs.push(ms(start));
                     log.flushed(&request.token());
                 }
                 syncs
             });
-            let seen = work();
+            let stats = work();
             is_over.store(true, Ordering::Relaxed);
             let mut syncs = syncs.join().expect("ends");
             syncs.sort_by(f64::total_cmp);
-            Seen {
+            LatencyStats {
                 sync_ms_max: syncs.last().copied().unwrap_or_default(),
                 sync_ms_p99: syncs
                     .get(syncs.len() * 99 / 100)
                     .copied()
                     .unwrap_or_default(),
-                ..seen
+                ..stats
             }
         })
     }
 }
 
-fn ms(began: Instant) -> f64 {
-    began.elapsed().as_secs_f64() * 1e3
+fn ms(start: Instant) -> f64 {
+    start.elapsed().as_secs_f64() * 1e3
 }
 
-fn deletion(is_steady: bool) -> Seen {
-    let place = Place::new(is_steady);
-    let (mut log, bytes) = (place.open(0, 1), batch_bytes(BATCH_RECORDS));
+fn deletion(is_paced: bool) -> LatencyStats {
+    let bench_dir = BenchDir::new(is_paced);
+    let (mut log, bytes) = (bench_dir.open(0, 1), batch_bytes(BATCH_RECORDS));
     while log.bytes() < DELETED_BYTES {
         append(&mut log, &bytes, 40);
         sync(&mut log);
     }
-    log.raise_log_start(log.log_end());
+    log.advance_log_start(log.log_end());
     let deleted = log.delete_segments(log.log_start()).expect("goes");
     let deleted = deleted.expect("there are some");
     deleted.sync().expect("syncs");
-    place.beside(|| {
+    bench_dir.measure_syncs_during(|| {
         deleted.remove().expect("goes");
         std::thread::sleep(AFTER);
-        Seen::default()
+        LatencyStats::default()
     })
 }
 
@@ -140,31 +141,31 @@ fn sync(log: &mut Log) {
     }
 }
 
-/// As the broker does it: one flush of a log is under way at most, and a log that is ahead of the disk
-/// waits for it.
-fn appends(is_steady: bool, total: u64) -> Seen {
-    let place = Place::new(is_steady);
-    let mut logs: Vec<Log> = (0..LOGS).map(|at| place.open(at, u64::MAX)).collect();
-    let flusher = Flusher::start(Arc::clone(&place.context.health), 16).expect("starts");
+/// Appends as the broker does: each log has at most one flush in progress, and waits for it when
+/// too far ahead of the disk.
+fn appends(is_paced: bool, total: u64) -> LatencyStats {
+    let bench_dir = BenchDir::new(is_paced);
+    let mut logs: Vec<Log> = (0..LOGS).map(|at| bench_dir.open(at, u64::MAX)).collect();
+    let flusher = Flusher::start(Arc::clone(&bench_dir.context.health), 16).expect("starts");
     let bytes = batch_bytes(BATCH_RECORDS);
-    place.beside(|| write(&mut logs, &flusher, &bytes, total))
+    bench_dir.measure_syncs_during(|| write(&mut logs, &flusher, &bytes, total))
 }
 
-fn write(logs: &mut [Log], flusher: &Flusher, bytes: &Bytes, total: u64) -> Seen {
+fn write(logs: &mut [Log], flusher: &Flusher, bytes: &Bytes, total: u64) -> LatencyStats {
     let (sender, done) = mpsc::channel::<(usize, FlushToken)>();
     let mut is_flushing = [false; LOGS];
     let (mut written, mut append_ms_max) = (0, 0.0_f64);
-    let began = Instant::now();
+    let start = Instant::now();
     while written < total {
         let mut was_idle = true;
         for (at, log) in logs.iter_mut().enumerate() {
-            if is_flushing[at] && log.is_ahead_of_disk() {
+            if is_flushing[at] && log.must_throttle_appends() {
                 continue;
             }
             was_idle = false;
-            let began = Instant::now();
+            let start = Instant::now();
             append(log, bytes, 4);
-            append_ms_max = append_ms_max.max(ms(began));
+            append_ms_max = append_ms_max.max(ms(start));
             written += 4 * bytes.len() as u64;
             if !is_flushing[at]
                 && log.is_flush_due()
@@ -174,7 +175,7 @@ fn write(logs: &mut [Log], flusher: &Flusher, bytes: &Bytes, total: u64) -> Seen
                 is_flushing[at] = true;
                 let on_done = move |result: Result<(), _>| {
                     result.expect("syncs");
-                    // Nobody waits for what is under way at the end.
+                    // The receiver may be dropped while the last flushes are in progress.
                     let _ = sender.send((at, token));
                 };
                 flusher.submit(request, Box::new(on_done));
@@ -186,10 +187,10 @@ fn write(logs: &mut [Log], flusher: &Flusher, bytes: &Bytes, total: u64) -> Seen
             is_flushing[at] = false;
         }
     }
-    Seen {
+    LatencyStats {
         append_ms_max,
-        megabytes_per_second: written as f64 / 1e6 / began.elapsed().as_secs_f64(),
-        ..Seen::default()
+        megabytes_per_second: written as f64 / 1e6 / start.elapsed().as_secs_f64(),
+        ..LatencyStats::default()
     }
 }
 
@@ -200,28 +201,28 @@ fn main() {
     let rounds = numbers.get(1).copied().unwrap_or(3);
     println!("in {}", std::env::temp_dir().as_path().display());
     compare("deletion", rounds, deletion);
-    compare("appends", rounds, |is_steady| appends(is_steady, total));
+    compare("appends", rounds, |is_paced| appends(is_paced, total));
 }
 
-/// One of the values that were seen.
-type Value = fn(&Seen) -> f64;
+/// Extracts one metric from a measurement.
+type Value = fn(&LatencyStats) -> f64;
 
-/// Medians of the rounds, and their ratio.
-fn compare(what: &str, rounds: u64, run: impl Fn(bool) -> Seen) {
+/// Prints the medians with and without pacing, and their ratio.
+fn compare(what: &str, rounds: u64, run: impl Fn(bool) -> LatencyStats) {
     let (mut without, mut with) = (Vec::new(), Vec::new());
     for _ in 0..rounds {
         without.push(run(false));
         with.push(run(true));
     }
     let rows: [(&str, Value); 4] = [
-        ("longest sync, ms", |seen| seen.sync_ms_max),
-        ("99th of 100 syncs, ms", |seen| seen.sync_ms_p99),
-        ("longest append, ms", |seen| seen.append_ms_max),
-        ("MB/s", |seen| seen.megabytes_per_second),
+        ("longest sync, ms", |stats| stats.sync_ms_max),
+        ("99th of 100 syncs, ms", |stats| stats.sync_ms_p99),
+        ("longest append, ms", |stats| stats.append_ms_max),
+        ("MB/s", |stats| stats.megabytes_per_second),
     ];
     for (name, value) in rows {
-        let of = |all: &[Seen]| median(all.iter().map(value).collect());
-        let (without, with) = (of(&without), of(&with));
+        let median_of = |all: &[LatencyStats]| median(all.iter().map(value).collect());
+        let (without, with) = (median_of(&without), median_of(&with));
         if without > 0.0 {
             let ratio = with / without;
             println!(

@@ -1,8 +1,9 @@
-//! What reading costs beside the bare file: `cargo bench -p trimaran-commit-log --bench read`.
+//! Compares log reads with raw file reads: `cargo bench -p trimaran-commit-log --bench read`.
 //!
-//! Every batch that is read is verified. Sequentially: the whole log by reads of 1 MiB against `pread`
-//! of the same file. At random: the batch that holds an offset, found by index, against `pread` of the
-//! same bytes at a position that is known. All from the page cache, in turn, medians of the rounds.
+//! The log verifies every batch that it reads. The sequential case reads the whole log in 1 MiB
+//! reads. The random case looks up the batch for an offset in the index. Both are compared with
+//! `pread` of the same bytes at known positions. All reads hit the page cache, the variants
+//! alternate, and results are medians of the rounds.
 
 mod fixture;
 
@@ -12,7 +13,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use hdrhistogram::Histogram;
-use trimaran_commit_log::{Disk, DiskFile, Log, LogConfig, LogContext, OpenAs, OpenHow, RealDisk};
+use trimaran_commit_log::{Disk, DiskFile, Log, LogConfig, LogContext, LogOpenParams, OpenMode, RealDisk};
 use trimaran_sim_disk::Seeded;
 use trimaran_types::{LeaderEpoch, Offset, TopicId};
 
@@ -24,8 +25,8 @@ const SEGMENT_BYTES: u64 = 64 << 20;
 const READ_BYTES: usize = 1 << 20;
 const RANDOM_READS: usize = 20_000;
 
-/// A log that was written and closed, and where its batches lie.
-struct Written {
+/// A log that was written and reopened, with its file layout.
+struct PreparedLog {
     _root: tempfile::TempDir,
     reopened: Log,
     files: Vec<Arc<dyn DiskFile>>,
@@ -38,7 +39,7 @@ struct Written {
 
 fn open(context: &LogContext, root: &Path, recovery_point: Offset) -> Log {
     let topic_id: TopicId = "rYY3nnFSTqSSPHTTP0qT-g".parse().expect("an id");
-    let start = OpenAs {
+    let start = LogOpenParams {
         topic_id,
         recovery_point,
         log_start: None,
@@ -53,7 +54,7 @@ fn open(context: &LogContext, root: &Path, recovery_point: Offset) -> Log {
         .0
 }
 
-fn write(records: usize) -> Written {
+fn write(records: usize) -> PreparedLog {
     let bytes = batch_bytes(records);
     let root = tempfile::tempdir().expect("a directory");
     let context = LogContext::standalone(Arc::new(RealDisk), root.path());
@@ -73,13 +74,13 @@ fn write(records: usize) -> Written {
         .filter(|name| name.ends_with(".log"))
         .collect();
     names.sort();
-    let opened = |name: &String| RealDisk.open(&dir.join(name), OpenHow::Existing);
+    let opened = |name: &String| RealDisk.open(&dir.join(name), OpenMode::Existing);
     let files: Vec<_> = names
         .iter()
         .map(|name| opened(name).expect("opens"))
         .collect();
     let in_file = files[0].bytes().expect("has a length");
-    Written {
+    PreparedLog {
         reopened: open(&context, root.path(), end),
         _root: root,
         batches_in_file: usize::try_from(in_file).expect("fits") / bytes.len(),
@@ -90,24 +91,24 @@ fn write(records: usize) -> Written {
     }
 }
 
-impl Written {
+impl PreparedLog {
     fn end(&self) -> Offset {
         Offset((self.batches * self.records) as i64)
     }
 
     fn sequentially(&self) -> f64 {
         let (reader, end) = (self.reopened.reader(), self.end());
-        let began = Instant::now();
+        let start = Instant::now();
         let mut from = Offset::ZERO;
         while from < end {
             let bytes = reader.read(from, end, READ_BYTES).expect("reads");
             from = from.plus((bytes.len() / self.batch_bytes * self.records) as i64);
         }
-        began.elapsed().as_secs_f64()
+        start.elapsed().as_secs_f64()
     }
 
     fn sequentially_bare(&self) -> f64 {
-        let began = Instant::now();
+        let start = Instant::now();
         for file in &self.files {
             let mut at = 0;
             loop {
@@ -118,18 +119,18 @@ impl Written {
                 }
             }
         }
-        began.elapsed().as_secs_f64()
+        start.elapsed().as_secs_f64()
     }
 
     fn at_random(&self, numbers: &[usize]) -> Histogram<u64> {
         let (reader, end) = (self.reopened.reader(), self.end());
         let mut latencies = histogram();
         for number in numbers {
-            // The last record of the batch: the search must come to the batch that holds it.
+            // Request the batch's last record, so that the lookup must find the containing batch.
             let from = Offset(((number + 1) * self.records - 1) as i64);
-            let began = Instant::now();
+            let start = Instant::now();
             let bytes = reader.read(from, end, 1).expect("reads");
-            latencies.saturating_record(nanos(began));
+            latencies.saturating_record(nanos(start));
             assert_eq!(bytes.len(), self.batch_bytes, "one batch");
         }
         latencies
@@ -140,11 +141,11 @@ impl Written {
         for number in numbers {
             let file = &self.files[number / self.batches_in_file];
             let position = (number % self.batches_in_file * self.batch_bytes) as u64;
-            let began = Instant::now();
+            let start = Instant::now();
             let mut buffer = Vec::new();
             file.read_at(position, self.batch_bytes, &mut buffer)
                 .expect("reads");
-            latencies.saturating_record(nanos(began));
+            latencies.saturating_record(nanos(start));
             black_box(buffer);
         }
         latencies
@@ -159,7 +160,7 @@ fn nanos(since: Instant) -> u64 {
     u64::try_from(since.elapsed().as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// Numbers of batches, the same in every run.
+/// Returns pseudo-random batch numbers, identical in every run.
 fn numbers(below: usize) -> Vec<usize> {
     let mut random = Seeded(1);
     (0..RANDOM_READS).map(|_| random.below(below)).collect()

@@ -1,7 +1,7 @@
-//! What a restart costs: `cargo bench -p trimaran-commit-log --bench recovery`.
+//! Benchmarks log recovery: `cargo bench -p trimaran-commit-log --bench recovery`.
 //!
-//! Recovery after a crash is compared with a plain pass over the same bytes, read in order and
-//! checksummed, from the device in both cases. 2 GiB, or 256 MiB with `--quick`.
+//! Crash recovery is compared with sequentially reading and checksumming the same bytes. Both read
+//! from the device. The log is 2 GiB, or 256 MiB with `--quick`.
 
 mod fixture;
 
@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
-use trimaran_commit_log::{Disk, DiskFile, Log, LogConfig, LogContext, LogDir, OpenHow, RealDisk};
+use trimaran_commit_log::{Disk, DiskFile, Log, LogConfig, LogContext, LogDir, OpenMode, RealDisk};
 use trimaran_sim_disk::logs;
 use trimaran_types::{LeaderEpoch, Offset};
 
@@ -40,9 +40,9 @@ fn plain_pass(root: &Path) -> u32 {
             continue;
         }
         let file: Arc<dyn DiskFile> = RealDisk
-            .open(&dir.join(&entry.name), OpenHow::Existing)
+            .open(&dir.join(&entry.name), OpenMode::Existing)
             .expect("opens");
-        file.forget_cached();
+        file.drop_page_cache();
         let mut block = Vec::with_capacity(BLOCK_BYTES);
         let mut at = 0;
         while at < entry.bytes {
@@ -55,9 +55,9 @@ fn plain_pass(root: &Path) -> u32 {
 }
 
 fn seconds(work: impl FnOnce()) -> f64 {
-    let began = Instant::now();
+    let start = Instant::now();
     work();
-    began.elapsed().as_secs_f64()
+    start.elapsed().as_secs_f64()
 }
 
 fn recover(records: usize, bytes: u64) {
@@ -111,19 +111,19 @@ fn open_many_after_a_clean_stop() {
         append(&mut log, &batch, 1);
         log.close().expect("closes");
     }
-    let mut took = Vec::new();
+    let mut durations = Vec::new();
     for _ in 0..ROUNDS {
         dir.mark_clean_shutdown(None).expect("marks");
         drop(dir);
         dir = data_dir(root.path());
-        took.push(seconds(|| {
+        durations.push(seconds(|| {
             for name in &names {
                 assert_eq!(open_in(&dir, name).log_end(), Offset(10));
             }
         }));
     }
     let name = format!("clean open of {PARTITIONS} partitions, one thread");
-    println!("{name:<44} {:>8.0} ms", median(took) * 1e3);
+    println!("{name:<44} {:>8.0} ms", median(durations) * 1e3);
 }
 
 fn main() {

@@ -1,18 +1,19 @@
-//! The partition log: append, read, truncate, recover, compact.
+//! The partition log: append, read, truncate, recover and compact.
 //!
-//! Synchronous, knows no runtime, and touches the disk only through [`Disk`]. Files are Kafka's,
-//! byte for byte.
+//! The crate is synchronous, does not depend on an async runtime, and performs all I/O through
+//! [`Disk`]. Its file formats are identical to Kafka's.
 //!
-//! One owner has a [`Log`] and changes it; [`LogReader`]s read beside it. Nothing is durable until
-//! it was flushed: the owner takes a [`FlushRequest`], a [`Flusher`] syncs it together with those
-//! of other logs, and the owner tells the log. A [`LogDir`] is the directory of many logs, with
-//! the checkpoints that make a restart cheap.
+//! A single owner modifies a [`Log`], while [`LogReader`]s read it concurrently. Nothing is durable
+//! until it is flushed: the owner creates a [`FlushRequest`], a [`Flusher`] syncs it together with
+//! the requests of other logs, and the owner reports the result back to the log. A [`LogDir`] holds
+//! many logs, along with the checkpoints that make a restart fast.
 //!
-//! Four floors, each naming only those below it: `log`, a partition; `dir`, what the logs of a directory
-//! share; `segment`, the files of a log; `disk`.
+//! There are four layers, each depending only on those after it: `log` (one partition), `dir`
+//! (state shared by the logs in a directory), `segment` (the files of a log) and `disk` (file
+//! system access). Start reading at `log/mod.rs`.
 //!
-//! Promises kept here: P-ORDER, P-CORRUPT, the durable half of P-ACKED, the cautious half of
-//! P-TOMBSTONE.
+//! This crate upholds the invariants P-ORDER and P-CORRUPT, the durability part of P-ACKED, and the
+//! part of P-TOMBSTONE that keeps unexplained data instead of deleting it.
 
 mod dir;
 mod disk;
@@ -21,7 +22,7 @@ mod segment;
 
 pub use dir::context::{LogContext, OPEN_FILES_DEFAULT, TAILS_BYTES_DEFAULT};
 pub use dir::flusher::{
-    FLUSH_THREADS_DEFAULT, FlushRequest, FlushToken, Flusher, OnFlushed, Synced,
+    FLUSH_THREADS_DEFAULT, FlushRequest, FlushToken, Flusher, OnFlushed, SyncEvent,
 };
 pub use dir::journal::{
     JOURNAL_BYTES_DEFAULT, JOURNAL_BYTES_MAX, JOURNAL_BYTES_MIN, Journal, JournalEntry,
@@ -32,13 +33,13 @@ pub use dir::read_buffers::ReadBuffers;
 pub use dir::tail_budget::TailBudget;
 pub use dir::unsynced_budget::{UnsyncedBudget, UnsyncedLimits};
 pub use dir::{
-    Aside, CleanShutdown, FoundLog, InvalidMetaProperties, LogDir, LogDirError, MetaProperties,
-    NotedEnds, OpenAs, RecoveryPoints, parse_partition_dir,
+    RetireReason, CleanShutdown, DiscoveredLog, InvalidMetaProperties, LogDir, LogDirError, MetaProperties,
+    StoredFlushedEnds, LogOpenParams, RecoveryPoints, parse_partition_dir,
 };
 pub use disk::{
-    DirFailed, DirHealth, Disk, DiskDir, DiskEntry, DiskFile, OpenHow, RESERVE_BYTES_DEFAULT,
-    RealDisk, RemovalSteps, Remover, Reserve, is_exhausted, is_unreadable, may_wait,
-    without_waiting,
+    DirFailed, DirHealth, Disk, DiskDir, DiskEntry, DiskFile, OpenMode, RESERVE_BYTES_DEFAULT,
+    RealDisk, RemovalSteps, Remover, Reserve, is_exhausted, is_unreadable, check_blocking_allowed,
+    without_blocking,
 };
 pub use log::cleaner::{
     CleanControl, CleanError, CleanJob, CleanPlan, CleanReport, CleanedSegment, Cleaner,
@@ -46,20 +47,20 @@ pub use log::cleaner::{
 };
 pub use log::config::{InvalidLogConfig, LogConfig};
 pub use log::inspect::{
-    CheckpointFile, Checkpointed, CleanShutdownFile, DirNotes, Finding, OnSeen, PartitionSummary,
-    Places, Problem, Seen, Severity, find_places, flushed_end_of, inspect_checkpoints,
+    CheckpointFile, Checkpointed, CleanShutdownFile, DirState, Finding, OnInspectEvent, PartitionSummary,
+    InspectTargets, Problem, InspectEvent, Severity, find_inspect_targets, stored_flushed_end, inspect_checkpoints,
     inspect_clean_shutdown, inspect_flushed_ends, inspect_partition, lost_partitions,
 };
-pub use log::reader::{FinishedSegment, LogReader, ReadError, ScrubPlace, Scrubbed};
+pub use log::reader::{SealedSegment, LogReader, ReadError, ScrubCursor, ScrubProgress};
 pub use log::retention::DeletedSegments;
 pub use log::{
-    AppendError, Appended, AppendedBatch, AssignEpochError, CloseError, DeleteError, Log,
-    OpenError, RecoveryReport, ReplaceError, Replaced, Retained, TornTail, TruncateError,
+    AppendError, AppendInfo, AppendedBatch, AssignEpochError, CloseError, DeleteError, Log,
+    OpenError, RecoveryReport, ReplaceError, ReplacedFiles, RetentionOutcome, TornTail, TruncateError,
 };
 pub use segment::aborted::AbortedTransaction;
 pub use segment::damage::Damage;
 pub use segment::epochs::{EpochCache, EpochStart, StaleEpoch};
 pub use segment::open_files::OpenFiles;
 pub use segment::producers::{
-    PRODUCERS_MAX, ProducerEnd, ProducerRefusal, Sequence, SnapshotProducer,
+    PRODUCERS_MAX, ProducerPosition, ProducerStateError, Sequence, SnapshotProducer,
 };

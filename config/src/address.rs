@@ -3,37 +3,37 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 
-/// Where a node listens, or is reached; shown as `host:port`, with brackets around an IPv6 address.
+/// A listen or connect address. Displayed as `host:port`, with brackets around an IPv6 address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Address {
     host: String,
     port: u16,
 }
 
-/// A text that is no address, or not one for this purpose.
+/// The reason why a string is not a valid address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidAddress {
-    /// It has another form.
+    /// The string is not in `host:port` form.
     #[error("expected host:port, such as localhost:{port}")]
     Form {
-        /// One that would fit.
+        /// An example port for the message.
         port: u16,
     },
-    /// The last part may belong to the host or be the port.
-    #[error("an IPv6 address stands in brackets before its port: [{host}]:{port}")]
+    /// The last component could be either part of an IPv6 address or the port.
+    #[error("an IPv6 address must be in brackets before its port: [{host}]:{port}")]
     NoBrackets {
-        /// The host, if the port is one.
+        /// The host, assuming that the last component is the port.
         host: String,
-        /// The port, if it is one.
+        /// The last component, as a port.
         port: u16,
     },
-    /// It asks for TLS.
-    #[error("'{scheme}' asks for TLS or authentication, and there is none yet: leave it out")]
+    /// The scheme requires TLS or authentication.
+    #[error("'{scheme}' requires TLS or authentication, and there is none yet: leave it out")]
     Scheme {
-        /// What stands before `://`.
+        /// The text before `://`.
         scheme: String,
     },
-    /// It means every address of a machine, which is a place to listen at and none to go to.
+    /// The host is a wildcard, which is valid for listening but not for connecting.
     #[error("others cannot reach a node at {host}: write the name or address of its machine")]
     Wildcard {
         /// As written.
@@ -44,12 +44,12 @@ pub enum InvalidAddress {
 }
 
 impl Address {
-    /// A place to listen at. Without a port it gets `port`; a port alone means `localhost`; a port
-    /// after a colon every address of the machine, as in Kafka, and so do `*`, `0.0.0.0` and `[::]`.
+    /// Parses a listen address, using `port` as the default port. A bare port means `localhost`. As
+    /// in Kafka, `:port` means all interfaces, as do `*`, `0.0.0.0` and `[::]`.
     ///
     /// # Errors
-    /// [`InvalidAddress`], but no wildcard.
-    pub fn to_listen(text: &str, port: u16) -> Result<Self, InvalidAddress> {
+    /// Returns any [`InvalidAddress`] except `Wildcard`.
+    pub fn parse_listen(text: &str, port: u16) -> Result<Self, InvalidAddress> {
         let plain = without_scheme(text)?;
         if let Ok(port) = plain.parse() {
             return Ok(Self::new("localhost", port));
@@ -60,11 +60,11 @@ impl Address {
         }
     }
 
-    /// A place to go to, which is no wildcard. Without a port it gets `port`.
+    /// Parses an address to connect to, using `port` as the default port.
     ///
     /// # Errors
-    /// [`InvalidAddress`].
-    pub fn to_reach(text: &str, port: u16) -> Result<Self, InvalidAddress> {
+    /// Returns [`InvalidAddress`] if the address is malformed or a wildcard.
+    pub fn parse_connect(text: &str, port: u16) -> Result<Self, InvalidAddress> {
         let address = parse(without_scheme(text)?, port)?;
         if address.is_wildcard() {
             let Self { host, port } = address;
@@ -73,7 +73,7 @@ impl Address {
         Ok(address)
     }
 
-    /// An address to advertise. Like [`Address::to_reach`], but the host may be empty, as in Kafka's
+    /// An address to advertise. Like [`Address::parse_connect`], but the host may be empty, as in Kafka's
     /// `PLAINTEXT://:9092`; the node then fills in its default host.
     ///
     /// # Errors
@@ -81,7 +81,7 @@ impl Address {
     pub fn to_advertise(text: &str, port: u16) -> Result<Self, InvalidAddress> {
         match without_scheme(text)?.strip_prefix(':').map(str::parse) {
             Some(Ok(port)) => Ok(Self::new("", port)),
-            _ => Self::to_reach(text, port),
+            _ => Self::parse_connect(text, port),
         }
     }
 
@@ -101,17 +101,17 @@ impl Address {
         &self.host
     }
 
-    /// The port; 0 is any that is free.
+    /// Returns the port; 0 selects any free port.
     pub const fn port(&self) -> u16 {
         self.port
     }
 
-    /// The host, where it is an IP address and no name.
+    /// Returns the host as an IP address, or `None` if it is a name.
     pub fn ip(&self) -> Option<IpAddr> {
         self.host.parse().ok()
     }
 
-    /// Whether it means every address of a machine.
+    /// Returns whether the host is a wildcard for all interfaces.
     pub fn is_wildcard(&self) -> bool {
         self.host == "*"
             || self
@@ -119,14 +119,15 @@ impl Address {
                 .is_some_and(|ip| ip.to_canonical().is_unspecified())
     }
 
-    /// Whether it is known, without asking for a name, to be reachable from other machines.
+    /// Returns whether the host is a wildcard or a non-loopback IP address. Host names are not
+    /// resolved.
     pub fn is_open(&self) -> bool {
         self.host == "*" || self.ip().is_some_and(|ip| !ip.to_canonical().is_loopback())
     }
 }
 
 impl From<IpAddr> for Address {
-    /// The machine, at any port.
+    /// Creates an address with port 0.
     fn from(ip: IpAddr) -> Self {
         Self::new(&ip.to_string(), 0)
     }
@@ -143,7 +144,7 @@ impl fmt::Display for Address {
     }
 }
 
-/// What stands behind the name of a listener or protocol (`PLAINTEXT://`, `http://`).
+/// Strips a listener name or protocol prefix (`PLAINTEXT://`, `http://`).
 fn without_scheme(text: &str) -> Result<&str, InvalidAddress> {
     let text = text.trim();
     let Some((scheme, rest)) = text.split_once("://") else {
@@ -177,7 +178,8 @@ fn parse(text: &str, port: u16) -> Result<Address, InvalidAddress> {
             let host = host.parse::<Ipv6Addr>().ok()?;
             Some((host.to_string(), port.parse().ok()?))
         });
-        // `2001:db8::1:9093` is an address, but hardly what was meant.
+        // `2001:db8::1:9093` is a valid IPv6 address, but the last component is probably meant as a
+        // port.
         return match split {
             Some((host, port)) => Err(InvalidAddress::NoBrackets { host, port }),
             None => Ok(Address::new(&host.to_string(), port)),
@@ -205,15 +207,15 @@ mod tests {
     use super::*;
 
     fn listen(text: &str) -> String {
-        Address::to_listen(text, 8082).map_or_else(|error| error.to_string(), |it| it.to_string())
+        Address::parse_listen(text, 8082).map_or_else(|error| error.to_string(), |it| it.to_string())
     }
 
     fn reach(text: &str) -> String {
-        Address::to_reach(text, 8082).map_or_else(|error| error.to_string(), |it| it.to_string())
+        Address::parse_connect(text, 8082).map_or_else(|error| error.to_string(), |it| it.to_string())
     }
 
     #[test]
-    fn every_way_to_write_a_place() {
+    fn parses_all_address_forms() {
         for (text, expected) in [
             ("127.0.0.1:9", "127.0.0.1:9"),
             (" localhost:9 ", "localhost:9"),
@@ -246,16 +248,16 @@ mod tests {
             ("[::ffff:0.0.0.0]:9", "[::ffff:0.0.0.0]:9"),
         ] {
             assert_eq!(listen(text), expected);
-            let address = Address::to_listen(text, 8082).unwrap();
+            let address = Address::parse_listen(text, 8082).unwrap();
             assert!(address.is_wildcard() && address.is_open(), "{text}");
-            let refusal = reach(text);
-            let is_refused = refusal.contains("cannot reach") || refusal.contains("expected");
-            assert!(is_refused, "{text}: {refusal}");
+            let message = reach(text);
+            let is_rejected = message.contains("cannot reach") || message.contains("expected");
+            assert!(is_rejected, "{text}: {message}");
         }
     }
 
     #[test]
-    fn what_is_no_place_is_answered_with_one() {
+    fn invalid_address_error_includes_an_example() {
         let form = "expected host:port, such as localhost:8082";
         for text in [
             "", "h:x", "h:70000", "u@h:1", "h/p", "h:1/p", "a b:1", "[h]:1", "[::1", "[::1]9", "h:",

@@ -1,15 +1,15 @@
-//! What an operator can do about a configured directory that the system refuses.
+//! Operator advice for errors in accessing a configured directory.
 
 use std::io::{Error, ErrorKind};
 
-/// The likely cause of `error` and its cure, where it lies in how the node is set up: the same error
-/// comes again until somebody changes that.
+/// Returns the likely cause and remedy if `error` results from the node's setup and will recur
+/// until the operator fixes it.
 pub fn directory_advice(error: &Error) -> Option<&'static str> {
     match error.kind() {
         ErrorKind::ReadOnlyFilesystem => Some(
-            "it is mounted read-only for this process; a systemd unit with ProtectSystem=strict may \
-             write only where ReadWritePaths= says so: name the directory there ('systemctl edit' \
-             makes a drop-in for it)",
+            "it is mounted read-only for this process; a systemd unit with ProtectSystem=strict \
+             may write only to the paths in ReadWritePaths=: add the directory there ('systemctl \
+             edit' creates a drop-in for it)",
         ),
         ErrorKind::PermissionDenied => Some(
             "the user that this process runs as may not write there; give it the directory (chown)",

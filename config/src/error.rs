@@ -8,7 +8,7 @@ pub enum ConfigError {
     Unreadable {
         /// The file.
         path: String,
-        /// The system's word.
+        /// The operating system's error message.
         cause: String,
     },
     /// The text is neither TOML nor a properties file.
@@ -16,7 +16,7 @@ pub enum ConfigError {
     Syntax {
         /// The line, from 1.
         line: usize,
-        /// What stands there.
+        /// The content of the line.
         content: String,
         /// What is wrong with it.
         cause: String,
@@ -27,7 +27,7 @@ pub enum ConfigError {
         /// Each of them.
         keys: Vec<UnknownKey>,
     },
-    /// A key that the node cannot do without.
+    /// A required key is missing.
     #[error("'{key}' is missing: {purpose}")]
     Missing {
         /// The key.
@@ -35,7 +35,7 @@ pub enum ConfigError {
         /// What it is for.
         purpose: String,
     },
-    /// A value that cannot be.
+    /// A value is invalid.
     #[error("'{key}' = '{value}' is not usable: {cause}")]
     Value {
         /// The key.
@@ -52,7 +52,7 @@ pub enum ConfigError {
 pub struct UnknownKey {
     /// The key.
     pub key: String,
-    /// What to write or do instead, where that can be told.
+    /// The suggested replacement or action, if any.
     pub advice: Option<String>,
 }
 

@@ -1,191 +1,192 @@
-//! Kafka's names of settings that are called otherwise here, are set elsewhere, or have no counterpart.
+//! Advice for Kafka settings that have a different name, belong elsewhere or have no equivalent in
+//! Trimaran.
 
-/// What Kafka's setting is here.
+/// How a Kafka setting maps to Trimaran.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Here {
+enum KafkaMapping {
     /// It has another name.
-    Called(&'static str),
-    /// A default of all topics, which the cluster keeps.
-    OfTopics,
-    /// The same under another name; one of Kafka's unit is so many of ours.
-    InOurUnit(&'static str, u64),
-    /// A setting of brokers, which stands in the files of controllers in Kafka, too.
-    OfBrokers,
-    /// Something else is done instead.
-    Instead(&'static str),
+    Renamed(&'static str),
+    /// A topic default, which is stored in the cluster metadata.
+    TopicDefault,
+    /// A topic default with a different name and unit. The factor converts from Kafka's unit.
+    ScaledTopicDefault(&'static str, u64),
+    /// A broker setting that Kafka also allows in controller files.
+    BrokerOnly,
+    /// Trimaran handles this differently, as the text explains.
+    Alternative(&'static str),
     /// There is nothing to set.
-    Nothing,
+    NoEquivalent,
 }
 
-use Here::{Called, InOurUnit, Instead, Nothing, OfBrokers, OfTopics};
+use KafkaMapping::{Renamed, ScaledTopicDefault, Alternative, NoEquivalent, BrokerOnly, TopicDefault};
 
 const NO_TLS: &str = "there is no TLS and no authentication yet";
 const NO_ZOOKEEPER: &str =
-    "there is no ZooKeeper: controller.quorum.bootstrap.servers says where the controllers are";
+    "there is no ZooKeeper: controller.quorum.bootstrap.servers lists the controllers";
 
-/// By name; one that ends with a dot stands for all that begin so. The first that fits counts.
-const NAMES: &[(&str, Here)] = &[
-    ("advertised.host.name", Called("advertised.listeners.kafka")),
-    ("advertised.port", Called("advertised.listeners.kafka")),
-    ("auto.create.topics.enable", OfBrokers),
+/// Mappings by setting name. A name ending in a dot is a prefix. The first match wins.
+const NAMES: &[(&str, KafkaMapping)] = &[
+    ("advertised.host.name", Renamed("advertised.listeners.kafka")),
+    ("advertised.port", Renamed("advertised.listeners.kafka")),
+    ("auto.create.topics.enable", BrokerOnly),
     (
         "bootstrap.servers",
-        Called("controller.quorum.bootstrap.servers"),
+        Renamed("controller.quorum.bootstrap.servers"),
     ),
-    ("compression.gzip.level", OfTopics),
-    ("compression.lz4.level", OfTopics),
-    ("compression.type", OfTopics),
-    ("compression.zstd.level", OfTopics),
+    ("compression.gzip.level", TopicDefault),
+    ("compression.lz4.level", TopicDefault),
+    ("compression.type", TopicDefault),
+    ("compression.zstd.level", TopicDefault),
     (
         "controller.quorum.bootstrap.servers",
-        Called("controller.quorum.voters"),
+        Renamed("controller.quorum.voters"),
     ),
     (
         "controller.quorum.fetch.timeout.ms",
-        Instead(
-            "controller.quorum.election.timeout.ms says when controllers elect: after three to four times \
-             as much silence",
+        Alternative(
+            "controller.quorum.election.timeout.ms controls elections, which start after three \
+             to four times that duration without a heartbeat",
         ),
     ),
-    ("default.replication.factor", OfBrokers),
-    ("group.consumer.heartbeat.interval.ms", OfBrokers),
-    ("group.consumer.session.timeout.ms", OfBrokers),
-    ("group.initial.rebalance.delay.ms", OfBrokers),
-    ("group.max.session.timeout.ms", OfBrokers),
-    ("group.max.size", OfBrokers),
-    ("group.min.session.timeout.ms", OfBrokers),
-    ("group.", Nothing),
-    ("host.name", Called("listeners.kafka")),
-    ("log.cleaner.delete.retention.ms", OfTopics),
-    ("log.cleaner.max.compaction.lag.ms", OfTopics),
-    ("log.cleaner.min.cleanable.ratio", OfTopics),
-    ("log.cleaner.min.compaction.lag.ms", OfTopics),
-    ("log.cleanup.policy", OfTopics),
-    ("log.flush.interval.messages", OfTopics),
-    ("log.flush.interval.ms", OfTopics),
-    ("log.index.interval.bytes", OfTopics),
-    ("log.index.size.max.bytes", OfTopics),
-    ("log.local.retention.", OfTopics),
-    ("log.message.timestamp.after.max.ms", OfTopics),
-    ("log.message.timestamp.before.max.ms", OfTopics),
-    ("log.message.timestamp.type", OfTopics),
-    ("log.preallocate", OfTopics),
-    ("log.remote.copy.lag.", OfTopics),
-    ("log.retention.bytes", OfTopics),
-    ("log.retention.check.interval.ms", OfBrokers),
+    ("default.replication.factor", BrokerOnly),
+    ("group.consumer.heartbeat.interval.ms", BrokerOnly),
+    ("group.consumer.session.timeout.ms", BrokerOnly),
+    ("group.initial.rebalance.delay.ms", BrokerOnly),
+    ("group.max.session.timeout.ms", BrokerOnly),
+    ("group.max.size", BrokerOnly),
+    ("group.min.session.timeout.ms", BrokerOnly),
+    ("group.", NoEquivalent),
+    ("host.name", Renamed("listeners.kafka")),
+    ("log.cleaner.delete.retention.ms", TopicDefault),
+    ("log.cleaner.max.compaction.lag.ms", TopicDefault),
+    ("log.cleaner.min.cleanable.ratio", TopicDefault),
+    ("log.cleaner.min.compaction.lag.ms", TopicDefault),
+    ("log.cleanup.policy", TopicDefault),
+    ("log.flush.interval.messages", TopicDefault),
+    ("log.flush.interval.ms", TopicDefault),
+    ("log.index.interval.bytes", TopicDefault),
+    ("log.index.size.max.bytes", TopicDefault),
+    ("log.local.retention.", TopicDefault),
+    ("log.message.timestamp.after.max.ms", TopicDefault),
+    ("log.message.timestamp.before.max.ms", TopicDefault),
+    ("log.message.timestamp.type", TopicDefault),
+    ("log.preallocate", TopicDefault),
+    ("log.remote.copy.lag.", TopicDefault),
+    ("log.retention.bytes", TopicDefault),
+    ("log.retention.check.interval.ms", BrokerOnly),
     (
         "log.retention.hours",
-        InOurUnit("log.retention.ms", HOUR_MS),
+        ScaledTopicDefault("log.retention.ms", HOUR_MS),
     ),
     (
         "log.retention.minutes",
-        InOurUnit("log.retention.ms", 60_000),
+        ScaledTopicDefault("log.retention.ms", 60_000),
     ),
-    ("log.retention.ms", OfTopics),
-    ("log.roll.hours", InOurUnit("log.roll.ms", HOUR_MS)),
+    ("log.retention.ms", TopicDefault),
+    ("log.roll.hours", ScaledTopicDefault("log.roll.ms", HOUR_MS)),
     (
         "log.roll.jitter.hours",
-        InOurUnit("log.roll.jitter.ms", HOUR_MS),
+        ScaledTopicDefault("log.roll.jitter.ms", HOUR_MS),
     ),
-    ("log.roll.jitter.ms", OfTopics),
-    ("log.roll.ms", OfTopics),
-    ("log.segment.bytes", OfTopics),
-    ("log.segment.delete.delay.ms", OfTopics),
-    ("max.decompressed.message.bytes", OfTopics),
-    ("message.max.bytes", OfTopics),
+    ("log.roll.jitter.ms", TopicDefault),
+    ("log.roll.ms", TopicDefault),
+    ("log.segment.bytes", TopicDefault),
+    ("log.segment.delete.delay.ms", TopicDefault),
+    ("max.decompressed.message.bytes", TopicDefault),
+    ("message.max.bytes", TopicDefault),
     (
         "metadata.log.max.record.bytes.between.snapshots",
-        Called("metadata.log.entries.between.snapshots"),
+        Renamed("metadata.log.entries.between.snapshots"),
     ),
     (
         "metric.reporters",
-        Instead("/metrics has them, for Prometheus"),
+        Alternative("/metrics has them, for Prometheus"),
     ),
-    ("metrics.", Instead("/metrics has them, for Prometheus")),
-    ("min.insync.replicas", OfTopics),
-    ("num.network.threads", OfBrokers),
-    ("num.partitions", OfBrokers),
-    ("num.recovery.threads.per.data.dir", OfBrokers),
-    ("offset.metadata.max.bytes", OfBrokers),
-    ("offsets.retention.check.interval.ms", OfBrokers),
-    ("offsets.retention.minutes", OfBrokers),
-    ("offsets.topic.num.partitions", OfBrokers),
-    ("offsets.topic.replication.factor", OfBrokers),
-    ("offsets.topic.segment.bytes", OfBrokers),
-    ("offsets.", Nothing),
-    ("port", Called("listeners.kafka")),
-    ("queued.max.requests", Called("queued.max.request.bytes")),
-    ("sasl.", Instead(NO_TLS)),
+    ("metrics.", Alternative("/metrics has them, for Prometheus")),
+    ("min.insync.replicas", TopicDefault),
+    ("num.network.threads", BrokerOnly),
+    ("num.partitions", BrokerOnly),
+    ("num.recovery.threads.per.data.dir", BrokerOnly),
+    ("offset.metadata.max.bytes", BrokerOnly),
+    ("offsets.retention.check.interval.ms", BrokerOnly),
+    ("offsets.retention.minutes", BrokerOnly),
+    ("offsets.topic.num.partitions", BrokerOnly),
+    ("offsets.topic.replication.factor", BrokerOnly),
+    ("offsets.topic.segment.bytes", BrokerOnly),
+    ("offsets.", NoEquivalent),
+    ("port", Renamed("listeners.kafka")),
+    ("queued.max.requests", Renamed("queued.max.request.bytes")),
+    ("sasl.", Alternative(NO_TLS)),
     (
         "schema.registry.url",
-        Instead("there is no schema registry"),
+        Alternative("there is no schema registry"),
     ),
-    ("security.", Instead(NO_TLS)),
-    ("ssl.", Instead(NO_TLS)),
-    ("transaction.max.timeout.ms", OfBrokers),
-    ("transaction.state.log.num.partitions", OfBrokers),
-    ("transaction.state.log.replication.factor", OfBrokers),
-    ("transaction.state.log.segment.bytes", OfBrokers),
-    ("transaction.", Nothing),
-    ("transactional.id.expiration.ms", OfBrokers),
-    ("unclean.leader.election.enable", OfTopics),
-    ("zookeeper.", Instead(NO_ZOOKEEPER)),
-    // What remains of Kafka's own files.
-    ("alter.", Nothing),
-    ("authorizer.class.name", Instead(NO_TLS)),
+    ("security.", Alternative(NO_TLS)),
+    ("ssl.", Alternative(NO_TLS)),
+    ("transaction.max.timeout.ms", BrokerOnly),
+    ("transaction.state.log.num.partitions", BrokerOnly),
+    ("transaction.state.log.replication.factor", BrokerOnly),
+    ("transaction.state.log.segment.bytes", BrokerOnly),
+    ("transaction.", NoEquivalent),
+    ("transactional.id.expiration.ms", BrokerOnly),
+    ("unclean.leader.election.enable", TopicDefault),
+    ("zookeeper.", Alternative(NO_ZOOKEEPER)),
+    // Other settings found in Kafka's configuration files.
+    ("alter.", NoEquivalent),
+    ("authorizer.class.name", Alternative(NO_TLS)),
     (
         "auto.leader.rebalance.enable",
-        Instead("it belongs in the files of controllers"),
+        Alternative("it belongs in the files of controllers"),
     ),
-    ("background.threads", Nothing),
-    ("connections.max.idle.ms", Nothing),
-    ("controlled.shutdown.enable", Nothing),
-    ("controller.listener.names", Nothing),
-    ("inter.broker.", Nothing),
-    ("leader.imbalance.per.broker.percentage", Nothing),
+    ("background.threads", NoEquivalent),
+    ("connections.max.idle.ms", NoEquivalent),
+    ("controlled.shutdown.enable", NoEquivalent),
+    ("controller.listener.names", NoEquivalent),
+    ("inter.broker.", NoEquivalent),
+    ("leader.imbalance.per.broker.percentage", NoEquivalent),
     (
         "leader.imbalance.check.interval.seconds",
-        Instead("it belongs in the files of controllers"),
+        Alternative("it belongs in the files of controllers"),
     ),
-    ("listener.security.protocol.map", Instead(NO_TLS)),
-    ("log.message.format.version", Nothing),
-    ("num.io.threads", Nothing),
-    ("num.replica.", Nothing),
-    ("quota.", Nothing),
-    ("remote.log.", Nothing),
-    ("replica.fetch.", Nothing),
-    ("replica.socket.", Nothing),
-    ("share.", Nothing),
-    ("socket.", Nothing),
-    ("super.users", Instead(NO_TLS)),
+    ("listener.security.protocol.map", Alternative(NO_TLS)),
+    ("log.message.format.version", NoEquivalent),
+    ("num.io.threads", NoEquivalent),
+    ("num.replica.", NoEquivalent),
+    ("quota.", NoEquivalent),
+    ("remote.log.", NoEquivalent),
+    ("replica.fetch.", NoEquivalent),
+    ("replica.socket.", NoEquivalent),
+    ("share.", NoEquivalent),
+    ("socket.", NoEquivalent),
+    ("super.users", Alternative(NO_TLS)),
 ];
 
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 
-/// What to do with Kafka's setting `key`, which this node does not know, where it is one. `is_known` says
-/// which names the node knows.
+/// Returns advice for the unknown `key` if it is a Kafka setting. `is_known` tests whether this
+/// node supports a key.
 pub(crate) fn advice(key: &str, value: &str, is_known: impl Fn(&str) -> bool) -> Option<String> {
     let fits = |name: &str| key == name || (name.ends_with('.') && key.starts_with(name));
-    let (_, here) = NAMES.iter().find(|(name, _)| fits(name))?;
-    match here {
-        Called(ours) if is_known(ours) => Some(format!("here it is '{ours}'")),
-        Called(_) => None,
-        OfTopics => Some(of_topics(key, value, 1)),
-        InOurUnit(name, factor) => Some(of_topics(name, value, *factor)),
-        OfBrokers => Some("it belongs in the files of brokers: leave it out here".to_owned()),
-        Instead(what) => Some(format!("{what}; leave it out")),
-        Nothing => Some("it is Kafka's, and there is nothing to set here; leave it out".to_owned()),
+    let (_, mapping) = NAMES.iter().find(|(name, _)| fits(name))?;
+    match mapping {
+        Renamed(ours) if is_known(ours) => Some(format!("here it is '{ours}'")),
+        Renamed(_) => None,
+        TopicDefault => Some(topic_default_advice(key, value, 1)),
+        ScaledTopicDefault(name, factor) => Some(topic_default_advice(name, value, *factor)),
+        BrokerOnly => Some("it belongs in the files of brokers: leave it out here".to_owned()),
+        Alternative(what) => Some(format!("{what}; leave it out")),
+        NoEquivalent => Some("it is Kafka's, and there is nothing to set here; leave it out".to_owned()),
     }
 }
 
-fn of_topics(name: &str, value: &str, factor: u64) -> String {
+fn topic_default_advice(name: &str, value: &str, factor: u64) -> String {
     let value = match value.trim().parse::<u64>() {
         Ok(number) => number.saturating_mul(factor).to_string(),
         Err(_) => value.trim().to_owned(),
     };
     format!(
-        "it is a default of all topics, which the cluster keeps: leave it out here and say \
-         'trimaran config set {name}={value}'"
+        "it is a default of all topics, which is stored in the cluster: leave it out here and \
+         run 'trimaran config set {name}={value}'"
     )
 }
 
@@ -194,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kafkas_names_lead_somewhere() {
+    fn kafka_settings_get_advice() {
         let advice = |key, value| advice(key, value, |name| name.contains("listeners.")).unwrap();
         for (key, value, expected) in [
             ("port", "9092", "'listeners.kafka'"),
@@ -218,7 +219,7 @@ mod tests {
             ("group.initial.rebalance.delay.ms", "0", "files of brokers"),
             ("group.share.enable", "true", "nothing to set here"),
             ("offsets.topic.segment.bytes", "1", "files of brokers"),
-            // The same number would be another time.
+            // The same value would mean a different timeout.
             (
                 "controller.quorum.fetch.timeout.ms",
                 "2000",
@@ -231,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn other_names_are_none_of_kafkas() {
+    fn other_keys_get_no_advice() {
         for key in ["listeners.clients", "log.dirz", "portal", "socket"] {
             assert_eq!(advice(key, "", |_| true), None, "{key}");
         }

@@ -1,9 +1,10 @@
-//! A node's configuration file: TOML under Kafka's dotted names, or a Java properties file.
+//! Parses a node's configuration file: TOML with Kafka's dotted names, or a Java properties file.
+//! Start with `Settings`.
 //!
-//! TOML's dotted keys and tables are one and the same here: `broker.session.timeout.ms = 1500` and
-//! `[broker.session]` with `timeout.ms = 1500` set the same key. A key that nobody asks for is an
-//! error that names its nearest neighbour, or what Kafka's setting is here, so that a typing mistake
-//! never runs as a default.
+//! Dotted keys and TOML tables are equivalent: `broker.session.timeout.ms = 1500` and
+//! `[broker.session]` with `timeout.ms = 1500` set the same key. A key that the node never reads is
+//! an error, so a typo cannot silently select a default. The error suggests the closest key or the
+//! equivalent of a Kafka setting.
 
 mod address;
 mod directory;

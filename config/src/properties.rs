@@ -1,4 +1,4 @@
-//! A Java properties file, as Kafka's own `server.properties` is one.
+//! Parses Java properties files, such as Kafka's `server.properties`.
 
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
@@ -6,8 +6,8 @@ use std::net::Ipv6Addr;
 use encoding_rs::UTF_8;
 use java_properties::PropertiesIter;
 
-/// The settings in `text`; the last one counts where a key is there twice, as in Java. `None` when it
-/// is no such file: a value in quotes or brackets, or a table, is TOML with a mistake in it.
+/// Parses `text` as a properties file. As in Java, the last duplicate key wins. Returns `None` if
+/// the text has quoted or bracketed values or a table, which indicates malformed TOML.
 pub(crate) fn read(text: &str) -> Option<BTreeMap<String, String>> {
     let mut values = BTreeMap::new();
     let mut lines = PropertiesIter::new_with_encoding(text.as_bytes(), UTF_8);
@@ -25,7 +25,8 @@ pub(crate) fn read(text: &str) -> Option<BTreeMap<String, String>> {
     is_properties.then_some(values)
 }
 
-/// Whether the bracket is that of an address, as in `[::1]:8082`, and not of a list.
+/// Returns whether `value` starts with a bracketed IPv6 address, as in `[::1]:8082`, rather than a
+/// TOML array.
 fn begins_with_ipv6(value: &str) -> bool {
     let host = value
         .strip_prefix('[')
@@ -55,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn toml_with_a_mistake_is_none() {
+    fn malformed_toml_is_not_parsed_as_properties() {
         for text in [
             "a = 'x'\nb = /data",
             "[broker]\nrack = a",

@@ -1,4 +1,4 @@
-//! [`Settings`]: the keys of a file, asked for one by one.
+//! [`Settings`]: typed access to the keys of a configuration file.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,27 +8,27 @@ use std::str::FromStr;
 
 use crate::{ConfigError, UnknownKey, kafka, text, unit, unlimited, values};
 
-/// The settings of one node, before they have types.
+/// The raw string settings of one node.
 ///
-/// Whoever builds a configuration asks for each key it knows; [`Settings::finish`] then refuses the
-/// keys that nobody asked for.
+/// The caller reads every key that it supports. [`Settings::finish`] then rejects the keys that
+/// were never read.
 #[derive(Debug)]
 pub struct Settings {
     values: BTreeMap<String, String>,
-    /// Keys that were not taken from the file.
+    /// Keys set by an override rather than by the file.
     overridden: BTreeSet<String>,
-    asked: RefCell<BTreeSet<String>>,
-    /// What holds where a key is not set, of those that were asked for with a default.
+    read_keys: RefCell<BTreeSet<String>>,
+    /// The defaults of the keys that have been read with a default.
     defaults: RefCell<BTreeMap<String, String>>,
     /// The plain form of each value that was written with a unit or in upper case.
     normalised: RefCell<BTreeMap<String, String>>,
 }
 
 impl Settings {
-    /// Reads the file at `path`, then lets `overrides` (key and value) win over it.
+    /// Reads the file at `path` and applies `overrides` (key-value pairs) on top.
     ///
     /// # Errors
-    /// When the file cannot be read, or is neither TOML nor a properties file.
+    /// Fails if the file cannot be read, or is neither TOML nor a properties file.
     pub fn load(path: &Path, overrides: &[(String, String)]) -> Result<Self, ConfigError> {
         let bytes = std::fs::read(path).map_err(|error| ConfigError::Unreadable {
             path: path.display().to_string(),
@@ -37,10 +37,10 @@ impl Settings {
         Self::parse(&text::decode(&bytes), overrides)
     }
 
-    /// Reads TOML or properties, then lets `overrides` win over them.
+    /// Parses TOML or properties text and applies `overrides` on top.
     ///
     /// # Errors
-    /// When the text is neither.
+    /// Fails if the text is in neither format.
     pub fn parse(text: &str, overrides: &[(String, String)]) -> Result<Self, ConfigError> {
         let mut values = values::read(text)?;
         values.extend(overrides.iter().cloned());
@@ -49,7 +49,7 @@ impl Settings {
         Ok(Self {
             values,
             overridden: overrides.iter().map(|(key, _)| key.clone()).collect(),
-            asked: RefCell::default(),
+            read_keys: RefCell::default(),
             defaults: RefCell::default(),
             normalised: RefCell::default(),
         })
@@ -66,86 +66,87 @@ impl Settings {
         self.values.get(key).map(|value| value.trim())
     }
 
-    /// Takes the value of `kafkas`, Kafka's name for it, as that of `ours`; `convert` gives the value in
-    /// our form, or says why that cannot be. An override by either name wins over the file.
+    /// Treats `kafka_key` as an alias of `native_key`, translating its value with `convert`. An
+    /// override under either name takes precedence over the file.
     ///
     /// # Errors
-    /// When both are set in one place and differ, or the value cannot be converted.
-    pub fn also_called(
+    /// Fails if one source sets both keys to different values, or if the conversion fails.
+    pub fn resolve_alias(
         &mut self,
-        kafkas: &str,
-        ours: &str,
+        kafka_key: &str,
+        native_key: &str,
         convert: impl FnOnce(&str) -> Result<String, String>,
     ) -> Result<(), ConfigError> {
-        let Some(value) = self.values.get(kafkas) else {
+        let Some(value) = self.values.get(kafka_key) else {
             return Ok(());
         };
-        let refused = |cause| ConfigError::Value {
-            key: kafkas.to_owned(),
+        let invalid_value = |cause| ConfigError::Value {
+            key: kafka_key.to_owned(),
             value: value.clone(),
             cause,
         };
-        if self.is_beaten(kafkas, ours) {
-            self.values.remove(kafkas);
+        if self.is_alias_shadowed(kafka_key, native_key) {
+            self.values.remove(kafka_key);
             return Ok(());
         }
-        let converted = convert(value).map_err(refused)?;
-        self.adopt(kafkas, ours, converted)?;
-        self.values.remove(kafkas);
+        let converted = convert(value).map_err(invalid_value)?;
+        self.set_from_alias(kafka_key, native_key, converted)?;
+        self.values.remove(kafka_key);
         Ok(())
     }
 
-    /// The same for a setting of Kafka's that is several of ours: `parts` gives their names and values.
-    pub fn stands_for(
+    /// Expands a Kafka setting into several native settings, whose names and values `parts`
+    /// returns.
+    pub fn expand_alias(
         &mut self,
-        kafkas: &str,
+        kafka_key: &str,
         parts: impl FnOnce(&str) -> Result<Vec<(&'static str, String)>, String>,
     ) -> Result<(), ConfigError> {
-        let Some(value) = self.values.get(kafkas) else {
+        let Some(value) = self.values.get(kafka_key) else {
             return Ok(());
         };
         let parts = parts(value).map_err(|cause| ConfigError::Value {
-            key: kafkas.to_owned(),
+            key: kafka_key.to_owned(),
             value: value.clone(),
             cause,
         })?;
-        for (ours, value) in parts {
-            if !self.is_beaten(kafkas, ours) {
-                self.adopt(kafkas, ours, value)?;
+        for (native_key, value) in parts {
+            if !self.is_alias_shadowed(kafka_key, native_key) {
+                self.set_from_alias(kafka_key, native_key, value)?;
             }
         }
-        self.values.remove(kafkas);
+        self.values.remove(kafka_key);
         Ok(())
     }
 
-    /// Whether `ours` was given over the file, and `kafkas` was not.
-    fn is_beaten(&self, kafkas: &str, ours: &str) -> bool {
-        self.overridden.contains(ours) && !self.overridden.contains(kafkas)
+    /// Returns whether `native_key` is overridden and `kafka_key` is not.
+    fn is_alias_shadowed(&self, kafka_key: &str, native_key: &str) -> bool {
+        self.overridden.contains(native_key) && !self.overridden.contains(kafka_key)
     }
 
-    /// Sets `ours` to what `kafkas` says.
-    fn adopt(&mut self, kafkas: &str, ours: &str, value: String) -> Result<(), ConfigError> {
-        let wins = self.overridden.contains(kafkas) && !self.overridden.contains(ours);
-        let other = self.values.get(ours).filter(|other| **other != value);
+    /// Sets `native_key` to the value derived from `kafka_key`, unless the two conflict.
+    fn set_from_alias(&mut self, kafka_key: &str, native_key: &str, value: String) -> Result<(), ConfigError> {
+        let wins = self.overridden.contains(kafka_key) && !self.overridden.contains(native_key);
+        let other = self.values.get(native_key).filter(|other| **other != value);
         if let Some(other) = other.filter(|_| !wins) {
-            let cause = format!("'{ours}' is the same setting, and is '{other}': keep one of them");
+            let cause = format!("'{native_key}' is the same setting, and is '{other}': keep one of them");
             return Err(ConfigError::Value {
-                key: kafkas.to_owned(),
-                value: self.values.get(kafkas).cloned().unwrap_or_default(),
+                key: kafka_key.to_owned(),
+                value: self.values.get(kafka_key).cloned().unwrap_or_default(),
                 cause,
             });
         }
-        self.values.insert(ours.to_owned(), value);
+        self.values.insert(native_key.to_owned(), value);
         Ok(())
     }
 
-    /// The value of `key`, if it is set.
+    /// Returns the value of `key`, if it is set.
     pub fn optional<T>(&self, key: &str) -> Result<Option<T>, ConfigError>
     where
         T: FromStr,
         T::Err: Display + 'static,
     {
-        self.asked.borrow_mut().insert(key.to_owned());
+        self.read_keys.borrow_mut().insert(key.to_owned());
         let Some(text) = self.values.get(key) else {
             return Ok(None);
         };
@@ -165,7 +166,7 @@ impl Settings {
         })
     }
 
-    /// The value of `key`, or `default`.
+    /// Returns the value of `key`, or `default` if it is unset.
     pub fn or<T>(&self, key: &str, default: T) -> Result<T, ConfigError>
     where
         T: FromStr + Display,
@@ -181,7 +182,7 @@ impl Settings {
         defaults.insert(key.to_owned(), default.to_string());
     }
 
-    /// What holds where a key is not set, by key, of those that were asked for so far.
+    /// Returns the defaults of the keys read so far.
     pub fn defaults(&self) -> BTreeMap<String, String> {
         self.defaults.borrow().clone()
     }
@@ -239,10 +240,10 @@ impl Settings {
         }
     }
 
-    /// The value of `key`, which the node cannot do without; `purpose` goes into the error.
+    /// Returns the value of a required key. `purpose` is included in the error.
     ///
     /// # Errors
-    /// When it is not set, or not a `T`.
+    /// Fails if the key is unset or cannot be parsed as `T`.
     pub fn required<T>(&self, key: &str, purpose: &str) -> Result<T, ConfigError>
     where
         T: FromStr,
@@ -286,17 +287,17 @@ impl Settings {
     /// Lists every unknown key with its counterpart here or its nearest neighbour. A Kafka setting whose
     /// value only turns a limit or a feature off is not an error.
     pub fn finish(mut self) -> Result<BTreeMap<String, String>, ConfigError> {
-        let asked = self.asked.into_inner();
+        let read_keys = self.read_keys.into_inner();
         self.values
-            .retain(|key, value| asked.contains(key) || !unlimited::turns_off(key, value));
+            .retain(|key, value| read_keys.contains(key) || !unlimited::turns_off(key, value));
         self.values.extend(self.normalised.into_inner());
         let unknown = |(key, value): (&String, &String)| UnknownKey {
             key: key.clone(),
-            advice: kafka::advice(key, value, |name| asked.contains(name)).or_else(|| {
-                nearest(&asked, key).map(|nearest| format!("did you mean '{nearest}'?"))
+            advice: kafka::advice(key, value, |name| read_keys.contains(name)).or_else(|| {
+                nearest(&read_keys, key).map(|nearest| format!("did you mean '{nearest}'?"))
             }),
         };
-        let is_unknown = |(key, _): &(&String, &String)| !asked.contains(*key);
+        let is_unknown = |(key, _): &(&String, &String)| !read_keys.contains(*key);
         let keys: Vec<UnknownKey> = self.values.iter().filter(is_unknown).map(unknown).collect();
         if keys.is_empty() {
             Ok(self.values)
@@ -306,13 +307,13 @@ impl Settings {
     }
 }
 
-/// The known key that `key` is a slip of, if it is one.
+/// Returns the known key of which `key` is probably a misspelling.
 fn nearest<'a>(known: &'a BTreeSet<String>, key: &str) -> Option<&'a String> {
-    let slips_max = (key.len() / 6).max(2);
+    let distance_max = (key.len() / 6).max(2);
     let distances = known
         .iter()
         .map(|known| (strsim::damerau_levenshtein(known, key), known));
-    let (_, nearest) = distances.filter(|(slips, _)| *slips <= slips_max).min()?;
+    let (_, nearest) = distances.filter(|(distance, _)| *distance <= distance_max).min()?;
     Some(nearest)
 }
 
@@ -321,7 +322,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dotted_keys_and_tables_are_one() {
+    fn dotted_keys_and_tables_are_equivalent() {
         let settings = Settings::parse(
             "node.id = 1\n[broker.session]\ntimeout.ms = 1500\n[x]\nlist = ['a', 'b']\n",
             &[("node.id".to_owned(), "2".to_owned())],
@@ -345,7 +346,7 @@ mod tests {
             let overrides = [(key.to_owned(), "2".to_owned())];
             let mut settings = Settings::parse(file, &overrides).unwrap();
             let same = |value: &str| Ok(value.to_owned());
-            settings.also_called("broker.id", "node.id", same)?;
+            settings.resolve_alias("broker.id", "node.id", same)?;
             settings.required::<u32>("node.id", "names the node")
         };
         for file in ["broker.id = 1", "node.id = 1", ""] {
@@ -358,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistyped_key_is_refused_with_its_neighbour() {
+    fn misspelt_key_is_rejected_with_a_suggestion() {
         let settings = Settings::parse("broker.sesion.timeout.ms = 1", &[]).unwrap();
         let _ = settings.or("broker.session.timeout.ms", 1_u64);
         let _ = settings.or("node.id", 1_u64);
@@ -370,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn values_out_of_bounds_and_of_the_wrong_type_say_so() {
+    fn errors_describe_invalid_and_missing_values() {
         let settings = Settings::parse("a = 'x'\nb = 5", &[]).unwrap();
         assert!(
             settings
@@ -412,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn broken_toml_says_where() {
+    fn syntax_error_includes_line_number() {
         let error = Settings::parse("a = [", &[]).unwrap_err().to_string();
         assert!(error.contains("line 1"), "{error}");
     }

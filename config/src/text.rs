@@ -1,11 +1,12 @@
-//! The bytes of a file as text, in whatever encoding an editor has saved them.
+//! Detects the encoding of a configuration file and decodes it.
 
 use encoding_rs::{Encoding, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
-/// The text, without a byte-order mark and with plain line ends.
+/// Decodes `bytes`, strips any byte-order mark and normalises line endings.
 ///
-/// A mark decides; without one it is UTF-8, UTF-16 where every other byte is zero as in text of Latin
-/// letters, else Latin-1, which is what Java takes a properties file for.
+/// A byte-order mark determines the encoding. Without one, valid UTF-8 is tried first, then UTF-16
+/// if one of the first two bytes is zero, and finally Latin-1, which Java uses for properties
+/// files.
 pub(crate) fn decode(bytes: &[u8]) -> String {
     let text = match (Encoding::for_bom(bytes), std::str::from_utf8(bytes)) {
         (Some((encoding, _)), _) => encoding.decode(bytes).0,
@@ -27,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_editors_file_is_the_same_text() {
+    fn all_encodings_decode_to_the_same_text() {
         let text = "a = 'Müller'\nb = 2\n";
         let windows = text.replace('\n', "\r\n");
         let utf_16 = |unit: fn(u16) -> [u8; 2]| {

@@ -1,12 +1,12 @@
-//! Times and sizes with their unit, and what to write where a number is none.
+//! Parses durations and sizes with units, and describes the expected format of invalid numbers.
 //!
-//! Kafka says in the name of a setting what its number counts: `.ms`, `.bytes`.
+//! As in Kafka, a setting's name determines its unit: `.ms` or `.bytes`.
 
 use std::any::Any;
 use std::num::{IntErrorKind, ParseIntError};
 use std::str::ParseBoolError;
 
-/// What the number of a setting counts.
+/// The unit of a numeric setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Unit {
     Milliseconds,
@@ -14,7 +14,7 @@ enum Unit {
 }
 
 impl Unit {
-    fn of(key: &str) -> Option<Self> {
+    fn from_key(key: &str) -> Option<Self> {
         if key.ends_with(".ms") {
             Some(Self::Milliseconds)
         } else if key.split('.').any(|part| part == "bytes") || key.ends_with(".buffer.size") {
@@ -34,13 +34,13 @@ impl Unit {
     }
 }
 
-/// The value of setting `key` as the cluster keeps it: `7d` of a time is `604800000`. What is a number, or
-/// needs none, stays as it is.
+/// Converts a value to the base unit of `key`: the duration `7d` becomes `604800000`. Plain numbers
+/// and settings without a unit are unchanged.
 ///
 /// # Errors
-/// What was expected, where `key` is a time or a size and `text` is neither.
+/// Returns the expected format if `key` is a duration or size and `text` is invalid.
 pub fn without_unit(key: &str, text: &str) -> Result<String, &'static str> {
-    match Unit::of(key) {
+    match Unit::from_key(key) {
         Some(unit) if text.trim().parse::<i128>().is_err() => {
             plain(key, text.trim()).ok_or(unit.expected())
         }
@@ -48,14 +48,14 @@ pub fn without_unit(key: &str, text: &str) -> Result<String, &'static str> {
     }
 }
 
-/// `text` as the plain value that is meant: `10s` for milliseconds is `10000`, `64MiB` for bytes
-/// `67108864`, `True` is `true`. `None` where it is plain, or means nothing.
+/// Normalises `text`: `10s` becomes `10000`, `64MiB` becomes `67108864` and `True` becomes `true`.
+/// Returns `None` if the text needs no conversion or is not recognised.
 pub(crate) fn plain(key: &str, text: &str) -> Option<String> {
     let lower = text.to_ascii_lowercase();
     if lower != text && matches!(lower.as_str(), "true" | "false") {
         return Some(lower);
     }
-    match Unit::of(key)? {
+    match Unit::from_key(key)? {
         Unit::Milliseconds => {
             let time = humantime::parse_duration(text).ok()?;
             let is_whole = time.subsec_nanos() % 1_000_000 == 0;
@@ -82,7 +82,7 @@ pub(crate) fn plain(key: &str, text: &str) -> Option<String> {
     }
 }
 
-/// What was expected of `key`, in an operator's words where `error` is the parser's.
+/// Translates a parse error into a description of the expected format for `key`.
 pub(crate) fn expected<E: std::fmt::Display + 'static>(key: &str, error: &E) -> String {
     let any: &dyn Any = error;
     if any.is::<ParseBoolError>() {
@@ -97,7 +97,7 @@ pub(crate) fn expected<E: std::fmt::Display + 'static>(key: &str, error: &E) -> 
     ) {
         return "the number is too large".to_owned();
     }
-    Unit::of(key)
+    Unit::from_key(key)
         .map_or("expected a whole number", Unit::expected)
         .to_owned()
 }
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_unit_is_understood_where_the_name_says_what_is_counted() {
+    fn units_are_parsed_according_to_the_key_name() {
         for (key, text, expected) in [
             ("a.ms", "10s", Some("10000")),
             ("a.ms", "1m 30s", Some("90000")),
@@ -120,7 +120,7 @@ mod tests {
             ("a.bytes", "64 mib", Some("67108864")),
             ("a.bytes.per.second", "10MB", Some("10000000")),
             ("a.buffer.size", "1GiB", Some("1073741824")),
-            // A thousand or 1,024 of them? It is not for us to guess.
+            // `M` is ambiguous between decimal and binary units, so it is rejected.
             ("a.bytes", "64M", None),
             ("a.bytes", "-1", None),
             ("num.partitions", "10s", None),
@@ -131,7 +131,7 @@ mod tests {
         }
     }
     #[test]
-    fn a_value_loses_its_unit_and_nothing_else() {
+    fn without_unit_converts_only_values_with_units() {
         for (key, text, expected) in [
             ("retention.ms", "7d", Ok("604800000")),
             ("retention.ms", " 10s ", Ok("10000")),
@@ -143,7 +143,7 @@ mod tests {
         ] {
             match (without_unit(key, text), expected) {
                 (Ok(value), Ok(expected)) => assert_eq!(value, expected, "{key} = {text}"),
-                (Err(told), Err(says)) => assert!(told.contains(says), "{told}"),
+                (Err(message), Err(fragment)) => assert!(message.contains(fragment), "{message}"),
                 (other, _) => panic!("{key} = {text}: {other:?}"),
             }
         }

@@ -1,4 +1,4 @@
-//! From the text of a file to dotted keys and text values: TOML, or a Java properties file.
+//! Parses TOML or Java properties text into dotted keys and string values.
 
 use std::collections::BTreeMap;
 
@@ -6,16 +6,16 @@ use crate::{ConfigError, flatten::flatten, properties};
 
 /// Reads the settings in `text`.
 pub(crate) fn read(text: &str) -> Result<BTreeMap<String, String>, ConfigError> {
-    // Some editors put a byte-order mark before it, which would belong to the first key.
+    // Strip any byte-order mark, which would otherwise become part of the first key.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     match text.parse::<toml::Table>() {
         Ok(table) => flatten(table),
-        Err(error) => properties::read(text).ok_or_else(|| mistake(text, &error)),
+        Err(error) => properties::read(text).ok_or_else(|| syntax_error(text, &error)),
     }
 }
 
-/// What is wrong with the text as TOML, and where.
-fn mistake(text: &str, error: &toml::de::Error) -> ConfigError {
+/// Builds a syntax error with the line number and cause of a TOML error.
+fn syntax_error(text: &str, error: &toml::de::Error) -> ConfigError {
     let at = error.span().map_or(0, |span| span.start.min(text.len()));
     let before = text.get(..at).unwrap_or_default();
     let line = before.matches('\n').count();
@@ -28,7 +28,7 @@ fn mistake(text: &str, error: &toml::de::Error) -> ConfigError {
     }
 }
 
-/// What to write instead, for the mistakes that people make most.
+/// Suggests a correction for the most common syntax errors.
 fn advice(content: &str) -> Option<String> {
     if content.contains(['“', '”', '„', '‘', '’']) {
         return Some("these are not plain quotes: write \" or '".to_owned());
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mistake_is_shown_with_its_place_and_its_cure() {
+    fn syntax_error_includes_line_and_suggestion() {
         for (text, expected) in [
             (
                 "a = 'x'\n\nlog.dirs = /data/1\n",
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn toml_and_properties_say_the_same() {
+    fn toml_and_properties_parse_to_the_same_values() {
         let toml = read("node.id = 1\nlog.dirs = ['/a', '/b']\n").unwrap();
         for text in [
             "node.id=1\nlog.dirs=/a,/b\n",

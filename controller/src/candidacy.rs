@@ -1,9 +1,9 @@
-//! [`stand_for_election`]: who stands for election after the leader's process is gone, and when.
+//! [`stand_for_election`]: orders the followers' election attempts after the leader's process has died.
 //!
-//! Two followers that stand in one term split the vote, and a split vote costs an election timeout.
-//! So they take turns: whoever has more of the log first, since nobody votes for less than it has,
-//! then the lower id. A follower that stood in vain, or saw another one do so, looks again: what
-//! was still on its way into a log may have changed the order.
+//! Two followers that campaign in the same term split the vote, which costs an election timeout.
+//! The followers therefore campaign in order: longest log first (no voter grants a vote to a
+//! shorter log), then lowest id. After a failed attempt, its own or another's, a follower
+//! recomputes the order, because entries that were in flight may have changed it.
 
 use std::time::Duration;
 
@@ -16,14 +16,15 @@ use trimaran_api::paths;
 
 use crate::node::Node;
 
-/// A follower's head start over the next one; also how long a vote is waited for.
-const TURN: Duration = Duration::from_millis(100);
-/// How long another voter may take to tell where its log ends; then it counts as the next one.
-const ASK_TIMEOUT: Duration = Duration::from_millis(50);
-/// Most times that a follower looks whether it is its turn; then the election timeout decides.
-const LOOKS_MAX: usize = 6;
+/// The delay between consecutive candidates, and the time that a candidate waits for votes.
+const CANDIDACY_STAGGER: Duration = Duration::from_millis(100);
+/// The timeout for querying a voter's log end. A voter that does not respond is left out of the
+/// order.
+const LOG_END_QUERY_TIMEOUT: Duration = Duration::from_millis(50);
+/// The maximum number of rounds before the follower falls back to the election timeout.
+const ROUNDS_MAX: usize = 6;
 
-/// A voter in line.
+/// A voter that may campaign.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Candidate {
     id: u64,
@@ -31,10 +32,10 @@ struct Candidate {
     log_end: u64,
 }
 
-/// Sees to it that somebody takes over from `gone`: this voter, in its turn, unless another one
-/// leads by then.
-pub(crate) async fn stand_for_election(node: &Node, gone: u64) {
-    for _ in 0..LOOKS_MAX {
+/// Campaigns to replace `dead_leader` after a delay that depends on this voter's rank, unless
+/// another voter becomes leader first.
+pub(crate) async fn stand_for_election(node: &Node, dead_leader: u64) {
+    for _ in 0..ROUNDS_MAX {
         let metrics = node.raft().metrics().borrow_watched().clone();
         let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
         if !voters.contains(&metrics.id) {
@@ -46,19 +47,19 @@ pub(crate) async fn stand_for_election(node: &Node, gone: u64) {
         };
         let others = voters
             .into_iter()
-            .filter(|id| *id != own.id && *id != gone)
-            .map(|id| where_it_stands(node, id));
+            .filter(|id| *id != own.id && *id != dead_leader)
+            .map(|id| query_candidate(node, id));
         let others: Vec<Candidate> = join_all(others).await.into_iter().flatten().collect();
-        let seen = node.leadership();
-        if leads_within(node, gone, TURN * turn(own, &others)).await {
+        let leadership_before = node.leadership();
+        if wait_for_new_leader(node, dead_leader, CANDIDACY_STAGGER * candidate_rank(own, &others)).await {
             return;
         }
-        if node.leadership() != seen {
-            // Another one stands; it gets its chance.
+        if node.leadership() != leadership_before {
+            // Another voter is campaigning; give it time to win.
             continue;
         }
         tracing::warn!(
-            leader = gone,
+            leader = dead_leader,
             log_end = own.log_end,
             "the leader's process is gone; standing for election"
         );
@@ -71,43 +72,43 @@ pub(crate) async fn stand_for_election(node: &Node, gone: u64) {
                 return;
             }
         }
-        if leads_within(node, gone, TURN).await {
+        if wait_for_new_leader(node, dead_leader, CANDIDACY_STAGGER).await {
             return;
         }
     }
 }
 
-/// How many are before `own`.
-fn turn(own: Candidate, others: &[Candidate]) -> u32 {
+/// Returns the number of candidates that campaign before `own`.
+fn candidate_rank(own: Candidate, others: &[Candidate]) -> u32 {
     let is_before = |other: &&Candidate| {
         other.log_end > own.log_end || (other.log_end == own.log_end && other.id < own.id)
     };
     u32::try_from(others.iter().filter(is_before).count()).unwrap_or(u32::MAX)
 }
 
-/// What the voter says of its own log, if it says anything in time.
-async fn where_it_stands(node: &Node, id: u64) -> Option<Candidate> {
+/// Queries voter `id` for its log end. Returns `None` if it does not respond in time.
+async fn query_candidate(node: &Node, id: u64) -> Option<Candidate> {
     let address = node.address_of(id)?;
     let url = format!("http://{address}{}", paths::QUORUM);
-    let request = node.http().get(url).timeout(ASK_TIMEOUT);
+    let request = node.http().get(url).timeout(LOG_END_QUERY_TIMEOUT);
     let status: QuorumStatus = call(request, &address).await.ok()?;
-    let itself = status
+    let voter_status = status
         .voters
         .iter()
         .find(|voter| voter.controller_id.0 == id && status.observed_by.0 == id)?;
     Some(Candidate {
         id,
-        log_end: itself.log_end?,
+        log_end: voter_status.log_end?,
     })
 }
 
-/// Whether anyone but `gone` leads within `time`.
-async fn leads_within(node: &Node, gone: u64, time: Duration) -> bool {
+/// Returns whether a voter other than `dead_leader` becomes leader within `timeout`.
+async fn wait_for_new_leader(node: &Node, dead_leader: u64, timeout: Duration) -> bool {
     let mut leadership = node.watch_leadership();
-    let led =
-        leadership.wait_for(|leadership| leadership.leader.is_some_and(|leader| leader != gone));
-    // A channel that ends ends with the node.
-    tokio::time::timeout(time, led).await.is_ok()
+    let elected =
+        leadership.wait_for(|leadership| leadership.leader.is_some_and(|leader| leader != dead_leader));
+    // The channel closes only when the node stops, so there is no need to campaign then.
+    tokio::time::timeout(timeout, elected).await.is_ok()
 }
 
 #[cfg(test)]
@@ -115,17 +116,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn more_of_the_log_comes_first_then_the_lower_id() {
+    fn candidates_rank_by_longest_log_then_lowest_id() {
         let voter = |id, log_end| Candidate { id, log_end };
-        assert_eq!(turn(voter(1, 10), &[voter(2, 10)]), 0);
-        assert_eq!(turn(voter(2, 10), &[voter(1, 10)]), 1);
-        // Standing by id alone, 1 would take the term in which only 2 can win.
-        assert_eq!(turn(voter(1, 9), &[voter(2, 10)]), 1);
-        assert_eq!(turn(voter(2, 10), &[voter(1, 9)]), 0);
+        assert_eq!(candidate_rank(voter(1, 10), &[voter(2, 10)]), 0);
+        assert_eq!(candidate_rank(voter(2, 10), &[voter(1, 10)]), 1);
+        // If the order used only ids, voter 1 would use up a term that only voter 2 can win.
+        assert_eq!(candidate_rank(voter(1, 9), &[voter(2, 10)]), 1);
+        assert_eq!(candidate_rank(voter(2, 10), &[voter(1, 9)]), 0);
         assert_eq!(
-            turn(voter(4, 9), &[voter(1, 10), voter(2, 9), voter(5, 9)]),
+            candidate_rank(voter(4, 9), &[voter(1, 10), voter(2, 9), voter(5, 9)]),
             2
         );
-        assert_eq!(turn(voter(7, 0), &[]), 0);
+        assert_eq!(candidate_rank(voter(7, 0), &[]), 0);
     }
 }

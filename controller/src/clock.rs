@@ -1,4 +1,4 @@
-//! [`Clock`]: the only place of this crate that asks for the time.
+//! [`Clock`]: the only source of time in this crate.
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
@@ -11,19 +11,19 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    /// A clock whose monotonic time begins now.
+    /// Creates a clock whose monotonic time starts at zero.
     pub(crate) fn start() -> Self {
         Self {
             origin: Instant::now(),
         }
     }
 
-    /// Milliseconds since the start; never goes back.
+    /// Returns the monotonic time in milliseconds since the clock was created.
     pub(crate) fn now(self) -> MonotonicTime {
         MonotonicTime(u64::try_from(self.origin.elapsed().as_millis()).unwrap_or(u64::MAX))
     }
 
-    /// The wall clock; before 1970 counts as 1970.
+    /// Returns the wall-clock time, clamped to the Unix epoch if it is earlier.
     pub(crate) fn wall(self) -> Timestamp {
         let since = SystemTime::now()
             .duration_since(UNIX_EPOCH)

@@ -9,33 +9,35 @@ use trimaran_types::{ClusterId, ControllerId};
 
 use crate::voter_address::{PORT_DEFAULT, VoterAddress};
 
-/// The settings of one controller. Keys are Kafka's where the meaning is Kafka's.
+/// The settings of one controller. A setting that has Kafka's meaning uses Kafka's key.
 #[derive(Debug, Clone)]
 pub struct ControllerConfig {
     /// `node.id`: names this controller among the voters.
     pub node_id: ControllerId,
-    /// `controller.quorum.voters`: `id@host:port` of every founding voter, this one included.
+    /// `controller.quorum.voters`: `id@host:port` of every initial voter, including this one.
     pub voters: Vec<VoterAddress>,
-    /// `metadata.log.dir`: where the metadata log lives; made when absent.
+    /// `metadata.log.dir`: the directory of the metadata log; created if missing.
     pub metadata_directory: PathBuf,
     /// `listeners`: `host:port` to listen on; default: this voter's own address.
     pub listen_address: Address,
-    /// `cluster.id`: the cluster's id; default: drawn at its first start.
+    /// `cluster.id`: the cluster's id; by default generated at the cluster's first start.
     pub cluster_id: Option<ClusterId>,
-    /// `allow_insecure`: listen beyond loopback though there is no TLS and no authentication yet.
+    /// `allow_insecure`: permits listening on a non-loopback address without TLS or authentication.
     pub allow_insecure: bool,
     /// `http.allowed.hosts`: further host names under which browsers may reach the listener.
     pub allowed_hosts: Vec<AllowedHost>,
-    /// `controller.quorum.heartbeat.interval.ms`: the leader's sign of life; also how long the answer
-    /// to one is waited for. Default a quarter of the election timeout, at most 250 ms.
+    /// `controller.quorum.heartbeat.interval.ms`: the interval between leader heartbeats, and the
+    /// timeout for a heartbeat response. Defaults to a quarter of the election timeout, at most 250
+    /// ms.
     pub raft_heartbeat: Duration,
-    /// `controller.quorum.election.timeout.ms`: a follower stands for election after three to
-    /// four times as much silence. Default 1 s.
+    /// `controller.quorum.election.timeout.ms`: a follower starts an election after three to four
+    /// times this long without contact from the leader. Default 1 s.
     pub election_timeout: Duration,
-    /// `broker.session.timeout.ms`: silence after which a broker is fenced. Default 9 s.
+    /// `broker.session.timeout.ms`: the time without a heartbeat after which a broker is fenced.
+    /// Default 9 s.
     pub broker_session_timeout: Duration,
-    /// `leader.imbalance.check.interval.seconds`: how often leaderships go back to the preferred
-    /// replicas; default 300. None where `auto.leader.rebalance.enable` is false.
+    /// `leader.imbalance.check.interval.seconds`: the interval between preferred leader elections;
+    /// default 300. `None` if `auto.leader.rebalance.enable` is false.
     pub leader_check_interval: Option<Duration>,
     /// `delete.topic.enable`: whether this controller deletes topics while it is active. Default true.
     pub delete_topic_enabled: bool,
@@ -43,25 +45,27 @@ pub struct ControllerConfig {
     pub request_timeout: Duration,
     /// `metadata.log.entries.between.snapshots`: default 20,000.
     pub snapshot_every_entries: u64,
-    /// `metadata.log.entries.kept`: entries that stay readable behind a snapshot. Default 20,000.
-    pub log_entries_kept: u64,
+    /// `metadata.log.entries.kept`: the number of entries retained before a snapshot. Default
+    /// 20,000.
+    pub log_entries_retained: u64,
     /// `metadata.feed.cache.bytes`: recent entries kept in memory for the feed. Default 32 MiB.
     pub feed_cache_bytes_max: usize,
 }
 
 impl ControllerConfig {
-    /// Takes the configuration out of `settings`; every key must be known.
+    /// Builds the configuration from `settings`.
     ///
     /// # Errors
-    /// When a key is unknown, missing or out of bounds, or this node is not among the voters.
+    /// Fails if a key is unknown, missing or out of bounds, or if this node is not among the
+    /// voters.
     pub fn from_settings(mut settings: Settings) -> Result<Self, ConfigError> {
-        translate(&mut settings)?;
+        apply_kafka_aliases(&mut settings)?;
         let node_id = ControllerId(settings.required("node.id", "names this controller")?);
         let voters: Vec<VoterAddress> = settings.list("controller.quorum.voters")?;
         let own = own_address(node_id, &voters)?.to_owned();
         let listen_address = listen_address(&settings, &own)?;
         let directory: String =
-            settings.required("metadata.log.dir", "says where the metadata log lives")?;
+            settings.required("metadata.log.dir", "sets the directory of the metadata log")?;
         let milliseconds = |key, default, low, high| {
             settings
                 .limit::<u64>(key, default, low, high)
@@ -83,7 +87,7 @@ impl ControllerConfig {
             allowed_hosts: settings.list("http.allowed.hosts")?,
             raft_heartbeat: milliseconds(
                 "controller.quorum.heartbeat.interval.ms",
-                heartbeat_ms(election_timeout),
+                default_heartbeat_ms(election_timeout),
                 10,
                 60_000,
             )?,
@@ -98,7 +102,7 @@ impl ControllerConfig {
                 10,
                 10_000_000,
             )?,
-            log_entries_kept: settings.bounded(
+            log_entries_retained: settings.bounded(
                 "metadata.log.entries.kept",
                 20_000,
                 0,
@@ -116,7 +120,7 @@ impl ControllerConfig {
         Ok(config)
     }
 
-    /// The relations between settings.
+    /// Validates the constraints between settings.
     fn check(&self) -> Result<(), ConfigError> {
         if self.election_timeout < self.raft_heartbeat * 3 {
             return Err(ConfigError::Value {
@@ -131,7 +135,7 @@ impl ControllerConfig {
         Ok(())
     }
 
-    /// The address that other nodes reach this one at: its own among the voters.
+    /// Returns this node's address in the voter list, which other nodes connect to.
     pub fn own_address(&self) -> &str {
         own_address(self.node_id, &self.voters).unwrap_or_default()
     }
@@ -148,14 +152,14 @@ fn leader_check_interval(settings: &Settings) -> Result<Option<Duration>, Config
 const CHECK_INTERVAL_SECONDS_MAX: u64 = 10 * 365 * 24 * 60 * 60;
 const ELECTION_TIMEOUT_MS: u64 = 1_000;
 
-/// The sign of life where only the election timeout is set: several must fit into it.
-fn heartbeat_ms(election_timeout: Duration) -> u64 {
+/// Returns the default heartbeat interval. Several heartbeats must fit into one election timeout.
+fn default_heartbeat_ms(election_timeout: Duration) -> u64 {
     let quarter = u64::try_from((election_timeout / 4).as_millis()).unwrap_or(u64::MAX);
     quarter.clamp(10, 250)
 }
 
-/// Takes settings of Kafka's that are the same here under another name.
-fn translate(settings: &mut Settings) -> Result<(), ConfigError> {
+/// Maps Kafka settings to their equivalents here, and validates `process.roles`.
+fn apply_kafka_aliases(settings: &mut Settings) -> Result<(), ConfigError> {
     settings.unset_if_empty(&[
         "cluster.id",
         "listeners",
@@ -163,34 +167,34 @@ fn translate(settings: &mut Settings) -> Result<(), ConfigError> {
         "log.dirs",
         "metadata.log.dir",
     ]);
-    let same = |value: &str| Ok(value.to_owned());
-    settings.also_called("broker.id", "node.id", same)?;
+    let unchanged = |value: &str| Ok(value.to_owned());
+    settings.resolve_alias("broker.id", "node.id", unchanged)?;
     match settings.optional::<String>("process.roles")? {
         Some(roles) if roles.trim() != "controller" => {
             return Err(ConfigError::Value {
                 key: "process.roles".to_owned(),
                 value: roles,
                 cause:
-                    "this is a controller; brokers are processes of their own, each with its own \
-                        file and directory: trimaran-broker"
+                    "this is a controller; run each broker as a separate trimaran-broker process \
+                     with its own configuration file and directory"
                         .to_owned(),
             });
         }
         _ => {}
     }
-    // Kafka's controllers keep their log in the first of these.
+    // A Kafka controller stores its metadata log in the first log directory.
     let first = |dirs: &str| Ok(dirs.split(',').next().unwrap_or_default().trim().to_owned());
-    settings.also_called("log.dir", "metadata.log.dir", first)?;
-    settings.also_called("log.dirs", "metadata.log.dir", first)
+    settings.resolve_alias("log.dir", "metadata.log.dir", first)?;
+    settings.resolve_alias("log.dirs", "metadata.log.dir", first)
 }
 
-/// Where to listen: as configured, else at the voter's address, by which the others come.
+/// Returns the configured listen address, or by default this voter's own address.
 fn listen_address(settings: &Settings, own: &str) -> Result<Address, ConfigError> {
     let key = "listeners";
     let configured: Option<String> = settings.optional(key)?;
     let text = configured.as_deref().unwrap_or(own);
     let port = own.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
-    Address::to_listen(text, port.unwrap_or(PORT_DEFAULT)).map_err(|cause| ConfigError::Value {
+    Address::parse_listen(text, port.unwrap_or(PORT_DEFAULT)).map_err(|cause| ConfigError::Value {
         key: key.to_owned(),
         value: text.to_owned(),
         cause: cause.to_string(),
@@ -198,7 +202,7 @@ fn listen_address(settings: &Settings, own: &str) -> Result<Address, ConfigError
 }
 
 fn own_address(node_id: ControllerId, voters: &[VoterAddress]) -> Result<&str, ConfigError> {
-    let value = |cause: String| ConfigError::Value {
+    let invalid_voters = |cause: String| ConfigError::Value {
         key: "controller.quorum.voters".to_owned(),
         value: voters
             .iter()
@@ -207,12 +211,12 @@ fn own_address(node_id: ControllerId, voters: &[VoterAddress]) -> Result<&str, C
             .join(","),
         cause,
     };
-    for (place, voter) in voters.iter().enumerate() {
-        let same = |other: &&VoterAddress| {
+    for (index, voter) in voters.iter().enumerate() {
+        let conflicts = |other: &&VoterAddress| {
             other.controller_id == voter.controller_id || other.address == voter.address
         };
-        if let Some(other) = voters[place + 1..].iter().find(same) {
-            return Err(value(format!(
+        if let Some(other) = voters[index + 1..].iter().find(conflicts) {
+            return Err(invalid_voters(format!(
                 "'{voter}' and '{other}' share an id or an address"
             )));
         }
@@ -221,14 +225,14 @@ fn own_address(node_id: ControllerId, voters: &[VoterAddress]) -> Result<&str, C
         .iter()
         .find(|voter| voter.controller_id == node_id)
         .map(|voter| voter.address.as_str())
-        .ok_or_else(|| value(format!("node.id {node_id} is not among the voters")))
+        .ok_or_else(|| invalid_voters(format!("node.id {node_id} is not among the voters")))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const SMALLEST: &str = "node.id = 2\nmetadata.log.dir = 'data'\n\
+    const MINIMAL_CONFIG: &str = "node.id = 2\nmetadata.log.dir = 'data'\n\
         controller.quorum.voters = ['1@127.0.0.1:1', '2@127.0.0.1:2']\n";
 
     fn read(text: &str) -> Result<ControllerConfig, ConfigError> {
@@ -236,22 +240,22 @@ mod tests {
     }
 
     #[test]
-    fn defaults_are_those_of_the_design() {
-        let config = read(SMALLEST).unwrap();
+    fn minimal_config_uses_documented_defaults() {
+        let config = read(MINIMAL_CONFIG).unwrap();
         assert_eq!(config.listen_address.to_string(), "127.0.0.1:2");
         assert_eq!(config.broker_session_timeout, Duration::from_secs(9));
         assert_eq!(config.raft_heartbeat, Duration::from_millis(250));
-        // Whoever has set one of the two need not set the other.
+        // The heartbeat interval is derived from the election timeout unless it is set.
         for (timeout, heartbeat) in [(50, 12), (500, 125), (60_000, 250)] {
             let line = format!("controller.quorum.election.timeout.ms = {timeout}\n");
-            let config = read(&format!("{SMALLEST}{line}")).unwrap();
+            let config = read(&format!("{MINIMAL_CONFIG}{line}")).unwrap();
             assert_eq!(config.raft_heartbeat, Duration::from_millis(heartbeat));
         }
         assert!(!config.allow_insecure);
     }
 
     #[test]
-    fn a_file_of_kafkas_is_read() {
+    fn accepts_a_kafka_properties_file() {
         let config = read(
             "process.roles=controller\nnode.id=2\nlog.dirs=/data/a,/data/b\n\
              listeners=CONTROLLER://:9095\ncontroller.quorum.voters=1@c1:9093,2@c2:9095\n",
@@ -260,7 +264,7 @@ mod tests {
         assert_eq!(config.metadata_directory, PathBuf::from("/data/a"));
         assert_eq!(config.listen_address.to_string(), "*:9095");
         assert_eq!(config.own_address(), "c2:9095");
-        let wildcard = SMALLEST.replace("2@127.0.0.1:2", "2@0.0.0.0:2");
+        let wildcard = MINIMAL_CONFIG.replace("2@127.0.0.1:2", "2@0.0.0.0:2");
         let error = read(&wildcard).unwrap_err().to_string();
         assert!(error.contains("cannot reach a node at 0.0.0.0"), "{error}");
     }
@@ -279,11 +283,11 @@ mod tests {
         let never = Duration::from_secs(CHECK_INTERVAL_SECONDS_MAX);
         assert_eq!(config.leader_check_interval, Some(never));
         assert!(!config.delete_topic_enabled);
-        assert!(read(SMALLEST).unwrap().delete_topic_enabled);
+        assert!(read(MINIMAL_CONFIG).unwrap().delete_topic_enabled);
     }
 
     #[test]
-    fn mistakes_are_named() {
+    fn config_errors_name_the_cause() {
         let cases = [
             (
                 "controller.qourum.voters = '3@h:1'",
@@ -300,20 +304,20 @@ mod tests {
             ("listeners = 'SSL://:9093'", "there is none yet"),
         ];
         for (line, expected) in cases {
-            let error = read(&format!("{SMALLEST}{line}\n"))
+            let error = read(&format!("{MINIMAL_CONFIG}{line}\n"))
                 .unwrap_err()
                 .to_string();
             assert!(error.contains(expected), "{error}");
         }
-        let absent = SMALLEST.replace("node.id = 2", "node.id = 9");
+        let absent = MINIMAL_CONFIG.replace("node.id = 2", "node.id = 9");
         let error = read(&absent).unwrap_err().to_string();
         assert!(
             error.contains("node.id 9 is not among the voters"),
             "{error}"
         );
-        let twice = SMALLEST.replace("127.0.0.1:2", "127.0.0.1:1");
+        let duplicate = MINIMAL_CONFIG.replace("127.0.0.1:2", "127.0.0.1:1");
         assert!(
-            read(&twice)
+            read(&duplicate)
                 .unwrap_err()
                 .to_string()
                 .contains("share an id or an address")

@@ -1,8 +1,9 @@
 //! [`MetadataDirectory`]: the controller's directory, its lock and its identity.
 //!
-//! `meta.properties` says whose directory this is. It is replaced whole: written beside, synced,
-//! renamed, and the directory synced. A directory of another node or cluster is refused, and so is
-//! one whose metadata log vanished after it had voted: it could vote twice.
+//! `meta.properties` identifies the owner of the directory. It is replaced atomically: write a
+//! temporary file, sync it, rename it, and sync the directory. A directory of another node or
+//! cluster is rejected. So is one that lost its metadata log after Raft was initialised, because
+//! the node could then vote twice in one term.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write as _};
@@ -20,34 +21,34 @@ const RAFT: &str = "raft";
 /// Why a directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum DirectoryError {
-    /// The system refused.
+    /// A file system operation failed.
     #[error(
         "cannot {operation} {path}: {cause}{}",
         directory_advice(.cause).map(|advice| format!(": {advice}")).unwrap_or_default()
     )]
     Io {
-        /// What was attempted.
+        /// The operation that failed.
         operation: &'static str,
-        /// On which file.
+        /// The path of the file or directory.
         path: String,
-        /// The system's word.
+        /// The operating system's error.
         cause: io::Error,
     },
-    /// Another process uses it.
-    #[error("{path} is in use by another process: does this controller run already?")]
+    /// Another process holds the directory lock.
+    #[error("{path} is in use by another process: check whether this controller is already running")]
     InUse {
         /// The directory.
         path: String,
     },
-    /// Its identity cannot be read.
+    /// `meta.properties` cannot be parsed.
     #[error("{path} is damaged: {cause}")]
     Damaged {
         /// The file.
         path: String,
-        /// What is wrong with it.
+        /// The parse error.
         cause: InvalidMetaProperties,
     },
-    /// It belongs to another controller.
+    /// The directory belongs to another controller.
     #[error(
         "{path} belongs to controller {found}, this is controller {expected}: correct node.id or \
          metadata.log.dir"
@@ -55,41 +56,42 @@ pub enum DirectoryError {
     OtherNode {
         /// The directory.
         path: String,
-        /// Whose it is.
+        /// The controller id stored in the directory.
         found: ControllerId,
-        /// Who we are.
+        /// The configured controller id.
         expected: ControllerId,
     },
-    /// It belongs to another cluster.
+    /// The directory belongs to another cluster.
     #[error(
-        "{path} belongs to cluster {found}, the configuration says {expected}: correct cluster.id \
-         or metadata.log.dir"
+        "{path} belongs to cluster {found}, but the configuration specifies {expected}: correct \
+         cluster.id or metadata.log.dir"
     )]
     OtherCluster {
         /// The directory.
         path: String,
-        /// Whose it is.
+        /// The cluster id stored in the directory.
         found: ClusterId,
-        /// What is configured.
+        /// The configured cluster id.
         expected: ClusterId,
     },
-    /// It has voted, and its log is gone.
+    /// The metadata log is missing although Raft was initialised, so the node may have voted.
     #[error(
-        "{path} has lost its metadata log, and with it what controller {node} had promised: leave it \
-         stopped, the quorum goes on with the others while they are a majority; never put a backup \
-         in its place, an older log takes back what was acknowledged"
+        "{path} has lost its metadata log, including the votes and acknowledgements of \
+         controller {node}: leave it stopped; the quorum continues while the other controllers \
+         form a majority; never restore a backup here, because an older log rolls back \
+         acknowledged changes"
     )]
     LogMissing {
         /// The directory.
         path: String,
-        /// Who we are.
+        /// This controller's id.
         node: ControllerId,
     },
 }
 
 impl DirectoryError {
-    /// Whether the same will happen at each start until somebody changes something. Another process may
-    /// end, and a full disk be emptied, without that.
+    /// Returns whether the error recurs at every start until an operator intervenes. A held lock or
+    /// a full disk may clear by itself.
     pub fn needs_operator(&self) -> bool {
         match self {
             Self::Io { cause, .. } => directory_advice(cause).is_some(),
@@ -102,7 +104,7 @@ impl DirectoryError {
     }
 }
 
-/// A locked directory and who it belongs to.
+/// A locked metadata directory and its identity.
 #[derive(Debug)]
 pub(crate) struct MetadataDirectory {
     path: PathBuf,
@@ -112,11 +114,11 @@ pub(crate) struct MetadataDirectory {
 }
 
 impl MetadataDirectory {
-    /// Locks the directory at `path`, which is made when absent, and reads whose it is. An empty
-    /// one gets a directory id. Blocks.
+    /// Locks the directory at `path`, creating it if necessary, and reads its identity. An empty
+    /// directory gets a new directory id. Blocks.
     ///
     /// # Errors
-    /// When it cannot be used by this node of this cluster.
+    /// Fails if this node of this cluster cannot use the directory.
     pub(crate) fn open(
         path: &Path,
         node_id: ControllerId,
@@ -126,9 +128,9 @@ impl MetadataDirectory {
         let lock = lock(path)?;
         let properties = match read(path) {
             Err(DirectoryError::Io { cause, .. }) if cause.kind() == io::ErrorKind::NotFound => {
-                let drawn = MetaProperties::drawn(node_id);
-                replace(path, &drawn)?;
-                drawn
+                let generated = MetaProperties::generated(node_id);
+                replace(path, &generated)?;
+                generated
             }
             properties => properties?,
         };
@@ -141,12 +143,12 @@ impl MetadataDirectory {
         Ok(directory)
     }
 
-    /// Locks the directory of a controller that has been part of a cluster, whoever it is. Blocks.
+    /// Locks an existing controller directory, regardless of its node id. Blocks.
     ///
     /// # Errors
-    /// When it is no such directory, or its controller runs.
-    pub(crate) fn open_known(path: &Path) -> Result<Self, DirectoryError> {
-        // Before anything is made in a folder that may be somebody else's.
+    /// Fails if `path` is not a controller directory, or if its controller is running.
+    pub(crate) fn open_existing(path: &Path) -> Result<Self, DirectoryError> {
+        // Read first, so that no lock file is created in an unrelated directory.
         let node_id = read(path)?.node_id;
         let lock = lock(path)?;
         let directory = Self {
@@ -191,20 +193,20 @@ impl MetadataDirectory {
         Ok(())
     }
 
-    /// Whose directory this is.
+    /// Returns the identity of the directory.
     pub(crate) fn properties(&self) -> &MetaProperties {
         &self.properties
     }
 
-    /// Where the raft store lives.
+    /// Returns the path of the Raft store.
     pub(crate) fn raft_path(&self) -> PathBuf {
         self.path.join(RAFT)
     }
 
-    /// Replaces the identity; durable when this returns. Blocks.
+    /// Durably replaces the identity. Blocks.
     ///
     /// # Errors
-    /// When the system refuses; the old identity is then still there.
+    /// Fails on an I/O error, in which case the old identity remains.
     pub(crate) fn store(&mut self, properties: MetaProperties) -> Result<(), DirectoryError> {
         replace(&self.path, &properties)?;
         self.properties = properties;
@@ -234,15 +236,15 @@ fn read(directory: &Path) -> Result<MetaProperties, DirectoryError> {
 }
 
 fn replace(directory: &Path, properties: &MetaProperties) -> Result<(), DirectoryError> {
-    let beside = directory.join("meta.properties.new");
+    let temp_path = directory.join("meta.properties.new");
     let target = directory.join(META_PROPERTIES);
-    let mut file = File::create(&beside).map_err(io_error("create", &beside))?;
+    let mut file = File::create(&temp_path).map_err(io_error("create", &temp_path))?;
     file.write_all(properties.to_string().as_bytes())
-        .map_err(io_error("write", &beside))?;
-    file.sync_all().map_err(io_error("sync", &beside))?;
-    fs::rename(&beside, &target).map_err(io_error("rename", &beside))?;
-    let folder = File::open(directory).map_err(io_error("open", directory))?;
-    folder.sync_all().map_err(io_error("sync", directory))
+        .map_err(io_error("write", &temp_path))?;
+    file.sync_all().map_err(io_error("sync", &temp_path))?;
+    fs::rename(&temp_path, &target).map_err(io_error("rename", &temp_path))?;
+    let directory_file = File::open(directory).map_err(io_error("open", directory))?;
+    directory_file.sync_all().map_err(io_error("sync", directory))
 }
 
 fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> DirectoryError {
@@ -261,17 +263,17 @@ mod tests {
     const NODE: ControllerId = ControllerId(1);
 
     #[test]
-    fn an_empty_directory_gets_an_id_and_keeps_it() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("deep/er");
+    fn empty_directory_gets_a_persistent_id() {
+        let temp_dir = tempfile::tempdir().unwrap();
+        let path = temp_dir.path().join("deep/er");
         let first = MetadataDirectory::open(&path, NODE, None).unwrap();
         let id = first.properties().directory_id;
         let busy = MetadataDirectory::open(&path, NODE, None).unwrap_err();
         assert!(matches!(busy, DirectoryError::InUse { .. }), "{busy}");
         drop(first);
-        let again = MetadataDirectory::open(&path, NODE, None).unwrap();
-        assert_eq!(again.properties().directory_id, id);
-        drop(again);
+        let reopened = MetadataDirectory::open(&path, NODE, None).unwrap();
+        assert_eq!(reopened.properties().directory_id, id);
+        drop(reopened);
         let other = MetadataDirectory::open(&path, ControllerId(2), None).unwrap_err();
         assert!(
             other.to_string().contains("belongs to controller 1"),
@@ -280,25 +282,25 @@ mod tests {
     }
 
     #[test]
-    fn another_cluster_and_a_lost_log_are_refused() {
-        let folder = tempfile::tempdir().unwrap();
+    fn open_rejects_another_cluster_and_a_missing_log() {
+        let temp_dir = tempfile::tempdir().unwrap();
         let cluster = ClusterId::from_uuid(uuid::Uuid::from_u128(7));
-        let mut directory = MetadataDirectory::open(folder.path(), NODE, None).unwrap();
+        let mut directory = MetadataDirectory::open(temp_dir.path(), NODE, None).unwrap();
         let mut properties = directory.properties().clone();
         properties.cluster_id = Some(cluster);
         directory.store(properties.clone()).unwrap();
         drop(directory);
         let other = ClusterId::from_uuid(uuid::Uuid::from_u128(8));
-        let error = MetadataDirectory::open(folder.path(), NODE, Some(other)).unwrap_err();
+        let error = MetadataDirectory::open(temp_dir.path(), NODE, Some(other)).unwrap_err();
         assert!(
             matches!(error, DirectoryError::OtherCluster { .. }),
             "{error}"
         );
-        let mut directory = MetadataDirectory::open(folder.path(), NODE, Some(cluster)).unwrap();
+        let mut directory = MetadataDirectory::open(temp_dir.path(), NODE, Some(cluster)).unwrap();
         properties.is_raft_initialized = true;
         directory.store(properties).unwrap();
         drop(directory);
-        let error = MetadataDirectory::open(folder.path(), NODE, None).unwrap_err();
+        let error = MetadataDirectory::open(temp_dir.path(), NODE, None).unwrap_err();
         assert!(
             matches!(error, DirectoryError::LogMissing { .. }),
             "{error}"

@@ -1,7 +1,8 @@
-//! [`follow_downgrades`]: after a downgrade, nothing that older nodes cannot read stays in this log.
+//! [`follow_downgrades`]: after a downgrade, purges log entries that older releases cannot read.
 //!
-//! A snapshot has only what the cluster's level allows. The entries before it do not, and a controller of an
-//! earlier release would end when it reads them; so they go as soon as a snapshot has taken their place.
+//! A snapshot contains only what the current metadata version allows. Earlier entries may contain
+//! newer records, which would make a controller of an older release exit, so they are purged as
+//! soon as a snapshot covers them.
 
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use crate::node::Node;
 /// Delays between checks of the snapshot, each of which requests the next step again.
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
 
-/// Until `stop`.
+/// Snapshots and purges the log whenever the metadata version decreases, until `stop` is cancelled.
 pub(crate) async fn follow_downgrades(node: Arc<Node>, stop: CancellationToken) {
     let mut applied = node.published().watch();
     let mut level = node.published().image().metadata_version();
@@ -32,11 +33,12 @@ pub(crate) async fn follow_downgrades(node: Arc<Node>, stop: CancellationToken) 
         if now < level {
             let index = image.position.index;
             tokio::select! {
-                () = replace_log(&node, index) => {
+                () = snapshot_and_purge(&node, index) => {
                     tracing::info!(
                         %now,
                         index,
-                        "the metadata log is kept from here on, for earlier releases"
+                        "purged the metadata log up to the downgrade so that earlier releases \
+                         can read it"
                     );
                 }
                 () = stop.cancelled() => return,
@@ -46,8 +48,8 @@ pub(crate) async fn follow_downgrades(node: Arc<Node>, stop: CancellationToken) 
     }
 }
 
-/// Has a snapshot take the place of all entries up to `index`.
-async fn replace_log(node: &Node, index: u64) {
+/// Builds a snapshot and purges all entries up to `index`.
+async fn snapshot_and_purge(node: &Node, index: u64) {
     let mut backoff = RETRY_BACKOFF;
     loop {
         let (snapshot, purged) = {
@@ -56,21 +58,21 @@ async fn replace_log(node: &Node, index: u64) {
             (metrics.snapshot, metrics.purged)
         };
         if purged.is_some_and(|purged| purged.index >= index) {
-            // Memory has them, too.
-            node.published().forget_recent();
+            // The feed cache holds the purged entries too.
+            node.published().clear_recent_entries();
             return;
         }
-        let asked = match snapshot {
+        let triggered = match snapshot {
             Some(snapshot) if snapshot.index >= index => {
                 node.raft().trigger().purge_log(snapshot.index).await
             }
             _ => node.raft().trigger().snapshot().await,
         };
-        if let Err(error) = asked {
+        if let Err(error) = triggered {
             tracing::warn!(
                 %error,
-                "cannot replace the metadata log by a snapshot, which the earlier release needs; \
-                 trying again"
+                "cannot replace the metadata log with a snapshot, which the earlier release \
+                 needs; retrying"
             );
         }
         tokio::time::sleep(backoff.next_delay()).await;

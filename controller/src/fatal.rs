@@ -1,14 +1,14 @@
-//! [`Fatal`]: the conditions that a controller must not survive, and the status it exits with.
+//! [`Fatal`]: the errors that terminate a controller, and their exit statuses.
 
 use trimaran_raft_store::{OpenError, StoreFault, WriteError};
 
 use crate::bootstrap::BootstrapError;
 use crate::directory::DirectoryError;
 
-/// Why a controller ended by itself.
+/// An error that terminates the controller.
 #[derive(Debug, thiserror::Error)]
 pub enum Fatal {
-    /// The first start cannot succeed.
+    /// Bootstrapping the cluster cannot succeed.
     #[error(transparent)]
     Bootstrap(#[from] BootstrapError),
     /// The directory cannot be used.
@@ -20,27 +20,27 @@ pub enum Fatal {
     /// The raft store failed. What it acknowledged is safe with the other controllers.
     #[error("{0}")]
     Store(String),
-    /// The other controllers' history is not the one applied here.
+    /// The other controllers' log has diverged from the log applied here.
     #[error(
-        "{0}. This controller stops, and must not be started again before somebody has looked: keep \
-         its directory, it may hold the only copy of changes that were acknowledged. Look for a \
-         controller whose directory was damaged, or restored from a copy; \"What to do when\" in \
-         docs/operations.md says how to go on"
+        "{0}. This controller is stopping and must not be started again before an operator has \
+         investigated: keep its directory, which may hold the only copy of acknowledged changes. \
+         Check for a controller whose directory was corrupted or restored from a backup, and see \
+         \"What to do when\" in docs/operations.md"
     )]
     Diverged(String),
     /// The raft core stopped.
     #[error("raft stopped: {0}")]
     Raft(String),
-    /// The timers contradict each other.
+    /// The Raft timer settings are inconsistent.
     #[error("raft cannot be configured: {0}")]
     Config(String),
-    /// A task of the controller was lost.
-    #[error("a task of the controller was lost: {0}")]
-    Lost(String),
+    /// A controller task panicked or was cancelled.
+    #[error("a controller task failed: {0}")]
+    TaskFailed(String),
 }
 
 impl Fatal {
-    /// The exit status: 2 when a restart cannot help without an operator, 70 when it may.
+    /// Returns the exit status: 2 if an operator must intervene, 70 if a restart may help.
     pub fn exit_status(&self) -> u8 {
         match self {
             Self::Directory(error) if !error.needs_operator() => 70,
@@ -49,7 +49,7 @@ impl Fatal {
             | Self::Open(_)
             | Self::Config(_)
             | Self::Diverged(_) => 2,
-            Self::Store(_) | Self::Raft(_) | Self::Lost(_) => 70,
+            Self::Store(_) | Self::Raft(_) | Self::TaskFailed(_) => 70,
         }
     }
 }

@@ -1,8 +1,8 @@
-//! The feed: pages of the committed log for whoever follows it.
+//! The metadata feed: serves the committed log to its readers in pages.
 //!
-//! Recent entries come from memory, older ones from the raft store. An index that was purged is
-//! answered with where to get a snapshot. A follower that is ahead of this controller gets an
-//! empty page: this controller lags, the follower's position is not wrong.
+//! Recent entries come from memory and older ones from the Raft store. A request for a purged index
+//! returns a pointer to a snapshot. A reader that is ahead of this controller gets an empty page,
+//! because its position is valid and this controller is merely lagging.
 
 use std::time::Duration;
 
@@ -16,16 +16,17 @@ use trimaran_types::limits::LONG_POLL_MS_MAX;
 use crate::feed_ring::AppliedEntry;
 use crate::node::Node;
 
-/// Soft bound of a page whose query names none.
+/// The soft size limit of a page if the query specifies none.
 const PAGE_BYTES_DEFAULT: usize = 1024 * 1024;
-/// Largest bound that a query may name.
+/// The largest size limit that a query may specify.
 const PAGE_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// The page that `query` asks for; waits for it when there is none yet.
+/// Returns the page that `query` requests, long-polling if there are no new entries.
 ///
 /// # Errors
-/// When the raft store cannot be read; when this controller stops and has nothing new.
-pub(crate) async fn page(
+/// Fails if the Raft store cannot be read, or if this controller is stopping and has no new
+/// entries.
+pub(crate) async fn read_page(
     node: &Node,
     query: &MetadataLogQuery,
 ) -> Result<MetadataLogPage, ApiError> {
@@ -38,13 +39,14 @@ pub(crate) async fn page(
     let from = query.from.unwrap_or(oldest);
     let mut applied = node.published().watch();
     let stop = node.stopping();
-    // Time out, a stop and a closed channel all end the wait; the page says what there is.
+    // A timeout, shutdown or closed channel ends the wait; the page then holds whatever is
+    // available.
     tokio::select! {
         _ = tokio::time::timeout(wait, applied.wait_for(|end| *end > from)) => {}
         () = stop.cancelled() => {}
     }
     let applied_end = node.published().applied_end();
-    let log_floor = node.published().log_floor();
+    let readable_start = node.published().readable_log_start();
     let mut page = MetadataLogPage {
         cluster_id: node.identity().cluster_id,
         entries: Vec::new(),
@@ -53,17 +55,17 @@ pub(crate) async fn page(
         snapshot: None,
     };
     if from >= applied_end {
-        // An empty page at once would make the follower ask again and again.
+        // Returning an empty page immediately would make the reader poll in a busy loop.
         if stop.is_cancelled() {
             let message = "this controller is stopping";
             return Err(ApiError::kafka(KafkaError::NotController, message).retriable());
         }
         return Ok(page);
     }
-    let entries = match node.published().recent(from, bytes_max) {
+    let entries = match node.published().recent_entries(from, bytes_max) {
         Some(entries) => entries,
-        None if from < log_floor => Vec::new(),
-        None => stored(node, from, applied_end, bytes_max).await?,
+        None if from < readable_start => Vec::new(),
+        None => read_stored_entries(node, from, applied_end, bytes_max).await?,
     };
     match entries.first() {
         Some(first) if first.index == from => {
@@ -72,7 +74,7 @@ pub(crate) async fn page(
                 .map_or(from, |last| last.index.saturating_add(1));
             page.entries = entries.into_iter().map(feed_entry).collect();
         }
-        // It was purged, before or while it was read, or a snapshot took its place.
+        // The entry was purged, before or during the read, or was replaced by a snapshot.
         _ => {
             let position = node.published().image().position;
             page.next = position.index.saturating_add(1);
@@ -86,7 +88,7 @@ pub(crate) async fn page(
     Ok(page)
 }
 
-async fn stored(
+async fn read_stored_entries(
     node: &Node,
     from: u64,
     applied_end: u64,

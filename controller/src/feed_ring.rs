@@ -1,13 +1,13 @@
-//! [`FeedRing`]: the most recent applied entries, in memory, within a bound. Pure.
+//! [`FeedRing`]: a bounded in-memory cache of the most recently applied entries. It does no I/O.
 
 use std::collections::VecDeque;
 
 use crate::type_config::LogData;
 
-/// Most entries, whatever their size.
+/// The maximum number of entries, regardless of their size.
 const ENTRIES_MAX: usize = 20_000;
 
-/// Counted for an entry besides its bytes: what the structures around it cost.
+/// The estimated memory overhead of an entry in addition to its payload.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
 
 /// One applied entry of the log.
@@ -22,7 +22,7 @@ pub(crate) struct AppliedEntry {
 }
 
 impl AppliedEntry {
-    /// What it counts for, in bytes.
+    /// Returns the size in bytes that the entry counts towards the cache limit.
     pub(crate) fn bytes(&self) -> usize {
         let data = self.data.as_ref().map_or(0, |data| data.bytes().len());
         data.saturating_add(ENTRY_OVERHEAD_BYTES)
@@ -38,7 +38,7 @@ pub(crate) struct FeedRing {
 }
 
 impl FeedRing {
-    /// An empty ring of at most `bytes_max` bytes.
+    /// Creates an empty ring that holds at most `bytes_max` bytes.
     pub(crate) fn new(bytes_max: usize) -> Self {
         Self {
             entries: VecDeque::new(),
@@ -47,7 +47,7 @@ impl FeedRing {
         }
     }
 
-    /// Adds the entry that was applied last; one that does not follow begins the ring anew.
+    /// Appends the latest applied entry. Clears the ring first if the entry is not contiguous.
     pub(crate) fn push(&mut self, entry: AppliedEntry) {
         if self
             .entries
@@ -67,27 +67,27 @@ impl FeedRing {
         }
     }
 
-    /// Forgets everything: a snapshot took the place of the log.
+    /// Removes all entries, for example after a snapshot has replaced the log.
     pub(crate) fn clear(&mut self) {
         self.entries.clear();
         self.bytes = 0;
     }
 
-    /// Entries from `index` on, at least one and at most `bytes_max` of them; `None` when the
-    /// ring does not reach back that far.
-    pub(crate) fn from(&self, index: u64, bytes_max: usize) -> Option<Vec<AppliedEntry>> {
+    /// Returns the entries from `index` on, up to `bytes_max` bytes; the first entry may exceed the
+    /// limit. Returns `None` if the ring is empty or starts after `index`.
+    pub(crate) fn read_from(&self, index: u64, bytes_max: usize) -> Option<Vec<AppliedEntry>> {
         let first = self.entries.front()?.index;
         let skip = usize::try_from(index.checked_sub(first)?).ok()?;
         let mut bytes = 0_usize;
-        let mut taken = Vec::new();
+        let mut selected = Vec::new();
         for entry in self.entries.iter().skip(skip) {
             bytes = bytes.saturating_add(entry.bytes());
-            if bytes > bytes_max && !taken.is_empty() {
+            if bytes > bytes_max && !selected.is_empty() {
                 break;
             }
-            taken.push(entry.clone());
+            selected.push(entry.clone());
         }
-        Some(taken)
+        Some(selected)
     }
 }
 
@@ -108,25 +108,25 @@ mod tests {
     }
 
     #[test]
-    fn keeps_the_newest_within_its_bytes() {
+    fn retains_newest_entries_within_byte_limit() {
         let mut ring = FeedRing::new(ENTRY_OVERHEAD_BYTES * 4);
         for index in 1..=10 {
             ring.push(entry(index));
         }
-        assert!(ring.from(6, 10_000).is_none());
-        assert_eq!(indexes(&ring.from(7, 10_000).unwrap()), [7, 8, 9, 10]);
-        assert_eq!(indexes(&ring.from(8, 1).unwrap()), [8]);
-        assert_eq!(indexes(&ring.from(11, 1).unwrap()), [0; 0]);
+        assert!(ring.read_from(6, 10_000).is_none());
+        assert_eq!(indexes(&ring.read_from(7, 10_000).unwrap()), [7, 8, 9, 10]);
+        assert_eq!(indexes(&ring.read_from(8, 1).unwrap()), [8]);
+        assert_eq!(indexes(&ring.read_from(11, 1).unwrap()), [0; 0]);
     }
 
     #[test]
-    fn a_gap_begins_anew() {
+    fn index_gap_clears_the_ring() {
         let mut ring = FeedRing::new(1_000_000);
         ring.push(entry(1));
         ring.push(entry(5));
-        assert!(ring.from(1, 1).is_none());
-        assert_eq!(indexes(&ring.from(5, 1).unwrap()), [5]);
+        assert!(ring.read_from(1, 1).is_none());
+        assert_eq!(indexes(&ring.read_from(5, 1).unwrap()), [5]);
         ring.clear();
-        assert!(ring.from(5, 1).is_none());
+        assert!(ring.read_from(5, 1).is_none());
     }
 }

@@ -1,4 +1,4 @@
-//! Leadership goes to another controller: when this one stops, and when somebody asks for it.
+//! Transfers Raft leadership to another controller, at shutdown or on request.
 
 use std::time::Duration;
 
@@ -8,61 +8,62 @@ use openraft::async_runtime::WatchReceiver as _;
 use crate::node::Node;
 
 /// How long a leader waits for another to take over.
-const HAND_OVER_WAIT: Duration = Duration::from_secs(1);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Pause between two looks at who could take over.
-const LOOK_PAUSE: Duration = Duration::from_millis(20);
+/// Interval between checks for reachable voters.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Why nobody else leads.
+/// The reason why a leadership transfer failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum HandOverError {
-    /// This controller has nothing to hand over.
-    #[error("this controller does not lead")]
+pub(crate) enum LeadershipTransferError {
+    /// This controller is not the leader.
+    #[error("this controller is not the leader")]
     NotLeader,
-    /// There is nobody to take it.
-    #[error("no other controller answers")]
-    Nobody,
-    /// The one that was asked for cannot.
-    #[error("controller {0} is not a voter, or does not answer")]
-    NotThere(u64),
-    /// Nobody took it.
+    /// No other voter is reachable.
+    #[error("no other controller is reachable")]
+    NoReachableVoter,
+    /// The requested controller cannot become leader.
+    #[error("controller {0} is not a voter, or is unreachable")]
+    TargetUnavailable(u64),
+    /// The target did not become leader in time.
     #[error("controller {0} did not take over in time")]
-    NotTaken(u64),
+    TimedOut(u64),
     /// Raft has stopped.
     #[error("raft has stopped: {0}")]
     Stopped(String),
 }
 
-/// Gives leadership to `wanted`, or to the voter that has most of the log, of those that answered lately.
+/// Transfers leadership to `requested`, or by default to the recently reachable voter with the
+/// longest log. Returns the target's id.
 ///
 /// # Errors
-/// There is none, or it does not take over in time.
-pub(crate) async fn hand_over(node: &Node, wanted: Option<u64>) -> Result<u64, HandOverError> {
-    let target = successor(node, wanted)?;
-    tracing::info!(target, "handing leadership over");
+/// Fails if there is no eligible target, or if it does not take over in time.
+pub(crate) async fn transfer_leadership(node: &Node, requested: Option<u64>) -> Result<u64, LeadershipTransferError> {
+    let target = choose_successor(node, requested)?;
+    tracing::info!(target, "transferring leadership");
     if let Err(error) = node.raft().trigger().transfer_leader(target).await {
-        return Err(HandOverError::Stopped(error.to_string()));
+        return Err(LeadershipTransferError::Stopped(error.to_string()));
     }
     let mut leadership = node.watch_leadership();
-    let gone =
+    let transferred =
         leadership.wait_for(|leadership| !leadership.is_leader && leadership.leader.is_some());
     tokio::select! {
-        taken = tokio::time::timeout(HAND_OVER_WAIT, gone) => match taken {
+        result = tokio::time::timeout(TRANSFER_TIMEOUT, transferred) => match result {
             Ok(_) => Ok(target),
-            Err(_) => Err(HandOverError::NotTaken(target)),
+            Err(_) => Err(LeadershipTransferError::TimedOut(target)),
         },
-        () = nobody_is_left(node) => Err(HandOverError::Nobody),
+        () = wait_until_peers_unreachable(node) => Err(LeadershipTransferError::NoReachableVoter),
     }
 }
 
-fn successor(node: &Node, wanted: Option<u64>) -> Result<u64, HandOverError> {
+fn choose_successor(node: &Node, requested: Option<u64>) -> Result<u64, LeadershipTransferError> {
     if !node.is_leader() {
-        return Err(HandOverError::NotLeader);
+        return Err(LeadershipTransferError::NotLeader);
     }
     let metrics = node.raft().metrics().borrow_watched().clone();
     let own = metrics.id;
-    if wanted == Some(own) {
-        return Err(HandOverError::NotThere(own));
+    if requested == Some(own) {
+        return Err(LeadershipTransferError::TargetUnavailable(own));
     }
     let voters: Vec<u64> = metrics
         .membership_config
@@ -70,32 +71,32 @@ fn successor(node: &Node, wanted: Option<u64>) -> Result<u64, HandOverError> {
         .filter(|id| *id != own)
         .collect();
     let timeout = node.config().election_timeout;
-    let heard = metrics.heartbeat.unwrap_or_default();
-    let is_there = |id: &u64| {
-        heard
+    let heartbeat_times = metrics.heartbeat.unwrap_or_default();
+    let is_reachable = |id: &u64| {
+        heartbeat_times
             .get(id)
             .and_then(Option::as_ref)
-            .is_some_and(|heard| heard.elapsed() <= timeout)
+            .is_some_and(|last_heartbeat| last_heartbeat.elapsed() <= timeout)
     };
-    let able = metrics.replication.unwrap_or_default().into_iter();
-    let mut able = able.filter(|(id, _)| voters.contains(id) && is_there(id));
-    match wanted {
-        Some(wanted) => able
-            .any(|(id, _)| id == wanted)
-            .then_some(wanted)
-            .ok_or(HandOverError::NotThere(wanted)),
-        None => able
+    let eligible = metrics.replication.unwrap_or_default().into_iter();
+    let mut eligible = eligible.filter(|(id, _)| voters.contains(id) && is_reachable(id));
+    match requested {
+        Some(requested) => eligible
+            .any(|(id, _)| id == requested)
+            .then_some(requested)
+            .ok_or(LeadershipTransferError::TargetUnavailable(requested)),
+        None => eligible
             .max_by_key(|(_, matching)| *matching)
             .map(|(id, _)| id)
-            .ok_or(HandOverError::Nobody),
+            .ok_or(LeadershipTransferError::NoReachableVoter),
     }
 }
 
-/// Ends when no other voter takes connections: they are being stopped, too.
-async fn nobody_is_left(node: &Node) {
+/// Returns once no other voter accepts connections, as when the whole quorum is shutting down.
+async fn wait_until_peers_unreachable(node: &Node) {
     let own = node.identity().controller_id.0;
     loop {
-        tokio::time::sleep(LOOK_PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let (reachable, _) = node.reachable_voters().await;
         if reachable.iter().all(|id| *id == own) {
             return;

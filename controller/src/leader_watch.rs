@@ -1,9 +1,10 @@
-//! [`watch_leader`]: a follower notices the death of its leader at once.
+//! [`watch_leader`]: lets a follower detect the death of its leader immediately.
 //!
-//! It holds a response open that the leader never ends. When it breaks and the leader's port
-//! refuses connections, the process is gone: waiting for the election timeout would only make the
-//! gap longer; `candidacy` says who stands when. Raft's own rules still decide who may win; a hang
-//! or a cut link is left to the election timeout.
+//! The follower holds open a streaming response that the leader never ends. If the stream breaks
+//! and the leader's port refuses connections, the process has died, and waiting for the election
+//! timeout would only prolong the outage. `candidacy` then decides when each follower campaigns.
+//! Raft's rules still determine the winner, and the election timeout still covers a hung leader or
+//! a network partition.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,12 +17,12 @@ use crate::node::Node;
 use crate::probe::is_refused;
 use crate::raft_network::PRESENCE;
 
-/// Pause before another try to reach a leader that answers otherwise.
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// How long the leader may take to answer.
-const ANSWER_WAIT: Duration = Duration::from_secs(1);
+/// The delay before reconnecting to the leader.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// The timeout for the leader's response headers.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Watches whoever leads, until `stop`.
+/// Watches the current leader until `stop` is cancelled.
 pub(crate) async fn watch_leader(node: Arc<Node>, stop: CancellationToken) {
     tokio::select! {
         () = watch(&node) => {}
@@ -40,11 +41,11 @@ async fn watch(node: &Node) {
             continue;
         };
         let Some(address) = node.address_of(leader) else {
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
             continue;
         };
         let was_open = tokio::select! {
-            was_open = until_broken(node, leader, &address) => was_open,
+            was_open = hold_presence_stream(node, leader, &address) => was_open,
             changed = leadership.changed() => {
                 if changed.is_err() {
                     return;
@@ -52,16 +53,17 @@ async fn watch(node: &Node) {
                 continue;
             }
         };
-        // A leader that was never met here may be a name that raft remembers; others watch it.
+        // A leader that this node never reached may be a stale id in Raft's state. Leave it to the
+        // other followers.
         if was_open && is_refused(&address).await {
             stand_for_election(node, leader).await;
         }
-        tokio::time::sleep(RETRY_PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
-/// Holds a response of the leader open until it ends; false when it never began.
-async fn until_broken(node: &Node, leader: u64, address: &str) -> bool {
+/// Holds the leader's presence stream open until it ends. Returns false if the stream never opened.
+async fn hold_presence_stream(node: &Node, leader: u64, address: &str) -> bool {
     let Some(directory) = node.directory_of(leader) else {
         return false;
     };
@@ -70,7 +72,7 @@ async fn until_broken(node: &Node, leader: u64, address: &str) -> bool {
         .get(format!("http://{address}{PRESENCE}"))
         .headers(node.identity().headers_to(leader, directory))
         .send();
-    let Ok(Ok(response)) = tokio::time::timeout(ANSWER_WAIT, request).await else {
+    let Ok(Ok(response)) = tokio::time::timeout(RESPONSE_TIMEOUT, request).await else {
         return false;
     };
     if !response.status().is_success() {

@@ -1,4 +1,4 @@
-//! [`Leadership`]: what this controller is in the raft group, as everyone here follows it.
+//! [`Leadership`]: this controller's role in the Raft group, published to its other tasks.
 
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver as _;
@@ -6,24 +6,24 @@ use tokio::sync::watch;
 
 use crate::type_config::Raft;
 
-/// Who leads, and in what term, as far as this controller knows.
+/// The current leader and term, as known to this controller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Leadership {
     /// The raft term of the vote.
     pub term: u64,
     /// The leader, this controller included.
     pub leader: Option<u64>,
-    /// Whether this controller leads.
+    /// Whether this controller is the leader.
     pub is_leader: bool,
-    /// Whether this controller stands for election.
+    /// Whether this controller is a candidate.
     pub is_candidate: bool,
 }
 
-/// Follows the raft group until it stops or nobody listens.
-pub(crate) async fn follow(raft: Raft, leadership: watch::Sender<Leadership>) {
+/// Publishes leadership changes until Raft stops or all receivers are dropped.
+pub(crate) async fn publish_leadership(raft: Raft, leadership: watch::Sender<Leadership>) {
     let mut metrics = raft.server_metrics();
     loop {
-        let now = {
+        let latest = {
             let metrics = metrics.borrow_watched();
             Leadership {
                 term: metrics.vote.leader_id.term,
@@ -34,8 +34,8 @@ pub(crate) async fn follow(raft: Raft, leadership: watch::Sender<Leadership>) {
             }
         };
         leadership.send_if_modified(|current| {
-            let is_new = *current != now;
-            *current = now;
+            let is_new = *current != latest;
+            *current = latest;
             is_new
         });
         tokio::select! {

@@ -1,10 +1,14 @@
-//! The controller: it decides, replicates and publishes what the cluster knows.
+//! The controller: validates metadata changes, replicates them with Raft and publishes them to the
+//! brokers.
 //!
-//! A change travels: `http` (parse, forward) → `proposer` (decide on what is pending, pack) →
-//! `decide` (pure) → raft → the raft store; after commit `state_machine` (replay) → `published`
-//! (the image, for everyone who reads) → `feed` (the brokers' long polls). Liveness is soft state
-//! in `sessions`. A directory's identity is `directory`; how a quorum comes to be is `bootstrap`, how one
-//! goes on that has lost its majority `recovery`; how it all starts and ends is `lifecycle`.
+//! A change passes through `http` (parse, forward to the leader), `proposer` (validate against the
+//! pending image, batch), `decide` (pure decision logic), Raft and the Raft store. After the
+//! commit, `state_machine` replays it, `published` exposes the new image to readers, and `feed`
+//! serves it to the brokers' long polls. Broker liveness is soft state in `sessions`.
+//!
+//! Start reading at [`Controller`] in `lifecycle`, which handles start-up and shutdown and takes a
+//! `ControllerConfig`. `directory` holds the identity of the metadata directory, `bootstrap` forms
+//! a new quorum, and `recovery` restores a quorum that has lost its majority.
 
 mod bootstrap;
 mod candidacy;
@@ -49,5 +53,5 @@ pub use directory::DirectoryError;
 pub use fatal::Fatal;
 pub use lifecycle::{Controller, StartError};
 pub use recovery::{RecoverArguments, RecoveryError, recover};
-pub use run::{EXIT_REFUSED, run};
+pub use run::{EXIT_NEEDS_OPERATOR, run};
 pub use voter_address::{InvalidVoterAddress, VoterAddress};

@@ -1,8 +1,8 @@
-//! [`Controller`]: a controller from its directory to its last sync.
+//! [`Controller`]: start-up and shutdown of a controller.
 //!
-//! The listener opens first, because the first start of a quorum needs it; the node follows once
-//! the directory is founded. It ends on request, or by itself on a condition that it must not
-//! survive: a failed disk, or a raft core that stopped.
+//! The listener opens first, because bootstrapping a quorum needs it. The node starts once the
+//! directory is bootstrapped. The controller stops on request, or on a fatal error such as a failed
+//! disk or a stopped Raft core.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -11,12 +11,12 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use trimaran_listener::{AllowedHost, BindError, BrowserPolicy, Limits, Listener};
 
-use crate::bootstrap::{BootstrapState, found_cluster};
+use crate::bootstrap::{BootstrapState, bootstrap_cluster};
 use crate::config::ControllerConfig;
 use crate::directory::{DirectoryError, MetadataDirectory};
 use crate::fatal::Fatal;
 use crate::http::{App, router};
-use crate::running::{Running, open_store};
+use crate::running::{RunningNode, open_store};
 use crate::sync_times::SyncTimes;
 
 /// Why a controller did not start.
@@ -28,16 +28,16 @@ pub enum StartError {
     /// Its listener cannot be opened.
     #[error(transparent)]
     Bind(#[from] BindError),
-    /// No HTTP client could be made.
-    #[error("cannot make an HTTP client: {0}")]
+    /// The HTTP client could not be created.
+    #[error("cannot create an HTTP client: {0}")]
     Client(#[from] reqwest::Error),
-    /// The runtime is ending.
+    /// The runtime is shutting down.
     #[error("the start was interrupted")]
     Interrupted,
 }
 
 impl StartError {
-    /// Whether the same will happen at each start until somebody changes something.
+    /// Returns whether the error recurs at every start until an operator intervenes.
     pub fn needs_operator(&self) -> bool {
         match self {
             Self::Directory(error) => error.needs_operator(),
@@ -47,16 +47,16 @@ impl StartError {
     }
 }
 
-/// How a controller is asked to stop.
+/// The kind of shutdown that was requested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum StopMode {
-    /// Hand leadership over first.
-    HandOver,
-    /// At once, as after a crash, but with the directory's lock freed.
-    AtOnce,
+    /// Transfer leadership first.
+    Graceful,
+    /// Stop immediately, as in a crash, but release the directory lock.
+    Immediate,
 }
 
-/// A controller, started.
+/// A handle to a running controller.
 pub struct Controller {
     address: SocketAddr,
     stop: tokio::sync::watch::Sender<Option<StopMode>>,
@@ -64,10 +64,10 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// Opens the directory and the listener, then goes on by itself.
+    /// Opens the listener and the directory, then runs the controller in a background task.
     ///
     /// # Errors
-    /// When the directory or the listener cannot be opened.
+    /// Fails if the directory or the listener cannot be opened.
     pub async fn start(config: ControllerConfig) -> Result<Self, StartError> {
         let listener =
             trimaran_listener::bind(&config.listen_address.to_string(), config.allow_insecure)
@@ -75,10 +75,10 @@ impl Controller {
         Self::start_on(config, listener).await
     }
 
-    /// The same on a listener that is open already.
+    /// Starts a controller on a listener that is already bound.
     ///
     /// # Errors
-    /// When the directory cannot be opened.
+    /// Fails if the directory cannot be opened.
     pub async fn start_on(
         config: ControllerConfig,
         listener: impl Into<Listener>,
@@ -103,7 +103,7 @@ impl Controller {
         let app = Arc::new(App::new(Arc::clone(&bootstrap)));
         let stop = tokio::sync::watch::Sender::new(None);
         tracing::info!(controller = %node_id, %address, "controller starts");
-        let task = tokio::spawn(live(
+        let task = tokio::spawn(run_controller(
             config,
             bootstrap,
             app,
@@ -118,34 +118,35 @@ impl Controller {
         })
     }
 
-    /// Where it listens.
+    /// Returns the listen address.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Waits until it ends by itself, which is always a failure.
+    /// Waits for the controller to exit. Without a stop request, it exits only on failure.
     ///
     /// # Errors
-    /// The condition that it must not survive.
-    pub async fn ended(&mut self) -> Result<(), Fatal> {
+    /// Returns the fatal error that terminated the controller.
+    pub async fn wait_for_exit(&mut self) -> Result<(), Fatal> {
         (&mut self.task)
             .await
-            .unwrap_or_else(|error| Err(Fatal::Lost(error.to_string())))
+            .unwrap_or_else(|error| Err(Fatal::TaskFailed(error.to_string())))
     }
 
-    /// Hands leadership over, syncs, closes.
+    /// Transfers leadership, then syncs and closes the log.
     pub async fn stop(self) -> Result<(), Fatal> {
-        self.end(StopMode::HandOver).await
+        self.stop_with_mode(StopMode::Graceful).await
     }
 
-    /// Ends without a word to the others, as a crash would; the directory can be opened again.
-    pub async fn stop_at_once(self) -> Result<(), Fatal> {
-        self.end(StopMode::AtOnce).await
+    /// Stops without notifying the other controllers, as a crash would. The directory can be
+    /// reopened afterwards.
+    pub async fn stop_immediately(self) -> Result<(), Fatal> {
+        self.stop_with_mode(StopMode::Immediate).await
     }
 
-    async fn end(mut self, mode: StopMode) -> Result<(), Fatal> {
+    async fn stop_with_mode(mut self, mode: StopMode) -> Result<(), Fatal> {
         self.stop.send_replace(Some(mode));
-        self.ended().await
+        self.wait_for_exit().await
     }
 }
 
@@ -165,8 +166,8 @@ fn listener_limits(config: &ControllerConfig) -> Limits {
     }
 }
 
-/// The whole life, after the listener is open.
-async fn live(
+/// Runs the controller from bootstrap to shutdown on an open listener.
+async fn run_controller(
     config: ControllerConfig,
     bootstrap: Arc<BootstrapState>,
     app: Arc<App>,
@@ -183,30 +184,31 @@ async fn live(
     ));
     let result = async {
         let sync_times = SyncTimes::default();
-        // The store opens while the others are asked: a new one takes a while on a slow disk.
+        // Open the store while querying the other voters, because creating one is slow on a slow
+        // disk.
         let store = open_store(Arc::clone(&bootstrap), sync_times.clone());
         let founding = tokio::select! {
-            founding = found_cluster(&config, &bootstrap, &http) => founding?,
-            _ = asked(&mut stop) => {
+            founding = bootstrap_cluster(&config, &bootstrap, &http) => founding?,
+            _ = wait_for_stop_request(&mut stop) => {
                 store.await?.close().await?;
                 return Ok(());
             }
         };
-        bootstrap.set_waiting_for("it reads its metadata log".to_owned());
+        bootstrap.set_waiting_for("it is reading its metadata log".to_owned());
         let store = store.await?;
         let mut running =
-            Running::start(config, &bootstrap, store, founding, http, sync_times).await?;
+            RunningNode::start(config, &bootstrap, store, founding, http, sync_times).await?;
         app.set_node(running.node());
         let mode = tokio::select! {
-            fatal = running.fatal() => Err(fatal),
-            mode = asked(&mut stop) => Ok(mode),
+            fatal = running.wait_for_fatal_error() => Err(fatal),
+            mode = wait_for_stop_request(&mut stop) => Ok(mode),
         };
         match mode {
             Ok(mode) => {
-                if mode == StopMode::AtOnce {
+                if mode == StopMode::Immediate {
                     listener_stop.cancel();
                 }
-                running.stop(mode == StopMode::HandOver).await
+                running.stop(mode == StopMode::Graceful).await
             }
             Err(fatal) => {
                 running.abandon();
@@ -217,14 +219,14 @@ async fn live(
     .await;
     listener_stop.cancel();
     if serving.await.is_err() {
-        tracing::warn!("the task of the listener has panicked, please report it");
+        tracing::warn!("the listener task panicked; please report this as a bug");
     }
     result
 }
 
-/// Waits until somebody asks for the end.
-async fn asked(stop: &mut tokio::sync::watch::Receiver<Option<StopMode>>) -> StopMode {
+/// Waits for a stop request.
+async fn wait_for_stop_request(stop: &mut tokio::sync::watch::Receiver<Option<StopMode>>) -> StopMode {
     let mode = stop.wait_for(Option::is_some).await;
-    // A dropped handle asks for nothing better.
-    mode.ok().and_then(|mode| *mode).unwrap_or(StopMode::AtOnce)
+    // Dropping the handle counts as an immediate stop.
+    mode.ok().and_then(|mode| *mode).unwrap_or(StopMode::Immediate)
 }

@@ -9,21 +9,17 @@ use clap::{Parser, Subcommand};
 use tokio::runtime::Runtime;
 use tracing_subscriber::EnvFilter;
 use trimaran_config::Settings;
-use trimaran_controller::{ControllerConfig, EXIT_REFUSED, RecoverArguments, recover};
+use trimaran_controller::{ControllerConfig, EXIT_NEEDS_OPERATOR, RecoverArguments, recover};
 
-/// openraft tells at `info` what only its developers need.
+/// The default log filter. openraft's `info` output is useful only to its developers.
 const LOG_DEFAULT: &str = "info,openraft=warn";
 
-const EXAMPLE: &str = "\
-The smallest configuration:
-  node.id = 1
-  metadata.log.dir = '/var/lib/trimaran/controller-1'
-  controller.quorum.voters = ['1@127.0.0.1:9093']
-
-SIGTERM or SIGINT hands leadership over, closes the log and ends the process.
-
-Exit status: 0 after a stop, 2 when starting it again cannot help before somebody has changed something
-(the configuration, a directory of another node), another one when it may.";
+const EXAMPLE: &str = "Minimal configuration:\n  node.id = 1\n  metadata.log.dir = \
+     '/var/lib/trimaran/controller-1'\n  controller.quorum.voters = ['1@127.0.0.1:9093']\n\nOn \
+     SIGTERM or SIGINT the controller transfers leadership, closes the log and exits.\n\nExit \
+     status: 0 after a clean shutdown; 2 if an operator must fix something before a \
+     restart\n(invalid configuration, another node's directory); any other status if a restart \
+     may help.";
 
 /// A controller of a Trimaran cluster.
 #[derive(Debug, Parser)]
@@ -37,28 +33,28 @@ Exit status: 0 after a stop, 2 when starting it again cannot help before somebod
 struct Arguments {
     #[command(subcommand)]
     command: Option<Command>,
-    /// The configuration file (TOML, Kafka's names).
+    /// The configuration file (TOML, with Kafka's setting names).
     #[arg(long, value_name = "FILE", required = true)]
     config: Option<PathBuf>,
-    /// Sets one key over the file, for example `--set node.id=1`.
-    #[arg(long = "set", value_name = "KEY=VALUE", value_parser = key_and_value)]
+    /// Override a setting from the file, for example `--set node.id=1`.
+    #[arg(long = "set", value_name = "KEY=VALUE", value_parser = parse_key_value)]
     overrides: Vec<(String, String)>,
-    /// Writes the log as one JSON object a line.
+    /// Write logs as JSON, one object per line.
     #[arg(long)]
     log_json: bool,
-    /// Checks the configuration and ends.
+    /// Validate the configuration and exit.
     #[arg(long)]
     check_config: bool,
 }
 
-/// What else it does.
+/// The maintenance subcommands.
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Make a stopped controller the whole quorum, when the others are lost for good.
+    /// Make a stopped controller the only voter after the others are permanently lost.
     Recover(RecoverArguments),
 }
 
-fn key_and_value(text: &str) -> Result<(String, String), String> {
+fn parse_key_value(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
         _ => Err(format!("'{text}' is not KEY=VALUE")),
@@ -80,32 +76,33 @@ fn main() -> ExitCode {
         trimaran_logging::init(log.finish(), |_| {});
     }
     match (arguments.command, arguments.config) {
-        (Some(Command::Recover(recovery)), _) => on_runtime(|it| recover(it, recovery)),
+        (Some(Command::Recover(recovery)), _) => run_on_runtime(|runtime| recover(runtime, recovery)),
         (None, Some(path)) => serve(&path, &arguments.overrides, arguments.check_config),
-        // clap asks for one of them.
-        (None, None) => ExitCode::from(EXIT_REFUSED),
+        // Unreachable: clap requires either a subcommand or `--config`.
+        (None, None) => ExitCode::from(EXIT_NEEDS_OPERATOR),
     }
 }
 
-fn serve(path: &Path, overrides: &[(String, String)], only_checks: bool) -> ExitCode {
+fn serve(path: &Path, overrides: &[(String, String)], check_only: bool) -> ExitCode {
     let config = Settings::load(path, overrides).and_then(ControllerConfig::from_settings);
     let config = match config {
         Ok(config) => config,
         Err(error) => {
             let path = path.display();
-            // Not through the log, which has a line for each event: there may be several mistakes.
+            // Bypass the logger, which writes one line per event: the error may list several
+            // problems.
             eprintln!("trimaran-controller: cannot use {path}: {error}");
-            return ExitCode::from(EXIT_REFUSED);
+            return ExitCode::from(EXIT_NEEDS_OPERATOR);
         }
     };
-    if only_checks {
+    if check_only {
         println!("{} is usable", path.display());
         return ExitCode::SUCCESS;
     }
-    on_runtime(|runtime| trimaran_controller::run(runtime, config))
+    run_on_runtime(|runtime| trimaran_controller::run(runtime, config))
 }
 
-fn on_runtime(work: impl FnOnce(&Runtime) -> ExitCode) -> ExitCode {
+fn run_on_runtime(work: impl FnOnce(&Runtime) -> ExitCode) -> ExitCode {
     let runtime = match tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
@@ -117,7 +114,7 @@ fn on_runtime(work: impl FnOnce(&Runtime) -> ExitCode) -> ExitCode {
         }
     };
     let status = work(&runtime);
-    // A task that hangs must not keep a process that has ended.
+    // A hung task must not prevent the process from exiting.
     runtime.shutdown_timeout(Duration::from_secs(1));
     status
 }

@@ -1,8 +1,9 @@
-//! Controllers join and leave the quorum while it works (KIP-853).
+//! Adds controllers to and removes them from a running quorum (KIP-853).
 //!
-//! A voter is an id together with a directory. Whoever lost its directory has forgotten how it voted, so it
-//! never comes back as the voter that it was: it is removed, and its new directory is added as another voter.
-//! A new voter copies the log first, and votes once it has caught up. Raft allows one change at a time.
+//! A voter is identified by its id and its directory id. A controller that lost its directory has
+//! lost its votes too, so it never rejoins as the same voter: the operator removes it and adds it
+//! with the new directory. A new voter replicates the log as a learner and votes once it has caught
+//! up. Raft allows one membership change at a time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,103 +21,107 @@ use trimaran_api::{ApiError, paths};
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::{ControllerId, KafkaError};
 
-use crate::handover::hand_over;
+use crate::handover::transfer_leadership;
 use crate::node::Node;
 use crate::probe::is_refused;
 use crate::type_config::{ControllerNode, TypeConfig};
 
-/// How long the new controller may take to say who it is.
-const ANSWER_WAIT: Duration = Duration::from_secs(2);
-/// How long a change may wait for its majorities.
-const COMMIT_WAIT: Duration = Duration::from_secs(10);
-/// How long it may take to copy the log before the caller is told to ask again.
-const CATCH_UP_WAIT: Duration = Duration::from_secs(20);
+/// The timeout for querying the identity of a new controller.
+const IDENTITY_QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout for committing a membership change.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time that a learner has to catch up before the caller is told to retry.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
 
-type Members = ChangeMembers<u64, ControllerNode>;
+type MembershipChange = ChangeMembers<u64, ControllerNode>;
 
-/// Makes a controller that runs, and belongs to this cluster, a voter.
+/// Adds a running controller of this cluster as a voter.
 ///
 /// # Errors
-/// It is not there, or not who it should be; another directory votes under its id; it does not catch up in
-/// time, which a further call goes on with.
-pub(crate) async fn add(
+/// Fails if the controller is unreachable or has an unexpected identity, if its id is a member with
+/// another directory, or if it does not catch up in time. In the last case, a retry resumes the
+/// catch-up.
+pub(crate) async fn add_voter(
     node: &Node,
     request: &AddControllerRequest,
 ) -> Result<QuorumChange, ApiError> {
-    check_level(node)?;
+    check_metadata_version(node)?;
     let id = request.controller_id;
-    let member = who_is_there(node, request).await?;
+    let member = validate_new_controller(node, request).await?;
     if let Some(directory) = node.directory_of(id.0)
         && directory != member.directory_id
     {
-        return Err(refused(format!(
-            "controller {id} is a member with directory {directory}, and {} has directory {}: a replaced \
-             disk has forgotten how it voted. Remove controller {id} first, then add it",
+        return Err(invalid_request(format!(
+            "controller {id} is a member with directory {directory}, but {} has directory {}: a \
+             replaced disk has lost its votes. Remove controller {id} first, then add it",
             request.address, member.directory_id
         )));
     }
-    let is_voter = current(node).voters.contains(&id);
+    let is_voter = current_quorum(node).voters.contains(&id);
     if !is_voter {
-        let learns = node.raft().add_learner(id.0, member, true);
-        let learned = tokio::time::timeout(CATCH_UP_WAIT, learns).await;
-        learned
+        let add_learner = node.raft().add_learner(id.0, member, true);
+        let caught_up = tokio::time::timeout(CATCH_UP_TIMEOUT, add_learner).await;
+        caught_up
             .map_err(|_| {
                 let message =
-                    format!("controller {id} copies the metadata log; add it again to go on");
+                    format!("controller {id} is still replicating the metadata log; add it again to \
+                         continue");
                 ApiError::kafka(KafkaError::RequestTimedOut, message)
             })?
-            .map_err(unchanged)?;
+            .map_err(membership_error)?;
         let voters = ChangeMembers::AddVoterIds(BTreeSet::from([id.0]));
-        change(node, voters).await?;
+        change_membership(node, voters).await?;
         tracing::info!(controller = %id, "a controller has joined the quorum");
     }
-    Ok(current(node))
+    Ok(current_quorum(node))
 }
 
-/// Takes a voter out of the quorum. The active controller hands over first, so that the next one does it.
+/// Removes a voter from the quorum. To remove itself, the active controller transfers leadership
+/// and leaves the removal to its successor.
 ///
 /// # Errors
-/// It is no voter; too few of the others answer to go on without it.
-pub(crate) async fn remove(
+/// Fails if the controller is not a member, or if too few of the remaining voters are reachable to
+/// form a majority.
+pub(crate) async fn remove_voter(
     node: &Node,
     request: RemoveControllerRequest,
 ) -> Result<QuorumChange, ApiError> {
-    check_level(node)?;
+    check_metadata_version(node)?;
     let id = request.controller_id;
-    let voters = current(node).voters;
+    let voters = current_quorum(node).voters;
     if !voters.contains(&id) {
-        // It may have stopped on its way in.
+        // It may be a learner that stopped before it became a voter.
         if node.directory_of(id.0).is_none() {
-            return Err(refused(format!(
+            return Err(invalid_request(format!(
                 "controller {id} is not a member of the quorum"
             )));
         }
         let learner = ChangeMembers::RemoveNodes(BTreeSet::from([id.0]));
-        change(node, learner).await?;
-        return Ok(current(node));
+        change_membership(node, learner).await?;
+        return Ok(current_quorum(node));
     }
-    let left = voters.len() - 1;
-    let answering = answering(node, id).await;
-    if left == 0 || answering < left / 2 + 1 {
-        return Err(refused(format!(
-            "without controller {id} there would be {left} voters, and {answering} of them answer: too few \
-             to decide anything; start the others first"
+    let remaining = voters.len() - 1;
+    let reachable = count_reachable_voters(node, id).await;
+    if remaining == 0 || reachable < remaining / 2 + 1 {
+        return Err(invalid_request(format!(
+            "without controller {id} there would be {remaining} voters, and {reachable} of them \
+             are reachable: too few for a majority; start the others first"
         )));
     }
     if id.0 == node.identity().controller_id.0 {
-        let taken = hand_over(node, None).await;
-        let successor = taken.map_err(|error| refused(error.to_string()))?;
-        let message = format!("controller {successor} leads now, and has to remove this one");
+        let transfer = transfer_leadership(node, None).await;
+        let successor = transfer.map_err(|error| invalid_request(error.to_string()))?;
+        let message = format!("controller {successor} is now the leader and must remove this controller");
         return Err(ApiError::kafka(KafkaError::NotController, message));
     }
     let voters = ChangeMembers::RemoveVoters(BTreeSet::from([id.0]));
-    change(node, voters).await?;
+    change_membership(node, voters).await?;
     tracing::info!(controller = %id, "a controller has left the quorum");
-    Ok(current(node))
+    Ok(current_quorum(node))
 }
 
-/// Who leads and who votes.
-pub(crate) fn current(node: &Node) -> QuorumChange {
+/// Returns the current leader and voters.
+pub(crate) fn current_quorum(node: &Node) -> QuorumChange {
     let metrics = node.raft().metrics();
     let metrics = metrics.borrow_watched();
     QuorumChange {
@@ -129,8 +134,9 @@ pub(crate) fn current(node: &Node) -> QuorumChange {
     }
 }
 
-/// Controllers of the first release know no others than those in their files.
-fn check_level(node: &Node) -> Result<(), ApiError> {
+/// Requires `metadata.version` 2, because controllers of the first release know only their
+/// configured voters.
+fn check_metadata_version(node: &Node) -> Result<(), ApiError> {
     let level = node.published().image().metadata_version();
     if level >= MetadataVersion::V2 {
         return Ok(());
@@ -142,111 +148,113 @@ fn check_level(node: &Node) -> Result<(), ApiError> {
     Err(ApiError::kafka(KafkaError::UnsupportedVersion, message))
 }
 
-/// Asks the new controller who it is.
-async fn who_is_there(
+/// Queries the new controller and validates its id, cluster and supported metadata version.
+async fn validate_new_controller(
     node: &Node,
     request: &AddControllerRequest,
 ) -> Result<ControllerNode, ApiError> {
     let (id, address) = (request.controller_id, &request.address);
     let get = |path: &str| {
         let url = format!("http://{address}{path}");
-        node.http().get(url).timeout(ANSWER_WAIT)
+        node.http().get(url).timeout(IDENTITY_QUERY_TIMEOUT)
     };
-    // What answers there instead is not for the caller to read.
-    let silent = |error| {
-        tracing::info!(controller = %id, address, %error, "cannot be added yet");
-        refused(format!(
-            "no controller answers at {address}; start controller {id} first, and see its log"
+    // Do not pass the error on: it may contain the response of an unrelated service at that
+    // address.
+    let unreachable_error = |error| {
+        tracing::info!(controller = %id, address, %error, "cannot add the controller yet");
+        invalid_request(format!(
+            "no controller responds at {address}; start controller {id} first, and check its log"
         ))
     };
-    let there: BootstrapStatus = call(get(paths::BOOTSTRAP), address).await.map_err(silent)?;
-    if there.controller_id != id {
-        let found = there.controller_id;
-        return Err(refused(format!(
-            "{address} is controller {found}, not {id}"
+    let status: BootstrapStatus = call(get(paths::BOOTSTRAP), address).await.map_err(unreachable_error)?;
+    if status.controller_id != id {
+        let actual_id = status.controller_id;
+        return Err(invalid_request(format!(
+            "{address} is controller {actual_id}, not {id}"
         )));
     }
     let own = node.identity().cluster_id;
-    match there.cluster_id {
+    match status.cluster_id {
         Some(cluster) if cluster == own => {}
         Some(cluster) => {
-            return Err(refused(format!(
+            return Err(invalid_request(format!(
                 "controller {id} belongs to cluster {cluster}, this is {own}"
             )));
         }
         None => {
-            return Err(refused(format!(
+            return Err(invalid_request(format!(
                 "controller {id} has not found this cluster; its controller.quorum.voters must name the \
                  other controllers"
             )));
         }
     }
-    let release: ClusterStatus = call(get(paths::CLUSTER), address).await.map_err(silent)?;
-    let (known, level) = (
+    let release: ClusterStatus = call(get(paths::CLUSTER), address).await.map_err(unreachable_error)?;
+    let (supported_max, level) = (
         release.metadata_version_max,
         node.published().image().metadata_version(),
     );
-    if known < level {
-        return Err(refused(format!(
-            "controller {id} knows metadata.version {known} at most, and the cluster is at {level}; install \
-             the release that the others run"
+    if supported_max < level {
+        return Err(invalid_request(format!(
+            "controller {id} supports metadata.version {supported_max} at most, but the cluster \
+             is at {level}; install the release that the others run"
         )));
     }
     Ok(ControllerNode {
         address: address.clone(),
-        directory_id: there.directory_id,
+        directory_id: status.directory_id,
     })
 }
 
-/// How many voters but `leaving` are there, this leader included: heard of lately, and not gone since.
-async fn answering(node: &Node, leaving: ControllerId) -> usize {
+/// Counts the voters other than `leaving`, including this leader, that responded recently and do
+/// not refuse connections now.
+async fn count_reachable_voters(node: &Node, leaving: ControllerId) -> usize {
     let own = node.identity().controller_id.0;
-    let heard: Vec<u64> = {
+    let recent_voters: Vec<u64> = {
         let metrics = node.raft().metrics();
         let metrics = metrics.borrow_watched();
         let timeout = node.config().election_timeout;
         let is_fresh = |id: &u64| {
-            let heard = metrics.heartbeat.as_ref().and_then(|heard| heard.get(id));
-            let heard = heard.and_then(Option::as_ref);
-            *id == own || heard.is_some_and(|heard| heard.elapsed() <= timeout)
+            let heartbeat = metrics.heartbeat.as_ref().and_then(|heartbeat| heartbeat.get(id));
+            let heartbeat = heartbeat.and_then(Option::as_ref);
+            *id == own || heartbeat.is_some_and(|heartbeat| heartbeat.elapsed() <= timeout)
         };
         let others = metrics.membership_config.voter_ids();
         others
             .filter(|id| *id != leaving.0 && is_fresh(id))
             .collect()
     };
-    let probes = heard.into_iter().map(|id| async move {
+    let probes = recent_voters.into_iter().map(|id| async move {
         let address = node.address_of(id);
         id == own || matches!(address, Some(address) if !is_refused(&address).await)
     });
-    let there = join_all(probes).await;
-    there.into_iter().filter(|is_there| *is_there).count()
+    let results = join_all(probes).await;
+    results.into_iter().filter(|is_reachable| *is_reachable).count()
 }
 
-/// Has raft commit another membership, which needs a majority before and after it.
-async fn change(node: &Node, members: Members) -> Result<(), ApiError> {
+/// Commits a membership change, which needs a majority of both the old and the new voters.
+async fn change_membership(node: &Node, members: MembershipChange) -> Result<(), ApiError> {
     let changes = node.raft().change_membership(members, false);
-    match tokio::time::timeout(COMMIT_WAIT, changes).await {
-        Ok(changed) => changed.map(drop).map_err(unchanged),
+    match tokio::time::timeout(COMMIT_TIMEOUT, changes).await {
+        Ok(changed) => changed.map(drop).map_err(membership_error),
         Err(_) => {
-            let message = "the change is under way and waits for a majority of the controllers";
+            let message = "the membership change is still waiting for a majority of the controllers";
             Err(ApiError::kafka(KafkaError::RequestTimedOut, message))
         }
     }
 }
 
-fn refused(message: String) -> ApiError {
+fn invalid_request(message: String) -> ApiError {
     ApiError::kafka(KafkaError::InvalidRequest, message)
 }
 
-/// Why raft did not change the membership.
-fn unchanged(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ApiError {
+/// Converts a failed Raft membership change into an API error.
+fn membership_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ApiError {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => ApiError::kafka(
             KafkaError::NotController,
-            "this controller does not lead any more",
+            "this controller is no longer the leader",
         ),
-        RaftError::APIError(error) => refused(format!("the quorum cannot change now: {error}")),
+        RaftError::APIError(error) => invalid_request(format!("the quorum cannot change now: {error}")),
         RaftError::Fatal(error) => {
             ApiError::kafka(KafkaError::UnknownServerError, error.to_string())
         }

@@ -1,4 +1,4 @@
-//! [`MetaProperties`]: the text of `meta.properties`, in Kafka's form (KIP-853's directory ids).
+//! [`MetaProperties`]: the contents of `meta.properties`, in Kafka's format with KIP-853 directory ids.
 
 use std::fmt;
 
@@ -7,34 +7,34 @@ use trimaran_metadata::MetadataVersion;
 use trimaran_types::{ClusterId, ControllerId, DirectoryId};
 use uuid::Uuid;
 
-/// The only version so far. Frozen.
+/// The only format version so far. It is stored on disk and must not change.
 const VERSION: &str = "1";
 
-/// Whose directory it is, and which cluster it founded or joined.
+/// The identity of a metadata directory: its controller and its cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct MetaProperties {
     /// The controller.
     pub node_id: ControllerId,
-    /// The directory, drawn at its first use.
+    /// The directory id, generated at first use.
     pub directory_id: DirectoryId,
-    /// The cluster; absent until its first start is complete.
+    /// The cluster id; `None` until bootstrap completes.
     pub cluster_id: Option<ClusterId>,
-    /// The founding voters; empty until the cluster is known.
+    /// The initial voters; empty until bootstrap completes.
     pub voters: Vec<BootstrapVoter>,
-    /// The `metadata.version` that the cluster began at.
+    /// The cluster's initial `metadata.version`.
     pub metadata_version: MetadataVersion,
-    /// Whether the raft log was begun here. From then on it must be there.
+    /// Whether the Raft log was initialised in this directory. If so, a missing log is an error.
     pub is_raft_initialized: bool,
 }
 
-/// Why the text is not understood.
+/// An error from parsing `meta.properties`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidMetaProperties {
-    /// A key that must be there is not.
+    /// A required key is missing.
     #[error("'{0}' is missing")]
     Missing(&'static str),
-    /// A value that cannot be.
-    #[error("'{key}' cannot be '{value}'")]
+    /// A value is invalid.
+    #[error("invalid value '{value}' for '{key}'")]
     Value {
         /// The key.
         key: &'static str,
@@ -44,8 +44,8 @@ pub enum InvalidMetaProperties {
 }
 
 impl MetaProperties {
-    /// The identity of an empty directory.
-    pub(crate) fn drawn(node_id: ControllerId) -> Self {
+    /// Generates the identity of an empty directory.
+    pub(crate) fn generated(node_id: ControllerId) -> Self {
         Self {
             node_id,
             directory_id: DirectoryId::from_uuid(Uuid::new_v4()),
@@ -56,10 +56,10 @@ impl MetaProperties {
         }
     }
 
-    /// Reads the text; keys that are not known are left alone, as Kafka does.
+    /// Parses the file. Ignores unknown keys, as Kafka does.
     ///
     /// # Errors
-    /// When a key is missing, a value cannot be, or a newer version wrote it.
+    /// Fails if a key is missing, a value is invalid, or the format version is newer.
     pub(crate) fn parse(text: &str) -> Result<Self, InvalidMetaProperties> {
         let value_of = |key: &'static str| {
             text.lines()
@@ -107,7 +107,7 @@ fn invalid(key: &'static str, value: &str) -> InvalidMetaProperties {
     }
 }
 
-/// `id@host:port@directory`.
+/// Parses `id@host:port@directory`.
 fn parse_voter(text: &str) -> Option<BootstrapVoter> {
     let (id, rest) = text.split_once('@')?;
     let (address, directory) = rest.rsplit_once('@')?;
@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_text_is_frozen_and_reads_back() {
+    fn format_is_stable_and_round_trips() {
         let directory_id = DirectoryId::from_uuid(Uuid::from_u128(1));
         let properties = MetaProperties {
             node_id: ControllerId(3),
@@ -175,17 +175,17 @@ mod tests {
              raft.initialized=true\n"
         );
         assert_eq!(MetaProperties::parse(&text), Ok(properties));
-        let drawn = MetaProperties::drawn(ControllerId(1));
-        assert_eq!(MetaProperties::parse(&drawn.to_string()), Ok(drawn));
+        let generated = MetaProperties::generated(ControllerId(1));
+        assert_eq!(MetaProperties::parse(&generated.to_string()), Ok(generated));
     }
 
     #[test]
-    fn damage_is_named() {
+    fn parse_errors_name_the_key() {
         assert_eq!(
             MetaProperties::parse(""),
             Err(InvalidMetaProperties::Missing("version"))
         );
         let newer = MetaProperties::parse("version=2\n").unwrap_err();
-        assert_eq!(newer.to_string(), "'version' cannot be '2'");
+        assert_eq!(newer.to_string(), "invalid value '2' for 'version'");
     }
 }

@@ -1,4 +1,4 @@
-//! The metrics of a controller, read when they are asked for.
+//! The controller's metrics, computed at scrape time.
 
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -11,8 +11,8 @@ use trimaran_metadata::MetadataImage;
 
 use crate::node::Node;
 
-/// The OpenMetrics text of this moment.
-pub(crate) fn text(node: &Node) -> String {
+/// Renders the current metrics as OpenMetrics text.
+pub(crate) fn render(node: &Node) -> String {
     let mut registry = Registry::with_prefix("trimaran_controller");
     let mut gauge = |name: &str, help: &str, value: u64| {
         let gauge: Gauge<u64, AtomicU64> = Gauge::default();
@@ -69,39 +69,40 @@ pub(crate) fn text(node: &Node) -> String {
     );
     gauge(
         "partitions_under_replicated",
-        "Partitions with a replica outside the ISR, but for those that a reassignment adds",
+        "Partitions with a replica outside the ISR, excluding replicas that a reassignment is \
+         adding",
         under_replicated,
     );
-    put_others(&mut registry, node, &image);
+    register_health_metrics(&mut registry, node, &image);
     let mut text = String::new();
     if let Err(error) = encode(&mut text, &registry) {
-        tracing::error!(%error, "metrics cannot be written");
+        tracing::error!(%error, "cannot encode the metrics");
     }
     text
 }
 
-/// How long syncs take and brokers are silent, and unclean elections.
-fn put_others(registry: &mut Registry, node: &Node, image: &MetadataImage) {
+/// Registers the unclean election, sync duration and heartbeat age metrics.
+fn register_health_metrics(registry: &mut Registry, node: &Node, image: &MetadataImage) {
     registry.register(
         "unclean_elections",
-        "Leaders elected here that may lack acknowledged records",
+        "Leader elections by this controller that may have lost acknowledged records",
         node.unclean_elections().counter(),
     );
     registry.register(
         "sync_seconds",
-        "How long the syncs of the metadata log take",
+        "Duration of metadata log syncs",
         node.sync_times().histogram(),
     );
-    let silence_ms = node.proposer().active_term().and_then(|_| {
+    let heartbeat_age_ms = node.proposer().active_term().and_then(|_| {
         node.sessions()
             .lock()
             .longest_silence_ms(image, node.clock().now())
     });
-    let silence: Gauge<f64, AtomicU64> = Gauge::default();
-    silence.set(Duration::from_millis(silence_ms.unwrap_or(0)).as_secs_f64());
+    let heartbeat_age: Gauge<f64, AtomicU64> = Gauge::default();
+    heartbeat_age.set(Duration::from_millis(heartbeat_age_ms.unwrap_or(0)).as_secs_f64());
     registry.register(
         "heartbeat_age_seconds_max",
-        "Time since the last heartbeat of the broker in service that is silent longest",
-        silence,
+        "Longest time since the last heartbeat of any unfenced broker",
+        heartbeat_age,
     );
 }

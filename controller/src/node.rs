@@ -1,4 +1,4 @@
-//! [`Node`]: a running controller, as its routes and tasks see it.
+//! [`Node`]: the state of a running controller, shared by its HTTP handlers and tasks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,14 +20,14 @@ use crate::leader_contact::LeaderContact;
 use crate::leadership::Leadership;
 use crate::proposer::Proposer;
 use crate::published::Published;
-use crate::raft_network::{Identity, Reach};
+use crate::raft_network::{Identity, MessageBounds};
 use crate::sessions::{Connections, SharedSessions};
 use crate::stored_codec::StoredCodec;
 use crate::sync_times::SyncTimes;
 use crate::type_config::{Raft, TypeConfig};
 use crate::unclean_elections::UncleanElections;
 
-/// How long a voter may take to accept a connection, when somebody asks who is there.
+/// The connect timeout for probing whether a voter is reachable.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The parts of a running controller.
@@ -46,8 +46,8 @@ pub(crate) struct NodeParts {
     pub(crate) sync_times: SyncTimes,
     pub(crate) unclean_elections: UncleanElections,
     pub(crate) addresses: BTreeMap<u64, String>,
-    /// Whether the cluster was founded with it; others are added later.
-    pub(crate) is_founder: bool,
+    /// Whether this controller is an initial voter, as opposed to one added later.
+    pub(crate) is_initial_voter: bool,
     pub(crate) stopping: CancellationToken,
 }
 
@@ -56,54 +56,51 @@ pub(crate) struct Node {
     parts: NodeParts,
     connections: Connections,
     leader_contact: LeaderContact,
-    /// Since when a leader of this term is known to have no answer of a majority.
-    unanswered: Mutex<Option<(u64, MonotonicTime)>>,
+    /// The term, and the time when this leader was first seen without any quorum acknowledgement in
+    /// it.
+    unacknowledged_since: Mutex<Option<(u64, MonotonicTime)>>,
 }
 
 impl Node {
     pub(crate) fn new(parts: NodeParts) -> Self {
-        // A follower that hears nothing for this long stands for election.
+        // A follower starts an election after this long without contact.
         let timeout = parts.config.election_timeout.saturating_mul(3);
         let leader_contact = LeaderContact::new(timeout);
         Self {
             parts,
             connections: Connections::default(),
             leader_contact,
-            unanswered: Mutex::new(None),
+            unacknowledged_since: Mutex::new(None),
         }
     }
 
-    /// Its settings.
     pub(crate) fn config(&self) -> &ControllerConfig {
         &self.parts.config
     }
 
-    /// Its cluster, id and directory.
+    /// Returns the cluster, controller and directory ids.
     pub(crate) fn identity(&self) -> &Identity {
         &self.parts.identity
     }
 
-    /// Its clocks.
     pub(crate) fn clock(&self) -> Clock {
         self.parts.clock
     }
 
-    /// The raft group.
     pub(crate) fn raft(&self) -> &Raft {
         &self.parts.raft
     }
 
-    /// The applied image.
+    /// Returns the published state, which holds the applied image.
     pub(crate) fn published(&self) -> &Arc<Published> {
         &self.parts.published
     }
 
-    /// Where changes are proposed.
     pub(crate) fn proposer(&self) -> &Proposer {
         &self.parts.proposer
     }
 
-    /// Which brokers live.
+    /// Returns the broker session table.
     pub(crate) fn sessions(&self) -> &SharedSessions {
         &self.parts.sessions
     }
@@ -123,64 +120,62 @@ impl Node {
         &self.parts.snapshots
     }
 
-    /// The client for calls to other nodes.
+    /// Returns the HTTP client for requests to other nodes.
     pub(crate) fn http(&self) -> &reqwest::Client {
         &self.parts.http
     }
 
-    /// How long its syncs take.
     pub(crate) fn sync_times(&self) -> &SyncTimes {
         &self.parts.sync_times
     }
 
-    /// Leaders that may lack acknowledged records.
     pub(crate) fn unclean_elections(&self) -> &UncleanElections {
         &self.parts.unclean_elections
     }
 
-    /// Cancelled when this controller begins to stop.
+    /// Returns a token that is cancelled when shutdown begins.
     pub(crate) fn stopping(&self) -> CancellationToken {
         self.parts.stopping.clone()
     }
 
-    /// What it is in the raft group.
+    /// Returns this controller's current role in the Raft group.
     pub(crate) fn leadership(&self) -> Leadership {
         *self.parts.leadership.borrow()
     }
 
-    /// Follows [`Self::leadership`].
+    /// Subscribes to changes of [`Self::leadership`].
     pub(crate) fn watch_leadership(&self) -> watch::Receiver<Leadership> {
         self.parts.leadership.clone()
     }
 
-    /// Whether it leads the raft group.
     pub(crate) fn is_leader(&self) -> bool {
         self.leadership().is_leader
     }
 
-    /// The leader's id and address, this controller included, where it is known and was heard of
-    /// lately: raft itself remembers a leader until there is another one. A leader that no majority
-    /// answers any more is none: the others may have another.
+    /// Returns the id and address of the leader, which may be this controller, if it was in contact
+    /// recently. Raft itself remembers a leader until another is elected. A leader that has lost
+    /// its quorum does not count, because the others may have replaced it.
     pub(crate) fn leader(&self) -> Option<(u64, String)> {
         let leadership = self.leadership();
         let id = leadership.leader?;
-        let is_followed = if leadership.is_leader {
+        let is_live = if leadership.is_leader {
             !self.has_lost_quorum()
         } else {
             self.leader_contact.is_fresh(self.clock().now())
         };
-        if !is_followed {
+        if !is_live {
             return None;
         }
         Some((id, self.address_of(id)?))
     }
 
-    /// Notes that the leader sent entries or a sign of life.
-    pub(crate) fn heard_of_leader(&self) {
-        self.leader_contact.heard(self.clock().now());
+    /// Records that the leader sent entries or a heartbeat.
+    pub(crate) fn record_leader_contact(&self) {
+        self.leader_contact.record_contact(self.clock().now());
     }
 
-    /// Whether it leads, and no majority has answered for longer than an election takes.
+    /// Returns whether this controller is the leader but has had no quorum acknowledgement for
+    /// longer than an election takes.
     pub(crate) fn has_lost_quorum(&self) -> bool {
         let leadership = self.leadership();
         if !leadership.is_leader {
@@ -189,49 +184,50 @@ impl Node {
         let timeout = self.parts.config.election_timeout.saturating_mul(4);
         let metrics = self.parts.raft.metrics();
         let metrics = metrics.borrow_watched();
-        // Raft notes an answer of the majority only when another node answers.
-        let is_alone = metrics.membership_config.voter_ids().nth(1).is_none();
-        if is_alone {
+        // Raft records a quorum acknowledgement only when another node responds.
+        let is_single_voter = metrics.membership_config.voter_ids().nth(1).is_none();
+        if is_single_voter {
             return false;
         }
         match &metrics.last_quorum_acked {
             Some(acked) => acked.elapsed() > timeout,
-            None => self.unanswered_for(leadership.term) > timeout,
+            None => self.time_without_quorum_ack(leadership.term) > timeout,
         }
     }
 
-    /// How long ago a majority surely followed this controller as its leader; `None` while it does not
-    /// lead, or nobody has answered yet.
+    /// Returns the time since a majority last acknowledged this controller as leader, or `None` if
+    /// it is not the leader or has no acknowledgement yet.
     pub(crate) fn quorum_age(&self) -> Option<Duration> {
         if !self.leadership().is_leader {
             return None;
         }
         let metrics = self.parts.raft.metrics();
         let metrics = metrics.borrow_watched();
-        // Alone, it is the majority.
+        // A single voter is its own majority.
         if metrics.membership_config.voter_ids().nth(1).is_none() {
             return Some(Duration::ZERO);
         }
-        // Raft counts from when the call that the majority answered was sent.
+        // Raft measures from the time that the acknowledged request was sent.
         metrics
             .last_quorum_acked
             .as_ref()
             .map(|acked| acked.elapsed())
     }
 
-    /// How long it has been known that this leader of `term` has no answer of a majority yet.
-    fn unanswered_for(&self, term: u64) -> Duration {
+    /// Returns the time since this leader was first seen without a quorum acknowledgement in
+    /// `term`.
+    fn time_without_quorum_ack(&self, term: u64) -> Duration {
         let now = self.clock().now();
-        let mut since = self.unanswered.lock();
-        let began = match *since {
-            Some((known, began)) if known == term => began,
+        let mut since = self.unacknowledged_since.lock();
+        let start = match *since {
+            Some((recorded_term, start)) if recorded_term == term => start,
             _ => now,
         };
-        *since = Some((term, began));
-        Duration::from_millis(now.ms_since(began))
+        *since = Some((term, start));
+        Duration::from_millis(now.ms_since(start))
     }
 
-    /// A voter's address: as configured, else as in the membership.
+    /// Returns a voter's configured address, falling back to its address in the Raft membership.
     pub(crate) fn address_of(&self, id: u64) -> Option<String> {
         if let Some(address) = self.parts.addresses.get(&id) {
             return Some(address.clone());
@@ -244,7 +240,7 @@ impl Node {
             .map(|node| node.address.clone())
     }
 
-    /// The directory that a voter votes from, by the membership.
+    /// Returns a voter's directory id from the Raft membership.
     pub(crate) fn directory_of(&self, id: u64) -> Option<DirectoryId> {
         let metrics = self.parts.raft.server_metrics();
         let metrics = metrics.borrow_watched();
@@ -254,8 +250,8 @@ impl Node {
             .map(|node| node.directory_id)
     }
 
-    /// What the other controllers may tell.
-    pub(crate) fn reach(&self) -> Reach {
+    /// Returns the highest term and index to accept from other controllers.
+    pub(crate) fn message_bounds(&self) -> MessageBounds {
         let term = {
             let metrics = self.parts.raft.server_metrics();
             let metrics = metrics.borrow_watched();
@@ -263,26 +259,26 @@ impl Node {
         };
         let metrics = self.parts.raft.data_metrics();
         let last = metrics.borrow_watched().last_log;
-        Reach::of(term, last.map(|log_id| log_id.index))
+        MessageBounds::of(term, last.map(|log_id| log_id.index))
     }
 
-    /// First index that the raft log still holds.
+    /// Returns the first index that the Raft log still holds.
     pub(crate) fn log_start(&self) -> u64 {
         let metrics = self.parts.raft.data_metrics();
         let purged = metrics.borrow_watched().purged;
         purged.map_or(0, |log_id| log_id.index.saturating_add(1))
     }
 
-    /// Why it cannot do its part; empty when it can.
-    pub(crate) fn not_ready(&self) -> Vec<String> {
+    /// Returns the reasons why this controller is not ready; empty if it is ready.
+    pub(crate) fn not_ready_reasons(&self) -> Vec<String> {
         let mut reasons = Vec::new();
         if self.parts.stopping.is_cancelled() {
             reasons.push("it is stopping".to_owned());
         }
         let leadership = self.leadership();
         if self.has_lost_quorum() {
-            reasons.push("it leads, but no majority of the controllers answers".to_owned());
-        } else if self.is_outside() {
+            reasons.push("it is the leader, but no majority of the controllers is reachable".to_owned());
+        } else if self.is_non_voter() {
             reasons.push(format!(
                 "it is not a voter: trimaran quorum add {}@{}",
                 self.parts.identity.controller_id,
@@ -291,25 +287,25 @@ impl Node {
         } else if self.leader().is_none() {
             reasons.push("no active controller is known".to_owned());
         } else if leadership.is_leader && self.proposer().active_term().is_none() {
-            reasons.push("it leads, and still applies what came before".to_owned());
+            reasons.push("it is the leader, but is still applying earlier entries".to_owned());
         }
         reasons
     }
 
-    /// Whether the quorum counts without it: it has not been added yet, or was removed.
-    fn is_outside(&self) -> bool {
+    /// Returns whether this controller has not been added to the quorum yet, or was removed.
+    fn is_non_voter(&self) -> bool {
         let metrics = self.parts.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let own = self.parts.config.node_id.0;
         let mut voters = metrics.membership_config.voter_ids().peekable();
         match voters.peek() {
             Some(_) => voters.all(|id| id != own),
-            // A founder's log is about to begin.
-            None => !self.parts.is_founder,
+            // An initial voter has no membership until its log is initialised.
+            None => !self.parts.is_initial_voter,
         }
     }
 
-    /// Ids of the voters that accept a connection now, and of those that do not.
+    /// Probes the voters and returns the ids of the reachable and the unreachable ones.
     pub(crate) async fn reachable_voters(&self) -> (Vec<u64>, Vec<u64>) {
         let own = self.parts.config.node_id.0;
         let probes = self.parts.addresses.iter().map(|(id, address)| async move {

@@ -1,8 +1,8 @@
-//! [`is_refused`]: whether a process that was there is surely gone.
+//! [`is_refused`]: detects that a peer process has died by probing its port.
 //!
-//! A process that dies closes its connections one after the other, so its listener may still take
-//! a connection when another one has broken already. Such a connection is closed within moments; one
-//! that stays open is a sign of life.
+//! A dying process closes its sockets one by one, so its listener may still accept a connection
+//! after another connection has broken. Such a connection closes almost immediately, whereas one
+//! that stays open shows that the process is alive.
 
 use std::io;
 use std::time::Duration;
@@ -11,43 +11,44 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-/// Most probes a peer that takes connections and cuts them.
+/// The maximum number of probes of a peer that accepts connections and then closes them.
 const PROBES_MAX: u32 = 30;
-/// Most probes that nobody answers.
-const SILENCES_MAX: usize = 3;
+/// The maximum number of probes that get no response.
+const NO_RESPONSES_MAX: usize = 3;
 const PROBE_TIMEOUT: Duration = Duration::from_millis(50);
-/// A process that was killed is gone a few milliseconds after its first connection, and its partitions wait.
-const PROBE_PAUSE_MIN: Duration = Duration::from_millis(1);
-const PROBE_PAUSE_MAX: Duration = Duration::from_millis(10);
-/// A connection that is open for so long was taken by a living process.
+/// The initial delay is short: a killed process exits within milliseconds of its first broken
+/// connection, and its partitions are unavailable meanwhile.
+const PROBE_DELAY_MIN: Duration = Duration::from_millis(1);
+const PROBE_DELAY_MAX: Duration = Duration::from_millis(10);
+/// A connection that stays open this long was accepted by a live process.
 const LISTEN_TIMEOUT: Duration = Duration::from_millis(50);
 
-/// What one probe met.
+/// The outcome of one probe.
 enum ProbeResult {
     Refused,
     Alive,
-    /// The connection was closed: the peer is going away, or takes no more connections.
+    /// The connection was closed: the peer is exiting or accepts no more connections.
     Closed,
-    Silence,
+    NoResponse,
 }
 
-/// Probes `host:port`. A refusal is the system's own word that nobody listens; a connection
-/// that stays, or silence, proves nothing.
+/// Returns whether `host:port` refuses connections. Only a refusal proves that no process is
+/// listening; a connection that stays open or a timeout returns false.
 pub(crate) async fn is_refused(address: &str) -> bool {
-    let mut silences = 0;
+    let mut no_responses = 0;
     for probes in 1..=PROBES_MAX {
         match probe(address).await {
             ProbeResult::Refused => return true,
             ProbeResult::Alive => return false,
             ProbeResult::Closed => {}
-            ProbeResult::Silence => {
-                silences += 1;
-                if silences == SILENCES_MAX {
+            ProbeResult::NoResponse => {
+                no_responses += 1;
+                if no_responses == NO_RESPONSES_MAX {
                     return false;
                 }
             }
         }
-        sleep((PROBE_PAUSE_MIN * probes / 2).clamp(PROBE_PAUSE_MIN, PROBE_PAUSE_MAX)).await;
+        sleep((PROBE_DELAY_MIN * probes / 2).clamp(PROBE_DELAY_MIN, PROBE_DELAY_MAX)).await;
     }
     false
 }
@@ -61,14 +62,14 @@ async fn probe(address: &str) -> ProbeResult {
                 io::ErrorKind::ConnectionReset | io::ErrorKind::ConnectionAborted => {
                     ProbeResult::Closed
                 }
-                _ => ProbeResult::Silence,
+                _ => ProbeResult::NoResponse,
             };
         }
-        Err(_) => return ProbeResult::Silence,
+        Err(_) => return ProbeResult::NoResponse,
     };
     let mut byte = [0_u8; 1];
     match timeout(LISTEN_TIMEOUT, stream.read(&mut byte)).await {
-        // Nobody speaks first here, but who does lives.
+        // Peers do not send first, but one that does is alive.
         Err(_) | Ok(Ok(1..)) => ProbeResult::Alive,
         Ok(Ok(0) | Err(_)) => ProbeResult::Closed,
     }
@@ -81,7 +82,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_a_refusal_is_a_refusal() {
+    async fn only_a_closed_port_counts_as_refused() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         assert!(!is_refused(&address).await);
@@ -91,11 +92,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_listener_that_goes_away_is_probed_until_it_is_gone() {
+    async fn closing_listener_is_probed_until_it_refuses() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let dying = tokio::spawn(async move {
-            // Two connections are cut after they were taken, then the listener is closed.
+            // Accept and close two connections, then close the listener.
             for _ in 0..2 {
                 drop(listener.accept().await.unwrap());
             }
@@ -105,7 +106,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_listener_that_cuts_every_connection_is_not_gone() {
+    async fn listener_that_closes_every_connection_is_not_refused() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let full = tokio::spawn(async move {

@@ -1,4 +1,4 @@
-//! [`Published`]: the applied image, for everyone who reads; written by the state machine alone.
+//! [`Published`]: the applied metadata image, shared with all readers. Only the state machine updates the image.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,53 +10,54 @@ use trimaran_metadata::MetadataImage;
 
 use crate::feed_ring::{AppliedEntry, FeedRing};
 
-/// The applied image and the entries that led to it.
+/// The applied image and the most recent entries.
 ///
-/// The image is swapped in whole before the index is announced, so whoever waits for an index
-/// finds an image that has it.
+/// The image is swapped atomically before its index is announced, so a task that waits for an index
+/// always gets an image that includes it.
 #[derive(Debug)]
 pub(crate) struct Published {
     image: ArcSwap<MetadataImage>,
     /// First index that is not applied; 0 before anything is.
     applied_end: watch::Sender<u64>,
     ring: Mutex<FeedRing>,
-    /// First index that the log is known to hold as it was committed.
-    log_floor: AtomicU64,
+    /// The first index from which the log is known to hold only committed entries, up to the
+    /// applied end.
+    readable_log_start: AtomicU64,
 }
 
 impl Published {
-    /// Nothing applied; the ring keeps at most `ring_bytes_max`.
+    /// Creates an empty state whose entry cache holds at most `ring_bytes_max` bytes.
     pub(crate) fn new(ring_bytes_max: usize) -> Self {
         Self {
             image: ArcSwap::from_pointee(MetadataImage::default()),
             applied_end: watch::Sender::new(0),
             ring: Mutex::new(FeedRing::new(ring_bytes_max)),
-            log_floor: AtomicU64::new(0),
+            readable_log_start: AtomicU64::new(0),
         }
     }
 
-    /// The image as applied now.
+    /// Returns the latest applied image.
     pub(crate) fn image(&self) -> Arc<MetadataImage> {
         self.image.load_full()
     }
 
-    /// First index that is not applied.
+    /// Returns the first unapplied index.
     pub(crate) fn applied_end(&self) -> u64 {
         *self.applied_end.borrow()
     }
 
-    /// Follows the first index that is not applied.
+    /// Subscribes to the first unapplied index.
     pub(crate) fn watch(&self) -> watch::Receiver<u64> {
         self.applied_end.subscribe()
     }
 
-    /// Recent entries from `index` on, if memory has them; see [`FeedRing::from`].
-    pub(crate) fn recent(&self, index: u64, bytes_max: usize) -> Option<Vec<AppliedEntry>> {
-        self.ring.lock().from(index, bytes_max)
+    /// Returns the cached entries from `index` on, if any; see [`FeedRing::read_from`].
+    pub(crate) fn recent_entries(&self, index: u64, bytes_max: usize) -> Option<Vec<AppliedEntry>> {
+        self.ring.lock().read_from(index, bytes_max)
     }
 
-    /// Forgets the recent entries: from now on they come from the log, or a snapshot takes their place.
-    pub(crate) fn forget_recent(&self) {
+    /// Clears the entry cache. Readers then get those entries from the log or a snapshot.
+    pub(crate) fn clear_recent_entries(&self) {
         self.ring.lock().clear();
     }
 
@@ -77,20 +78,21 @@ impl Published {
         self.applied_end.send_replace(applied_end);
     }
 
-    /// First index that the log may be read from. What lies below may still be entries that were
-    /// never committed: a leader's snapshot took their place, and raft removes them later. To be
-    /// asked for after [`Self::applied_end`].
-    pub(crate) fn log_floor(&self) -> u64 {
-        self.log_floor.load(Ordering::Acquire)
+    /// Returns the first index from which the log may be read. Entries below it may never have been
+    /// committed: a leader's snapshot replaced them, and Raft purges them later. Call this after
+    /// [`Self::applied_end`].
+    pub(crate) fn readable_log_start(&self) -> u64 {
+        self.readable_log_start.load(Ordering::Acquire)
     }
 
-    /// Publishes an image that came as a snapshot: of the leader, or this node's own at its start.
-    pub(crate) fn restart(&self, image: MetadataImage, applied_end: u64, is_of_leader: bool) {
-        // Before the end is announced: whoever sees the end sees the floor.
-        if is_of_leader {
-            self.log_floor.store(applied_end, Ordering::Release);
+    /// Publishes an image from a snapshot: either the leader's, or this node's own at start-up.
+    pub(crate) fn publish_snapshot(&self, image: MetadataImage, applied_end: u64, is_from_leader: bool) {
+        // Store this first, so that a reader that sees the new end also sees the new readable
+        // start.
+        if is_from_leader {
+            self.readable_log_start.store(applied_end, Ordering::Release);
         }
-        self.forget_recent();
+        self.clear_recent_entries();
         self.image.store(Arc::new(image));
         self.applied_end.send_replace(applied_end);
     }

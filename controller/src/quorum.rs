@@ -1,4 +1,4 @@
-//! `QuorumStatus` from what raft knows.
+//! Builds `QuorumStatus` from the Raft metrics.
 
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
@@ -10,9 +10,9 @@ use crate::type_config::TypeConfig;
 
 type Metrics = openraft::RaftMetrics<TypeConfig>;
 
-/// The quorum as this controller sees it.
+/// Returns this controller's view of the quorum.
 pub(crate) fn status(node: &Node) -> QuorumStatus {
-    // Cloned at once: holding the borrow would hold raft.
+    // Clone immediately, because holding the borrow would block Raft.
     let metrics = node.raft().metrics().borrow_watched().clone();
     let leader = node.leader().map(|(id, _)| id);
     let committed = metrics.local_committed.max(metrics.cluster_committed);
@@ -54,7 +54,7 @@ pub(crate) fn status(node: &Node) -> QuorumStatus {
     }
 }
 
-/// First unwritten index of a voter's log, where this controller knows it.
+/// Returns the first unwritten index of a voter's log, if this controller knows it.
 fn log_end(metrics: &Metrics, id: u64) -> Option<u64> {
     let last = if id == metrics.id {
         metrics.last_log_index
@@ -86,6 +86,6 @@ fn role(metrics: &Metrics, leader: Option<u64>, id: u64) -> VoterRole {
 }
 
 fn last_contact_ms(metrics: &Metrics, id: u64) -> Option<u64> {
-    let heard = metrics.heartbeat.as_ref()?.get(&id)?.as_ref()?;
-    u64::try_from(heard.elapsed().as_millis()).ok()
+    let last_heartbeat = metrics.heartbeat.as_ref()?.get(&id)?.as_ref()?;
+    u64::try_from(last_heartbeat.elapsed().as_millis()).ok()
 }

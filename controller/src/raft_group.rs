@@ -1,4 +1,4 @@
-//! How this controller sets its raft group up: timers, snapshots, the first membership.
+//! Raft group setup: timers, snapshot policy and the initial membership.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,16 +13,16 @@ use crate::config::ControllerConfig;
 use crate::node::Node;
 use crate::type_config::{ControllerNode, TypeConfig};
 
-/// A founding voter begins the log itself only this long (times its rank) after the lowest should
-/// have: all of them at once would split the first vote.
-const FOUNDING_TIMEOUT: Duration = Duration::from_millis(1_000);
-/// Pause between two looks at a voter that is starting.
-const VOTER_PAUSE: Duration = Duration::from_millis(5);
+/// The base delay, scaled by rank, before an initial voter initialises the log itself. The lowest
+/// id goes first, because initialising all voters at once would split the first vote.
+const INITIALIZE_STAGGER: Duration = Duration::from_millis(1_000);
+/// Interval between polls of a voter that is starting.
+const VOTER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// openraft's configuration.
+/// Builds the openraft configuration.
 ///
 /// # Errors
-/// When the timers contradict each other.
+/// Fails if the timers are inconsistent.
 pub(crate) fn config(config: &ControllerConfig) -> Result<Arc<Config>, openraft::ConfigError> {
     let milliseconds =
         |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX / 4);
@@ -32,18 +32,18 @@ pub(crate) fn config(config: &ControllerConfig) -> Result<Arc<Config>, openraft:
         heartbeat_interval: milliseconds(config.raft_heartbeat),
         election_timeout_min: election_timeout,
         election_timeout_max: election_timeout.saturating_mul(2),
-        // A voter that was cut off must not depose a healthy leader when it returns (KIP-996).
+        // A partitioned voter must not depose a healthy leader when it reconnects (KIP-996).
         enable_pre_vote: Some(true),
-        // A restarted leader stands for election like everybody else.
+        // A restarted leader must win an election like any other voter.
         enable_leader_restore: Some(false),
-        // A voter whose log went back has lost what it acknowledged.
+        // A voter whose log reverted has lost entries that it acknowledged.
         allow_log_reversion: Some(false),
-        // A leader that the majority does not answer falls silent for a while, so that those who
-        // still hear it can elect another. The shortest interval that raft permits: twice the
-        // longest election timeout.
+        // A leader that has lost its quorum pauses its heartbeats, so that the followers that still
+        // receive them can elect another leader. This is the shortest interval that openraft
+        // permits: twice the maximum election timeout.
         quorum_loss_probe_interval: Some(election_timeout.saturating_mul(4)),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_every_entries),
-        max_in_snapshot_log_to_keep: config.log_entries_kept,
+        max_in_snapshot_log_to_keep: config.log_entries_retained,
         // Many small range deletions slow every read of the log.
         purge_batch_size: (config.snapshot_every_entries / 4).clamp(1, 1_000),
         // Bounds one whole snapshot, which we stream.
@@ -54,11 +54,11 @@ pub(crate) fn config(config: &ControllerConfig) -> Result<Arc<Config>, openraft:
     Ok(Arc::new(raft.validate()?))
 }
 
-/// Begins the log with the founding voters, unless it has begun. All voters write the same first
-/// entry, so it does not matter who does.
+/// Initialises the log with the initial voters, unless it is already initialised. All voters would
+/// write the same first entry, so any of them may do it.
 ///
 /// # Errors
-/// When raft has stopped or refuses the membership.
+/// Fails if Raft has stopped or rejects the membership.
 pub(crate) async fn initialize(
     node: &Node,
     voters: &[BootstrapVoter],
@@ -74,17 +74,17 @@ pub(crate) async fn initialize(
         .count();
     if rank == 0 {
         let serving = await_voters(node, voters);
-        // Whoever does not come in time gets the log later.
-        drop(tokio::time::timeout(FOUNDING_TIMEOUT, serving).await);
+        // A voter that starts too late receives the log through replication.
+        drop(tokio::time::timeout(INITIALIZE_STAGGER, serving).await);
     }
-    let timeout = FOUNDING_TIMEOUT
+    let timeout = INITIALIZE_STAGGER
         .saturating_mul(u32::try_from(rank).unwrap_or(u32::MAX))
         .saturating_mul(2);
     let mut leadership = node.watch_leadership();
-    let led = leadership.wait_for(|leadership| leadership.leader.is_some());
-    if tokio::time::timeout(timeout, led)
+    let elected = leadership.wait_for(|leadership| leadership.leader.is_some());
+    if tokio::time::timeout(timeout, elected)
         .await
-        .is_ok_and(|led| led.is_ok())
+        .is_ok_and(|elected| elected.is_ok())
         || raft.is_initialized().await?
     {
         return Ok(());
@@ -100,14 +100,14 @@ pub(crate) async fn initialize(
         })
         .collect();
     match raft.initialize(members).await {
-        // It has begun meanwhile.
+        // The log was initialised in the meantime.
         Err(RaftError::APIError(InitializeError::NotAllowed(_))) | Ok(()) => Ok(()),
         Err(error) => Err(error),
     }
 }
 
-/// Waits until the other voters can take part in a vote: one that is asked too early costs a whole
-/// election timeout.
+/// Waits until the other voters can handle vote requests. A request that arrives too early costs a
+/// full election timeout.
 async fn await_voters(node: &Node, voters: &[BootstrapVoter]) {
     let own = node.identity().controller_id;
     for voter in voters.iter().filter(|voter| voter.controller_id != own) {
@@ -120,9 +120,9 @@ async fn await_voters(node: &Node, voters: &[BootstrapVoter]) {
             .get(&url)
             .send()
             .await
-            .is_ok_and(|answer| answer.status().is_success())
+            .is_ok_and(|response| response.status().is_success())
         {
-            tokio::time::sleep(VOTER_PAUSE).await;
+            tokio::time::sleep(VOTER_POLL_INTERVAL).await;
         }
     }
 }

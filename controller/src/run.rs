@@ -1,4 +1,4 @@
-//! [`run`]: a controller process from its start to its exit status.
+//! [`run`]: runs a controller process and returns its exit status.
 
 use std::process::ExitCode;
 
@@ -8,14 +8,15 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::config::ControllerConfig;
 use crate::lifecycle::Controller;
 
-/// Status for a configuration or directory that an operator must look at, as clap has it for the command
-/// line: a service manager must not start the process again (`RestartPreventExitStatus=` in
-/// deploy/systemd).
-pub const EXIT_REFUSED: u8 = 2;
+/// The exit status for a configuration or directory that an operator must fix; clap uses it for
+/// usage errors too. A service manager must not restart the process on it
+/// (`RestartPreventExitStatus=` in deploy/systemd).
+pub const EXIT_NEEDS_OPERATOR: u8 = 2;
 
-/// Runs a controller until a signal asks for its end, or it cannot go on.
+/// Runs a controller until it receives a termination signal or fails.
 ///
-/// It blocks, since who awaits a future compiles it: the program would compile the whole controller again.
+/// This function blocks instead of being `async` because a future is compiled in the crate that
+/// awaits it, so the binary would compile the whole controller again.
 pub fn run(runtime: &Runtime, config: ControllerConfig) -> ExitCode {
     runtime.block_on(serve(config))
 }
@@ -26,18 +27,18 @@ async fn serve(config: ControllerConfig) -> ExitCode {
         signal(SignalKind::interrupt()),
     ) {
         (Ok(terminate), Ok(interrupt)) => (terminate, interrupt),
-        (Err(error), _) | (_, Err(error)) => return refuse(&error, false),
+        (Err(error), _) | (_, Err(error)) => return report_start_failure(&error, false),
     };
     let mut controller = match Controller::start(config).await {
         Ok(controller) => controller,
-        Err(error) => return refuse(&error, error.needs_operator()),
+        Err(error) => return report_start_failure(&error, error.needs_operator()),
     };
-    let ended = tokio::select! {
-        ended = controller.ended() => ended,
+    let result = tokio::select! {
+        result = controller.wait_for_exit() => result,
         _ = terminate.recv() => controller.stop().await,
         _ = interrupt.recv() => controller.stop().await,
     };
-    match ended {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(fatal) => {
             tracing::error!("the controller ends: {fatal}");
@@ -46,10 +47,10 @@ async fn serve(config: ControllerConfig) -> ExitCode {
     }
 }
 
-fn refuse(error: &dyn std::error::Error, needs_operator: bool) -> ExitCode {
+fn report_start_failure(error: &dyn std::error::Error, needs_operator: bool) -> ExitCode {
     tracing::error!("cannot start: {error}");
     if needs_operator {
-        ExitCode::from(EXIT_REFUSED)
+        ExitCode::from(EXIT_NEEDS_OPERATOR)
     } else {
         ExitCode::FAILURE
     }

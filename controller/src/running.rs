@@ -1,4 +1,4 @@
-//! [`Running`]: the node with its tasks, from a founded directory to its end.
+//! [`RunningNode`]: the node and its background tasks, from the end of bootstrap to shutdown.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -20,7 +20,7 @@ use crate::config::ControllerConfig;
 use crate::directory::DirectoryError;
 use crate::downgrade::follow_downgrades;
 use crate::fatal::Fatal;
-use crate::handover::hand_over;
+use crate::handover::transfer_leadership;
 use crate::leader_watch::watch_leader;
 use crate::leadership::{self, Leadership};
 use crate::node::{Node, NodeParts};
@@ -39,32 +39,32 @@ use crate::unclean_elections::UncleanElections;
 pub(crate) type Store = RaftStore<TypeConfig, StoredCodec>;
 
 /// A node with its tasks.
-pub(crate) struct Running {
+pub(crate) struct RunningNode {
     node: Arc<Node>,
     store: Store,
     tasks: TaskTracker,
-    /// The tasks without which it must not go on: it would look alive and do nothing.
-    vital: Vec<(&'static str, JoinHandle<()>)>,
+    /// The tasks whose exit is fatal, because the controller would look healthy but do no work.
+    critical_tasks: Vec<(&'static str, JoinHandle<()>)>,
     stop: CancellationToken,
 }
 
-impl Running {
-    /// Starts everything on an open store.
+impl RunningNode {
+    /// Starts Raft and the background tasks on an open store.
     pub(crate) async fn start(
         config: ControllerConfig,
         bootstrap: &Arc<BootstrapState>,
         store: Store,
-        founding: BootstrapStatus,
+        bootstrap_status: BootstrapStatus,
         http: reqwest::Client,
         sync_times: SyncTimes,
     ) -> Result<Self, Fatal> {
-        let cluster_id = founding
+        let cluster_id = bootstrap_status
             .cluster_id
-            .ok_or_else(|| Fatal::Lost("a founding without a cluster".to_owned()))?;
+            .ok_or_else(|| Fatal::TaskFailed("bootstrap finished without a cluster id".to_owned()))?;
         let identity = Identity {
             cluster_id,
-            controller_id: founding.controller_id,
-            directory_id: founding.directory_id,
+            controller_id: bootstrap_status.controller_id,
+            directory_id: bootstrap_status.directory_id,
         };
         let addresses: BTreeMap<u64, String> = config
             .voters
@@ -92,8 +92,8 @@ impl Running {
         );
         let unclean_elections = UncleanElections::default();
         let proposer_task = proposer_task
-            .founded_at(founding.metadata_version)
-            .telling(unclean_elections.clone());
+            .with_initial_version(bootstrap_status.metadata_version)
+            .with_unclean_elections(unclean_elections.clone());
         let session_ms =
             u64::try_from(config.broker_session_timeout.as_millis()).unwrap_or(u64::MAX);
         let stop = CancellationToken::new();
@@ -112,7 +112,7 @@ impl Running {
             sync_times,
             unclean_elections,
             addresses,
-            is_founder: founding.names_itself(),
+            is_initial_voter: bootstrap_status.is_initial_voter(),
             stopping: stop.clone(),
         }));
         raft.run();
@@ -120,10 +120,10 @@ impl Running {
             node,
             store,
             tasks: TaskTracker::new(),
-            vital: Vec::new(),
+            critical_tasks: Vec::new(),
             stop,
         };
-        running.spawn_tasks(leadership, proposer_task, founding, Arc::clone(bootstrap));
+        running.spawn_tasks(leadership, proposer_task, bootstrap_status, Arc::clone(bootstrap));
         Ok(running)
     }
 
@@ -131,14 +131,14 @@ impl Running {
         &mut self,
         leadership: watch::Sender<Leadership>,
         proposer: ProposerTask,
-        founding: BootstrapStatus,
+        bootstrap_status: BootstrapStatus,
         bootstrap: Arc<BootstrapState>,
     ) {
         let (tasks, node) = (&self.tasks, &self.node);
-        let follow = tasks.spawn(leadership::follow(node.raft().clone(), leadership));
+        let follow = tasks.spawn(leadership::publish_leadership(node.raft().clone(), leadership));
         let propose = tasks.spawn(proposer.run(self.stop.clone()));
         let sessions = tasks.spawn(watch_sessions(Arc::clone(node), self.stop.clone()));
-        self.vital = vec![
+        self.critical_tasks = vec![
             ("proposer", propose),
             ("sessions", sessions),
             ("leadership", follow),
@@ -146,22 +146,21 @@ impl Running {
         tasks.spawn(follow_downgrades(Arc::clone(node), self.stop.clone()));
         tasks.spawn(restore_leaders(Arc::clone(node), self.stop.clone()));
         tasks.spawn(watch_leader(Arc::clone(node), self.stop.clone()));
-        let (begun, stop) = (Arc::clone(node), self.stop.clone());
+        let (initializing_node, stop) = (Arc::clone(node), self.stop.clone());
         tasks.spawn(async move {
             tokio::select! {
-                () = begin_log(&begun, founding, bootstrap) => {}
+                () = initialize_log(&initializing_node, bootstrap_status, bootstrap) => {}
                 () = stop.cancelled() => {}
             }
         });
     }
 
-    /// The node.
     pub(crate) fn node(&self) -> Arc<Node> {
         Arc::clone(&self.node)
     }
 
-    /// Waits for a condition that this controller must not survive.
-    pub(crate) async fn fatal(&mut self) -> Fatal {
+    /// Waits for a fatal error in the store, in Raft or in a critical task.
+    pub(crate) async fn wait_for_fatal_error(&mut self) -> Fatal {
         let mut fault = self.store.fault();
         let mut metrics = self.node.raft().metrics();
         let stopped = async {
@@ -170,7 +169,7 @@ impl Running {
                     return Fatal::Raft(fatal.to_string());
                 }
                 if metrics.changed().await.is_err() {
-                    return Fatal::Raft("its metrics ended".to_owned());
+                    return Fatal::Raft("its metrics channel closed".to_owned());
                 }
             }
         };
@@ -184,24 +183,25 @@ impl Running {
                 )
             }
             fatal = stopped => fatal,
-            fatal = lost(&mut self.vital) => fatal,
+            fatal = wait_for_task_exit(&mut self.critical_tasks) => fatal,
         }
     }
 
-    /// Ends in order: leadership, raft, tasks, store.
-    pub(crate) async fn stop(self, hands_over: bool) -> Result<(), Fatal> {
-        // When all controllers are stopped together there is nobody to take it, and nothing to wait for.
-        if hands_over
+    /// Shuts down in order: leadership transfer, Raft, tasks, store.
+    pub(crate) async fn stop(self, transfers_leadership: bool) -> Result<(), Fatal> {
+        // If all controllers stop together there is no successor, and the transfer fails without
+        // waiting.
+        if transfers_leadership
             && self.node.is_leader()
-            && let Err(cause) = hand_over(&self.node, None).await
+            && let Err(cause) = transfer_leadership(&self.node, None).await
         {
-            tracing::info!(%cause, "leadership is not handed over");
+            tracing::info!(%cause, "leadership was not transferred");
         }
         self.stop.cancel();
         if let Err(error) = self.node.raft().shutdown().await {
             tracing::warn!(
                 %error,
-                "the metadata log was not closed in order; the next start recovers it"
+                "the metadata log was not closed cleanly; the next start recovers it"
             );
         }
         self.tasks.close();
@@ -211,37 +211,37 @@ impl Running {
         Ok(())
     }
 
-    /// Ends after a fatal condition: nothing more is written.
+    /// Stops the tasks after a fatal error, without writing anything more.
     pub(crate) fn abandon(self) {
         self.stop.cancel();
     }
 }
 
-/// Waits until one of `tasks` ends, which none of them does before it is asked to.
-async fn lost(tasks: &mut [(&'static str, JoinHandle<()>)]) -> Fatal {
+/// Waits until one of `tasks` exits, which is a failure unless shutdown was requested.
+async fn wait_for_task_exit(tasks: &mut [(&'static str, JoinHandle<()>)]) -> Fatal {
     let watched = tasks.iter_mut().map(|(name, task)| {
         Box::pin(async move {
             match task.await {
-                Ok(()) => Fatal::Lost(format!("{name} ended by itself")),
-                Err(error) => Fatal::Lost(format!("{name}: {error}")),
+                Ok(()) => Fatal::TaskFailed(format!("{name} exited unexpectedly")),
+                Err(error) => Fatal::TaskFailed(format!("{name}: {error}")),
             }
         })
     });
     select_all(watched).await.0
 }
 
-/// Begins at once to open the store; the result is what to wait for.
+/// Starts opening the store in the background and returns a future for the result.
 pub(crate) fn open_store(
     bootstrap: Arc<BootstrapState>,
     sync_times: SyncTimes,
 ) -> impl Future<Output = Result<Store, Fatal>> + Send + use<> {
     let opening = tokio::spawn(async move {
         let path = bootstrap.raft_path();
-        let shown = path.display().to_string();
+        let display_path = path.display().to_string();
         let store =
-            tokio::task::spawn_blocking(move || Store::open(&path, sync_times.told_by_store()))
+            tokio::task::spawn_blocking(move || Store::open(&path, sync_times.store_options()))
                 .await
-                .map_err(|error| Fatal::Lost(error.to_string()))??;
+                .map_err(|error| Fatal::TaskFailed(error.to_string()))??;
         let mut reader = store.log().reader();
         let vote = reader
             .read_vote()
@@ -252,7 +252,7 @@ pub(crate) fn open_store(
             && store.snapshots().current().is_none()
         {
             let error = DirectoryError::LogMissing {
-                path: shown,
+                path: display_path,
                 node: bootstrap.controller_id(),
             };
             return Err(Fatal::from(error));
@@ -262,21 +262,21 @@ pub(crate) fn open_store(
     async move {
         opening
             .await
-            .unwrap_or_else(|error| Err(Fatal::Lost(error.to_string())))
+            .unwrap_or_else(|error| Err(Fatal::TaskFailed(error.to_string())))
     }
 }
 
-/// Begins the log if this is the first start, and notes that it has begun.
-async fn begin_log(node: &Node, founding: BootstrapStatus, bootstrap: Arc<BootstrapState>) {
+/// Initialises the log at the first start, and records that in `meta.properties`.
+async fn initialize_log(node: &Node, bootstrap_status: BootstrapStatus, bootstrap: Arc<BootstrapState>) {
     let mut leadership = node.watch_leadership();
-    // Whoever joins later gets the log from those that have it.
-    if founding.names_itself()
-        && let Err(error) = raft_group::initialize(node, &founding.voters).await
+    // A controller that joins later receives the log through replication.
+    if bootstrap_status.is_initial_voter()
+        && let Err(error) = raft_group::initialize(node, &bootstrap_status.voters).await
     {
-        tracing::error!(%error, "cannot begin the metadata log: restart this controller");
+        tracing::error!(%error, "cannot initialise the metadata log: restart this controller");
         return;
     }
-    // A leader that is known has a vote of this node or an entry in its log, on the disk.
+    // Once a leader is known, this node has persisted a vote or a log entry.
     if leadership
         .wait_for(|leadership| leadership.leader.is_some())
         .await
@@ -287,7 +287,8 @@ async fn begin_log(node: &Node, founding: BootstrapStatus, bootstrap: Arc<Bootst
     if let Err(error) = bootstrap.set_raft_initialized().await {
         tracing::error!(
             %error,
-            "cannot write to meta.properties that the metadata log was begun: check the disk"
+            "cannot record in meta.properties that the metadata log is initialised: check the \
+             disk"
         );
     }
 }

@@ -1,9 +1,10 @@
-//! [`StateMachine`]: applies committed entries to the image, and keeps its snapshots.
+//! [`StateMachine`]: applies committed entries to the metadata image and manages its snapshots.
 //!
-//! It holds no state on disk but snapshots: a restart loads the current one and replays the log
-//! up to the committed index. An entry that the guard or replay refuses is refused alike on every
-//! node, and that is the answer; but one that no leader of this history can have proposed shows
-//! that the image is not the leader's. Then nothing more is applied, and the controller ends.
+//! Snapshots are its only state on disk: a restart loads the current snapshot and replays the log
+//! up to the committed index. An entry that fails the guard or replay is rejected identically on
+//! every node, and the proposer gets that outcome. An entry that no leader of this history could
+//! have proposed shows that this image has diverged from the leader's. The state machine then stops
+//! applying entries and the controller exits.
 
 use std::io;
 use std::sync::Arc;
@@ -24,22 +25,22 @@ use crate::published::Published;
 use crate::stored_codec::StoredCodec;
 use crate::type_config::{ControllerNode, EntryOutcome, TypeConfig};
 
-/// Entries that are published together, at most.
-const ENTRIES_AT_ONCE_MAX: usize = 64;
+/// The maximum number of entries that are published together.
+const PUBLISH_BATCH_ENTRIES_MAX: usize = 64;
 
-/// A snapshot on its way in or out.
+/// A snapshot that is being sent or installed.
 #[derive(Debug, Clone)]
 pub(crate) struct ImageSnapshot {
     /// Its bytes in the store.
     pub body: SnapshotBody,
-    /// The image in them; present exactly on what a leader sent.
+    /// The decoded image; present only if the snapshot came from the leader.
     pub image: Option<MetadataImage>,
 }
 
-type MetaOf = StoredMeta<TypeConfig>;
+type SnapshotMeta = StoredMeta<TypeConfig>;
 type ImageRaftSnapshot = RaftSnapshot<CommittedLeaderId<u64>, u64, ControllerNode, ImageSnapshot>;
 
-/// The image as the log makes it. Owned by openraft.
+/// The Raft state machine, which builds the image from the log. Owned by openraft.
 pub(crate) struct StateMachine {
     image: MetadataImage,
     last_applied: Option<StoredLogId>,
@@ -49,7 +50,7 @@ pub(crate) struct StateMachine {
 }
 
 impl StateMachine {
-    /// Nothing applied; openraft restores it from the current snapshot and the log.
+    /// Creates an empty state machine; openraft restores it from the current snapshot and the log.
     pub(crate) fn new(
         published: Arc<Published>,
         snapshots: SnapshotStore<TypeConfig, StoredCodec>,
@@ -63,7 +64,8 @@ impl StateMachine {
         }
     }
 
-    /// `is_own`: this node proposed it, so its own image is what it was decided on.
+    /// Applies one entry. `is_own` means that this node proposed it, so it was decided on this
+    /// node's image.
     fn apply_entry(
         &mut self,
         entry: &StoredEntry<TypeConfig>,
@@ -85,20 +87,21 @@ impl StateMachine {
                 let (image, outcome) = self.image.apply(index, term, data.entry());
                 let outcome = match outcome {
                     ApplyOutcome::Applied { .. } => EntryOutcome::Applied,
-                    ApplyOutcome::Refused(cause) if cause.is_of_another_history() && !is_own => {
+                    ApplyOutcome::Rejected(cause) if cause.indicates_divergence() && !is_own => {
                         let cause = format!(
                             "entry {index} of term {term} cannot be of this controller's history: {cause}"
                         );
                         return Err(io::Error::other(self.snapshots.diverged(cause)));
                     }
-                    ApplyOutcome::Refused(cause) => {
+                    ApplyOutcome::Rejected(cause) => {
                         tracing::warn!(
                             index,
                             term,
                             %cause,
-                            "refused a metadata entry, as every controller does: another change came first"
+                            "rejected a metadata entry, as every controller does: another change \
+                             was applied first"
                         );
-                        EntryOutcome::Refused {
+                        EntryOutcome::Rejected {
                             cause: cause.to_string(),
                         }
                     }
@@ -123,26 +126,26 @@ fn applied_entry(entry: StoredEntry<TypeConfig>) -> AppliedEntry {
     }
 }
 
-/// First index after what `last` names.
+/// Returns the first index after `last`.
 fn end_after(last: Option<StoredLogId>) -> u64 {
     last.map_or(0, |log_id| log_id.index.saturating_add(1))
 }
 
-/// A gap or a repetition here would make an image that no other node has.
-fn check_follows(last: Option<StoredLogId>, index: u64) -> Result<(), io::Error> {
+/// Checks that `index` directly follows `last`. A gap or a repeat would make this image diverge.
+fn check_contiguous(last: Option<StoredLogId>, index: u64) -> Result<(), io::Error> {
     let expected = end_after(last);
     if index == expected {
         return Ok(());
     }
     Err(io::Error::new(
         io::ErrorKind::InvalidData,
-        format!("entry {index} was to be applied where entry {expected} comes next"),
+        format!("cannot apply entry {index}: expected entry {expected}"),
     ))
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotData = ImageSnapshot;
-    type SnapshotBuilder = FrozenImage;
+    type SnapshotBuilder = ImageSnapshotBuilder;
 
     async fn applied_state(
         &mut self,
@@ -154,33 +157,33 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     where
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        let mut groups = entries.ready_chunks(ENTRIES_AT_ONCE_MAX);
+        let mut groups = entries.ready_chunks(PUBLISH_BATCH_ENTRIES_MAX);
         while let Some(group) = groups.next().await {
             let mut applied = Vec::with_capacity(group.len());
-            let mut answers = Vec::new();
+            let mut responses = Vec::new();
             for item in group {
                 let (entry, responder) = item?;
-                check_follows(self.last_applied, entry.log_id.index)?;
+                check_contiguous(self.last_applied, entry.log_id.index)?;
                 let outcome = self.apply_entry(&entry, responder.is_some())?;
                 if let Some(responder) = responder {
-                    answers.push((responder, outcome));
+                    responses.push((responder, outcome));
                 }
                 applied.push(applied_entry(entry));
             }
             self.published
                 .advance(self.image.clone(), applied, end_after(self.last_applied));
-            // After publishing, so that who is answered can read what was answered.
-            for (responder, outcome) in answers {
+            // Respond after publishing, so that a caller can read its own write.
+            for (responder, outcome) in responses {
                 responder.send(outcome);
             }
         }
         Ok(())
     }
 
-    async fn get_snapshot_builder(&mut self) -> FrozenImage {
-        FrozenImage {
+    async fn get_snapshot_builder(&mut self) -> ImageSnapshotBuilder {
+        ImageSnapshotBuilder {
             image: self.image.clone(),
-            meta: MetaOf {
+            meta: SnapshotMeta {
                 last_log_id: self.last_applied,
                 last_membership: self.membership.clone(),
             },
@@ -190,11 +193,11 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     async fn install_snapshot(
         &mut self,
-        meta: &MetaOf,
+        meta: &SnapshotMeta,
         snapshot: ImageSnapshot,
     ) -> Result<(), io::Error> {
-        // Only the route that takes a leader's snapshots in has decoded them already.
-        let is_of_leader = snapshot.image.is_some();
+        // Only the handler that receives a leader's snapshot decodes it in advance.
+        let is_from_leader = snapshot.image.is_some();
         let image = match snapshot.image {
             Some(image) => image,
             None => read_image(&snapshot.body).await?,
@@ -212,20 +215,20 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.image = image;
         self.last_applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
-        self.published.restart(
+        self.published.publish_snapshot(
             self.image.clone(),
             end_after(self.last_applied),
-            is_of_leader,
+            is_from_leader,
         );
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<ImageRaftSnapshot>, io::Error> {
-        Ok(current(&self.snapshots))
+        Ok(current_snapshot(&self.snapshots))
     }
 }
 
-fn current(snapshots: &SnapshotStore<TypeConfig, StoredCodec>) -> Option<ImageRaftSnapshot> {
+fn current_snapshot(snapshots: &SnapshotStore<TypeConfig, StoredCodec>) -> Option<ImageRaftSnapshot> {
     snapshots.current().map(|current| RaftSnapshot {
         meta: current.meta,
         snapshot: ImageSnapshot {
@@ -235,10 +238,11 @@ fn current(snapshots: &SnapshotStore<TypeConfig, StoredCodec>) -> Option<ImageRa
     })
 }
 
-/// The image in a stored snapshot; read and decoded on a blocking thread.
+/// Reads and decodes the image in a stored snapshot on a blocking thread.
 ///
 /// # Errors
-/// When the bytes are gone or damaged, or this build does not know a record in them.
+/// Fails if the snapshot is missing or corrupt, or contains a record that this build does not
+/// support.
 pub(crate) async fn read_image(body: &SnapshotBody) -> Result<MetadataImage, io::Error> {
     let body = body.clone();
     tokio::task::spawn_blocking(move || {
@@ -251,19 +255,19 @@ pub(crate) async fn read_image(body: &SnapshotBody) -> Result<MetadataImage, io:
     .map_err(io::Error::other)?
 }
 
-/// The image of one moment, which becomes a snapshot while the log goes on.
-pub(crate) struct FrozenImage {
+/// A point-in-time copy of the image, from which a snapshot is built while new entries are applied.
+pub(crate) struct ImageSnapshotBuilder {
     image: MetadataImage,
-    meta: MetaOf,
+    meta: SnapshotMeta,
     snapshots: SnapshotStore<TypeConfig, StoredCodec>,
 }
 
-impl RaftSnapshotBuilder<TypeConfig> for FrozenImage {
+impl RaftSnapshotBuilder<TypeConfig> for ImageSnapshotBuilder {
     type SnapshotData = ImageSnapshot;
 
     async fn build_snapshot(&mut self) -> Result<ImageRaftSnapshot, io::Error> {
         let image = self.image.clone();
-        let bytes = tokio::task::spawn_blocking(move || Snapshot::of(&image).encode())
+        let bytes = tokio::task::spawn_blocking(move || Snapshot::from_image(&image).encode())
             .await
             .map_err(io::Error::other)?
             .map_err(io::Error::other)?;
@@ -272,8 +276,8 @@ impl RaftSnapshotBuilder<TypeConfig> for FrozenImage {
                 meta: self.meta.clone(),
                 snapshot: ImageSnapshot { body, image: None },
             }),
-            // A snapshot of the leader came in meanwhile and covers more: it is as good.
-            Err(error) if is_superseded(&error) => current(&self.snapshots).ok_or(error),
+            // A newer snapshot from the leader was installed in the meantime; return that one.
+            Err(error) if is_superseded(&error) => current_snapshot(&self.snapshots).ok_or(error),
             Err(error) => Err(error),
         }
     }

@@ -1,6 +1,7 @@
-//! [`StoredCodec`]: how entries and nodes lie in the raft store.
+//! [`StoredCodec`]: the encoding of entries and nodes in the Raft store.
 //!
-//! An entry is the metadata entry's own bytes. A node is a version byte and two texts:
+//! An entry is stored as the encoded metadata entry. A node is a version byte followed by two
+//! strings:
 //!
 //! ```text
 //! version u8 (1, frozen) | address length u16, big-endian | address | directory id, 22 characters
@@ -14,7 +15,7 @@ use crate::type_config::{ControllerNode, LogData, TypeConfig};
 
 const NODE_VERSION: u8 = 1;
 
-/// The controller's half of the raft store's formats.
+/// Encodes and decodes the controller-specific types in the Raft store.
 #[derive(Clone, Copy)]
 pub(crate) struct StoredCodec;
 
@@ -70,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nodes_have_frozen_bytes() {
+    fn node_encoding_is_stable() {
         let directory_id = DirectoryId::from_uuid(uuid::Uuid::from_u128(1));
         let node = ControllerNode {
             address: "h:1".to_owned(),

@@ -1,14 +1,14 @@
-//! [`SyncTimes`]: how long the syncs of the metadata log take.
+//! [`SyncTimes`]: a histogram of metadata log sync durations.
 
 use std::sync::Arc;
 
 use prometheus_client::metrics::histogram::Histogram;
 use trimaran_raft_store::StoreOptions;
 
-/// From a quick SSD to a disk that the system keeps busy for seconds.
+/// The buckets range from a fast SSD to a disk that stalls for seconds.
 const BUCKETS_SECONDS: [f64; 10] = [0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0];
 
-/// The times, for `/metrics`. Cheap to clone.
+/// The sync durations for `/metrics`. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct SyncTimes(Histogram);
 
@@ -19,16 +19,15 @@ impl Default for SyncTimes {
 }
 
 impl SyncTimes {
-    /// The options of a store that tells its times here.
-    pub(crate) fn told_by_store(&self) -> StoreOptions {
+    /// Returns store options that record each sync duration in this histogram.
+    pub(crate) fn store_options(&self) -> StoreOptions {
         let histogram = self.0.clone();
         StoreOptions {
-            on_sync: Some(Arc::new(move |took| histogram.observe(took.as_secs_f64()))),
+            on_sync: Some(Arc::new(move |duration| histogram.observe(duration.as_secs_f64()))),
             ..StoreOptions::default()
         }
     }
 
-    /// The metric.
     pub(crate) fn histogram(&self) -> Histogram {
         self.0.clone()
     }

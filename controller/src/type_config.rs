@@ -1,7 +1,7 @@
-//! What openraft carries for us: entries, answers, nodes.
+//! The application types for openraft: log entries, apply outcomes and nodes.
 //!
-//! The serde forms here cross the wire between controllers of one version and nothing else; what
-//! lies on the disk is written by the stored codec.
+//! Their serde forms are used only on the wire between controllers of the same version.
+//! `StoredCodec` defines the on-disk encoding.
 
 use std::fmt;
 use std::sync::Arc;
@@ -25,10 +25,10 @@ openraft::declare_raft_types!(
         LeaderId = LeaderId<u64, u64>,
 );
 
-/// The raft group as this crate calls it.
+/// The openraft handle for the controller quorum.
 pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
-/// One metadata entry, decoded and as its bytes. Cheap to clone.
+/// One metadata entry, in both decoded and encoded form. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct LogData {
     inner: Arc<(MetadataEntry, Bytes)>,
@@ -38,7 +38,7 @@ impl LogData {
     /// Encodes an entry.
     ///
     /// # Errors
-    /// When it is over the limits.
+    /// Fails if the entry exceeds the size limits.
     pub(crate) fn new(entry: MetadataEntry) -> Result<Self, EntryError> {
         let bytes = Bytes::from(entry.encode()?);
         Ok(Self {
@@ -49,7 +49,7 @@ impl LogData {
     /// Decodes an entry.
     ///
     /// # Errors
-    /// When the bytes are not exactly one entry that this build knows.
+    /// Fails unless the bytes are exactly one entry that this build supports.
     pub(crate) fn from_bytes(bytes: Bytes) -> Result<Self, EntryError> {
         let entry = MetadataEntry::decode(&bytes)?;
         Ok(Self {
@@ -57,12 +57,11 @@ impl LogData {
         })
     }
 
-    /// The entry.
     pub(crate) fn entry(&self) -> &MetadataEntry {
         &self.inner.0
     }
 
-    /// Its bytes.
+    /// Returns the encoded entry.
     pub(crate) fn bytes(&self) -> &Bytes {
         &self.inner.1
     }
@@ -98,16 +97,17 @@ impl<'de> Deserialize<'de> for LogData {
     }
 }
 
-/// What became of an entry when it was applied.
+/// The result of applying an entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum EntryOutcome {
     /// It carries no records.
     NoRecords,
     /// Its records are in the image.
     Applied,
-    /// The guard, or replay, refused it: nothing of it is in the image.
-    Refused {
-        /// Why, for the log.
+    /// The guard or replay rejected the entry; none of its records are in the image.
+    #[serde(rename = "Refused")]
+    Rejected {
+        /// The reason, for logging.
         cause: String,
     },
 }
@@ -117,7 +117,7 @@ impl fmt::Display for EntryOutcome {
         match self {
             Self::NoRecords => f.write_str("no records"),
             Self::Applied => f.write_str("applied"),
-            Self::Refused { cause } => write!(f, "refused: {cause}"),
+            Self::Rejected { cause } => write!(f, "rejected: {cause}"),
         }
     }
 }
@@ -127,7 +127,8 @@ impl fmt::Display for EntryOutcome {
 pub(crate) struct ControllerNode {
     /// Its listener, `host:port`.
     pub address: String,
-    /// The directory that it votes from; another directory under its id is another voter.
+    /// The voter's directory id. The same controller id with another directory is a different
+    /// voter.
     pub directory_id: DirectoryId,
 }
 

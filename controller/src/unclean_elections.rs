@@ -1,15 +1,15 @@
-//! [`UncleanElections`]: leaders that may lack acknowledged records, told and counted as they are decided.
+//! [`UncleanElections`]: logs and counts leader elections that may lose acknowledged records.
 
 use prometheus_client::metrics::counter::Counter;
 use trimaran_metadata::{ChangeReason, MetadataImage, MetadataRecord};
 
-/// How many there were since this controller started. Cheap to clone.
+/// The number of unclean elections since this controller started. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct UncleanElections(Counter);
 
 impl UncleanElections {
-    /// Takes note of those among `records`, which were decided on `view`.
-    pub(crate) fn note(&self, view: &MetadataImage, records: &[MetadataRecord]) {
+    /// Logs and counts the unclean elections in `records`, which were decided on `view`.
+    pub(crate) fn observe(&self, view: &MetadataImage, records: &[MetadataRecord]) {
         for record in records {
             let MetadataRecord::PartitionChange(change) = record else {
                 continue;
@@ -17,11 +17,11 @@ impl UncleanElections {
             let (Some(Some(leader)), reason) = (change.leader, change.reason) else {
                 continue;
             };
-            let loses = matches!(
+            let may_lose_records = matches!(
                 reason,
                 ChangeReason::ElectedUncleanly | ChangeReason::ElectedLastKnown
             );
-            if !loses {
+            if !may_lose_records {
                 continue;
             }
             self.0.inc();
@@ -32,12 +32,12 @@ impl UncleanElections {
             let last_leader = last.and_then(<[_]>::first);
             tracing::warn!(
                 partition = format!("{name}-{}", change.partition), %leader, ?last_leader, %reason,
-                "a leader is elected that may lack acknowledged records; its log says from which offset on"
+                "elected a leader that may lack acknowledged records; the leader's log reports \
+                 the first affected offset"
             );
         }
     }
 
-    /// The metric.
     pub(crate) fn counter(&self) -> Counter {
         self.0.clone()
     }

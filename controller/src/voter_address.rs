@@ -5,7 +5,7 @@ use std::str::FromStr;
 use trimaran_config::{Address, InvalidAddress};
 use trimaran_types::ControllerId;
 
-/// The port of a controller by convention.
+/// The conventional controller port.
 pub(crate) const PORT_DEFAULT: u16 = 9093;
 
 /// A voter and where it listens, written `id@host:port` as in Kafka.
@@ -17,13 +17,13 @@ pub struct VoterAddress {
     pub address: String,
 }
 
-/// A text that is no `id@host:port`.
+/// An error from parsing `id@host:port`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidVoterAddress {
-    /// There is no id.
+    /// The id is missing or not a number.
     #[error("expected id@host:port, such as 1@controller-1:9093")]
     Form,
-    /// The others cannot go there.
+    /// Other nodes could not connect to the address.
     #[error(transparent)]
     Address(#[from] InvalidAddress),
 }
@@ -36,7 +36,7 @@ impl FromStr for VoterAddress {
         let id = id.trim().parse().map_err(|_| InvalidVoterAddress::Form)?;
         Ok(Self {
             controller_id: ControllerId(id),
-            address: Address::to_reach(address, PORT_DEFAULT)?.to_string(),
+            address: Address::parse_connect(address, PORT_DEFAULT)?.to_string(),
         })
     }
 }
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_kafkas_form_and_nothing_else() {
+    fn parses_only_kafka_voter_syntax() {
         let voter: VoterAddress = "2@127.0.0.1:9093".parse().unwrap();
         assert_eq!(voter.controller_id, ControllerId(2));
         assert_eq!(voter.to_string(), "2@127.0.0.1:9093");

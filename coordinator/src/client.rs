@@ -1,10 +1,10 @@
-//! [`Client`]: who a member says it is.
+//! [`Client`]: the client id and host of a group member.
 
-/// Who a member says it is; for people who look at the group.
+/// The client id and host of a group member, shown when the group is described.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Client {
-    /// The name that the program gave itself.
+    /// The `client.id` that the client sent.
     pub id: String,
-    /// The address that it came from.
+    /// The address that the client connected from.
     pub host: String,
 }

@@ -1,21 +1,21 @@
-//! [`CommittedOffset`]: how far a group has come in a partition.
+//! [`CommittedOffset`]: a group's committed position in a partition.
 
 use trimaran_types::{Offset, Timestamp, TopicId};
 
-/// How far a group has come in a partition.
+/// A group's committed position in a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommittedOffset {
     /// The next record to read; negative if the client has cleared its position.
-    pub next: Offset,
-    /// The leader epoch of the last record that was read, where the client told it.
+    pub next_offset: Offset,
+    /// The leader epoch of the last consumed record, if the client sent it.
     pub leader_epoch: Option<i32>,
-    /// The client's own note.
+    /// Client-defined metadata.
     pub metadata: String,
-    /// When it was committed.
+    /// The time of the commit.
     pub committed_at: Timestamp,
-    /// When it expires, where an old client asked for a time of its own.
+    /// The expiry time, if an old client requested its own retention time.
     pub expires_at: Option<Timestamp>,
-    /// The topic at that time. Under another id stands another topic of the same name, of which
-    /// this offset says nothing.
+    /// The topic's id at the time of the commit. The offset does not apply to a topic that was
+    /// re-created under the same name.
     pub topic_id: Option<TopicId>,
 }

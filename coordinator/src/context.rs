@@ -1,15 +1,16 @@
-//! [`Context`]: what a decision may know beside the groups' own records.
+//! [`Context`]: the clocks and metadata that an operation reads.
 
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{MonotonicTime, Timestamp};
 
-/// What a decision may know beside the groups' own records.
+/// The inputs of an operation other than the request and the group state.
 #[derive(Debug, Clone, Copy)]
 pub struct Context<'a> {
-    /// For sessions and other deadlines.
+    /// Monotonic time, for sessions and other deadlines.
     pub now: MonotonicTime,
-    /// For the times that stand in records: of commits, and since when a group is empty.
-    pub wall: Timestamp,
+    /// Wall-clock time, for the timestamps in records: when an offset was committed and when a
+    /// group became empty.
+    pub wall_time: Timestamp,
     /// The topics, their partitions and the racks of their replicas.
     pub image: &'a MetadataImage,
 }

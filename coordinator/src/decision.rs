@@ -1,43 +1,45 @@
-//! [`Decision`]: what an operation leads to.
+//! [`Decision`]: the result of a coordinator operation.
 
-use crate::Woken;
+use crate::Completion;
 
-/// What an operation leads to: records to append, and a reply for when they are committed.
+/// The result of an operation: records to append, and a reply to send once they are committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[must_use = "the state has the records already: they must be appended, or the coordinator dropped"]
+#[must_use = "the records are already applied to the state: append them or drop the coordinator"]
 pub struct Decision<T> {
-    /// To append to the group's partition of `__consumer_offsets`, in one batch. Often none.
+    /// The records to append, as one batch, to the group's partition of `__consumer_offsets`. Often
+    /// empty.
     pub records: Vec<EncodedRecord>,
-    /// What to answer.
+    /// The reply to the request.
     pub reply: T,
-    /// Waiting requests of classic groups that get their answers now, under the same condition.
-    pub woken: Vec<Woken>,
-    /// New epochs and generations: how often groups have shared out anew.
+    /// Responses to pending JoinGroup and SyncGroup requests. Like the reply, they are sent once
+    /// the records are committed.
+    pub completions: Vec<Completion>,
+    /// The number of rebalances (new group epochs or generations) that the operation caused.
     pub rebalances: u64,
 }
 
 impl Decision<()> {
-    pub(crate) const fn nothing() -> Self {
+    pub(crate) const fn empty() -> Self {
         Self {
             records: Vec::new(),
             reply: (),
-            woken: Vec::new(),
+            completions: Vec::new(),
             rebalances: 0,
         }
     }
 
     pub(crate) fn extend(&mut self, later: Self) {
         self.records.extend(later.records);
-        self.woken.extend(later.woken);
+        self.completions.extend(later.completions);
         self.rebalances += later.rebalances;
     }
 }
 
-/// A record of `__consumer_offsets` in Kafka's own form.
+/// A record of `__consumer_offsets`, encoded in Kafka's format.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EncodedRecord {
-    /// What it is about.
+    /// The encoded key.
     pub key: Vec<u8>,
-    /// What holds from now on; absent where nothing does (a tombstone).
+    /// The encoded value, or `None` for a tombstone.
     pub value: Option<Vec<u8>>,
 }

@@ -1,30 +1,30 @@
-//! [`GroupDescription`]: a group for people who look at it.
+//! [`GroupDescription`]: a snapshot of a group for the describe APIs.
 
 use trimaran_types::TopicIdPartition;
 
 use crate::{Client, GroupId, InstanceId, MemberEpoch, MemberId, Subscription};
 
-/// What a group is doing.
+/// The state of a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum GroupState {
-    /// No members; there may be offsets.
+    /// The group has no members, but may have committed offsets.
     Empty,
-    /// Who reads what is still to be computed.
+    /// The target assignment has not been computed yet.
     Assigning,
-    /// Partitions are on their way from one member to another.
+    /// Members are converging on the target assignment.
     Reconciling,
-    /// Every member has what it is to have.
+    /// Every member has its target assignment.
     Stable,
-    /// Classic: members are joining.
+    /// Classic protocol: the group is waiting for members to join.
     PreparingRebalance,
-    /// Classic: the leader computes who reads what.
+    /// Classic protocol: the group is waiting for the leader's assignment.
     CompletingRebalance,
-    /// Deleted.
+    /// The group was deleted.
     Dead,
 }
 
 impl GroupState {
-    /// Kafka's name of it.
+    /// Returns Kafka's name for the state.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Empty => "Empty",
@@ -38,62 +38,64 @@ impl GroupState {
     }
 }
 
-/// How the members of a group agree on who reads what.
+/// The rebalance protocol of a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum GroupKind {
-    /// The coordinator computes it (KIP-848).
+    /// The coordinator computes the assignment (KIP-848).
     Consumer,
-    /// One of the members computes it.
+    /// The group leader computes the assignment.
     Classic,
-    /// There never was a member: only offsets.
+    /// The group only stores offsets and has never had a member.
     Simple,
 }
 
-/// A group for people who look at it.
+/// A snapshot of a group for the describe APIs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupDescription {
-    /// Its name.
-    pub group: GroupId,
-    /// What it is doing.
+    /// The group id.
+    pub group_id: GroupId,
+    /// The group's state.
     pub state: GroupState,
-    /// How its members agree.
+    /// The group's rebalance protocol.
     pub kind: GroupKind,
     /// The group epoch, or the generation.
     pub epoch: i32,
-    /// The epoch of the target assignment; the generation again in a classic group.
+    /// The epoch of the target assignment, or the generation in a classic group.
     pub target_epoch: i32,
-    /// What the group is for: `consumer`, `connect`; empty where there never was a member.
+    /// The protocol type, such as `consumer` or `connect`. Empty if the group has never had a
+    /// member.
     pub protocol_type: String,
-    /// The assignor, or what the classic protocol calls the protocol; empty where there is none.
+    /// The assignor, or the protocol name in a classic group. Empty if none is selected.
     pub assignor: String,
-    /// The members, by id.
+    /// The members, sorted by id.
     pub members: Vec<MemberDescription>,
 }
 
-/// A member for people who look at it.
+/// A snapshot of a group member for the describe APIs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberDescription {
-    /// Its id.
+    /// The member id.
     pub member: MemberId,
-    /// Its lasting name.
+    /// The group instance id of a static member.
     pub instance: Option<InstanceId>,
-    /// Where it runs.
+    /// The member's rack.
     pub rack: Option<String>,
-    /// Who it is.
+    /// The member's client id and host.
     pub client: Client,
-    /// Its epoch.
+    /// The member epoch.
     pub epoch: MemberEpoch,
-    /// What it wants; empty for classic members, whose subscriptions only they understand.
+    /// The member's subscription. Empty for classic members, whose subscriptions are opaque.
     pub subscription: Subscription,
     /// Its partitions, including those that it has yet to release. For members of a classic group see
     /// `classic_assignment`.
     pub assignment: Vec<TopicIdPartition>,
-    /// What it is to read.
+    /// The target assignment.
     pub target: Vec<TopicIdPartition>,
-    /// Whether it speaks the classic protocol. In a group whose assignment is computed here, both kinds may be.
+    /// Whether the member uses the classic protocol. A consumer group can have members of both
+    /// protocols.
     pub is_classic: bool,
-    /// What a classic member wants, in the words of the group's protocol.
+    /// A classic member's subscription, encoded for the group's protocol.
     pub classic_subscription: Option<Vec<u8>>,
-    /// The bytes that the leader of a classic group gave it.
+    /// The encoded assignment that the leader of a classic group sent for this member.
     pub classic_assignment: Option<Vec<u8>>,
 }

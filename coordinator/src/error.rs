@@ -1,10 +1,10 @@
-//! [`GroupError`]: why the coordinator refuses.
+//! [`GroupError`]: errors of group and offset operations.
 
 use trimaran_types::KafkaError;
 
 use crate::{GroupId, InstanceId, MemberEpoch, MemberId};
 
-/// Why the coordinator refuses. Nothing has changed.
+/// The reason why the coordinator rejected a request. The state is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GroupError {
     /// No such group.
@@ -13,15 +13,16 @@ pub enum GroupError {
         /// The group.
         group: GroupId,
     },
-    /// The group speaks the other protocol.
-    #[error("group '{group}' has members of the {existing} protocol: the two cannot share it")]
-    OtherProtocol {
+    /// The group uses the other rebalance protocol.
+    #[error("group '{group}' has members of the {existing} protocol; use that protocol or another \
+         group")]
+    ProtocolMismatch {
         /// The group.
         group: GroupId,
-        /// What its members speak.
+        /// The protocol of the existing members.
         existing: &'static str,
     },
-    /// No such member: it left, or it was silent for too long.
+    /// The member left or its session expired.
     #[error("group '{group}' has no member '{member}': it left or its session ended; join again")]
     UnknownMember {
         /// The group.
@@ -29,56 +30,56 @@ pub enum GroupError {
         /// The member.
         member: MemberId,
     },
-    /// No static member has this name.
+    /// No static member has this instance id.
     #[error("group '{group}' has no member with the instance id '{instance}'; join again")]
     UnknownInstance {
         /// The group.
         group: GroupId,
-        /// The name.
+        /// The instance id.
         instance: InstanceId,
     },
-    /// Another process took over the name.
+    /// Another member has taken over the instance id.
     #[error("the instance id '{instance}' now belongs to member '{holder}' of group '{group}'")]
     FencedInstance {
         /// The group.
         group: GroupId,
-        /// The name.
+        /// The instance id.
         instance: InstanceId,
-        /// Who has it.
+        /// The member that holds the instance id.
         holder: MemberId,
     },
-    /// Another process has the name and has not left.
+    /// Another member holds the instance id and has not left.
     #[error(
         "the instance id '{instance}' is in use by member '{holder}' of group '{group}', which has not left"
     )]
     UnreleasedInstance {
         /// The group.
         group: GroupId,
-        /// The name.
+        /// The instance id.
         instance: InstanceId,
-        /// Who has it.
+        /// The member that holds the instance id.
         holder: MemberId,
     },
-    /// A heartbeat under an epoch that is not the member's.
+    /// The epoch in a heartbeat is not the member's current epoch.
     #[error(
         "member '{member}' is at epoch {current}, not {sent}: give up all partitions and join again"
     )]
     FencedMemberEpoch {
         /// The member.
         member: MemberId,
-        /// What it sent.
+        /// The epoch in the request.
         sent: MemberEpoch,
-        /// Where it is.
+        /// The member's current epoch.
         current: MemberEpoch,
     },
-    /// A commit or a read of offsets under an epoch that is not the member's.
-    #[error("member '{member}' is at epoch {current}, the request is of epoch {sent}")]
+    /// The epoch in an offset commit or fetch is not the member's current epoch.
+    #[error("member '{member}' is at epoch {current}, but the request has epoch {sent}")]
     StaleMemberEpoch {
         /// The member.
         member: MemberId,
-        /// What it sent.
+        /// The epoch in the request.
         sent: MemberEpoch,
-        /// Where it is.
+        /// The member's current epoch.
         current: MemberEpoch,
     },
     /// A member of the consumer protocol used a request version that predates member epochs.
@@ -87,49 +88,50 @@ pub enum GroupError {
         /// The member.
         member: MemberId,
     },
-    /// A commit without membership while the group has members.
+    /// A non-member tried to commit while the group has members.
     #[error(
         "group '{group}' has members ({members}): only they may commit; stop them to set offsets by hand"
     )]
-    MembersCommit {
+    CommitByNonMember {
         /// The group.
         group: GroupId,
-        /// How many.
+        /// The number of members.
         members: usize,
     },
-    /// A group with members is not deleted.
+    /// A group that has members cannot be deleted.
     #[error("group '{group}' has members ({members}); stop them before deleting it or its offsets")]
     NonEmptyGroup {
         /// The group.
         group: GroupId,
-        /// How many.
+        /// The number of members.
         members: usize,
     },
-    /// The group has as many members as it may have.
-    #[error("group '{group}' has {limit} members, the most that it may have")]
+    /// The group has reached its maximum size.
+    #[error("group '{group}' has {limit} members, which is the maximum group size")]
     GroupFull {
         /// The group.
         group: GroupId,
         /// The limit.
         limit: usize,
     },
-    /// A request of another generation.
-    #[error("group '{group}' is in generation {current}, the request is of {sent}; join again")]
+    /// The generation in the request is not the group's current generation.
+    #[error("group '{group}' is in generation {current}, but the request has generation {sent}; join \
+         again")]
     IllegalGeneration {
         /// The group.
         group: GroupId,
-        /// What was sent.
+        /// The generation in the request.
         sent: i32,
-        /// Where the group is.
+        /// The group's current generation.
         current: i32,
     },
-    /// The group shares out anew.
+    /// The group is rebalancing.
     #[error("group '{group}' is rebalancing; join again")]
     RebalanceInProgress {
         /// The group.
         group: GroupId,
     },
-    /// No protocol that all members know.
+    /// No protocol is supported by all members.
     #[error(
         "the member supports no protocol (partition.assignment.strategy) that all members of group \
          '{group}' support"
@@ -138,57 +140,57 @@ pub enum GroupError {
         /// The group.
         group: GroupId,
     },
-    /// A new member gets its id first.
+    /// A new member must rejoin with the member id that it was assigned (KIP-394).
     #[error("join again as member '{member}'")]
     MemberIdRequired {
-        /// The id.
+        /// The assigned member id.
         member: MemberId,
     },
-    /// A session timeout that is not allowed.
+    /// The session timeout is outside the allowed range.
     #[error("a session timeout of {sent} ms is not between {min} and {max}")]
     InvalidSessionTimeout {
-        /// What was asked for.
+        /// The requested timeout, in milliseconds.
         sent: u32,
-        /// The least.
+        /// The minimum, in milliseconds.
         min: u32,
-        /// The most.
+        /// The maximum, in milliseconds.
         max: u32,
     },
-    /// The first heartbeat of a member lacks something.
-    #[error("a member that joins has to send {missing}")]
+    /// A required field is missing from a member's first heartbeat.
+    #[error("a joining member must send {missing}")]
     IncompleteJoin {
-        /// What is missing.
+        /// The missing field.
         missing: &'static str,
     },
-    /// A member that joins again still holds partitions.
-    #[error("a member that joins holds no partitions, this one reports {owned}")]
+    /// A joining member reported owned partitions.
+    #[error("a joining member must own no partitions, but this one reports {owned}")]
     JoinWithPartitions {
-        /// How many it reports.
+        /// The number of reported partitions.
         owned: usize,
     },
-    /// An epoch that no member can have.
+    /// The member epoch is invalid.
     #[error("{sent} is not a member epoch")]
     InvalidMemberEpoch {
-        /// What was sent.
+        /// The epoch in the request.
         sent: MemberEpoch,
     },
 }
 
 impl GroupError {
-    /// The error under Kafka's name.
-    pub const fn kafka(&self) -> KafkaError {
+    /// Returns the corresponding Kafka error.
+    pub const fn kafka_error(&self) -> KafkaError {
         match self {
             Self::UnknownGroup { .. } => KafkaError::GroupIdNotFound,
             Self::IllegalGeneration { .. } => KafkaError::IllegalGeneration,
             Self::RebalanceInProgress { .. } => KafkaError::RebalanceInProgress,
             Self::MemberIdRequired { .. } => KafkaError::MemberIdRequired,
             Self::InvalidSessionTimeout { .. } => KafkaError::InvalidSessionTimeout,
-            Self::OtherProtocol { .. } | Self::NoCommonProtocol { .. } => {
+            Self::ProtocolMismatch { .. } | Self::NoCommonProtocol { .. } => {
                 KafkaError::InconsistentGroupProtocol
             }
             Self::UnknownMember { .. }
             | Self::UnknownInstance { .. }
-            | Self::MembersCommit { .. } => KafkaError::UnknownMemberId,
+            | Self::CommitByNonMember { .. } => KafkaError::UnknownMemberId,
             Self::FencedInstance { .. } => KafkaError::FencedInstanceId,
             Self::UnreleasedInstance { .. } => KafkaError::UnreleasedInstanceId,
             Self::FencedMemberEpoch { .. } => KafkaError::FencedMemberEpoch,

@@ -1,4 +1,5 @@
-//! [`Groups`]: everything that the log says, and [`Changes`]: how an operation adds to it.
+//! [`Groups`], the state derived from the log, and [`Changes`], which collects the records of one
+//! operation.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +8,10 @@ use trimaran_types::{ProducerId, Timestamp, TopicName, TopicPartition};
 
 use crate::consumer::ConsumerGroup;
 use crate::pending_offsets::PendingOffsets;
-use crate::records::{ClassicGroupValue, Fact, Record};
+use crate::records::{ClassicGroupValue, Payload, Record};
 use crate::{CommittedOffset, Decision, EncodedRecord, GroupId, MemberId, ProducerIdentity};
 
-/// What the log says of one group.
+/// The persistent state of one group.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Group {
     pub(crate) offsets: BTreeMap<TopicPartition, CommittedOffset>,
@@ -23,23 +24,23 @@ impl Group {
         self.consumer.members.len() + self.classic.as_ref().map_or(0, |it| it.members.len())
     }
 
-    /// Since when the last member is gone, where that is known.
+    /// Returns when the last member left, if that is known.
     pub(crate) fn empty_since(&self) -> Option<Timestamp> {
         let classic = self
             .classic
             .as_ref()
             .filter(|classic| classic.members.is_empty());
         let consumer = self.consumer.epoch.and_then(|epoch| epoch.empty_since);
-        consumer.or_else(|| classic?.since)
+        consumer.or_else(|| classic?.state_timestamp)
     }
 
-    /// Whether members read the topic.
-    pub(crate) fn reads(&self, topic: &TopicName) -> bool {
-        let by_leader = self
+    /// Returns whether any member subscribes to `topic`.
+    pub(crate) fn is_subscribed_to(&self, topic: &TopicName) -> bool {
+        let in_classic_group = self
             .classic
             .as_ref()
-            .is_some_and(|classic| classic.reads(topic));
-        by_leader || self.consumer.reads(topic)
+            .is_some_and(|classic| classic.is_subscribed_to(topic));
+        in_classic_group || self.consumer.is_subscribed_to(topic)
     }
 
     fn exists(&self) -> bool {
@@ -47,23 +48,24 @@ impl Group {
     }
 }
 
-/// What the log says of all groups. Only [`Self::apply`] and its like change it.
+/// The persistent state of all groups. It changes only by applying records and transaction markers
+/// (see [`Self::apply`]).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Groups {
-    known: BTreeMap<GroupId, Group>,
+    by_id: BTreeMap<GroupId, Group>,
     pub(crate) pending_offsets: PendingOffsets,
 }
 
 impl Groups {
     pub(crate) fn get(&self, group: &GroupId) -> Option<&Group> {
-        self.known.get(group)
+        self.by_id.get(group)
     }
 
-    /// A copy with one group, to try something on.
-    pub(crate) fn only(&self, group: &GroupId) -> Self {
-        let found = self.known.get_key_value(group).into_iter();
+    /// Returns a copy that contains only `group`, for a dry run.
+    pub(crate) fn clone_group(&self, group: &GroupId) -> Self {
+        let entry = self.by_id.get_key_value(group).into_iter();
         Self {
-            known: found
+            by_id: entry
                 .map(|(id, group)| (id.clone(), group.clone()))
                 .collect(),
             pending_offsets: PendingOffsets::default(),
@@ -71,81 +73,82 @@ impl Groups {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&GroupId, &Group)> {
-        self.known.iter()
+        self.by_id.iter()
     }
 
-    /// What holds once the record is in the log.
+    /// Applies a non-transactional record.
     pub(crate) fn apply(&mut self, record: Record) {
-        if let Fact::Offset(partition, offset) = &record.fact {
-            let place = (record.group.clone(), partition.clone());
+        if let Payload::Offset(partition, offset) = &record.payload {
+            let key = (record.group.clone(), partition.clone());
             match offset {
-                Some(_) => self.pending_offsets.overtake(&place),
-                None => self.pending_offsets.delete(&place),
+                Some(_) => self.pending_offsets.supersede(&key),
+                None => self.pending_offsets.delete(&key),
             }
         }
-        self.set(record);
+        self.update_state(record);
     }
 
-    /// The same of a record that a transaction has written: an offset counts when it is committed.
-    pub(crate) fn apply_in(&mut self, writer: ProducerIdentity, record: Record) {
-        match record.fact {
-            Fact::Offset(partition, Some(offset)) => {
-                let place = (record.group, partition);
+    /// Applies a record written in a transaction. An offset stays pending until the transaction
+    /// commits.
+    pub(crate) fn apply_transactional(&mut self, writer: ProducerIdentity, record: Record) {
+        match record.payload {
+            Payload::Offset(partition, Some(offset)) => {
+                let key = (record.group, partition);
                 let ProducerIdentity { producer, epoch } = writer;
-                self.pending_offsets.add(producer, epoch, place, offset);
+                self.pending_offsets.add(producer, epoch, key, offset);
             }
             _ => self.apply(record),
         }
     }
 
-    /// What holds once a transaction has ended.
+    /// Applies a transaction marker, which commits or discards the producer's pending offsets.
     pub(crate) fn end_transaction(&mut self, producer: ProducerId, end: TransactionEnd) {
         let offsets = self.pending_offsets.end(producer);
         if end == TransactionEnd::Abort {
             return;
         }
-        for (place, (order, offset)) in offsets {
-            self.pending_offsets.forget_before(order, &place);
-            let (group, partition) = place;
-            let fact = Fact::Offset(partition, Some(offset));
-            self.set(Record { group, fact });
+        for (key, (order, offset)) in offsets {
+            self.pending_offsets.discard_older_than(order, &key);
+            let (group, partition) = key;
+            let payload = Payload::Offset(partition, Some(offset));
+            self.update_state(Record { group, payload });
         }
     }
 
-    fn set(&mut self, record: Record) {
-        let Record { group: id, fact } = record;
-        let group = self.known.entry(id.clone()).or_default();
-        match fact {
-            Fact::Offset(partition, offset) => put(&mut group.offsets, partition, offset),
-            Fact::Classic(value) => group.classic = value,
-            Fact::Epoch(epoch) => group.consumer.epoch = epoch,
-            Fact::Topics(topics) => group.consumer.topics = topics,
-            Fact::TargetEpoch(epoch) => group.consumer.target_epoch = epoch,
-            Fact::Member(member, value) => {
-                let value = value.map(|value| group.consumer.with_known_pattern(value));
-                put(&mut group.consumer.members, member, value);
+    fn update_state(&mut self, record: Record) {
+        let Record { group: id, payload } = record;
+        let group = self.by_id.entry(id.clone()).or_default();
+        match payload {
+            Payload::Offset(partition, offset) => upsert_or_remove(&mut group.offsets, partition, offset),
+            Payload::Classic(value) => group.classic = value,
+            Payload::Epoch(epoch) => group.consumer.epoch = epoch,
+            Payload::Topics(topics) => group.consumer.topics = topics,
+            Payload::TargetEpoch(epoch) => group.consumer.target_epoch = epoch,
+            Payload::Member(member, value) => {
+                let value = value.map(|value| group.consumer.share_compiled_pattern(value));
+                upsert_or_remove(&mut group.consumer.members, member, value);
             }
-            Fact::Target(member, value) => put(&mut group.consumer.targets, member, value),
-            Fact::Current(member, value) => put(&mut group.consumer.current, member, value),
+            Payload::Target(member, value) => upsert_or_remove(&mut group.consumer.targets, member, value),
+            Payload::Current(member, value) => upsert_or_remove(&mut group.consumer.current, member, value),
         }
         if !group.exists() {
-            self.known.remove(&id);
+            self.by_id.remove(&id);
         }
     }
 }
 
-fn put<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
+fn upsert_or_remove<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
     match value {
         Some(value) => drop(map.insert(key, value)),
         None => drop(map.remove(&key)),
     }
 }
 
-/// An operation at work: each record that it writes counts for it at once.
+/// The records of an operation in progress. Each is applied to the state as soon as it is written.
 #[derive(Debug)]
 pub(crate) struct Changes<'a> {
     groups: &'a mut Groups,
-    /// Whose transaction it is part of.
+    /// The producer, if the operation is part of a transaction.
     writer: Option<ProducerIdentity>,
     records: Vec<EncodedRecord>,
     rebalances: u64,
@@ -161,7 +164,7 @@ impl<'a> Changes<'a> {
         }
     }
 
-    /// As part of a producer's transaction.
+    /// Starts an operation that is part of the transaction of `writer`.
     pub(crate) const fn in_transaction(groups: &'a mut Groups, writer: ProducerIdentity) -> Self {
         let mut changes = Self::new(groups);
         changes.writer = Some(writer);
@@ -186,36 +189,36 @@ impl<'a> Changes<'a> {
             .filter(|group| group.exists())
     }
 
-    pub(crate) fn write(&mut self, group: &GroupId, fact: Fact) {
+    pub(crate) fn write(&mut self, group: &GroupId, payload: Payload) {
         let record = Record {
             group: group.clone(),
-            fact,
+            payload,
         };
         self.records.push(record.encode());
         match self.writer {
-            Some(writer) => self.groups.apply_in(writer, record),
+            Some(writer) => self.groups.apply_transactional(writer, record),
             None => self.groups.apply(record),
         }
     }
 
-    /// A group begins a new epoch or generation.
-    pub(crate) const fn rebalanced(&mut self) {
+    /// Counts a new group epoch or generation.
+    pub(crate) const fn count_rebalance(&mut self) {
         self.rebalances += 1;
     }
 
-    /// Forgets all that the log says of a member.
+    /// Writes tombstones for all records of a member.
     pub(crate) fn remove_member(&mut self, group: &GroupId, member: &MemberId) {
-        self.write(group, Fact::Current(member.clone(), None));
-        self.write(group, Fact::Target(member.clone(), None));
-        self.write(group, Fact::Member(member.clone(), None));
+        self.write(group, Payload::Current(member.clone(), None));
+        self.write(group, Payload::Target(member.clone(), None));
+        self.write(group, Payload::Member(member.clone(), None));
     }
 
-    /// What the operation leads to.
-    pub(crate) fn decide<T>(self, reply: T) -> Decision<T> {
+    /// Finishes the operation with `reply`.
+    pub(crate) fn into_decision<T>(self, reply: T) -> Decision<T> {
         Decision {
             records: self.records,
             reply,
-            woken: Vec::new(),
+            completions: Vec::new(),
             rebalances: self.rebalances,
         }
     }

@@ -1,48 +1,47 @@
-//! [`GroupId`], [`MemberId`], [`InstanceId`] and [`TransactionalId`]: names that clients choose, in any
-//! script.
+//! [`GroupId`], [`MemberId`], [`InstanceId`] and [`TransactionalId`]: ids that clients choose. They may contain any Unicode character.
 
 use std::sync::Arc;
 
-/// Longest id, in bytes: with two ids and a topic name a record's key stays below 64 KiB, and Kafka's
-/// own form counts an id in 15 bits.
+/// Maximum length of an id, in bytes. It keeps a record key with two ids and a topic name below 64
+/// KiB, and fits the 15-bit length of Kafka's string encoding.
 const ID_BYTES_MAX: usize = 16 * 1024;
 
-/// Why a text is no id.
+/// The reason why a string is not a valid id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidId {
-    /// Nothing was given.
-    #[error("the {what} is empty")]
+    /// The id is empty.
+    #[error("the {kind} is empty")]
     Empty {
-        /// Which id.
-        what: &'static str,
+        /// The kind of id.
+        kind: &'static str,
     },
-    /// More than 16 KiB.
-    #[error("the {what} has {length} bytes, the limit is {ID_BYTES_MAX}")]
+    /// The id is longer than 16 KiB.
+    #[error("the {kind} has {length} bytes, the limit is {ID_BYTES_MAX}")]
     TooLong {
-        /// Which id.
-        what: &'static str,
-        /// Its bytes.
+        /// The kind of id.
+        kind: &'static str,
+        /// The length in bytes.
         length: usize,
     },
 }
 
 macro_rules! text_id {
-    ($(#[doc = $doc:literal])* $name:ident, $what:literal) => {
+    ($(#[doc = $doc:literal])* $name:ident, $kind:literal) => {
         $(#[doc = $doc])*
         #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub struct $name(Arc<str>);
 
         impl $name {
-            /// Checks the length of `text`; any character may stand in it.
+            /// Creates an id from `text`, which may contain any character.
             ///
             /// # Errors
-            /// When it is empty or too long.
+            /// Fails if `text` is empty or too long.
             pub fn new(text: &str) -> Result<Self, InvalidId> {
                 if text.is_empty() {
-                    return Err(InvalidId::Empty { what: $what });
+                    return Err(InvalidId::Empty { kind: $kind });
                 }
                 if text.len() > ID_BYTES_MAX {
-                    return Err(InvalidId::TooLong { what: $what, length: text.len() });
+                    return Err(InvalidId::TooLong { kind: $kind, length: text.len() });
                 }
                 Ok(Self(Arc::from(text)))
             }
@@ -52,7 +51,7 @@ macro_rules! text_id {
                 Self(Arc::from(text))
             }
 
-            /// The text.
+            /// Returns the id as a string.
             pub fn as_str(&self) -> &str {
                 &self.0
             }
@@ -86,14 +85,15 @@ impl GroupId {
 }
 
 text_id! {
-    /// One run of one member: drawn when it starts, gone when it leaves.
+    /// The id of a group member. It is generated when the member starts and is valid until it
+    /// leaves.
     MemberId, "member id"
 }
 text_id! {
-    /// The lasting name of a static member (`group.instance.id`), kept from run to run.
+    /// The id of a static member (`group.instance.id`), which is stable across restarts.
     InstanceId, "group instance id"
 }
 text_id! {
-    /// The lasting name of a producer that writes in transactions (`transactional.id`).
+    /// The id of a transactional producer (`transactional.id`), which is stable across restarts.
     TransactionalId, "transactional id"
 }

@@ -1,8 +1,9 @@
-//! Who may act under a lasting name (KIP-345), in groups of both protocols.
+//! Validation of group instance ids (KIP-345), shared by both group protocols.
 
 use crate::{GroupError, GroupId, InstanceId, MemberId};
 
-/// Whether `member` may act under a lasting name, if it has one; `holder` finds the member that has it.
+/// Checks that `member` holds `instance`, if the request has one. `holder` looks up the member that
+/// holds an instance id.
 pub(crate) fn check_instance<'a>(
     group: &GroupId,
     member: &MemberId,

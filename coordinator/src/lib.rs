@@ -1,26 +1,27 @@
-//! Consumer groups, committed offsets and transactions, as functions of events.
+//! State machines for consumer groups, committed offsets and transactions.
 //!
-//! A [`Coordinator`] holds the groups of one partition of `__consumer_offsets`. Its state is a
-//! function of the records in that partition: a new leader replays them and goes on. It is pure: time,
-//! topics and drawn ids come in as arguments, records to append and answers go out as values.
+//! A [`Coordinator`] holds the groups of one partition of `__consumer_offsets`. Its state is
+//! derived from the records in that partition, so a new leader rebuilds it by replaying them. It
+//! does no I/O: time, topic metadata and generated ids are arguments, and the records to append and
+//! the replies are return values.
 //!
-//! What the owner of a [`Coordinator`] does:
-//! 1. **Load.** [`Coordinator::new`], then [`Coordinator::replay`] for every record up to the high
-//!    watermark at the election, then [`Coordinator::start`]. Nothing is asked before that.
-//! 2. **Ask.** Each operation returns a [`Decision`]: records and a reply. The state has the records
-//!    already, so the next operation need not wait for them.
-//! 3. **Append.** The records of one decision go into one record batch, in the order of the decisions.
-//! 4. **Answer.** A reply leaves once every record decided so far is committed; a reply without records
-//!    waits for the earlier ones too, so nobody sees what a failure may take back.
-//! 5. **Give up.** When an append is refused or its fate is unknown, the coordinator is dropped, its
-//!    waiting replies fail, and the partition is loaded again, here or wherever it is led.
-//! 6. **Keep time.** [`Coordinator::tick`] is called at [`Coordinator::next_deadline`] or later.
-//! 7. **Tell of topics.** [`Coordinator::topics_changed`] is called with each change of them.
+//! The task that owns a [`Coordinator`] must:
+//! 1. **Load.** Call [`Coordinator::new`], then [`Coordinator::replay`] for every record up to the
+//!    high watermark at the election, then [`Coordinator::start`]. No request may run before that.
+//! 2. **Run operations.** Each operation returns a [`Decision`] with records and a reply. The
+//!    records are already applied to the state, so the next operation need not wait for them.
+//! 3. **Append.** Write the records of each decision as one record batch, in decision order.
+//! 4. **Reply.** Send a reply once all records decided so far are committed. A reply without
+//!    records also waits, so that no client sees state that a failure could roll back.
+//! 5. **Unload on failure.** If an append is rejected or its outcome is unknown, drop the
+//!    coordinator and fail its pending replies. The partition's leader then loads it again.
+//! 6. **Run timers.** Call [`Coordinator::tick`] at or after [`Coordinator::next_deadline`].
+//! 7. **Report topic changes** with [`Coordinator::topics_changed`].
 //!
-//! [`Transactions`] are the same for one partition of `__transaction_state`.
+//! [`Transactions`] follows the same contract for one partition of `__transaction_state`.
 //!
-//! Reading order: `coordinator` (the operations), `consumer` (groups whose assignment is computed
-//! here, KIP-848), `offsets`, `classic` (groups whose leader computes it), `transactions`, `records` (bytes).
+//! Reading order: `coordinator` (the operations), `consumer` (server-side assignment, KIP-848),
+//! `offsets`, `classic` (assignment by the group leader), `transactions`, `records` (encoding).
 
 mod assignor;
 mod classic;
@@ -54,8 +55,8 @@ mod test_world;
 
 pub use assignor::AssignorName;
 pub use classic::{
-    ClassicAnswer, ClassicJoin, ClassicLeave, ClassicSender, ClassicSync, Joined, Synced, WaiterId,
-    Woken,
+    ClassicResponse, ClassicJoin, ClassicLeave, ClassicSender, ClassicSync, Join, Sync, WaiterId,
+    Completion,
 };
 pub use client::Client;
 pub use committed_offset::CommittedOffset;
@@ -67,12 +68,12 @@ pub use description::{GroupDescription, GroupKind, GroupState, MemberDescription
 pub use error::GroupError;
 pub use ids::{GroupId, InstanceId, InvalidId, MemberId, TransactionalId};
 pub use member_epoch::MemberEpoch;
-pub use offset_commit::{CommitOptions, Committer, OffsetCommit, OffsetToCommit, RefusedOffset};
+pub use offset_commit::{CommitOptions, Committer, OffsetCommit, OffsetToCommit, RejectedOffset};
 pub use pattern::{InvalidPattern, Pattern};
 pub use settings::CoordinatorSettings;
 pub use skipped_record::SkippedRecord;
 pub use subscription::{Subscription, TopicPattern};
 pub use transactions::{
-    EndTransaction, Ending, Initialize, ProducerIdentity, Protocol, Step, Transaction,
+    EndTransaction, PendingMarkers, Initialize, ProducerIdentity, TransactionVersion, TransactionDecision, Transaction,
     TransactionError, TransactionSettings, TransactionState, Transactions,
 };

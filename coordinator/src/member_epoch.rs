@@ -1,16 +1,17 @@
-//! [`MemberEpoch`]: which assignment a member acts under.
+//! [`MemberEpoch`]: the version of a member's assignment.
 
-/// Which assignment a member acts under. It grows; what comes with an older one is refused.
+/// The version of a member's assignment. It only increases, and requests with an older epoch are
+/// rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MemberEpoch(pub i32);
 
 impl MemberEpoch {
-    /// Sent by a member that joins, or joins again with nothing in its hands.
+    /// The epoch of a member that joins, or that rejoins after releasing all its partitions.
     pub const JOIN: Self = Self(0);
-    /// Of a member that is gone for good.
+    /// The epoch of a member that has left permanently.
     pub const LEFT: Self = Self(-1);
-    /// Of a static member that will be back.
-    pub const AWAY: Self = Self(-2);
+    /// The epoch of a static member that has left and intends to rejoin.
+    pub const LEFT_TEMPORARILY: Self = Self(-2);
 }
 
 impl std::fmt::Display for MemberEpoch {

@@ -1,21 +1,21 @@
-//! [`OffsetCommit`]: a request to remember how far a group has come.
+//! [`OffsetCommit`]: a request to commit a group's offsets.
 
 use trimaran_types::{KafkaError, Offset, TopicPartition};
 
 use crate::{GroupId, InstanceId, MemberEpoch, MemberId};
 
-/// A request to remember how far a group has come.
+/// A request to commit a group's offsets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetCommit {
-    /// The group. One that commits without members need not exist yet.
+    /// The group. A standalone commit creates it if it does not exist.
     pub group: GroupId,
-    /// Who asks.
+    /// The sender of the request.
     pub committer: Committer,
     /// The offsets.
     pub offsets: Vec<(TopicPartition, OffsetToCommit)>,
 }
 
-/// Who commits.
+/// The sender of an offset commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Committer {
     /// A client that identifies itself as a member. With a negative epoch it may commit to a group without
@@ -23,13 +23,13 @@ pub enum Committer {
     Member {
         /// The member.
         member: MemberId,
-        /// Its epoch.
+        /// The member epoch or generation.
         epoch: MemberEpoch,
-        /// Its lasting name, if it has one.
+        /// The group instance id of a static member.
         instance: Option<InstanceId>,
     },
-    /// Somebody who assigns partitions without the group, or an operator. Refused while the group has
-    /// members.
+    /// A consumer that assigns its partitions manually, or an operator. The commit is rejected
+    /// while the group has members.
     Standalone,
 }
 
@@ -56,20 +56,21 @@ pub struct CommitOptions {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetToCommit {
     /// The next record to read. A negative offset is stored, and means that the group has no position.
-    pub next: Offset,
-    /// The leader epoch of the last record that was read, if known.
+    pub next_offset: Offset,
+    /// The leader epoch of the last consumed record, if known.
     pub leader_epoch: Option<i32>,
-    /// A note to keep with it.
+    /// Client-defined metadata to store with the offset.
     pub metadata: String,
 }
 
-/// A partition whose offset was not taken or not deleted; the others were.
+/// A partition whose offset could not be committed or deleted. Other partitions of the request are
+/// unaffected.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RefusedOffset {
+pub struct RejectedOffset {
     /// The partition.
     pub partition: TopicPartition,
-    /// Why.
+    /// The Kafka error.
     pub error: KafkaError,
-    /// Why, for people.
+    /// A human-readable explanation.
     pub message: String,
 }

@@ -1,4 +1,4 @@
-//! [`PendingOffsets`]: offsets of transactions that have not ended.
+//! [`PendingOffsets`]: offsets written by open transactions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,97 +6,99 @@ use trimaran_types::{ProducerEpoch, ProducerId, TopicPartition};
 
 use crate::{CommittedOffset, GroupId};
 
-/// Whose offset it is, and where.
-pub(crate) type Place = (GroupId, TopicPartition);
+/// The group and partition that an offset belongs to.
+pub(crate) type OffsetKey = (GroupId, TopicPartition);
 
-/// What one producer has written in its transaction.
+/// The offsets that one producer has written in its open transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct OpenTransaction {
     pub(crate) epoch: ProducerEpoch,
-    /// With the place of each in the log's order.
-    offsets: BTreeMap<Place, (u64, CommittedOffset)>,
+    /// Each offset with its sequence number in log order.
+    offsets: BTreeMap<OffsetKey, (u64, CommittedOffset)>,
     /// Partitions for which a later commit has replaced this transaction's offset. Kafka reports them as
     /// unstable until the transaction ends.
-    superseded: BTreeSet<Place>,
+    superseded: BTreeSet<OffsetKey>,
 }
 
-/// Offsets that count once their transactions are committed. Of several for one partition the one that was
-/// written last counts, whichever transaction ends first: that is what compaction leaves.
+/// Offsets that take effect when their transactions commit. Of several offsets for one partition,
+/// the one written last wins, whichever transaction ends first, because that is the record that
+/// compaction retains.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct PendingOffsets {
-    /// How many offsets were written, of transactions and others.
-    written: u64,
+    /// The number of offsets written so far, transactional or not.
+    write_sequence: u64,
     open: BTreeMap<ProducerId, OpenTransaction>,
 }
 
 impl PendingOffsets {
-    pub(crate) fn open(&self, producer: ProducerId) -> Option<&OpenTransaction> {
+    pub(crate) fn open_transaction(&self, producer: ProducerId) -> Option<&OpenTransaction> {
         self.open.get(&producer)
     }
 
-    /// An offset was written in a transaction.
+    /// Records an offset written in a transaction.
     pub(crate) fn add(
         &mut self,
         producer: ProducerId,
         epoch: ProducerEpoch,
-        place: Place,
+        key: OffsetKey,
         offset: CommittedOffset,
     ) {
-        self.written += 1;
+        self.write_sequence += 1;
         let open = self.open.entry(producer).or_insert(OpenTransaction {
             epoch,
             offsets: BTreeMap::new(),
             superseded: BTreeSet::new(),
         });
         open.epoch = epoch;
-        open.offsets.insert(place, (self.written, offset));
+        open.offsets.insert(key, (self.write_sequence, offset));
     }
 
     /// An offset was deleted, which also discards what open transactions have written for it.
-    pub(crate) fn delete(&mut self, place: &Place) {
+    pub(crate) fn delete(&mut self, key: &OffsetKey) {
         for open in self.open.values_mut() {
-            open.offsets.remove(place);
-            open.superseded.remove(place);
+            open.offsets.remove(key);
+            open.superseded.remove(key);
         }
     }
 
     /// An offset was written outside of transactions.
-    pub(crate) fn overtake(&mut self, place: &Place) {
-        self.written += 1;
-        self.forget_before(self.written, place);
+    pub(crate) fn supersede(&mut self, key: &OffsetKey) {
+        self.write_sequence += 1;
+        self.discard_older_than(self.write_sequence, key);
     }
 
-    /// Forgets the offsets of a place that were written before the one at `order`, which counts.
-    pub(crate) fn forget_before(&mut self, order: u64, place: &Place) {
+    /// Discards the pending offsets of `key` that were written before the committed one at
+    /// `sequence`.
+    pub(crate) fn discard_older_than(&mut self, sequence: u64, key: &OffsetKey) {
         for open in self.open.values_mut() {
-            if open.offsets.get(place).is_some_and(|(at, _)| *at < order) {
-                open.offsets.remove(place);
-                open.superseded.insert(place.clone());
+            if open.offsets.get(key).is_some_and(|(written_at, _)| *written_at < sequence) {
+                open.offsets.remove(key);
+                open.superseded.insert(key.clone());
             }
         }
     }
 
-    /// Ends a transaction; gives its offsets, which count if it is committed.
-    pub(crate) fn end(&mut self, producer: ProducerId) -> BTreeMap<Place, (u64, CommittedOffset)> {
+    /// Ends a transaction and returns its offsets, which the caller applies if it committed.
+    pub(crate) fn end(&mut self, producer: ProducerId) -> BTreeMap<OffsetKey, (u64, CommittedOffset)> {
         let open = self.open.remove(&producer);
         open.map(|open| open.offsets).unwrap_or_default()
     }
 
-    /// Whether a transaction may yet bring another offset.
-    pub(crate) fn has(&self, place: &Place) -> bool {
+    /// Returns whether an open transaction has an offset for `key`.
+    pub(crate) fn contains(&self, key: &OffsetKey) -> bool {
         let mut open = self.open.values();
-        open.any(|open| open.offsets.contains_key(place))
+        open.any(|open| open.offsets.contains_key(key))
     }
 
     /// The partitions for which an open transaction has written an offset.
-    pub(crate) fn unstable(&self) -> impl Iterator<Item = &Place> {
+    pub(crate) fn unstable(&self) -> impl Iterator<Item = &OffsetKey> {
         let open = self.open.values();
         open.flat_map(|open| open.offsets.keys().chain(&open.superseded))
     }
 
-    /// Every offset that may yet count.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Place, &CommittedOffset)> {
+    /// Iterates over all pending offsets.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&OffsetKey, &CommittedOffset)> {
         let offsets = self.open.values().flat_map(|open| &open.offsets);
-        offsets.map(|(place, (_, offset))| (place, offset))
+        offsets.map(|(key, (_, offset))| (key, offset))
     }
 }

@@ -1,23 +1,23 @@
 //! [`CoordinatorSettings`]: the limits that all groups share.
 
-/// The limits that all groups share, under Kafka's names for them.
+/// The limits that all groups share. Each field names its Kafka setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CoordinatorSettings {
-    /// `group.consumer.session.timeout.ms`: a member that is silent for so long is removed, unless it
-    /// asked for a time of its own.
+    /// `group.consumer.session.timeout.ms`: a member that sends no heartbeat for this long is
+    /// removed, unless it requested its own timeout.
     pub session_timeout_ms: u32,
-    /// `group.consumer.heartbeat.interval.ms`: what members are told.
+    /// `group.consumer.heartbeat.interval.ms`: the interval returned in heartbeat responses.
     pub heartbeat_interval_ms: u32,
-    /// `group.consumer.max.size`: most members of one group.
+    /// `group.max.size`: the maximum number of members in a group.
     pub group_size_max: usize,
-    /// `group.min.session.timeout.ms`: least that members of classic groups may ask for.
+    /// `group.min.session.timeout.ms`: the minimum session timeout of a classic member.
     pub classic_session_timeout_min_ms: u32,
-    /// `group.max.session.timeout.ms`: most that they may ask for.
+    /// `group.max.session.timeout.ms`: the maximum session timeout of a classic member.
     pub classic_session_timeout_max_ms: u32,
-    /// `group.initial.rebalance.delay.ms`: how long a new classic group waits for another member after
-    /// the last one.
+    /// `group.initial.rebalance.delay.ms`: how long a new classic group waits for more members
+    /// after each join.
     pub classic_join_delay_ms: u64,
-    /// `offset.metadata.max.bytes`: longest text with a committed offset.
+    /// `offset.metadata.max.bytes`: the maximum size of a committed offset's metadata.
     pub offset_metadata_bytes_max: usize,
     /// `offsets.retention.minutes`, in milliseconds: how long offsets outlive the last member.
     pub offsets_retention_ms: u64,
@@ -26,8 +26,8 @@ pub struct CoordinatorSettings {
 }
 
 impl Default for CoordinatorSettings {
-    /// Kafka's defaults, but for two: the size of groups, which Kafka leaves open, is bounded, and a
-    /// new classic group does not wait for 3 s.
+    /// Returns Kafka's defaults, with two exceptions: the group size is bounded, and the initial
+    /// rebalance delay is shorter than Kafka's 3 s.
     fn default() -> Self {
         Self {
             session_timeout_ms: 45_000,

@@ -1,20 +1,20 @@
-//! [`SkippedRecord`]: a record of the log that changed nothing.
+//! [`SkippedRecord`]: the reason why replay ignored a record.
 
-/// A record of the log that changed nothing.
+/// The reason why replay ignored a record.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SkippedRecord {
-    /// Its key is of a kind that this version does not know. Left to whoever wrote it.
+    /// This release does not know the key's version. The record is left in the log.
     #[error("the key's version {version} is unknown")]
     UnknownKind {
-        /// The version that stands in the key.
+        /// The version in the key.
         version: i16,
     },
-    /// It is of a known kind and cannot be read.
-    #[error("{what} cannot be read: {reason}")]
+    /// The record has a known type but cannot be decoded.
+    #[error("{record_type} cannot be read: {reason}")]
     Unreadable {
-        /// The kind of record.
-        what: &'static str,
-        /// What is wrong.
+        /// The record type.
+        record_type: &'static str,
+        /// The decoding error.
         reason: String,
     },
 }

@@ -1,4 +1,4 @@
-//! [`Subscription`]: which topics a member wants, by name and by pattern.
+//! [`Subscription`]: the topics that a member subscribes to, by name and by pattern.
 
 use std::collections::BTreeSet;
 
@@ -7,17 +7,17 @@ use trimaran_types::TopicName;
 
 use crate::{InvalidPattern, Pattern};
 
-/// Which topics a member wants. They need not exist yet.
+/// The topics that a member subscribes to. They need not exist yet.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Subscription {
-    /// By name.
+    /// The topics subscribed to by name.
     pub names: BTreeSet<TopicName>,
     /// Every topic that matches.
     pub pattern: Option<TopicPattern>,
 }
 
 impl Subscription {
-    /// Whether the topic is wanted.
+    /// Returns whether the subscription includes `topic`.
     pub fn includes(&self, topic: &TopicName) -> bool {
         self.names.contains(topic)
             || self
@@ -26,8 +26,8 @@ impl Subscription {
                 .is_some_and(|pattern| pattern.matches(topic))
     }
 
-    /// The wanted topics that exist, each once.
-    pub(crate) fn existing<'a>(&self, image: &'a MetadataImage) -> Vec<&'a TopicImage> {
+    /// Returns the subscribed topics that exist, without duplicates.
+    pub(crate) fn existing_topics<'a>(&self, image: &'a MetadataImage) -> Vec<&'a TopicImage> {
         let by_name = self
             .names
             .iter()

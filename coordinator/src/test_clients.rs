@@ -1,42 +1,43 @@
-//! Clients of the classic protocol, for tests: each does what the protocol wants of it next.
+//! Simulated clients of the classic protocol, for tests.
 
 use std::collections::BTreeMap;
 
 use trimaran_types::TopicPartition;
 
-use crate::records::{MemberSubscription, assigned, assignment_bytes};
+use crate::records::{MemberSubscription, decode_assignment, encode_assignment};
 use crate::test_world::{World, context, group, member, partition};
 use crate::{
-    ClassicAnswer, ClassicJoin, ClassicLeave, ClassicSender, ClassicSync, Client, GroupDescription,
-    GroupError, Joined, MemberId, WaiterId, Woken,
+    ClassicResponse, ClassicJoin, ClassicLeave, ClassicSender, ClassicSync, Client, GroupDescription,
+    GroupError, Join, MemberId, WaiterId, Completion,
 };
 
-/// Where a client is in the protocol.
+/// A client's state in the classic protocol.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum At {
-    /// It has to join, with the id that it has been given.
-    Outside(Option<MemberId>),
+pub(crate) enum ClientState {
+    /// The client has to join. Holds its member id, if it has one.
+    Unjoined(Option<MemberId>),
     Joining(WaiterId, Option<MemberId>),
-    Joined(Joined),
-    Syncing(WaiterId, Joined),
-    In(Joined),
+    Joined(Join),
+    Syncing(WaiterId, Join),
+    Stable(Join),
 }
 
-/// A client, and what it reads.
+/// A simulated client and the partitions that it owns.
 #[derive(Debug, Clone)]
 pub(crate) struct ClassicClient {
-    pub(crate) at: At,
-    pub(crate) reads: Vec<TopicPartition>,
-    /// Whether it goes on reading while it joins again (Kafka's cooperative assignors).
-    keeps: bool,
+    pub(crate) state: ClientState,
+    pub(crate) owned: Vec<TopicPartition>,
+    /// Whether the client keeps its partitions while it rejoins, as with Kafka's cooperative
+    /// assignors.
+    cooperative: bool,
 }
 
-/// The clients of the group "g", by name. Those of the newer protocol are the world's own.
+/// The classic clients of group "g", by name. `World` holds the KIP-848 clients.
 pub(crate) struct Clients {
     pub(crate) world: World,
     pub(crate) classic: BTreeMap<&'static str, ClassicClient>,
-    /// What they say instead of a subscription, as those do that are no consumers.
-    pub(crate) other_words: Option<Vec<u8>>,
+    /// Metadata to send instead of a subscription, to simulate clients that are not consumers.
+    pub(crate) custom_metadata: Option<Vec<u8>>,
     requests: u64,
 }
 
@@ -45,46 +46,46 @@ impl Clients {
         let mut clients = Self {
             world: World::new(&[("x", 6)]),
             classic: BTreeMap::new(),
-            other_words: None,
+            custom_metadata: None,
             requests: 0,
         };
         for name in names {
-            clients.come(name, false);
+            clients.add_client(name, false);
         }
         clients
     }
 
-    pub(crate) fn come(&mut self, name: &'static str, keeps: bool) {
+    pub(crate) fn add_client(&mut self, name: &'static str, cooperative: bool) {
         let client = ClassicClient {
-            at: At::Outside(None),
-            reads: Vec::new(),
-            keeps,
+            state: ClientState::Unjoined(None),
+            owned: Vec::new(),
+            cooperative,
         };
         self.classic.insert(name, client);
     }
 
-    /// What a client sends that joins with the id that it has been given.
+    /// Builds the client's JoinGroup request with member id `id`.
     pub(crate) fn request(&mut self, name: &str, id: Option<MemberId>) -> ClassicJoin {
         self.requests += 1;
-        let client = self.classic.get(name).filter(|client| client.keeps);
-        let says = subscription(client.map_or(&[], |client| &client.reads));
+        let client = self.classic.get(name).filter(|client| client.cooperative);
+        let metadata = subscription(client.map_or(&[], |client| &client.owned));
         ClassicJoin {
             group: group("g"),
             member: id,
-            fresh_member: member(&format!("{name}-{}", self.requests)),
-            must_know_its_id: true,
+            generated_member_id: member(&format!("{name}-{}", self.requests)),
+            requires_member_id: true,
             may_skip_assignment: false,
             instance: None,
             client: Client::default(),
             protocol_type: "consumer".to_owned(),
-            protocols: vec![("range".to_owned(), self.other_words.clone().unwrap_or(says))],
+            protocols: vec![("range".to_owned(), self.custom_metadata.clone().unwrap_or(metadata))],
             session_timeout_ms: 10_000,
             rebalance_timeout_ms: 30_000,
             waiter: WaiterId(self.requests),
         }
     }
 
-    pub(crate) fn sender(joined: &Joined) -> ClassicSender {
+    pub(crate) fn sender(joined: &Join) -> ClassicSender {
         ClassicSender {
             group: group("g"),
             member: joined.member.clone(),
@@ -93,36 +94,36 @@ impl Clients {
         }
     }
 
-    /// The client sends this, and is told what came of it, now or later.
+    /// Sends a JoinGroup request. An error is handled at once, a response by `deliver`.
     pub(crate) fn join(&mut self, name: &'static str, request: &ClassicJoin) {
         let client = self.classic.get_mut(name).unwrap();
-        if !client.keeps {
-            client.reads.clear();
+        if !client.cooperative {
+            client.owned.clear();
         }
-        client.at = At::Joining(request.waiter, request.member.clone());
+        client.state = ClientState::Joining(request.waiter, request.member.clone());
         let context = context(&self.world.image, self.world.now);
         match self.world.coordinator.join(context, request) {
             Ok(decision) => self.world.append(decision),
-            Err(GroupError::MemberIdRequired { member }) => client.at = At::Outside(Some(member)),
+            Err(GroupError::MemberIdRequired { member }) => client.state = ClientState::Unjoined(Some(member)),
             Err(_) => {
-                client.reads.clear();
-                client.at = At::Outside(None);
+                client.owned.clear();
+                client.state = ClientState::Unjoined(None);
             }
         }
     }
 
-    /// The client does what the protocol wants of it next.
-    pub(crate) fn act(&mut self, name: &'static str) {
+    /// Sends the client's next request: JoinGroup, SyncGroup or Heartbeat.
+    pub(crate) fn step(&mut self, name: &'static str) {
         let context = context(&self.world.image, self.world.now);
         let coordinator = &mut self.world.coordinator;
-        let (joined, answered) = match self.classic[name].at.clone() {
-            At::Joining(..) | At::Syncing(..) => return,
-            At::Outside(id) => {
+        let (joined, result) = match self.classic[name].state.clone() {
+            ClientState::Joining(..) | ClientState::Syncing(..) => return,
+            ClientState::Unjoined(id) => {
                 let request = self.request(name, id);
                 self.join(name, &request);
                 return self.deliver();
             }
-            At::Joined(joined) => {
+            ClientState::Joined(joined) => {
                 self.requests += 1;
                 let waiter = WaiterId(self.requests);
                 let request = ClassicSync {
@@ -132,52 +133,53 @@ impl Clients {
                     assignments: assign_partitions(&joined),
                     waiter,
                 };
-                self.classic.get_mut(name).unwrap().at = At::Syncing(waiter, joined.clone());
+                self.classic.get_mut(name).unwrap().state = ClientState::Syncing(waiter, joined.clone());
                 (joined, coordinator.sync(context, &request))
             }
-            At::In(joined) => {
-                let alive = coordinator.classic_heartbeat(context, &Self::sender(&joined));
-                (joined, alive)
+            ClientState::Stable(joined) => {
+                let heartbeat_result = coordinator.classic_heartbeat(context, &Self::sender(&joined));
+                (joined, heartbeat_result)
             }
         };
-        match answered {
+        match result {
             Ok(decision) => self.world.append(decision),
-            Err(error) => self.refused(name, &joined, &error),
+            Err(error) => self.handle_error(name, &joined, &error),
         }
         self.deliver();
     }
 
-    fn refused(&mut self, name: &str, joined: &Joined, error: &GroupError) {
+    fn handle_error(&mut self, name: &str, joined: &Join, error: &GroupError) {
         let client = self.classic.get_mut(name).unwrap();
-        let stays = matches!(error, GroupError::RebalanceInProgress { .. });
-        if !stays {
-            client.reads.clear();
+        let keeps_membership = matches!(error, GroupError::RebalanceInProgress { .. });
+        if !keeps_membership {
+            client.owned.clear();
         }
-        client.at = At::Outside(stays.then(|| joined.member.clone()));
+        client.state = ClientState::Unjoined(keeps_membership.then(|| joined.member.clone()));
     }
 
-    /// Gives the answers to those who wait for them; one that died meanwhile is not missed.
+    /// Delivers completed responses to the waiting clients. Responses for removed clients are
+    /// dropped.
     pub(crate) fn deliver(&mut self) {
-        for woken in std::mem::take(&mut self.world.woken) {
-            let waits = |client: &&mut ClassicClient| match client.at {
-                At::Joining(waiter, _) | At::Syncing(waiter, _) => waiter == woken.waiter,
+        for completion in std::mem::take(&mut self.world.completions) {
+            let is_waiter = |client: &&mut ClassicClient| match client.state {
+                ClientState::Joining(waiter, _) | ClientState::Syncing(waiter, _) => waiter == completion.waiter,
                 _ => false,
             };
-            if let Some(client) = self.classic.values_mut().find(waits) {
-                client.wake(woken);
+            if let Some(client) = self.classic.values_mut().find(is_waiter) {
+                client.handle_completion(completion);
             }
         }
     }
 
-    /// Lets time pass; clients are silent meanwhile.
-    pub(crate) fn pass(&mut self, ms: u64) {
-        self.world.pass(ms);
+    /// Advances the clock without sending any request.
+    pub(crate) fn advance_time(&mut self, ms: u64) {
+        self.world.advance_time(ms);
         self.deliver();
     }
 
     pub(crate) fn leave(&mut self, name: &'static str) {
-        let At::In(joined) = self.classic.remove(name).unwrap().at else {
-            panic!("{name} is not in");
+        let ClientState::Stable(joined) = self.classic.remove(name).unwrap().state else {
+            panic!("{name} is not a stable member");
         };
         let request = ClassicLeave {
             member: joined.member,
@@ -195,71 +197,72 @@ impl Clients {
     pub(crate) fn fail_over(&mut self) {
         self.world.fail_over();
         for client in self.classic.values_mut() {
-            match client.at.clone() {
-                At::Joining(_, id) => client.at = At::Outside(id),
-                At::Syncing(_, joined) => client.at = At::Outside(Some(joined.member)),
+            match client.state.clone() {
+                ClientState::Joining(_, id) => client.state = ClientState::Unjoined(id),
+                ClientState::Syncing(_, joined) => client.state = ClientState::Unjoined(Some(joined.member)),
                 _ => {}
             }
         }
     }
 
-    pub(crate) fn described(&self) -> GroupDescription {
-        let described = self.world.coordinator.describe(&group("g"));
-        described.expect("the group exists")
+    pub(crate) fn describe(&self) -> GroupDescription {
+        let description = self.world.coordinator.describe(&group("g"));
+        description.expect("the group exists")
     }
 }
 
 impl ClassicClient {
-    fn wake(&mut self, woken: Woken) {
-        self.at = match (self.at.clone(), woken.answer) {
-            (_, Ok(ClassicAnswer::Joined(joined))) => At::Joined(joined),
-            (At::Syncing(_, joined), Ok(ClassicAnswer::Synced(synced))) => {
-                let now = assigned(&synced.assignment).unwrap();
-                let lets_go = self.reads.iter().any(|read| !now.contains(read));
-                self.reads = now;
-                // Who let go of something joins again, so that others hear of it.
-                if self.keeps && lets_go {
-                    At::Outside(Some(joined.member))
+    fn handle_completion(&mut self, completion: Completion) {
+        self.state = match (self.state.clone(), completion.result) {
+            (_, Ok(ClassicResponse::Join(joined))) => ClientState::Joined(joined),
+            (ClientState::Syncing(_, joined), Ok(ClassicResponse::Sync(synced))) => {
+                let assignment = decode_assignment(&synced.assignment).unwrap();
+                let revoked_any = self.owned.iter().any(|read| !assignment.contains(read));
+                self.owned = assignment;
+                // A client that revoked partitions rejoins, so that they can be reassigned.
+                if self.cooperative && revoked_any {
+                    ClientState::Unjoined(Some(joined.member))
                 } else {
-                    At::In(joined)
+                    ClientState::Stable(joined)
                 }
             }
-            (At::Syncing(_, joined), Err(GroupError::RebalanceInProgress { .. })) => {
-                At::Outside(Some(joined.member))
+            (ClientState::Syncing(_, joined), Err(GroupError::RebalanceInProgress { .. })) => {
+                ClientState::Unjoined(Some(joined.member))
             }
-            (At::Joining(_, id), Err(GroupError::RebalanceInProgress { .. })) => At::Outside(id),
-            _ => At::Outside(None),
+            (ClientState::Joining(_, id), Err(GroupError::RebalanceInProgress { .. })) => ClientState::Unjoined(id),
+            _ => ClientState::Unjoined(None),
         };
     }
 }
 
-/// Version 1 of a subscription to "x".
-fn subscription(reads: &[TopicPartition]) -> Vec<u8> {
-    let held = assignment_bytes(reads);
-    let held = &held[2..held.len() - 4];
+/// Encodes a version 1 subscription to topic "x".
+fn subscription(owned: &[TopicPartition]) -> Vec<u8> {
+    let owned_bytes = encode_assignment(owned);
+    let owned_bytes = &owned_bytes[2..owned_bytes.len() - 4];
     let topics = [0, 0, 0, 1, 0, 1, b'x', 255, 255, 255, 255];
-    [&[0, 1][..], &topics, held].concat()
+    [&[0, 1][..], &topics, owned_bytes].concat()
 }
 
-/// The leader deals partitions like cards. What another member still reads comes with the next deal.
-fn assign_partitions(joined: &Joined) -> Vec<(MemberId, Vec<u8>)> {
+/// Assigns partitions round-robin. A partition that another member still owns is withheld until the
+/// next rebalance.
+fn assign_partitions(joined: &Join) -> Vec<(MemberId, Vec<u8>)> {
     let count = u32::try_from(joined.members.len()).unwrap();
     let held: Vec<Vec<TopicPartition>> = joined
         .members
         .iter()
-        .map(|(.., said)| MemberSubscription::read(said).unwrap_or_default().held)
+        .map(|(.., metadata)| MemberSubscription::parse(metadata).unwrap_or_default().owned)
         .collect();
-    let hand = |place: usize| -> Vec<TopicPartition> {
-        let own = (0..6).filter(|number| usize::try_from(number % count).unwrap() == place);
+    let assignment_for = |index: usize| -> Vec<TopicPartition> {
+        let own = (0..6).filter(|number| usize::try_from(number % count).unwrap() == index);
         let own = own.map(|number| partition("x", number));
-        let is_free = |wanted: &TopicPartition| {
-            let mut others = held.iter().enumerate().filter(|(other, _)| *other != place);
-            others.all(|(_, held)| !held.contains(wanted))
+        let is_free = |candidate: &TopicPartition| {
+            let mut others = held.iter().enumerate().filter(|(other, _)| *other != index);
+            others.all(|(_, held)| !held.contains(candidate))
         };
         own.filter(is_free).collect()
     };
     (0..)
         .zip(&joined.members)
-        .map(|(place, (id, ..))| (id.clone(), assignment_bytes(&hand(place))))
+        .map(|(index, (id, ..))| (id.clone(), encode_assignment(&assignment_for(index))))
         .collect()
 }

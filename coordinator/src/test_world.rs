@@ -13,7 +13,7 @@ use uuid::Uuid;
 use crate::{
     Committer, Context, Coordinator, CoordinatorSettings, Decision, EncodedRecord, GroupError,
     GroupId, Heartbeat, HeartbeatReply, Leave, MemberEpoch, MemberId, OffsetCommit, OffsetToCommit,
-    RefusedOffset, Subscription, Woken,
+    RejectedOffset, Subscription, Completion,
 };
 
 pub(crate) fn group(id: &str) -> GroupId {
@@ -42,29 +42,29 @@ pub(crate) fn names(topics: &[&str]) -> Subscription {
     }
 }
 
-/// A client as it would behave: it reads what it was given and reports what it holds.
+/// A simulated KIP-848 client, which accepts its assignment and reports it as owned.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TestClient {
     pub(crate) epoch: i32,
     pub(crate) owned: BTreeSet<TopicIdPartition>,
 }
 
-/// A coordinator and what is around it.
+/// A coordinator with its log, metadata, clock and clients.
 pub(crate) struct World {
     pub(crate) coordinator: Coordinator,
     pub(crate) settings: CoordinatorSettings,
     pub(crate) image: MetadataImage,
     pub(crate) now: u64,
-    /// What was appended, batch by batch.
+    /// The appended batches.
     pub(crate) log: Vec<Vec<EncodedRecord>>,
     pub(crate) clients: BTreeMap<MemberId, TestClient>,
-    /// Answers to members of the classic protocol that nobody has looked at.
-    pub(crate) woken: Vec<Woken>,
-    ids: u128,
+    /// Responses to classic members that have not been delivered yet.
+    pub(crate) completions: Vec<Completion>,
+    last_id: u128,
 }
 
 impl World {
-    /// With three brokers in three racks, and these topics.
+    /// Creates a world with three brokers in three racks and the given topics.
     pub(crate) fn new(topics: &[(&str, u32)]) -> Self {
         let settings = CoordinatorSettings::default();
         let mut world = Self {
@@ -74,14 +74,14 @@ impl World {
             now: 1_000,
             log: Vec::new(),
             clients: BTreeMap::new(),
-            woken: Vec::new(),
-            ids: 1,
+            completions: Vec::new(),
+            last_id: 1,
         };
         for number in 1..=3 {
-            let directory = DirectoryId::from_uuid(world.id());
+            let directory = DirectoryId::from_uuid(world.next_uuid());
             let broker = RegisterBroker {
                 broker_id: BrokerId(number),
-                incarnation_id: IncarnationId::from_uuid(world.id()),
+                incarnation_id: IncarnationId::from_uuid(world.next_uuid()),
                 broker_epoch: BrokerEpoch(world.image.position.next_offset.0),
                 client_address: "127.0.0.1:1".to_owned(),
                 inter_node_address: "127.0.0.1:2".to_owned(),
@@ -93,7 +93,7 @@ impl World {
                 reason: FenceReason::Registered,
                 origin: None,
             };
-            world.metadata(&[broker.into()]);
+            world.apply_metadata(&[broker.into()]);
         }
         for (name, partitions) in topics {
             world.add_partitions(name, *partitions);
@@ -102,16 +102,16 @@ impl World {
         world
     }
 
-    fn id(&mut self) -> Uuid {
-        self.ids += 1;
-        Uuid::from_u128(self.ids)
+    fn next_uuid(&mut self) -> Uuid {
+        self.last_id += 1;
+        Uuid::from_u128(self.last_id)
     }
 
-    fn metadata(&mut self, records: &[MetadataRecord]) {
+    fn apply_metadata(&mut self, records: &[MetadataRecord]) {
         let next = self
             .image
             .replay_pending(records)
-            .expect("records that fit");
+            .expect("valid metadata records");
         let delta = ImageDelta::between(&self.image, &next);
         self.image = next;
         let context = context(&self.image, self.now);
@@ -119,15 +119,15 @@ impl World {
         self.append(decision);
     }
 
-    /// Adds partitions to a topic, which is created if need be.
+    /// Adds partitions to a topic, and creates the topic if necessary.
     pub(crate) fn add_partitions(&mut self, name: &str, count: u32) {
         let name = topic(name);
         let existing = self.image.topics.by_name(&name);
         let before = existing.map_or(0, |topic| u32::try_from(topic.partition_count()).unwrap());
         let mut records = Vec::new();
         let topic_id = existing.map(|topic| topic.topic_id).unwrap_or_else(|| {
-            self.ids += 1;
-            let topic_id = TopicId::from_uuid(Uuid::from_u128(self.ids));
+            self.last_id += 1;
+            let topic_id = TopicId::from_uuid(Uuid::from_u128(self.last_id));
             records.push(Topic { name, topic_id }.into());
             topic_id
         });
@@ -140,12 +140,12 @@ impl World {
             let partition = PartitionIndex(number);
             records.push(Partition::created(topic_id, partition, replicas, directories).into());
         }
-        self.metadata(&records);
+        self.apply_metadata(&records);
     }
 
     pub(crate) fn remove_topic(&mut self, name: &str) {
         let topic_id = self.topic_id(name);
-        self.metadata(&[RemoveTopic { topic_id }.into()]);
+        self.apply_metadata(&[RemoveTopic { topic_id }.into()]);
     }
 
     pub(crate) fn topic_id(&self, name: &str) -> TopicId {
@@ -163,7 +163,7 @@ impl World {
     }
 
     pub(crate) fn append<T>(&mut self, decision: Decision<T>) -> T {
-        self.woken.extend(decision.woken);
+        self.completions.extend(decision.completions);
         if !decision.records.is_empty() {
             self.log.push(decision.records);
         }
@@ -184,9 +184,9 @@ impl World {
         Ok(())
     }
 
-    /// A client joins the group "g".
+    /// Joins a client to group "g".
     pub(crate) fn join(&mut self, id: &str, topics: &[&str]) -> HeartbeatReply {
-        self.join_with(&joining(id, topics))
+        self.join_with(&join_heartbeat(id, topics))
             .expect("a member may join")
     }
 
@@ -194,15 +194,15 @@ impl World {
         let reply = self.send(request)?;
         self.clients
             .insert(request.member.clone(), TestClient::default());
-        self.take(request.member.as_str(), &reply);
+        self.apply_reply(request.member.as_str(), &reply);
         Ok(reply)
     }
 
-    /// A client's next heartbeat, and what it makes of the reply.
-    pub(crate) fn beat(&mut self, id: &str) -> Result<HeartbeatReply, GroupError> {
+    /// Sends the client's next heartbeat and applies the reply.
+    pub(crate) fn heartbeat(&mut self, id: &str) -> Result<HeartbeatReply, GroupError> {
         let request = self.next_heartbeat(id);
         let reply = self.send(&request)?;
-        self.take(id, &reply);
+        self.apply_reply(id, &reply);
         Ok(reply)
     }
 
@@ -213,17 +213,17 @@ impl World {
             owned: Some(client.owned.iter().copied().collect()),
             subscription: None,
             rebalance_timeout_ms: None,
-            ..joining(id, &[])
+            ..join_heartbeat(id, &[])
         }
     }
 
-    fn take(&mut self, id: &str, reply: &HeartbeatReply) {
+    fn apply_reply(&mut self, id: &str, reply: &HeartbeatReply) {
         let client = self.clients.get_mut(&member(id)).unwrap();
         client.epoch = reply.epoch.0;
         client.owned = reply.assignment.iter().copied().collect();
     }
 
-    /// Heartbeats of all clients until nothing moves any more.
+    /// Sends heartbeats from all clients until every assignment is stable.
     pub(crate) fn settle(&mut self) {
         let ids: Vec<String> = self
             .clients
@@ -231,16 +231,16 @@ impl World {
             .map(|id| id.as_str().to_owned())
             .collect();
         for _ in 0..10 {
-            let settled = |id: &String| self.beat(id).expect("a live member").settled;
+            let settled = |id: &String| self.heartbeat(id).expect("a live member").settled;
             if ids.iter().map(settled).filter(|settled| !settled).count() == 0 {
                 return;
             }
         }
-        panic!("still moving: {:?}", self.coordinator.describe(&group("g")));
+        panic!("the group did not stabilise: {:?}", self.coordinator.describe(&group("g")));
     }
 
-    /// How many partitions each client holds.
-    pub(crate) fn counts(&self) -> Vec<usize> {
+    /// Returns the number of partitions that each client owns.
+    pub(crate) fn owned_counts(&self) -> Vec<usize> {
         self.clients
             .values()
             .map(|client| client.owned.len())
@@ -251,10 +251,10 @@ impl World {
         &mut self,
         committer: Committer,
         partition: TopicPartition,
-        next: i64,
-    ) -> Result<Vec<RefusedOffset>, GroupError> {
+        next_offset: i64,
+    ) -> Result<Vec<RejectedOffset>, GroupError> {
         let offset = OffsetToCommit {
-            next: Offset(next),
+            next_offset: Offset(next_offset),
             leader_epoch: None,
             metadata: String::new(),
         };
@@ -271,12 +271,12 @@ impl World {
     pub(crate) fn committed(&self, partition: &TopicPartition) -> Option<i64> {
         self.coordinator
             .offsets(&self.image, &group("g"))
-            .find(|(known, _)| *known == partition)
-            .map(|(_, offset)| offset.next.0)
+            .find(|(stored, _)| *stored == partition)
+            .map(|(_, offset)| offset.next_offset.0)
     }
 
-    /// Lets time pass; clients are silent meanwhile.
-    pub(crate) fn pass(&mut self, ms: u64) {
+    /// Advances the clock without sending any request.
+    pub(crate) fn advance_time(&mut self, ms: u64) {
         self.now += ms;
         while self
             .coordinator
@@ -289,7 +289,7 @@ impl World {
         }
     }
 
-    /// A coordinator that has read the log so far, before it starts.
+    /// Returns a new coordinator that has replayed the log but is not started.
     pub(crate) fn replayed(&self) -> Coordinator {
         let mut coordinator = Coordinator::new(self.settings.clone());
         for record in self.log.iter().flatten() {
@@ -300,7 +300,7 @@ impl World {
         coordinator
     }
 
-    /// The coordinator dies, and another one takes over.
+    /// Replaces the coordinator with a new one that is loaded from the log.
     pub(crate) fn fail_over(&mut self) {
         self.coordinator = self.replayed();
         self.start();
@@ -311,13 +311,13 @@ pub(crate) fn context(image: &MetadataImage, now: u64) -> Context<'_> {
     let wall = Timestamp(1_700_000_000_000 + i64::try_from(now).unwrap());
     Context {
         now: MonotonicTime(now),
-        wall,
+        wall_time: wall,
         image,
     }
 }
 
-/// The first heartbeat of a member of the group "g".
-pub(crate) fn joining(id: &str, topics: &[&str]) -> Heartbeat {
+/// Builds the first heartbeat of a member of group "g".
+pub(crate) fn join_heartbeat(id: &str, topics: &[&str]) -> Heartbeat {
     Heartbeat {
         group: group("g"),
         member: member(id),

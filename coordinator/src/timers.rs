@@ -1,5 +1,4 @@
-//! [`Timers`]: what is to happen when nothing else does. Not in the log: a new coordinator sets them
-//! afresh.
+//! [`Timers`]: the coordinator's timeouts. They are not persisted, so a new coordinator restarts them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,60 +6,60 @@ use trimaran_types::MonotonicTime;
 
 use crate::{GroupId, MemberId};
 
-/// What is to happen.
+/// The event that a timer triggers.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Timer {
-    /// A member was silent for too long.
+    /// A member's session expired.
     Session(GroupId, MemberId),
     /// A member took too long to release partitions.
-    Release(GroupId, MemberId),
-    /// Members of a classic group took too long to join.
-    Joins(GroupId),
-    /// Members of a classic group took too long to ask for their assignments.
-    Syncs(GroupId),
-    /// Offsets may have expired.
-    Offsets,
+    Revocation(GroupId, MemberId),
+    /// The members of a classic group did not all send JoinGroup in time.
+    JoinPhase(GroupId),
+    /// The members of a classic group did not all send SyncGroup in time.
+    SyncPhase(GroupId),
+    /// The periodic check for expired offsets is due.
+    OffsetExpiry,
 }
 
-/// Each timer runs once at a time.
+/// The running timers. Each timer has at most one deadline.
 #[derive(Debug, Default)]
 pub(crate) struct Timers {
     deadlines: BTreeMap<Timer, MonotonicTime>,
-    order: BTreeSet<(MonotonicTime, Timer)>,
+    by_deadline: BTreeSet<(MonotonicTime, Timer)>,
 }
 
 impl Timers {
-    /// Sets a timer, or sets it anew.
-    pub(crate) fn set(&mut self, timer: Timer, at: MonotonicTime) {
+    /// Sets a timer, replacing any earlier deadline.
+    pub(crate) fn set(&mut self, timer: Timer, deadline: MonotonicTime) {
         self.clear(&timer);
-        self.order.insert((at, timer.clone()));
-        self.deadlines.insert(timer, at);
+        self.by_deadline.insert((deadline, timer.clone()));
+        self.deadlines.insert(timer, deadline);
     }
 
-    /// Sets a timer unless it runs already.
-    pub(crate) fn begin(&mut self, timer: Timer, at: MonotonicTime) {
+    /// Sets a timer unless it is already running.
+    pub(crate) fn set_if_absent(&mut self, timer: Timer, deadline: MonotonicTime) {
         if !self.deadlines.contains_key(&timer) {
-            self.set(timer, at);
+            self.set(timer, deadline);
         }
     }
 
     pub(crate) fn clear(&mut self, timer: &Timer) {
-        if let Some((timer, at)) = self.deadlines.remove_entry(timer) {
-            self.order.remove(&(at, timer));
+        if let Some((timer, deadline)) = self.deadlines.remove_entry(timer) {
+            self.by_deadline.remove(&(deadline, timer));
         }
     }
 
-    pub(crate) fn next(&self) -> Option<MonotonicTime> {
-        self.order.first().map(|(at, _)| *at)
+    pub(crate) fn next_deadline(&self) -> Option<MonotonicTime> {
+        self.by_deadline.first().map(|(deadline, _)| *deadline)
     }
 
-    /// Takes the timer that has been due the longest.
-    pub(crate) fn take_due(&mut self, now: MonotonicTime) -> Option<Timer> {
-        let (at, _) = self.order.first()?;
-        if *at > now {
+    /// Removes and returns the expired timer with the earliest deadline.
+    pub(crate) fn pop_expired(&mut self, now: MonotonicTime) -> Option<Timer> {
+        let (deadline, _) = self.by_deadline.first()?;
+        if *deadline > now {
             return None;
         }
-        let (_, timer) = self.order.pop_first()?;
+        let (_, timer) = self.by_deadline.pop_first()?;
         self.deadlines.remove(&timer);
         Some(timer)
     }

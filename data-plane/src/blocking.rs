@@ -1,28 +1,29 @@
-//! Work that may take long, on threads beside the runtime's own.
+//! Runs slow work on Tokio's blocking threads.
 
 use tokio::sync::OwnedSemaphorePermit;
 
-/// Work that came to nothing: it broke, or there was nobody to do it.
+/// A blocking task panicked or could not be started.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct WorkFailed(String);
+pub struct BlockingTaskError(String);
 
-/// Does `work`, which holds `permit` to its end: a caller that goes away does not make room for another.
+/// Runs `work` on a blocking thread. The task holds `permit` until it finishes, even if the caller
+/// is cancelled.
 ///
 /// # Errors
-/// The process stops, or `work` broke.
-pub async fn run_with<T: Send + 'static>(
+/// Fails if the runtime is shutting down or `work` panics.
+pub async fn run_with_permit<T: Send + 'static>(
     permit: OwnedSemaphorePermit,
     work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, WorkFailed> {
-    let running = tokio::task::spawn_blocking(move || {
+) -> Result<T, BlockingTaskError> {
+    let task = tokio::task::spawn_blocking(move || {
         let _permit = permit;
         work()
     });
-    running.await.map_err(failed)
+    task.await.map_err(task_error)
 }
 
-/// There is nobody to do the work, or it broke.
-pub fn failed(cause: impl std::fmt::Display) -> WorkFailed {
-    WorkFailed(cause.to_string())
+/// Wraps the reason why a blocking task panicked or could not be started.
+pub fn task_error(cause: impl std::fmt::Display) -> BlockingTaskError {
+    BlockingTaskError(cause.to_string())
 }

@@ -1,4 +1,4 @@
-//! [`ByteBudget`]: how much of one kind of thing may be in memory at once (P-BOUND).
+//! [`ByteBudget`]: limits the memory that one kind of data may occupy (P-BOUND).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -6,41 +6,41 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
-/// How long those wait who hold a part, before one of them goes on beyond the budget.
-const STANDSTILL: Duration = Duration::from_secs(1);
+/// How long a partial reservation waits before it may exceed the budget.
+const OVERDRAFT_DELAY: Duration = Duration::from_secs(1);
 
-/// A bound on bytes, shared by all who take of it.
+/// A byte limit from which callers reserve shares.
 #[derive(Debug)]
 pub struct ByteBudget {
     used_bytes: AtomicUsize,
     bytes_max: usize,
-    /// Told when something came back.
+    /// Notified when bytes are released.
     freed: Notify,
-    /// One share may go beyond the budget.
-    beyond: Arc<Semaphore>,
+    /// Allows one share at a time to exceed the budget.
+    overdraft: Arc<Semaphore>,
     /// One large item at a time may be held in addition to the budget.
     large_slot: Arc<Semaphore>,
 }
 
-/// A growing share of a budget; given back when dropped.
+/// A resizable reservation from a budget, released on drop.
 #[derive(Debug)]
 pub struct ByteShare {
     budget: Arc<ByteBudget>,
     bytes: usize,
-    /// It is the one that may go beyond the budget.
-    beyond: Option<OwnedSemaphorePermit>,
+    /// Held if this share may exceed the budget.
+    overdraft: Option<OwnedSemaphorePermit>,
     /// Held for a large item, which `bytes` does not include.
     large_slot: Option<OwnedSemaphorePermit>,
 }
 
 impl ByteBudget {
-    /// A budget of `bytes_max`.
+    /// Creates a budget of `bytes_max` bytes.
     pub fn new(bytes_max: usize) -> Arc<Self> {
         Arc::new(Self {
             used_bytes: AtomicUsize::new(0),
             bytes_max,
             freed: Notify::new(),
-            beyond: Arc::new(Semaphore::new(1)),
+            overdraft: Arc::new(Semaphore::new(1)),
             large_slot: Arc::new(Semaphore::new(1)),
         })
     }
@@ -50,39 +50,39 @@ impl ByteBudget {
         self.bytes_max
     }
 
-    /// Bytes in use.
+    /// Returns the number of reserved bytes.
     pub fn used_bytes(&self) -> usize {
         self.used_bytes.load(Ordering::Relaxed)
     }
 
-    /// Bytes that nobody uses.
+    /// Returns the number of available bytes.
     pub fn free_bytes(&self) -> usize {
         self.bytes_max.saturating_sub(self.used_bytes())
     }
 
-    /// An empty share.
+    /// Creates an empty share.
     pub fn share(self: &Arc<Self>) -> ByteShare {
         ByteShare {
             budget: Arc::clone(self),
             bytes: 0,
-            beyond: None,
+            overdraft: None,
             large_slot: None,
         }
     }
 }
 
 impl ByteShare {
-    /// Takes `more` bytes; whether they were there.
+    /// Reserves `more` bytes if they are available, and returns whether it did.
     pub fn grow(&mut self, more: usize) -> bool {
         let bytes_max = self.budget.bytes_max;
-        self.take(more, |_, after| after <= bytes_max)
+        self.reserve_if(more, |_, after| after <= bytes_max)
     }
 
     /// Admits a large item without starving small ones. The item is charged to the budget if half of the budget
     /// stays free. Otherwise it takes the single slot outside the budget. Returns `false` if that slot is taken.
     pub fn try_grow_large(&mut self, more: usize) -> bool {
         let half = self.budget.bytes_max / 2;
-        if self.take(more, |_, after| after <= half) {
+        if self.reserve_if(more, |_, after| after <= half) {
             return true;
         }
         let slot = Arc::clone(&self.budget.large_slot).try_acquire_owned();
@@ -107,7 +107,7 @@ impl ByteShare {
         loop {
             let freed = budget.freed.notified();
             tokio::pin!(freed);
-            // From here on no word is missed.
+            // Register before checking, so that no notification is missed.
             freed.as_mut().enable();
             if self.grow(more) {
                 return;
@@ -116,64 +116,65 @@ impl ByteShare {
         }
     }
 
-    /// The same for the next part of something that is of use only when it is whole. Others may hold parts, too: lest
-    /// they all wait for each other, one at a time gets the rest beyond the budget.
-    pub async fn grow_further(&mut self, more: usize) {
+    /// Reserves `more` bytes for the next part of a message that is useful only when complete. To
+    /// prevent a deadlock between partial reservations, one share at a time may exceed the budget
+    /// after a delay.
+    pub async fn grow_with_overdraft(&mut self, more: usize) {
         if self.bytes == 0 {
             return self.grow_when_free(more).await;
         }
-        if self.beyond.is_none() {
-            let beyond = Arc::clone(&self.budget.beyond);
-            let its_turn = async {
-                tokio::time::sleep(STANDSTILL).await;
-                beyond.acquire_owned().await
+        if self.overdraft.is_none() {
+            let overdraft = Arc::clone(&self.budget.overdraft);
+            let acquire_overdraft = async {
+                tokio::time::sleep(OVERDRAFT_DELAY).await;
+                overdraft.acquire_owned().await
             };
             tokio::select! {
                 biased;
                 () = self.grow_when_free(more) => return,
-                turn = its_turn => self.beyond = turn.ok(),
+                permit = acquire_overdraft => self.overdraft = permit.ok(),
             }
         }
-        self.take(more, |_, _| true);
+        self.reserve_if(more, |_, _| true);
     }
 
-    /// The same as [`ByteShare::grow`], but while nothing is in use, it takes more than there is: what is larger than the
-    /// whole budget can pass at all, alone.
+    /// Like [`ByteShare::grow`], but always succeeds while the budget is unused, so that an item
+    /// larger than the whole budget can still proceed.
     pub fn grow_within_or_alone(&mut self, more: usize) -> bool {
         let bytes_max = self.budget.bytes_max;
-        self.take(more, |used, after| used == 0 || after <= bytes_max)
+        self.reserve_if(more, |used, after| used == 0 || after <= bytes_max)
     }
 
-    fn take(&mut self, more: usize, may: impl Fn(usize, usize) -> bool) -> bool {
+    fn reserve_if(&mut self, more: usize, is_allowed: impl Fn(usize, usize) -> bool) -> bool {
         let fits = |used: usize| {
             let after = used.checked_add(more)?;
-            may(used, after).then_some(after)
+            is_allowed(used, after).then_some(after)
         };
         let used_bytes = &self.budget.used_bytes;
-        let taken = used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits);
-        if taken.is_ok() {
+        let result = used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits);
+        if result.is_ok() {
             self.bytes = self.bytes.saturating_add(more);
         }
-        taken.is_ok()
+        result.is_ok()
     }
 
-    /// Takes or gives back what makes it so many bytes; whether they were there.
+    /// Grows or shrinks the share to `bytes`, and returns whether it succeeded.
     pub fn resize(&mut self, bytes: usize) -> bool {
         self.shrink_to(bytes);
         self.grow(bytes - self.bytes)
     }
 
-    /// Releases all but `left` bytes. A large item's slot is released when nothing is left.
-    pub fn shrink_to(&mut self, left: usize) {
-        if left == 0 {
+    /// Releases all but `remaining` bytes. A large item's slot is released when nothing is left.
+    pub fn shrink_to(&mut self, remaining: usize) {
+        if remaining == 0 {
             self.large_slot = None;
         }
-        let given_back = self.bytes.saturating_sub(left);
+        let released = self.bytes.saturating_sub(remaining);
         self.budget
             .used_bytes
-            .fetch_sub(given_back, Ordering::Relaxed);
-        self.bytes -= given_back;
-        if given_back > 0 {
+            .fetch_sub(released, Ordering::Relaxed);
+        self.bytes -= released;
+        if released > 0 {
             self.budget.freed.notify_waiters();
         }
     }
@@ -190,50 +191,50 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_share_grows_within_the_budget_and_comes_back() {
+    fn share_grows_within_the_budget_and_is_released_on_drop() {
         let budget = ByteBudget::new(10);
-        let mut one = budget.share();
-        let mut other = budget.share();
-        assert!(one.grow(6));
-        assert!(!other.grow(5));
-        assert!(other.grow(4));
-        drop(one);
+        let mut first = budget.share();
+        let mut second = budget.share();
+        assert!(first.grow(6));
+        assert!(!second.grow(5));
+        assert!(second.grow(4));
+        drop(first);
         assert_eq!(budget.used_bytes(), 4);
-        assert!(!other.grow(usize::MAX));
-        other.shrink_to(9);
+        assert!(!second.grow(usize::MAX));
+        second.shrink_to(9);
         assert_eq!(budget.used_bytes(), 4);
-        other.shrink_to(1);
+        second.shrink_to(1);
         assert_eq!(budget.used_bytes(), 1);
-        drop(other);
+        drop(second);
         assert_eq!(budget.used_bytes(), 0);
     }
 
     #[tokio::test]
-    async fn who_can_wait_gets_its_bytes_when_others_give_theirs_back() {
+    async fn grow_when_free_completes_after_a_release() {
         let budget = ByteBudget::new(10);
-        let (mut one, mut other) = (budget.share(), budget.share());
-        assert!(one.grow(9));
-        let giving = async {
+        let (mut first, mut second) = (budget.share(), budget.share());
+        assert!(first.grow(9));
+        let release = async {
             tokio::task::yield_now().await;
             assert_eq!(budget.used_bytes(), 9);
-            drop(one);
+            drop(first);
         };
-        tokio::join!(other.grow_when_free(2), giving);
+        tokio::join!(second.grow_when_free(2), release);
         assert_eq!(budget.used_bytes(), 2);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_hold_parts_do_not_wait_for_each_other() {
+    async fn partial_reservations_do_not_deadlock() {
         let budget = ByteBudget::new(9);
-        let whole = [0; 3].map(|_| async {
+        let tasks = [0; 3].map(|_| async {
             let mut share = budget.share();
             for _ in 0..3 {
-                share.grow_further(3).await;
+                share.grow_with_overdraft(3).await;
                 assert!(budget.used_bytes() <= 9 + 6);
                 tokio::task::yield_now().await;
             }
         });
-        futures_util::future::join_all(whole).await;
+        futures_util::future::join_all(tasks).await;
         assert_eq!(budget.used_bytes(), 0);
     }
 
@@ -254,15 +255,15 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_large_passes_alone_where_that_is_asked_for() {
+    fn oversized_reservation_succeeds_only_on_an_unused_budget() {
         let budget = ByteBudget::new(10);
         let mut large = budget.share();
         assert!(!large.grow(11));
         assert!(large.grow_within_or_alone(11));
-        let mut other = budget.share();
-        assert!(!other.grow_within_or_alone(1));
+        let mut second = budget.share();
+        assert!(!second.grow_within_or_alone(1));
         drop(large);
-        assert!(other.grow_within_or_alone(10));
-        assert!(!other.grow_within_or_alone(1));
+        assert!(second.grow_within_or_alone(10));
+        assert!(!second.grow_within_or_alone(1));
     }
 }

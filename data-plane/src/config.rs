@@ -1,46 +1,48 @@
-//! How partitions are copied, compacted and verified, under Kafka's names where the meaning is Kafka's.
+//! Configuration of replication, compaction and scrubbing. Settings that Kafka also has use Kafka's
+//! names.
 
 use std::time::Duration;
 
 use trimaran_commit_log::CleanerSettings;
 
-/// Copies of partitions.
+/// Configuration of replication.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicationConfig {
-    /// `replica.lag.time.max.ms`: a follower that is not caught up for so long leaves the ISR;
-    /// default 20,000: on a disk whose syncs take three seconds it is behind by up to fifteen.
+    /// `replica.lag.time.max.ms`: a follower that has not caught up for this long leaves the ISR.
+    /// The default is 20,000, because a follower whose syncs take three seconds can lag by up to
+    /// fifteen.
     pub lag_time_max: Duration,
-    /// `replica.lag.bytes.max`: while a member of the ISR is so far behind the leader, appends that
-    /// do not wait for the ISR are held back; default 16 MiB.
+    /// `replica.lag.bytes.max`: appends that do not wait for the ISR are throttled while an ISR
+    /// member lags by this many bytes; default 16 MiB.
     pub lag_bytes_max: u64,
     /// `replica.fetch.wait.max.ms`: how long a follower's fetch waits for data; default 500.
     pub fetch_wait_max: Duration,
-    /// `queued.append.max.bytes`: appends in memory that are not acknowledged yet; default 64 MiB.
+    /// `queued.append.max.bytes`: the memory limit for unacknowledged appends; default 64 MiB.
     pub append_bytes_max: usize,
 }
 
-/// How a broker cleans its logs.
+/// Configuration of log compaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogCleanerConfig {
     /// `log.cleaner.enable`: default true. Without it, compacted topics grow for ever.
     pub is_enabled: bool,
     /// `log.cleaner.threads`: default 1.
     pub threads: usize,
-    /// `log.cleaner.dedupe.buffer.size`: memory of all threads' offset maps; default 128 MiB, held
-    /// only as far as a log needs it and only while there is work.
+    /// `log.cleaner.dedupe.buffer.size`: the memory limit for the offset maps of all threads;
+    /// default 128 MiB. Memory is allocated only as needed, and only during compaction.
     pub dedupe_bytes_max: usize,
     /// `log.cleaner.io.buffer.size`: bytes read or written at once by each thread; default 512 KiB.
     pub io_bytes: usize,
-    /// `log.cleaner.io.max.bytes.per.second`: of reads and writes, all threads together; default
-    /// unlimited.
+    /// `log.cleaner.io.max.bytes.per.second`: the limit on reads and writes across all threads;
+    /// default unlimited.
     pub io_bytes_per_second_max: Option<u64>,
     /// `log.cleaner.backoff.ms`: how long a thread waits when no log is due; default 15,000.
     pub backoff: Duration,
 }
 
 impl LogCleanerConfig {
-    /// What one thread may use.
-    pub fn of_one_thread(&self) -> CleanerSettings {
+    /// Returns the limits for one cleaner thread.
+    pub fn per_thread_settings(&self) -> CleanerSettings {
         CleanerSettings {
             map_bytes_max: self.dedupe_bytes_max / self.threads.max(1),
             io_bytes: self.io_bytes,
@@ -48,13 +50,13 @@ impl LogCleanerConfig {
     }
 }
 
-/// How a broker looks through its logs for damage. Kafka does not, so the names are ours.
+/// Configuration of the background check for corruption. Kafka has no equivalent settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogScrubConfig {
-    /// `log.scrub.io.max.bytes.per.second`: read at most, of all directories together; default 8 MiB,
-    /// which is 4.6 TiB a week. 0 switches it off.
+    /// `log.scrub.io.max.bytes.per.second`: the read limit across all directories; default 8 MiB,
+    /// which is 4.6 TiB a week. 0 disables scrubbing.
     pub bytes_per_second_max: u64,
-    /// `log.scrub.interval.ms`: every finished segment is read once in so long, evenly spread, or
-    /// as fast as the rate allows; default 604,800,000, a week.
+    /// `log.scrub.interval.ms`: each closed segment is read once per interval, with the reads
+    /// spread evenly and subject to the rate limit; default 604,800,000 (a week).
     pub interval: Duration,
 }

@@ -1,6 +1,6 @@
-//! [`BrokerContext`]: what the parts of the data plane know of their broker.
+//! [`BrokerContext`]: the broker state that the data plane's components share.
 //!
-//! Made once, by the broker's start, and handed down; nothing here is global.
+//! The broker creates it at start-up and passes it down, so there is no global state.
 
 use std::sync::Arc;
 
@@ -14,34 +14,35 @@ use crate::lease::Lease;
 use crate::network::Network;
 use crate::partition::LogDefaults;
 
-/// What the parts of the data plane share. Cheap to clone.
+/// Shared broker state. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct BrokerContext {
     /// This broker.
     pub broker_id: BrokerId,
-    /// Its registration in force; `None` before the first one.
+    /// The current broker epoch, or `None` before the first registration.
     pub broker_epoch: watch::Receiver<Option<BrokerEpoch>>,
-    /// The other nodes.
+    /// The client for requests to other nodes.
     pub network: Arc<dyn Network>,
-    /// What the cluster knows, as far as this broker has heard.
+    /// The latest metadata image that this broker has applied.
     pub image: watch::Receiver<Arc<MetadataImage>>,
-    /// Until when this broker's leaders need not ask whether they still lead.
+    /// While this lease is valid, local leaders need not confirm their leadership with the
+    /// controllers.
     pub lease: watch::Receiver<Option<Lease>>,
-    /// How partitions are copied.
+    /// The replication settings.
     pub replication: ReplicationConfig,
-    /// The settings of a log whose topic says nothing.
+    /// The log settings that apply unless a topic overrides them.
     pub log_defaults: Arc<LogDefaults>,
     /// Where components record failures that persist.
     pub failures: Arc<Failures>,
 }
 
 impl BrokerContext {
-    /// The image as it is now.
+    /// Returns the current metadata image.
     pub fn current_image(&self) -> Arc<MetadataImage> {
         Arc::clone(&self.image.borrow())
     }
 
-    /// The registration as it is now.
+    /// Returns the current broker epoch.
     pub fn current_broker_epoch(&self) -> Option<BrokerEpoch> {
         *self.broker_epoch.borrow()
     }

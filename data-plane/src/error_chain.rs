@@ -1,14 +1,14 @@
-//! An error with everything behind it, on one line: what failed, and why.
+//! Formats an error and its sources on one line.
 
 use std::error::Error;
 
-/// The messages from the error down to its last cause, each once.
+/// Joins the messages of `error` and its sources, omitting repeats.
 pub(crate) fn error_chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {
         let message = error.to_string();
-        // Some messages repeat what their cause says.
+        // Some errors already include their source's message.
         if !text.contains(&message) {
             text.push_str(": ");
             text.push_str(&message);
@@ -32,7 +32,7 @@ mod tests {
     struct Middle(#[source] io::Error);
 
     #[test]
-    fn every_cause_is_told_once() {
+    fn each_cause_appears_once() {
         let error = Outer(Middle(io::Error::other("no such disk")));
         assert_eq!(
             error_chain(&error),

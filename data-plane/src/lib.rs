@@ -1,12 +1,14 @@
-//! The partitions of one broker: their logs, who leads and follows, copying, cleaning.
+//! The data plane of a broker: it hosts the partition replicas, replicates them and maintains their
+//! logs.
 //!
-//! Knows no HTTP and no Kafka protocol: other nodes are reached through [`network::Network`], and the
-//! listeners of the broker call a handful of functions of [`replicas::Replicas`]: append these batches, read
-//! from here, tell the offsets, delete records, answer a follower.
+//! The crate is independent of HTTP and the Kafka protocol. It reaches other nodes through
+//! [`network::Network`]. The broker's front ends use [`replicas::Replicas`] to append, read, list
+//! offsets, delete records and serve follower fetches.
 //!
-//! Reading order: `assignments` (what the metadata asks for), `replicas` (the replicas of this broker),
-//! `partition` (the task that owns one of them), `fetcher` (copying from leaders), `isr_changes`, then what
-//! looks after the logs.
+//! Start with `assignments` (applies the metadata), then read `replicas` (the set of local
+//! replicas), `partition` (the task that owns one replica), `fetcher` (replication from leaders)
+//! and `isr_changes`. `log_retention`, `log_cleaner` and `log_scrub` maintain the logs in the
+//! background.
 
 pub mod assignments;
 pub mod blocking;

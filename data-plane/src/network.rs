@@ -1,4 +1,4 @@
-//! [`Network`]: what the data plane asks of other nodes. How they are reached is the broker's business.
+//! [`Network`]: the requests that the data plane sends to other nodes. The broker crate provides the transport.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -6,38 +6,37 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use trimaran_replication::leader::{IsrAnswer, IsrProposal};
-use trimaran_types::replica::{FetchQuestion, ReplicaFetchResponse};
+use trimaran_replication::leader::{IsrResponse, IsrProposal};
+use trimaran_types::replica::{IncrementalFetchRequest, ReplicaFetchResponse};
 use trimaran_types::{
     BrokerEpoch, BrokerId, LeaderEpoch, MetadataOffset, TopicId, TopicIdPartition, TopicPartition,
 };
 
 use crate::transfer_progress::TransferProgress;
 
-/// A question without an answer, and why. Whoever was asked may have acted on it all the same.
+/// A request got no response. The remote node may still have processed it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct NoAnswer(pub String);
+pub struct RpcError(pub String);
 
-/// The other nodes.
+/// A client for other brokers and the controllers.
 pub trait Network: Debug + Send + Sync {
-    /// Connects to the broker `leader`, which listens for brokers at `address`.
+    /// Connects to the broker `leader` at its inter-broker `address`.
     fn connect<'a>(
         &'a self,
         leader: BrokerId,
         address: &'a str,
-    ) -> BoxFuture<'a, Result<Box<dyn FetchStream>, NoAnswer>>;
+    ) -> BoxFuture<'a, Result<Box<dyn FetchStream>, RpcError>>;
 
-    /// Has the controllers decide on ISR changes that this broker proposes in its registration
-    /// `broker_epoch`; one try.
+    /// Sends this broker's ISR proposals to the controllers, without retrying.
     fn alter_isr<'a>(
         &'a self,
         broker_epoch: BrokerEpoch,
         proposals: &'a BTreeMap<TopicIdPartition, IsrProposal>,
-    ) -> BoxFuture<'a, Result<Vec<(TopicIdPartition, IsrAnswer)>, NoAnswer>>;
+    ) -> BoxFuture<'a, Result<Vec<(TopicIdPartition, IsrResponse)>, RpcError>>;
 
-    /// Who leads a partition now, by the word of a majority of the controllers; `None` when that is not to
-    /// be had within `timeout`.
+    /// Returns a partition's current leader as confirmed by a majority of the controllers, or
+    /// `None` if there is no confirmation within `timeout`.
     fn leadership<'a>(
         &'a self,
         partition: &'a TopicPartition,
@@ -65,26 +64,29 @@ pub enum FollowerView {
     Newer(Arc<BTreeMap<TopicIdPartition, LeaderEpoch>>),
 }
 
-/// Who leads a partition.
+/// The current leader of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Leadership {
-    /// The topic that has the name now.
+    /// The id of the topic that currently has the requested name.
     pub topic_id: TopicId,
-    /// The leader and its epoch, where there is one.
+    /// The leader and its epoch, or `None` if the partition has no leader.
     pub leader: Option<(BrokerId, LeaderEpoch)>,
 }
 
-/// A connection to a leader, on which one fetch follows the other. The leader remembers what was asked on it.
+/// A connection that carries sequential fetches to a leader, which keeps the fetch session state
+/// for it.
 pub trait FetchStream: Debug + Send {
     /// Makes the stream advance `progress` while a response is arriving, if it receives responses in parts.
     fn report_progress_to(&mut self, _progress: &TransferProgress) {}
 
-    /// One fetch. When `hurry` comes, another question waits, and the leader answers at once with what it has.
-    /// After an error, or when it is given up midway, the stream must be dropped: the next answer on it would
-    /// belong to another question.
-    fn ask<'a>(
+    /// Sends one fetch request. `interrupt` completes when another request is waiting, and makes
+    /// the leader respond immediately.
+    ///
+    /// After an error or cancellation the caller must drop the stream, because the next response
+    /// could belong to the previous request.
+    fn fetch<'a>(
         &'a mut self,
-        question: &'a FetchQuestion,
-        hurry: BoxFuture<'a, ()>,
-    ) -> BoxFuture<'a, Result<ReplicaFetchResponse, NoAnswer>>;
+        request: &'a IncrementalFetchRequest,
+        interrupt: BoxFuture<'a, ()>,
+    ) -> BoxFuture<'a, Result<ReplicaFetchResponse, RpcError>>;
 }

@@ -1,16 +1,16 @@
-//! [`RateLimit`]: how long to wait so that a rate of bytes is not passed.
+//! [`RateLimit`]: computes the delays that keep I/O within a byte rate.
 
 use std::time::{Duration, Instant};
 
-/// Spreads bytes over time. Nothing is saved up: a time without bytes allows no burst.
+/// A rate limiter without bursts: idle time earns no credit.
 #[derive(Debug, Default)]
 pub(crate) struct RateLimit {
     free_at: Option<Instant>,
 }
 
 impl RateLimit {
-    /// How long to wait after `bytes` at `now`, at a `rate` in bytes a second, which may be another one
-    /// each time.
+    /// Returns how long to wait after processing `bytes` at `now`. `rate` is in bytes per second
+    /// and may change between calls.
     pub(crate) fn pause_after(&mut self, bytes: u64, rate: Option<u64>, now: Instant) -> Duration {
         let Some(rate) = rate else {
             self.free_at = None;
@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_are_spread_and_nothing_is_saved_up() {
+    fn delays_match_the_rate_and_idle_time_allows_no_burst() {
         let start = Instant::now();
         let mut rate_limit = RateLimit::default();
         let mut pause = |bytes, now| rate_limit.pause_after(bytes, Some(1000), now);

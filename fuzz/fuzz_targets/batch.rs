@@ -1,5 +1,5 @@
-//! Any bytes, taken for batches as they come from a socket or a file. Nothing is held but the bytes
-//! themselves; the constant is for the text of an error.
+//! Parses arbitrary bytes as record batches from a socket or file. Parsing must allocate nothing
+//! but an error message.
 
 #![no_main]
 

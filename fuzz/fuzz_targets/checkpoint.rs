@@ -1,8 +1,8 @@
-//! Any bytes as one of the small files of a directory: the log opens or is refused, and shows
-//! nothing that was not written.
+//! Replaces one checkpoint or metadata file with arbitrary bytes. The log must either open or
+//! report an error, and must never return data that was not written.
 //!
-//! A list of partitions is held as a sorted map, twice, so that what changes is seen: some words for
-//! each line, however short it is.
+//! Partition lists are held in two sorted maps to detect changes, so each line costs some memory
+//! regardless of its length.
 
 #![no_main]
 
@@ -27,7 +27,7 @@ const FILES: [&str; 13] = [
     "logs/t-0/00000000000000000000.log.deleted",
 ];
 
-/// What one line of a list of partitions takes at most.
+/// Maximum memory per line of a partition list.
 const LINE_BYTES: usize = 256;
 
 fuzz_target!(|data: &[u8]| {

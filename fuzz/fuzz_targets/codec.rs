@@ -17,15 +17,15 @@ use trimaran_records::{
 };
 use trimaran_types::Timestamp;
 
-/// The state of a decoder: some 92 KiB were measured for gzip; one block of lz4, of 64 KiB.
+/// Allowance for decoder state: about 92 KiB measured for gzip, or one 64 KiB lz4 block.
 const DECODER_BYTES: usize = 112 * 1024;
-/// What may come out of any block, where the factor is to decide.
+/// The output size allowed for any block, kept small so that the ratio limit applies.
 const SMALL_BYTES: usize = 4096;
 
-/// What holds both pieces of an output that grows twofold.
+/// Peak memory relative to output size, covering the old and new buffer while the output doubles.
 const OUTPUT_RATIO: usize = 3;
 
-/// What is compressed here, before it is repeated.
+/// Maximum input bytes used for a value, before repetition.
 const PLAIN_BYTES_MAX: usize = 64 * 1024;
 
 const CODECS: [Codec; 4] = [
@@ -41,7 +41,7 @@ fn batch_of(value: &[u8]) -> Option<RecordBatch> {
     builder.build()
 }
 
-/// A block as the codec writes it, with some of its bytes changed after that.
+/// Compresses a valid block and then corrupts some of its bytes.
 fn damaged(codec: Codec, draws: &mut Draws<'_>) -> Option<Vec<u8>> {
     let changes = [(); 2].map(|()| (draws.short(), draws.byte()));
     let repeated = usize::from(draws.byte() % 64) + 1;

@@ -1,5 +1,5 @@
-//! Any bytes as a file that is derived from a good log, an index or a snapshot of its producers: it may
-//! be wrong, the records may not.
+//! Replaces an index or producer snapshot of a valid log with arbitrary bytes. The records must
+//! still be read correctly.
 
 #![no_main]
 
@@ -8,7 +8,7 @@ use trimaran_fuzz::directory::{DIRECTORY_BYTES, Directory};
 use trimaran_fuzz::memory::within;
 use trimaran_fuzz::read::Owes;
 
-/// What none of these carries a checksum for is believed after a clean stop, as Kafka believes it.
+/// As in Kafka, content without a checksum is trusted after a clean shutdown.
 const SUFFIXES: [(&str, Owes); 4] = [
     (".index", Owes::Transactions),
     (".timeindex", Owes::Transactions),
@@ -24,12 +24,12 @@ fuzz_target!(|data: &[u8]| {
     let (suffix, owes) = SUFFIXES[usize::from(choice >> 1 & 3)];
     let mut content = data.to_vec();
     if suffix == ".snapshot" && choice & 8 == 8 && content.len() > 6 {
-        // Version and checksum are right.
+        // Make the version and checksum valid.
         let crc = crc32c::crc32c(&content[6..]);
         content[..2].copy_from_slice(&[0, 1]);
         content[2..6].copy_from_slice(&crc.to_be_bytes());
     }
-    // Next to any segment; the latest snapshot stands where the log ended.
+    // The file can belong to any segment. The latest snapshot is at the log end offset.
     let segments = directory.files_of_log(".log");
     let mut paths: Vec<String> = segments
         .iter()

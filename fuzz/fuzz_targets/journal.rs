@@ -1,13 +1,13 @@
-//! Any bytes as the two files of a flush journal, and groups of a writer that kept the rules, or did
-//! not, with some bytes changed: a start puts in place what counts and nothing else, and the journal goes
-//! on behind it.
+//! Fuzzes the two files of a flush journal with arbitrary bytes and with generated groups that may
+//! be invalid or corrupted. Recovery must replay exactly the valid groups, and the journal must
+//! remain usable.
 
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 use trimaran_fuzz::Draws;
 use trimaran_fuzz::directory::{DIRECTORY_BYTES, Directory};
-use trimaran_fuzz::journal::{HALVES, Owed, damage, drawn, make_checksums_right, owed};
+use trimaran_fuzz::journal::{HALVES, Expectation, damage, drawn, make_checksums_right, owed};
 use trimaran_fuzz::memory::within;
 
 fn halves(choice: u8, draws: &mut Draws<'_>, directory: &Directory) -> [Vec<u8>; 2] {
@@ -56,7 +56,7 @@ fuzz_target!(|data: &[u8]| {
     }
     let segments = directory.segments();
     let owed = if cleanly {
-        Owed {
+        Expectation {
             files: segments,
             flushed: None,
         }

@@ -1,7 +1,7 @@
-//! Any records in a batch whose checksum is right: what a hostile producer sends.
+//! Parses arbitrary records in a batch with a valid checksum, as a malicious producer could send.
 //!
-//! Borrowed records take nothing. One that is shared has a list of its headers: two bytes of a batch
-//! become one entry, so what bounds it is how many headers a record may have.
+//! Borrowed records must not allocate. A shared record allocates a header list, in which two input
+//! bytes can become one entry, so its bound is the maximum header count.
 
 #![no_main]
 

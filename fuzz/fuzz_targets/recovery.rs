@@ -1,4 +1,4 @@
-//! A log's segments with any changes to them: bytes replaced, cut out, put in, at any place.
+//! Recovers a log whose segments have bytes replaced, removed or inserted at arbitrary positions.
 
 #![no_main]
 

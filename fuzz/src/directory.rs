@@ -1,4 +1,4 @@
-//! A directory with one log, written once, and damaged by each input.
+//! A log directory with one log, which is written once and then corrupted by each fuzz input.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -15,27 +15,26 @@ use uuid::Uuid;
 
 use crate::memory_disk::{MemoryDisk, Tree};
 
-/// Where the directory is on its disk.
+/// The path of the data directory on the in-memory disk.
 const ROOT: &str = "/data";
 const LOG: &str = "logs/t-0";
 
 pub(crate) const RECORDS: i64 = 60;
-/// The first record was deleted.
+/// The log start offset, after the first record was deleted.
 pub(crate) const LOG_START: Offset = Offset(1);
-/// From here on one producer counts its batches.
+/// The first offset written by an idempotent producer.
 const COUNTED_FROM: i64 = 20;
-/// Another one's transaction, and the marker that aborts it.
+/// The first offset of another producer's transaction, which `MARKER` aborts.
 pub(crate) const TRANSACTION: Offset = Offset(40);
 pub(crate) const MARKER: Offset = Offset(44);
 pub(crate) const ABORTED: ProducerId = ProducerId(7);
 
-/// The records below it were synced when the last process was killed.
+/// The records below this offset were synced when the previous process was killed.
 pub(crate) const SYNCED_END: Offset = Offset(RECORDS / 2 + 1);
 
-/// What the code holds for this directory when nothing in it is damaged, about twice as many bytes as
-/// were measured: its files, some 12 KiB, as they are read and as the disk has them when they were
-/// written anew; the state of one log and of each open file; blocks of 4 KiB of a walk over headers, 256
-/// entries of an index of transactions.
+/// The memory allowance for opening the uncorrupted directory, about twice the measured usage. It
+/// covers about 12 KiB of files, both as read and as rewritten on the disk, the state of one log
+/// and its open files, 4 KiB blocks for header scans, and 256 transaction index entries.
 pub const DIRECTORY_BYTES: usize = 32 * 1024;
 
 fn value(offset: i64) -> Vec<u8> {
@@ -48,7 +47,7 @@ pub(crate) const fn timestamp(offset: i64) -> Timestamp {
     Timestamp(1_700_000_000_000 + offset * 10)
 }
 
-/// Whether a record is the one that was written at `offset`.
+/// Returns whether `record` is the one that was written at `offset`.
 pub(crate) fn is_written(record: &Record, is_control: bool, offset: i64) -> bool {
     let is_marker = offset == MARKER.0;
     record.timestamp == timestamp(offset)
@@ -158,16 +157,17 @@ fn write(cleanly: bool) -> Tree {
     disk.tree()
 }
 
-/// A directory as the last process left it.
+/// A log directory as the previous process left it.
 #[derive(Debug, Clone)]
 pub struct Directory {
     pub(crate) tree: Tree,
-    /// The log's end was noted when it was closed.
+    /// Whether the log end offset was recorded by a clean shutdown.
     pub(crate) end_is_noted: bool,
 }
 
 impl Directory {
-    /// After a clean stop, or after a crash with half of the log beyond the recovery point.
+    /// Returns the directory after a clean shutdown, or after a crash with half of the log beyond
+    /// the recovery point.
     pub fn stopped(cleanly: bool) -> Self {
         static TREES: OnceLock<[Tree; 2]> = OnceLock::new();
         let trees = TREES.get_or_init(|| [write(false), write(true)]);
@@ -177,22 +177,22 @@ impl Directory {
         }
     }
 
-    /// Puts a file there, by its path below the data directory.
+    /// Writes a file at `path`, relative to the data directory.
     pub fn put(&mut self, path: &str, content: Vec<u8>) {
         self.tree.put(&Path::new(ROOT).join(path), content);
     }
 
-    /// The content of a file that is there, by the same.
+    /// Returns the content of the file at `path`, relative to the data directory.
     pub fn file(&mut self, path: &str) -> Option<&mut Vec<u8>> {
         self.tree.file_mut(&Path::new(ROOT).join(path))
     }
 
-    /// Takes a file away, by the same.
+    /// Removes the file at `path`, relative to the data directory.
     pub fn remove(&mut self, path: &str) {
         self.tree.remove(&Path::new(ROOT).join(path));
     }
 
-    /// The paths of the log's files that end like this, in order.
+    /// Returns the sorted paths of the log's files that end with `suffix`.
     pub fn files_of_log(&self, suffix: &str) -> Vec<String> {
         let names = self.tree.files_in(&log_dir()).filter_map(|(path, _)| {
             let name = path.file_name()?.to_str()?;
@@ -201,7 +201,7 @@ impl Directory {
         names.collect()
     }
 
-    /// Bytes of all files: the input of whoever opens the directory.
+    /// Returns the total size of all files, which is the input size for the memory bound.
     pub fn bytes(&self) -> usize {
         self.tree.bytes()
     }

@@ -1,5 +1,6 @@
-//! A flush journal by a second reading of `docs/formats.md`: groups written, groups read, and what a start
-//! must make of two files of any bytes. Shares no code with the log, only that of record batches.
+//! An independent implementation of the flush journal format in `docs/formats.md`. It encodes and
+//! decodes groups, and computes the expected recovery result for two files of arbitrary bytes. Only
+//! the record batch code is shared with the log.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -10,13 +11,13 @@ use trimaran_records::BatchHeader;
 use crate::Draws;
 use crate::directory::logs_dir;
 
-/// The files, below the data directory.
+/// The two journal files, relative to the data directory.
 pub const HALVES: [&str; 2] = ["logs/flush-journal.0", "logs/flush-journal.1"];
 
 const BLOCK: usize = 4096;
-const PIECE: usize = BLOCK - 8;
+const ZERO_CHUNK: usize = BLOCK - 8;
 const FIRST: &[u8; 8] = b"TRIMJNL1";
-const NEXT: &[u8; 8] = b"trimjnl1";
+const CONTINUATION_MARKER: &[u8; 8] = b"trimjnl1";
 const HEADER: usize = 32;
 const BLOCKS_MAX: usize = 4096;
 
@@ -56,7 +57,7 @@ impl Group {
                 body.extend_from_slice(bytes);
             }
         }
-        let blocks = (HEADER + body.len()).div_ceil(PIECE);
+        let blocks = (HEADER + body.len()).div_ceil(ZERO_CHUNK);
         let mut stream = vec![0; 4];
         stream.extend_from_slice(&count(blocks).to_be_bytes());
         stream.extend_from_slice(&self.sequence.to_be_bytes());
@@ -64,17 +65,17 @@ impl Group {
         stream.extend_from_slice(&count(self.notes.len()).to_be_bytes());
         stream.extend_from_slice(&count(body.len()).to_be_bytes());
         stream.extend_from_slice(&body);
-        stream.resize(blocks * PIECE, 0);
+        stream.resize(blocks * ZERO_CHUNK, 0);
         let mut group = Vec::new();
-        for (number, piece) in stream.chunks(PIECE).enumerate() {
-            group.extend_from_slice(if number == 0 { FIRST } else { NEXT });
+        for (number, piece) in stream.chunks(ZERO_CHUNK).enumerate() {
+            group.extend_from_slice(if number == 0 { FIRST } else { CONTINUATION_MARKER });
             group.extend_from_slice(piece);
         }
         make_checksum_right(&mut group);
         group
     }
 
-    /// The group that begins with a block, and how many blocks it has.
+    /// Decodes the group at the start of `from`, and returns it with its block count.
     fn decode(from: &[u8]) -> Option<(Self, usize)> {
         let (blocks, stream) = stream_of(from)?;
         let mut draws = Reader(&stream);
@@ -130,7 +131,8 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// How many blocks the group that begins here says it has, and what they have behind their markers.
+/// Returns the declared block count of the group at the start of `from`, and its content without
+/// the block markers.
 fn stream_of(from: &[u8]) -> Option<(usize, Vec<u8>)> {
     let blocks = u32::from_be_bytes(from.get(12..16)?.try_into().ok()?) as usize;
     if !from.starts_with(FIRST) || !(1..=BLOCKS_MAX).contains(&blocks) {
@@ -138,7 +140,7 @@ fn stream_of(from: &[u8]) -> Option<(usize, Vec<u8>)> {
     }
     let mut stream = Vec::new();
     for (number, block) in from.get(..blocks * BLOCK)?.chunks(BLOCK).enumerate() {
-        stream.extend_from_slice(block.strip_prefix(if number == 0 { FIRST } else { NEXT })?);
+        stream.extend_from_slice(block.strip_prefix(if number == 0 { FIRST } else { CONTINUATION_MARKER })?);
     }
     Some((blocks, stream))
 }
@@ -150,23 +152,25 @@ fn make_checksum_right(group: &mut [u8]) {
     }
 }
 
-/// Puts the checksum right of whatever stands where a group may begin.
+/// Repairs the checksum of every group that starts at a block boundary.
 pub fn make_checksums_right(half: &mut [u8]) {
     for at in (0..half.len()).step_by(BLOCK) {
         make_checksum_right(&mut half[at..]);
     }
 }
 
-/// What a start owes to a journal.
+/// The expected result of recovering from a journal.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Owed {
-    /// Segments, each with its whole content.
+pub struct Expectation {
+    /// The expected content of each segment.
     pub files: BTreeMap<PathBuf, Vec<u8>>,
-    /// Up to where entries say that the log was durable: one that ends before is damaged.
+    /// The offset up to which the journal shows that the log was durable. A log that ends earlier
+    /// is corrupt.
     pub flushed: Option<i64>,
 }
 
-/// The groups of both halves, and the last entry that forgets each log: its group, and its number there.
+/// The groups of both journal files, and the group sequence and position of each log's last
+/// `Forget` entry.
 #[derive(Default)]
 struct Found {
     groups: BTreeMap<u64, Group>,
@@ -196,8 +200,9 @@ impl Found {
         found
     }
 
-    /// Everything counts, but in a journal of an earlier release: there, what has no gap behind it and is not
-    /// below the newest group's mark.
+    /// Returns the first sequence to replay. All groups are replayed, except in a journal of an
+    /// earlier release, where only the last gap-free run at or above the newest group's low-water
+    /// mark is replayed.
     fn first_counting(&self) -> u64 {
         match self.groups.last_key_value() {
             Some((newest, last)) if last.low_water > 0 => {
@@ -210,8 +215,9 @@ impl Found {
     }
 }
 
-/// Both halves, which `None` says are not there, beside segments with these contents.
-pub fn owed(halves: [Option<&[u8]>; 2], segments: &BTreeMap<PathBuf, Vec<u8>>) -> Owed {
+/// Computes the expected result of replaying the journal files onto `segments`. `None` represents a
+/// missing file.
+pub fn owed(halves: [Option<&[u8]>; 2], segments: &BTreeMap<PathBuf, Vec<u8>>) -> Expectation {
     let found = Found::read(halves);
     let (mut files, mut flushed) = (segments.clone(), None);
     for (sequence, group) in found.groups.range(found.first_counting()..) {
@@ -234,7 +240,7 @@ pub fn owed(halves: [Option<&[u8]>; 2], segments: &BTreeMap<PathBuf, Vec<u8>>) -
             }
             let path = logs_dir().join(name).join(format!("{base:020}.log"));
             let at = usize::try_from(*position).ok();
-            // Behind what does not join nothing is put in place.
+            // An entry that starts beyond the end of the segment is not replayed.
             if let Some(file) = files.get_mut(&path)
                 && let Some(at) = at.filter(|at| *at <= file.len())
             {
@@ -243,10 +249,10 @@ pub fn owed(halves: [Option<&[u8]>; 2], segments: &BTreeMap<PathBuf, Vec<u8>>) -
             }
         }
     }
-    Owed { files, flushed }
+    Expectation { files, flushed }
 }
 
-/// The first offset behind the batches that an entry begins with.
+/// Returns the offset after the batches at the start of an entry.
 fn end_of(bytes: &[u8]) -> Option<i64> {
     let (mut end, mut at) = (None, 0);
     while let Some(Ok(header)) = bytes.get(at..).map(BatchHeader::parse) {
@@ -258,8 +264,8 @@ fn end_of(bytes: &[u8]) -> Option<i64> {
 
 const NAMES: [&str; 6] = ["t-0", "t-0", "t-0", "t-1", "u-0", ".."];
 
-/// Both halves as some writer may have left them: most of the time by the rules, one group behind the
-/// other with numbers that grow by one, and sometimes not. Beside segments of these bases and lengths.
+/// Generates both journal files for segments with the given base offsets and lengths. Groups are
+/// usually contiguous with consecutive sequence numbers, but sometimes violate these rules.
 pub fn drawn(draws: &mut Draws<'_>, segments: &[(i64, usize)]) -> [Vec<u8>; 2] {
     let mut halves = [Vec::new(), Vec::new()];
     let (mut half, mut at, mut sequence) = (0, 0, u64::from(draws.byte()));
@@ -323,7 +329,7 @@ fn drawn_note(draws: &mut Draws<'_>, segments: &[(i64, usize)]) -> (String, Note
     )
 }
 
-/// Changes bytes of both, near the beginning of a block or anywhere.
+/// Corrupts or truncates the journal files, in a block header or at an arbitrary position.
 pub fn damage(draws: &mut Draws<'_>, halves: &mut [Vec<u8>; 2]) {
     for _ in 0..draws.byte() % 6 {
         let how = draws.byte();

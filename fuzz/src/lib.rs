@@ -1,5 +1,5 @@
-//! What the fuzz targets share: a bound on memory, good checksums on bad batches, a directory of logs to
-//! damage, and a second reading of what a journal holds.
+//! Support code for the fuzz targets: memory bounds, checksum repair for malformed batches, a log
+//! directory to corrupt, and an independent journal parser.
 
 pub mod directory;
 pub mod journal;
@@ -10,13 +10,13 @@ mod start_over;
 
 use bytes::Bytes;
 
-/// Where a batch's checksum is, and where what it covers begins.
+/// The offsets of a batch's checksum and of the region that it covers.
 const CRC_AT: usize = 17;
 const CRC_REGION_AT: usize = 21;
 const HEADER_BYTES: usize = 61;
 
-/// Turns bytes into a batch whose length, magic and checksum are right, whatever else is wrong with
-/// it; `None` when they are too few.
+/// Turns arbitrary bytes into a batch with a valid length, magic and checksum. Returns `None` if
+/// they are shorter than a batch header.
 pub fn with_good_checksum(data: &[u8]) -> Option<Bytes> {
     let mut batch = data.to_vec();
     let length = i32::try_from(batch.len().checked_sub(12)?).ok()?;
@@ -30,8 +30,8 @@ pub fn with_good_checksum(data: &[u8]) -> Option<Bytes> {
     Some(batch.into())
 }
 
-/// Takes numbers and bytes off the front of an input. Numbers go on behind its end, different ones for
-/// each input, so that a short one tells a long story, too.
+/// Reads numbers and bytes from the fuzz input. Once the input is exhausted, numbers come from a
+/// generator seeded by the input, so short inputs can still drive long scenarios.
 #[derive(Debug)]
 pub struct Draws<'a> {
     rest: &'a [u8],
@@ -39,13 +39,13 @@ pub struct Draws<'a> {
 }
 
 impl<'a> Draws<'a> {
-    /// From this input.
+    /// Creates a reader for `input`.
     pub fn new(input: &'a [u8]) -> Self {
         let state = u64::from(crc32c::crc32c(input)) << 20 | input.len() as u64 & 0xf_ffff;
         Self { rest: input, state }
     }
 
-    /// One byte.
+    /// Returns the next byte.
     pub fn byte(&mut self) -> u8 {
         if let Some((&byte, rest)) = self.rest.split_first() {
             self.rest = rest;
@@ -58,12 +58,12 @@ impl<'a> Draws<'a> {
         (mixed >> 56) as u8
     }
 
-    /// Two bytes.
+    /// Returns the next two bytes as a big-endian number.
     pub fn short(&mut self) -> usize {
         usize::from(u16::from_be_bytes([self.byte(), self.byte()]))
     }
 
-    /// As many bytes of the input as there are, `bytes_max` at most.
+    /// Returns up to `bytes_max` bytes of the remaining input.
     pub fn bytes(&mut self, bytes_max: usize) -> &'a [u8] {
         let (taken, rest) = self.rest.split_at(bytes_max.min(self.rest.len()));
         self.rest = rest;

@@ -1,23 +1,23 @@
-//! A bound on the memory that decoding takes, measured.
+//! Measures and bounds the memory used by decoding.
 //!
-//! The rule is eight times the input. What a target adds to it, it names: what the code holds by design
-//! whatever the input is, and what the caller has asked for. The measure counts every allocation of the
-//! program, both pieces of one that grows. It does not see what the C library of zstd takes, which is one
-//! context of fixed size; a unit test of the crate holds that.
+//! The bound is eight times the input size. Each target may add a fixed overhead and the size of
+//! the requested output. Every Rust allocation is counted, including both the old and new buffer of
+//! a reallocation. Allocations by the zstd C library are not counted. It uses one fixed-size
+//! context, which a unit test checks.
 
 use peak_alloc::PeakAlloc;
 
 #[global_allocator]
 static MEMORY: PeakAlloc = PeakAlloc;
 
-/// Most bytes that may be held for each byte of input.
+/// Maximum bytes of memory per byte of input.
 const RATIO_MAX: usize = 8;
 
-/// Does `work`, which may hold at most eight times `input_bytes`, `fixed_bytes` that do not depend on the
-/// input, and as many more as it says itself: those that it was asked to make.
+/// Runs `work` and checks that its peak memory is at most eight times `input_bytes`, plus
+/// `fixed_bytes`, plus the output size that `work` returns.
 ///
 /// # Panics
-/// It held more.
+/// Panics if the bound is exceeded.
 pub fn within(input_bytes: usize, fixed_bytes: usize, work: impl FnOnce() -> usize) {
     let before = MEMORY.current_usage();
     MEMORY.reset_peak_usage();

@@ -1,17 +1,16 @@
-//! [`MemoryDisk`]: a file system in memory that does what it is asked and nothing more, so that an input
-//! costs little and the memory that is measured is that of the code under test.
+//! [`MemoryDisk`]: a minimal in-memory file system, which keeps fuzzing fast and adds little to the measured memory.
 //!
-//! A read reserves as many bytes as it is asked for before it looks how many there are, as the real one
-//! does: who asks for more than there is shows in the measure.
+//! Like the real disk, a read reserves the requested size before checking the file length, so
+//! oversized reads show up in the measurement.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use trimaran_commit_log::{Disk, DiskDir, DiskEntry, DiskFile, OpenHow};
+use trimaran_commit_log::{Disk, DiskDir, DiskEntry, DiskFile, OpenMode};
 
-/// What a disk holds, by path. Cheap to clone: contents are shared until they are written.
+/// The contents of a disk, by path. Cheap to clone, because files are copy-on-write.
 #[derive(Debug, Clone, Default)]
 pub struct Tree(BTreeMap<PathBuf, Entry>);
 
@@ -30,7 +29,7 @@ impl Tree {
         }
     }
 
-    /// The same, to be changed.
+    /// Returns the content of a file for modification.
     pub fn file_mut(&mut self, path: &Path) -> Option<&mut Vec<u8>> {
         match self.0.get_mut(path)? {
             Entry::File(content) => Some(Arc::make_mut(content)),
@@ -38,18 +37,18 @@ impl Tree {
         }
     }
 
-    /// Puts a file there, or in the place of another one.
+    /// Creates or replaces a file.
     pub fn put(&mut self, path: &Path, content: Vec<u8>) {
         let content = Entry::File(Arc::new(content));
         self.0.insert(path.to_owned(), content);
     }
 
-    /// Takes a file away.
+    /// Removes a file.
     pub fn remove(&mut self, path: &Path) {
         self.0.remove(path);
     }
 
-    /// The files right below a directory, by name.
+    /// Iterates over the files directly in `dir`, in name order.
     pub fn files_in(&self, dir: &Path) -> impl Iterator<Item = (&Path, &[u8])> + use<'_> {
         let dir = dir.to_owned();
         let below = self.0.iter().filter(move |it| it.0.parent() == Some(&dir));
@@ -59,7 +58,7 @@ impl Tree {
         })
     }
 
-    /// Bytes of all files.
+    /// Returns the total size of all files.
     pub fn bytes(&self) -> usize {
         let bytes = |entry: &Entry| match entry {
             Entry::File(content) => content.len(),
@@ -77,7 +76,7 @@ enum Node {
     File(Content),
 }
 
-/// The disk.
+/// An in-memory disk. Clones share the same files.
 #[derive(Debug, Clone, Default)]
 pub struct MemoryDisk(Arc<Mutex<BTreeMap<PathBuf, Node>>>);
 
@@ -96,7 +95,7 @@ fn not_found() -> io::Error {
 }
 
 impl MemoryDisk {
-    /// A disk that holds this.
+    /// Creates a disk with the contents of `tree`.
     pub fn holding(tree: Tree) -> Self {
         let node = |(path, entry)| match entry {
             Entry::Dir => (path, Node::Dir),
@@ -105,7 +104,7 @@ impl MemoryDisk {
         Self(Arc::new(Mutex::new(tree.0.into_iter().map(node).collect())))
     }
 
-    /// What it holds now.
+    /// Returns a snapshot of the disk's contents.
     pub fn tree(&self) -> Tree {
         let entry = |(path, node): (&PathBuf, &Node)| match node {
             Node::Dir => (path.clone(), Entry::Dir),
@@ -116,17 +115,17 @@ impl MemoryDisk {
 }
 
 impl Disk for MemoryDisk {
-    fn open(&self, path: &Path, how: OpenHow) -> io::Result<Arc<dyn DiskFile>> {
+    fn open(&self, path: &Path, how: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
         let mut nodes = lock(&self.0);
         let content = match (nodes.get(path), how) {
             (Some(Node::Dir), _) => return Err(io::ErrorKind::IsADirectory.into()),
             (Some(Node::File(content)), how) => {
-                if how == OpenHow::Empty {
+                if how == OpenMode::Empty {
                     *lock(content) = Arc::default();
                 }
                 Arc::clone(content)
             }
-            (None, OpenHow::Existing) => return Err(not_found()),
+            (None, OpenMode::Existing) => return Err(not_found()),
             (None, _) => {
                 let parent = path.parent().and_then(|parent| nodes.get(parent));
                 if !matches!(parent, Some(Node::Dir)) {

@@ -1,4 +1,4 @@
-//! Opening a damaged directory and reading everything in it.
+//! Opens a corrupted log directory and verifies everything that can be read from it.
 
 use trimaran_commit_log::{Log, LogDir, LogReader};
 use trimaran_records::split;
@@ -10,23 +10,24 @@ use crate::directory::{
 };
 use crate::memory_disk::MemoryDisk;
 
-/// What a log must show, whatever has happened to the file that was damaged.
+/// The guarantees that the log must meet, whatever the corrupted file contains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Owes {
-    /// It may be refused. What it shows was written.
+    /// The log may fail to open, but any record that it returns must be one that was written.
     NothingElse,
-    /// Every record, by offset and by time.
+    /// Every record must be readable by offset and by timestamp.
     Records,
-    /// And which of them were aborted.
+    /// Every record must be readable, and the aborted transactions must be correct.
     Transactions,
 }
 
 impl Directory {
-    /// Opens it and reads everything. What is shown must be what was written, but for the last batch
-    /// of a log that was not closed. Tells how many bytes the disk has more than before.
+    /// Opens the directory and checks that all readable records match those written. The last batch
+    /// of an uncleanly closed log may have a different offset. Returns the number of bytes by which
+    /// the disk grew.
     ///
     /// # Panics
-    /// It is not, or something is missing that is owed.
+    /// Panics if a record does not match, or if data required by `owes` is missing.
     pub fn read_everything(self, owes: Owes) -> usize {
         let noted_end = if self.end_is_noted {
             Offset(i64::MAX)
@@ -47,7 +48,7 @@ impl Directory {
     }
 }
 
-/// No note may promise what the log does not have.
+/// Checks that no checkpointed offset is beyond the log end offset.
 fn check_notes(dir: &LogDir, log: &Log) {
     let partition = partition();
     let context = dir.context();
@@ -82,8 +83,8 @@ fn read_log(log: &Log, noted_end: Offset, owes: Owes) {
                 let record = record.expect("a good record");
                 let is = |written: i64| is_written(&record, is_control, written);
                 let offset = record.offset.0;
-                // Nothing lies behind the last batch that would tell its offset, if nobody has
-                // noted where the log ends: it may be a later one.
+                // If the log end was not recorded, no following batch confirms the last batch's
+                // offset, so it may hold a later record.
                 let may_be_later = end == log.log_end() && end >= noted_end;
                 let is_later = || (offset..RECORDS).any(is);
                 assert!(

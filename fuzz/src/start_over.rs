@@ -1,18 +1,19 @@
-//! Starts over a directory with a journal of any bytes, judged by a second reading of its rules.
+//! Recovers a directory with an arbitrary journal, and compares the result with an independent
+//! implementation.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use trimaran_commit_log::{Flusher, JournalLimits, Log, OpenHow, ReadThroughJournal};
+use trimaran_commit_log::{Flusher, JournalLimits, Log, OpenMode, ReadThroughJournal};
 use trimaran_records::{BatchBuilder, TimestampType, split};
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use crate::directory::{Directory, log_dir, logs_dir, open_dir, open_log, partition};
-use crate::journal::{HALVES, Owed};
+use crate::journal::{HALVES, Expectation};
 use crate::memory_disk::{MemoryDisk, Tree};
 
-/// Sixteen blocks a half.
+/// Journal limits with 16 blocks per file.
 const LIMITS: JournalLimits = JournalLimits {
     half_bytes: 64 * 1024,
     flush_bytes_end: 16 * 1024,
@@ -21,10 +22,10 @@ const LIMITS: JournalLimits = JournalLimits {
     logs_min: 1,
 };
 
-/// Segments and what they hold.
+/// Segment contents by path.
 pub type Segments = BTreeMap<PathBuf, Vec<u8>>;
 
-/// The same, borrowed, so that comparing takes no memory that would be measured.
+/// Borrowed segment contents, so that comparisons do not add to the measured memory.
 type Borrowed<'a> = BTreeMap<&'a Path, &'a [u8]>;
 
 fn segments_of(tree: &Tree) -> Borrowed<'_> {
@@ -43,11 +44,11 @@ impl Directory {
             .collect()
     }
 
-    /// Looks at it without changing anything.
+    /// Reads the segments through the journal without modifying the directory.
     ///
     /// # Panics
-    /// What is seen is not what a start owes.
-    pub fn look(&self, owed: &Owed) {
+    /// Panics if they differ from the expected recovery result.
+    pub fn look(&self, owed: &Expectation) {
         let disk = MemoryDisk::holding(self.tree.clone());
         let through = ReadThroughJournal::over(Arc::new(disk), &logs_dir());
         let through = through.expect("memory does not fail");
@@ -55,21 +56,21 @@ impl Directory {
         assert_eq!(flushed.map(|end| end.0), owed.flushed);
         let seen_through = through.disk();
         for (path, content) in &owed.files {
-            let file = seen_through.open(path, OpenHow::Existing);
+            let file = seen_through.open(path, OpenMode::Existing);
             let file = file.expect("is there");
             let mut seen = Vec::new();
             let read = file.read_at(0, content.len() + 1, &mut seen);
             read.expect("memory does not fail");
-            assert!(seen == *content, "{} is seen otherwise", path.display());
+            assert!(seen == *content, "{} differs from the expected content", path.display());
         }
     }
 
-    /// Starts twice, and tells how many bytes the disk has more than before.
+    /// Runs recovery twice, and returns the number of bytes by which the disk grew.
     ///
     /// # Panics
-    /// The first start has put in place something else than is owed, or the second one anything; or a
-    /// log opens that lacks what was synced, or one does not that was left alone.
-    pub fn start_over(self, owed: &Owed) -> usize {
+    /// Panics if the first recovery does not produce the expected segments, the second changes any
+    /// segment, the log opens without synced records, or an unmodified log fails to open.
+    pub fn start_over(self, owed: &Expectation) -> usize {
         let disk = MemoryDisk::holding(self.tree.clone());
         let dir = open_dir(&disk).expect("no journal keeps a directory from opening");
         let put = disk.tree();
@@ -78,14 +79,14 @@ impl Directory {
             .map(|(path, content)| (path.as_path(), content.as_slice()))
             .collect();
         let found = segments_of(&put);
-        assert!(found == owed_segments, "something else was put in place");
+        assert!(found == owed_segments, "recovery produced unexpected segment contents");
         let log = open_log(&dir);
         let flushed = owed.flushed.unwrap_or(0);
         match &log {
-            Some(log) => assert!(log.log_end().0 >= flushed, "it lacks synced records"),
+            Some(log) => assert!(log.log_end().0 >= flushed, "the log is missing synced records"),
             None => assert!(
                 flushed > 0 || found != segments_of(&self.tree),
-                "nothing was changed"
+                "an unmodified log failed to open"
             ),
         }
         log.as_ref().map(walk);
@@ -96,17 +97,17 @@ impl Directory {
         let found = again.tree();
         assert!(
             segments_of(&found) == segments_of(&left),
-            "it was put in place before"
+            "the second recovery changed a segment"
         );
         drop(dir);
         found.bytes().saturating_sub(self.tree.bytes())
     }
 
-    /// Goes on with the journal: what is made durable through it now is there after a power cut that
-    /// takes the segment's own bytes.
+    /// Appends and flushes a record through the journal, and checks that it survives a power cut
+    /// that loses the segment write.
     ///
     /// # Panics
-    /// It is not.
+    /// Panics if the record is lost.
     pub fn go_on(self) {
         let disk = MemoryDisk::holding(self.tree);
         let mut dir = open_dir(&disk).expect("no journal keeps a directory from opening");
@@ -150,7 +151,7 @@ impl Directory {
         let disk = MemoryDisk::holding(cut);
         let dir = open_dir(&disk).expect("it opened before");
         let log = open_log(&dir).expect("it opened before");
-        assert_eq!(log.log_end(), end.next(), "what was synced is gone");
+        assert_eq!(log.log_end(), end.next(), "a synced record was lost");
         let last = log
             .reader()
             .read(end, Offset(i64::MAX), 1)
@@ -162,8 +163,8 @@ impl Directory {
     }
 }
 
-/// What a power cut leaves that takes all segments back; `None` when the flush did not go through the
-/// journal alone.
+/// Simulates a power cut that reverts all segments to `before`. Returns `None` if the flush did not
+/// use only the journal.
 fn without_segments(before: &Tree, after: Tree) -> Option<Tree> {
     let old = segments_of(before);
     let is_same_set = segments_of(&after).keys().eq(old.keys());
@@ -179,7 +180,7 @@ fn without_segments(before: &Tree, after: Tree) -> Option<Tree> {
     (is_same_set && has_group).then_some(cut)
 }
 
-/// Reads all of a log of which nothing is known.
+/// Reads a whole log whose expected contents are unknown.
 fn walk(log: &Log) {
     let reader = log.reader();
     let mut from = reader.log_start();

@@ -1,4 +1,4 @@
-//! The accept loop: how many connections there are at once, and how they end.
+//! The accept loop, which enforces the connection limit and drains connections on shutdown.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,39 +9,40 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::keepalive::watch_over;
+use crate::keepalive::enable_keepalive;
 use crate::{Limits, Listener};
 
-/// Pause after the system refused to accept (out of descriptors, say), so as not to spin.
+/// Delay after a failed `accept` (for example, no free file descriptors), to avoid a busy loop.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Who is refused comes again at once, and the log shall not grow with that.
-const TELL_INTERVAL: Duration = Duration::from_secs(60);
+/// Minimum interval between warnings about rejected connections, because rejected clients retry
+/// immediately.
+const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// What is done with connections: `take` serves one until its end, or until what it is at is done once
-/// its token is cancelled; `refuse` sends away one that is too many.
-pub(crate) struct Connections<T> {
-    pub(crate) take: T,
-    pub(crate) refuse: fn(TcpStream),
+/// Connection callbacks. `on_accept` runs a connection until it closes or, on cancellation, until
+/// the current request finishes. `reject` handles a connection that exceeds the limit.
+pub(crate) struct ConnectionHandlers<T> {
+    pub(crate) on_accept: T,
+    pub(crate) reject: fn(TcpStream),
 }
 
-/// Takes connections until `stop`, and for `Limits::linger` after it; then drains, at most
-/// [`Limits::drain_timeout`].
+/// Accepts connections until `Limits::linger` after `stop` is cancelled, then drains them for at
+/// most [`Limits::drain_timeout`].
 pub(crate) async fn accept<T, F>(
     listener: Listener,
-    handlers: Connections<T>,
+    handlers: ConnectionHandlers<T>,
     limits: &Limits,
     stop: CancellationToken,
 ) where
     T: Fn(TcpStream, CancellationToken) -> F,
     F: Future<Output = ()> + Send + 'static,
 {
-    let mut open = Open {
-        places: Arc::new(Semaphore::new(limits.connections_max)),
+    let mut open = OpenConnections {
+        permits: Arc::new(Semaphore::new(limits.connections_max)),
         connections: TaskTracker::new(),
         close: CancellationToken::new(),
         handlers,
-        refused: Refused::default(),
+        rejected_count: RejectionCounter::default(),
     };
     let length = limits.linger;
     let linger = async move {
@@ -55,83 +56,83 @@ pub(crate) async fn accept<T, F>(
             accepted = listener.accept() => accepted,
         };
         match accepted {
-            Ok((stream, _)) => open.take(stream),
+            Ok((stream, _)) => open.admit(stream),
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }
     }
-    // Those that came before the end are served; whoever comes later is refused by the system.
+    // Serve the connections already in the backlog. The operating system rejects later ones.
     while let Some(Ok((stream, _))) = listener.accept().now_or_never() {
-        open.take(stream);
+        open.admit(stream);
     }
     drop(listener);
-    open.end(limits.drain_timeout).await;
+    open.drain(limits.drain_timeout).await;
 }
 
 /// The open connections.
-struct Open<T> {
-    places: Arc<Semaphore>,
+struct OpenConnections<T> {
+    permits: Arc<Semaphore>,
     connections: TaskTracker,
-    /// Ends connections after the answer they are at.
+    /// Signals connections to close after their current response.
     close: CancellationToken,
-    handlers: Connections<T>,
-    refused: Refused,
+    handlers: ConnectionHandlers<T>,
+    rejected_count: RejectionCounter,
 }
 
-/// Connections that found no place.
+/// Counts rejected connections in order to rate-limit the warning.
 #[derive(Debug, Default)]
-struct Refused {
-    /// Since the last time that somebody was told.
+struct RejectionCounter {
+    /// Rejections since the last warning.
     count: u64,
-    told_at: Option<Instant>,
+    logged_at: Option<Instant>,
 }
 
-impl Refused {
-    /// One more; how many there are by now, if it is time to tell.
-    fn one_more(&mut self, now: Instant) -> Option<u64> {
+impl RejectionCounter {
+    /// Records a rejection. Returns the accumulated count if a warning is due.
+    fn record(&mut self, now: Instant) -> Option<u64> {
         self.count += 1;
-        let is_due = |told_at: Instant| now.duration_since(told_at) >= TELL_INTERVAL;
-        if !self.told_at.is_none_or(is_due) {
+        let is_due = |logged_at: Instant| now.duration_since(logged_at) >= REJECTION_LOG_INTERVAL;
+        if !self.logged_at.is_none_or(is_due) {
             return None;
         }
-        self.told_at = Some(now);
+        self.logged_at = Some(now);
         Some(std::mem::take(&mut self.count))
     }
 }
 
-impl<T, F> Open<T>
+impl<T, F> OpenConnections<T>
 where
     T: Fn(TcpStream, CancellationToken) -> F,
     F: Future<Output = ()> + Send + 'static,
 {
-    fn take(&mut self, stream: TcpStream) {
-        let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else {
-            if let Some(refused) = self.refused.one_more(Instant::now()) {
+    fn admit(&mut self, stream: TcpStream) {
+        let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
+            if let Some(rejected_count) = self.rejected_count.record(Instant::now()) {
                 tracing::warn!(
-                    refused,
+                    rejected_count,
                     open = self.connections.len(),
                     listener = ?stream.local_addr().ok(),
-                    "refused connections: there are as many as max.connections allows"
+                    "rejected connections: the max.connections limit is reached"
                 );
             }
-            return (self.handlers.refuse)(stream);
+            return (self.handlers.reject)(stream);
         };
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "cannot set TCP_NODELAY");
         }
-        if let Err(error) = watch_over(&stream) {
+        if let Err(error) = enable_keepalive(&stream) {
             tracing::debug!(%error, "cannot set SO_KEEPALIVE");
         }
-        let connection = (self.handlers.take)(stream, self.close.clone());
+        let connection = (self.handlers.on_accept)(stream, self.close.clone());
         self.connections.spawn(async move {
             connection.await;
-            drop(place);
+            drop(permit);
         });
     }
 
-    async fn end(self, drain_timeout: Duration) {
+    async fn drain(self, drain_timeout: Duration) {
         self.close.cancel();
         self.connections.close();
         let drained = tokio::time::timeout(drain_timeout, self.connections.wait());
@@ -149,12 +150,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refused_connections_are_told_of_together() {
-        let (mut refused, start) = (Refused::default(), Instant::now());
-        let told = [0, 1, 59, 60, 61].map(|seconds| {
+    fn rejection_warnings_are_rate_limited() {
+        let (mut rejections, start) = (RejectionCounter::default(), Instant::now());
+        let logged = [0, 1, 59, 60, 61].map(|seconds| {
             let now = start + Duration::from_secs(seconds);
-            refused.one_more(now)
+            rejections.record(now)
         });
-        assert_eq!(told, [Some(1), None, None, Some(3), None]);
+        assert_eq!(logged, [Some(1), None, None, Some(3), None]);
     }
 }

@@ -1,4 +1,4 @@
-//! Binding: loopback only, unless the configuration accepts that there is no protection yet.
+//! Opens listeners. Only loopback addresses are allowed unless `allow_insecure` is set.
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -7,13 +7,13 @@ use tokio::net::{TcpListener, lookup_host};
 
 use crate::Listener;
 
-/// How often a free port is drawn until it is free on every address of the host.
-const DRAWS_MAX: usize = 32;
+/// Maximum attempts to find an ephemeral port that is free on all of the host's addresses.
+const BIND_ATTEMPTS_MAX: usize = 32;
 
 /// Why a listener cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum BindError {
-    /// The text is no `host:port`, or the host has no address.
+    /// The address is not in `host:port` form, or the host does not resolve.
     #[error("'{address}' is not a usable host:port: {cause}")]
     Address {
         /// As configured.
@@ -21,7 +21,7 @@ pub enum BindError {
         /// What is wrong with it.
         cause: String,
     },
-    /// It would be reachable from other machines.
+    /// The address would be reachable from other machines.
     #[error(
         "refusing to listen on {address}: there is no TLS and no authentication yet, so only loopback \
          is safe; set allow_insecure = true to accept that anyone who reaches this port owns the data"
@@ -30,24 +30,24 @@ pub enum BindError {
         /// As resolved.
         address: SocketAddr,
     },
-    /// The system refused.
+    /// The operating system failed to bind the address.
     #[error("cannot listen on {address}: {cause}{}", advice(.cause))]
-    Refused {
+    Io {
         /// As resolved.
         address: SocketAddr,
-        /// The system's word.
+        /// The operating system's error.
         cause: io::Error,
     },
 }
 
 impl BindError {
-    /// Whether trying again cannot help before somebody changes something. A port that is taken may be
-    /// free in a moment, and an address may still come.
+    /// Returns whether retrying is pointless without operator action. A port in use may be
+    /// released, and a missing address may appear later.
     pub fn needs_operator(&self) -> bool {
         match self {
             Self::Address { .. } => false,
             Self::NotLoopback { .. } => true,
-            Self::Refused { cause, .. } => cause.kind() == ErrorKind::PermissionDenied,
+            Self::Io { cause, .. } => cause.kind() == ErrorKind::PermissionDenied,
         }
     }
 }
@@ -65,33 +65,34 @@ fn advice(cause: &io::Error) -> &'static str {
     }
 }
 
-/// Opens a listener on `address` (`host:port`; port 0 takes a free one), on every address that the host
-/// has on this machine. `*` is every address of the machine.
+/// Binds `address` (`host:port`) on every local address of the host. Port 0 selects a free port,
+/// and `*` means all interfaces.
 ///
 /// # Errors
-/// When the address is unusable, taken, or not loopback without `allow_insecure`.
+/// Fails if the address is invalid, in use, or not loopback while `allow_insecure` is false.
 pub async fn bind(address: &str, allow_insecure: bool) -> Result<Listener, BindError> {
-    let places = places(address).await?;
-    check(&places, allow_insecure)?;
+    let socket_addrs = socket_addrs(address).await?;
+    check(&socket_addrs, allow_insecure)?;
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let is_name = host != "localhost" && host.trim_matches(['[', ']']).parse::<IpAddr>().is_err();
-    if is_name && !places.iter().any(is_open) {
+    if is_name && !socket_addrs.iter().any(is_exposed) {
         tracing::warn!(
             address,
-            ?places,
-            "the name is loopback on this machine (/etc/hosts?): other machines cannot come here"
+            ?socket_addrs,
+            "the name is loopback on this machine (check /etc/hosts): other machines cannot \
+             connect"
         );
     }
-    let mut draws = 0;
+    let mut attempts = 0;
     loop {
-        draws += 1;
-        match open(&places).await {
-            Err(BindError::Refused { cause, .. })
+        attempts += 1;
+        match open(&socket_addrs).await {
+            Err(BindError::Io { cause, .. })
                 if cause.kind() == ErrorKind::AddrInUse
-                    && places.iter().all(|place| place.port() == 0)
-                    && draws < DRAWS_MAX => {}
+                    && socket_addrs.iter().all(|socket_addr| socket_addr.port() == 0)
+                    && attempts < BIND_ATTEMPTS_MAX => {}
             Ok(sockets) => {
-                return Listener::of(sockets).ok_or_else(|| BindError::Address {
+                return Listener::from_sockets(sockets).ok_or_else(|| BindError::Address {
                     address: address.to_owned(),
                     cause: "the host has no address".to_owned(),
                 });
@@ -101,8 +102,8 @@ pub async fn bind(address: &str, allow_insecure: bool) -> Result<Listener, BindE
     }
 }
 
-/// Every address that is meant, the preferred one first.
-async fn places(address: &str) -> Result<Vec<SocketAddr>, BindError> {
+/// Resolves `address` to socket addresses, with the preferred one first.
+async fn socket_addrs(address: &str) -> Result<Vec<SocketAddr>, BindError> {
     let unusable = |cause: &str| BindError::Address {
         address: address.to_owned(),
         cause: cause.to_owned(),
@@ -111,30 +112,30 @@ async fn places(address: &str) -> Result<Vec<SocketAddr>, BindError> {
     let parts = parts.and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?)));
     let (host, port) = parts.ok_or_else(|| unusable("expected host:port"))?;
     let both: [IpAddr; 2] = match host {
-        // Whatever the hosts file says: some have it for one of the two only.
+        // Bypass the hosts file, which may list only one of the two addresses.
         "localhost" => [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()],
         "*" => [Ipv6Addr::UNSPECIFIED.into(), Ipv4Addr::UNSPECIFIED.into()],
         _ => {
-            let found = lookup_host(address).await;
-            let found = found.map_err(|error| unusable(&error.to_string()))?;
-            let mut places = Vec::new();
-            for place in found {
-                if !places.contains(&place) {
-                    places.push(place);
+            let resolved = lookup_host(address).await;
+            let resolved = resolved.map_err(|error| unusable(&error.to_string()))?;
+            let mut socket_addrs = Vec::new();
+            for socket_addr in resolved {
+                if !socket_addrs.contains(&socket_addr) {
+                    socket_addrs.push(socket_addr);
                 }
             }
-            return Ok(places);
+            return Ok(socket_addrs);
         }
     };
     Ok(both.map(|ip| SocketAddr::new(ip, port)).to_vec())
 }
 
-fn is_open(place: &SocketAddr) -> bool {
-    !place.ip().to_canonical().is_loopback()
+fn is_exposed(socket_addr: &SocketAddr) -> bool {
+    !socket_addr.ip().to_canonical().is_loopback()
 }
 
-fn check(places: &[SocketAddr], allow_insecure: bool) -> Result<(), BindError> {
-    let Some(address) = places.iter().copied().find(is_open) else {
+fn check(socket_addrs: &[SocketAddr], allow_insecure: bool) -> Result<(), BindError> {
+    let Some(address) = socket_addrs.iter().copied().find(is_exposed) else {
         return Ok(());
     };
     if !allow_insecure {
@@ -147,27 +148,27 @@ fn check(places: &[SocketAddr], allow_insecure: bool) -> Result<(), BindError> {
     Ok(())
 }
 
-/// Opens all of `places` at one port; those that this machine does not have are left out while it has
-/// another.
-async fn open(places: &[SocketAddr]) -> Result<Vec<TcpListener>, BindError> {
-    let mut sockets: Vec<TcpListener> = Vec::with_capacity(places.len());
+/// Binds all addresses on the same port. Skips addresses that this machine does not have, provided
+/// that at least one can be bound.
+async fn open(socket_addrs: &[SocketAddr]) -> Result<Vec<TcpListener>, BindError> {
+    let mut sockets: Vec<TcpListener> = Vec::with_capacity(socket_addrs.len());
     let mut absent = None;
     let mut port = None;
-    for place in places {
-        let address = SocketAddr::new(place.ip(), port.unwrap_or(place.port()));
-        let refused = |cause| BindError::Refused { address, cause };
+    for socket_addr in socket_addrs {
+        let address = SocketAddr::new(socket_addr.ip(), port.unwrap_or(socket_addr.port()));
+        let bind_error = |cause| BindError::Io { address, cause };
         match TcpListener::bind(address).await {
             Ok(socket) => {
-                port = Some(socket.local_addr().map_err(refused)?.port());
+                port = Some(socket.local_addr().map_err(bind_error)?.port());
                 sockets.push(socket);
             }
-            Err(cause) if is_absent(&cause) => absent = Some(refused(cause)),
-            // The IPv6 socket takes IPv4 as well, as it does unless the system is told otherwise.
+            Err(cause) if is_absent(&cause) => absent = Some(bind_error(cause)),
+            // By default the IPv6 wildcard socket also accepts IPv4 connections.
             Err(cause)
                 if cause.kind() == ErrorKind::AddrInUse
                     && !sockets.is_empty()
                     && address.ip().is_unspecified() => {}
-            Err(cause) => return Err(refused(cause)),
+            Err(cause) => return Err(bind_error(cause)),
         }
     }
     match absent {
@@ -176,7 +177,7 @@ async fn open(places: &[SocketAddr]) -> Result<Vec<TcpListener>, BindError> {
     }
 }
 
-/// Whether the machine lacks the address, or the whole family.
+/// Returns whether the address or its address family is unavailable on this machine.
 fn is_absent(cause: &io::Error) -> bool {
     let no_family = rustix::io::Errno::AFNOSUPPORT.raw_os_error();
     cause.kind() == ErrorKind::AddrNotAvailable || cause.raw_os_error() == Some(no_family)
@@ -189,15 +190,15 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_loopback_unless_told_otherwise() {
+    async fn non_loopback_address_requires_allow_insecure() {
         assert!(bind("127.0.0.1:0", false).await.is_ok());
         for address in ["0.0.0.0:0", "[::]:0", "*:0", "192.0.2.1:0"] {
             let error = bind(address, false).await.unwrap_err();
             assert!(error.needs_operator());
             let error = error.to_string();
             assert!(error.contains("allow_insecure"), "{error}");
-            let places = places(address).await.unwrap();
-            assert!(check(&places, true).is_ok(), "{address}");
+            let socket_addrs = socket_addrs(address).await.unwrap();
+            assert!(check(&socket_addrs, true).is_ok(), "{address}");
         }
         for nonsense in ["nonsense", "h:x", "localhost:70000"] {
             let error = bind(nonsense, false).await.unwrap_err();
@@ -206,7 +207,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_taken_port_says_which() {
+    async fn port_in_use_error_names_the_address() {
         let first = bind("127.0.0.1:0", false).await.unwrap();
         let address = first.local_addr().unwrap().to_string();
         let error = bind(&address, false).await.unwrap_err();
@@ -217,7 +218,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn localhost_is_both_where_the_machine_has_both() {
+    async fn localhost_binds_ipv4_and_ipv6_when_available() {
         let has_ipv6 = std::net::TcpListener::bind("[::1]:0").is_ok();
         let listener = bind("localhost:0", false).await.unwrap();
         let addresses = listener.addresses().unwrap();

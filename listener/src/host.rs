@@ -1,12 +1,13 @@
-//! `Host`, which every request of HTTP/1.1 must have, once (RFC 9112, 3.2).
+//! Validates the `Host` header, which every HTTP/1.1 request must have exactly once (RFC 9112,
+//! 3.2).
 
 use axum::body::Body;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Version, header};
 use axum::response::Response;
 
-/// What is wrong with a request that does not say for whom it is.
-pub(crate) fn fault(version: Version, headers: &HeaderMap) -> Option<&'static str> {
+/// Returns an error message if the `Host` header is missing, duplicated or invalid.
+pub(crate) fn validation_error(version: Version, headers: &HeaderMap) -> Option<&'static str> {
     let mut hosts = headers.get_all(header::HOST).iter();
     match (hosts.next(), hosts.next()) {
         (None, _) if version == Version::HTTP_11 => {
@@ -19,15 +20,16 @@ pub(crate) fn fault(version: Version, headers: &HeaderMap) -> Option<&'static st
     }
 }
 
-/// A host and perhaps a port, or nothing, which a request without a host of its own sends.
+/// Returns whether `value` is a host with an optional port, or empty (for a target without an
+/// authority).
 fn is_host(value: &HeaderValue) -> bool {
     let value = value.as_bytes();
     value.is_empty() || (!value.contains(&b'@') && Authority::try_from(value).is_ok())
 }
 
 /// The response to a request with an invalid `Host`.
-pub(crate) fn refusal(fault: &str) -> Response {
-    error_response(StatusCode::BAD_REQUEST, 400, fault)
+pub(crate) fn bad_request(message: &str) -> Response {
+    error_response(StatusCode::BAD_REQUEST, 400, message)
 }
 
 /// An error in the JSON form of the API. `message` must not contain characters that JSON escapes.
@@ -45,11 +47,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_says_once_for_whom_it_is() {
+    fn requires_exactly_one_valid_host_header() {
         let check = |version, hosts: &[&'static str]| {
             let hosts = hosts.iter().map(|host| HeaderValue::from_static(host));
             let headers: HeaderMap = hosts.map(|host| (header::HOST, host)).collect();
-            fault(version, &headers)
+            validation_error(version, &headers)
         };
         for host in [
             "",

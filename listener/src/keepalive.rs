@@ -1,8 +1,8 @@
-//! Notices that the other end of a silent connection is gone.
+//! Detects dead peers with TCP keepalive.
 //!
-//! A peer that loses power, or is cut off, closes nothing. Between requests the time for the next
-//! head ends its connection; a stream that was upgraded has no such limit and would keep its place
-//! for ever.
+//! A peer that loses power or connectivity does not close its connection. The header timeout closes
+//! idle HTTP connections, but an upgraded stream has no such timeout and would hold its connection
+//! slot forever.
 
 use std::io;
 use std::time::Duration;
@@ -10,22 +10,23 @@ use std::time::Duration;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 
-/// Silence after which the system asks the peer whether it is there.
-const SILENCE: Duration = Duration::from_secs(30);
-/// Time between questions.
+/// Idle time before the first keepalive probe.
+const IDLE_TIME: Duration = Duration::from_secs(30);
+/// Interval between probes.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// Unanswered questions after which the connection has failed: a minute of silence in all.
-const QUESTIONS: u32 = 3;
+/// Number of unacknowledged probes after which the connection fails: one minute of silence in
+/// total.
+const PROBE_COUNT: u32 = 3;
 
-/// Has the system watch over the connection.
+/// Enables TCP keepalive on the connection.
 ///
 /// # Errors
-/// The system does not take the option; the connection works without.
-pub(crate) fn watch_over(stream: &TcpStream) -> io::Result<()> {
+/// Fails if the socket option cannot be set. The connection remains usable.
+pub(crate) fn enable_keepalive(stream: &TcpStream) -> io::Result<()> {
     let keepalive = TcpKeepalive::new()
-        .with_time(SILENCE)
+        .with_time(IDLE_TIME)
         .with_interval(INTERVAL)
-        .with_retries(QUESTIONS);
+        .with_retries(PROBE_COUNT);
     SockRef::from(stream).set_tcp_keepalive(&keepalive)
 }
 
@@ -36,17 +37,17 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_accepted_connection_is_watched_over() {
+    async fn enable_keepalive_sets_socket_options() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let (_peer, accepted) = tokio::join!(TcpStream::connect(address), listener.accept());
         let stream = accepted.unwrap().0;
         assert!(!SockRef::from(&stream).keepalive().unwrap());
-        watch_over(&stream).unwrap();
+        enable_keepalive(&stream).unwrap();
         let socket = SockRef::from(&stream);
         assert!(socket.keepalive().unwrap());
-        assert_eq!(socket.tcp_keepalive_time().unwrap(), SILENCE);
+        assert_eq!(socket.tcp_keepalive_time().unwrap(), IDLE_TIME);
         assert_eq!(socket.tcp_keepalive_interval().unwrap(), INTERVAL);
-        assert_eq!(socket.tcp_keepalive_retries().unwrap(), QUESTIONS);
+        assert_eq!(socket.tcp_keepalive_retries().unwrap(), PROBE_COUNT);
     }
 }

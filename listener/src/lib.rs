@@ -1,7 +1,8 @@
-//! A bounded listener, for HTTP/1.1 or a protocol of its own: where it may bind, how many connections it
-//! keeps, how it ends, and how it learns that a silent peer is gone.
+//! A TCP listener for HTTP/1.1 or a custom protocol, with bind restrictions, connection limits,
+//! graceful shutdown and dead-peer detection.
 //!
-//! Every bound has a number in [`Limits`]. What the connections ask for is the router's business.
+//! Start with `bind`, which opens a `Listener`, and then `serve` (HTTP) or `serve_streams` (other
+//! protocols). [`Limits`] holds the configurable limits. The caller's router handles the requests.
 
 mod accept;
 mod bind;

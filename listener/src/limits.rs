@@ -1,4 +1,4 @@
-//! [`Limits`].
+//! [`Limits`]: the size limits and timeouts of a listener.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,22 +8,26 @@ use crate::BrowserPolicy;
 /// The bounds of one listener.
 #[derive(Debug, Clone)]
 pub struct Limits {
-    /// Connections at one time; a further one is answered 503 and closed.
+    /// Maximum concurrent connections. Additional connections receive a 503 response and are
+    /// closed.
     pub connections_max: usize,
-    /// Time to send the head of a request, from its first byte or from the end of the last answer.
+    /// Timeout for receiving a request head, measured from its first byte or from the end of the
+    /// previous response.
     pub header_timeout: Duration,
-    /// Bytes of a request's head.
+    /// Maximum size of a request head, in bytes.
     pub header_bytes_max: usize,
-    /// Headers of a request.
+    /// Maximum number of headers in a request.
     pub headers_max: usize,
-    /// Whether a client that has closed its writing half still gets its answer. It looks like one that
-    /// is gone, whose request then runs to its end, unless the handler asks its [`Peer`](crate::Peer): not
-    /// for requests that last as long as their connection.
+    /// Whether a client that has closed its write half still receives its response. Such a client
+    /// is indistinguishable from a disconnected one, so requests run to completion unless the
+    /// handler checks its [`Peer`](crate::Peer). Do not enable this for requests that last as long
+    /// as their connection.
     pub half_close: bool,
-    /// Time in which a client that is sent something must take some of it.
+    /// Maximum time that a write may be blocked because the client is not reading.
     pub write_timeout: Duration,
-    /// Time that a listener which ends goes on answering, with the word that each answer is the last on
-    /// its connection: a connection that is closed while its client writes leaves the client in doubt.
+    /// How long a stopping listener continues to serve, marking each response as the last on its
+    /// connection. Closing a connection while the client is writing would leave the outcome of its
+    /// request unknown.
     pub linger: Duration,
     /// Time that open connections get to finish when the listener stops.
     pub drain_timeout: Duration,

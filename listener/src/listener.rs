@@ -7,8 +7,7 @@ use std::task::Poll;
 
 use tokio::net::{TcpListener, TcpStream};
 
-/// An open port: on one address, or on several where the host has them, as `localhost` has one of IPv4
-/// and one of IPv6.
+/// A port bound on one or more addresses. For example, `localhost` has an IPv4 and an IPv6 address.
 #[derive(Debug)]
 pub struct Listener {
     first: TcpListener,
@@ -16,8 +15,8 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// `None` where nothing is open.
-    pub(crate) fn of(sockets: Vec<TcpListener>) -> Option<Self> {
+    /// Returns `None` if `sockets` is empty.
+    pub(crate) fn from_sockets(sockets: Vec<TcpListener>) -> Option<Self> {
         let mut sockets = sockets.into_iter();
         Some(Self {
             first: sockets.next()?,
@@ -29,20 +28,20 @@ impl Listener {
         std::iter::once(&self.first).chain(&self.others)
     }
 
-    /// The first of its addresses.
+    /// Returns the first bound address.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.first.local_addr()
     }
 
-    /// All of its addresses.
+    /// Returns all bound addresses.
     pub fn addresses(&self) -> io::Result<Vec<SocketAddr>> {
         self.sockets().map(TcpListener::local_addr).collect()
     }
 
-    /// Takes the next connection to any of its addresses. Nothing is lost when it is given up.
+    /// Accepts the next connection on any address. This method is cancel safe.
     ///
     /// # Errors
-    /// As the system's `accept`.
+    /// Returns the error of the `accept` system call.
     pub async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         poll_fn(|cx| {
             let mut accepted = self.sockets().map(|socket| socket.poll_accept(cx));

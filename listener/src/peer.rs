@@ -1,7 +1,8 @@
-//! [`Peer`]: the other end of a request's connection, for handlers that wait long.
+//! [`Peer`]: lets long-running handlers detect that the client has closed its connection.
 //!
-//! A client that has closed its writing half may wait for its answer, or be gone: the system cannot tell
-//! which. So it gets an answer, and nothing is waited for on its behalf.
+//! A client that has closed its write half may be waiting for a response or may have disconnected,
+//! and TCP cannot distinguish the two. The handler therefore stops waiting but still sends a
+//! response.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -19,7 +20,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
-/// Whoever sent a request. One that came over no connection, as in tests, is always there.
+/// The client of a request. A request without a connection, as in tests, has a peer that never
+/// closes.
 #[derive(Debug, Clone, Default)]
 pub struct Peer(Option<(Arc<OwnedWriteHalf>, Instant)>);
 
@@ -29,19 +31,19 @@ impl Peer {
         self.0.as_ref().map(|(_, accepted_at)| *accepted_at)
     }
 
-    /// Does what may take long; gives it up, with `None`, when the client closes its writing half.
+    /// Runs `work`, or cancels it and returns `None` when the client closes its write half.
     pub async fn while_open<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
             done = work => Some(done),
-            () = self.closes() => None,
+            () = self.wait_for_close() => None,
         }
     }
 
-    async fn closes(&self) {
+    async fn wait_for_close(&self) {
         if let Some((half, _)) = &self.0 {
             let stream: &TcpStream = half.as_ref().as_ref();
-            // What comes behind a request is another one: its sender is there.
+            // Further data is a pipelined request, so the client is still connected.
             if !matches!(stream.peek(&mut [0]).await, Ok(1..)) {
                 return;
             }
@@ -58,7 +60,7 @@ impl<S: Sync> FromRequestParts<S> for Peer {
     }
 }
 
-/// A connection that its requests know as their [`Peer`].
+/// A TCP connection that shares its socket with the [`Peer`] handles of its requests.
 #[derive(Debug)]
 pub(crate) struct Connection {
     reading: OwnedReadHalf,
@@ -160,7 +162,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_closes_its_writing_half_is_not_waited_for() {
+    async fn half_close_cancels_pending_work() {
         let (mut client, peer) = connected().await;
         assert_eq!(peer.while_open(async { 7 }).await, Some(7));
         client.shutdown().await.unwrap();
@@ -171,7 +173,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_asks_on_is_there() {
+    async fn pipelined_request_does_not_cancel_work() {
         let (mut client, peer) = connected().await;
         client.write_all(b"GET").await.unwrap();
         let slow = async {

@@ -1,4 +1,4 @@
-//! [`serve`]: HTTP/1.1.
+//! [`serve`]: the HTTP/1.1 server.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -16,19 +16,20 @@ use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 use tower::Service;
 
-use crate::accept::{Connections, accept};
+use crate::accept::{ConnectionHandlers, accept};
 use crate::browser::Admission;
 use crate::host;
 use crate::peer::Connection;
 use crate::write_timeout::WriteTimeout;
 use crate::{BrowserPolicy, Limits, Listener};
 
-/// What a connection beyond the bound is told, whole.
+/// The complete response sent to connections that exceed the limit.
 const OVERLOADED: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\n\
 retry-after: 1\r\nconnection: close\r\ncontent-length: 91\r\n\r\n\
 {\"error_code\":503,\"message\":\"too many connections, try again in a moment\",\"retriable\":true}";
 
-/// What a listener serves: a router, or what stands before one. Its copies share what they can.
+/// The service behind a listener: a router or middleware around one. Clones should share their
+/// state.
 pub trait Routes:
     Service<Request<Body>, Response = Response, Error = Infallible, Future: Send>
     + Clone
@@ -55,20 +56,20 @@ pub async fn serve(
     limits: Limits,
     stop: CancellationToken,
 ) {
-    let front = Arc::new(Front {
+    let handler = Arc::new(RequestHandler {
         routes,
         browser_policy: Arc::clone(&limits.browser_policy),
         stopping: stop.clone(),
     });
-    let handlers = Connections {
-        take: |stream, close| connection(stream, Arc::clone(&front), limits.clone(), close),
-        refuse,
+    let handlers = ConnectionHandlers {
+        on_accept: |stream, close| connection(stream, Arc::clone(&handler), limits.clone(), close),
+        reject: reject_connection,
     };
     accept(listener.into(), handlers, &limits, stop).await;
 }
 
-/// Tells the client that no other request is taken on this connection.
-fn last_if(is_last: bool, mut response: Response) -> Response {
+/// Adds `Connection: close` to the response if `is_last` is true.
+fn close_connection_if(is_last: bool, mut response: Response) -> Response {
     if is_last {
         let close = HeaderValue::from_static("close");
         response.headers_mut().insert(header::CONNECTION, close);
@@ -76,19 +77,19 @@ fn last_if(is_last: bool, mut response: Response) -> Response {
     response
 }
 
-/// What every request passes first. Layers of the router would cost each of them several allocations,
-/// and a copy of the token several locks.
-struct Front<R> {
+/// The entry point for every request. Router layers would cost several allocations per request, and
+/// cloning the token would take several locks.
+struct RequestHandler<R> {
     routes: R,
     browser_policy: Arc<BrowserPolicy>,
     stopping: CancellationToken,
 }
 
-impl<R: Routes> Front<R> {
-    async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Result<Response, Infallible> {
-        let admission = match host::fault(request.version(), request.headers()) {
+impl<R: Routes> RequestHandler<R> {
+    async fn handle(self: Arc<Self>, request: Request<Incoming>) -> Result<Response, Infallible> {
+        let admission = match host::validation_error(request.version(), request.headers()) {
             None => self.browser_policy.admit(&request),
-            Some(fault) => Admission::Respond(Box::new(host::refusal(fault))),
+            Some(fault) => Admission::Respond(Box::new(host::bad_request(fault))),
         };
         let response = match admission {
             Admission::Serve(cors) => {
@@ -98,13 +99,13 @@ impl<R: Routes> Front<R> {
             }
             Admission::Respond(response) => *response,
         };
-        Ok(last_if(self.stopping.is_cancelled(), response))
+        Ok(close_connection_if(self.stopping.is_cancelled(), response))
     }
 }
 
 async fn connection(
     stream: TcpStream,
-    front: Arc<Front<impl Routes>>,
+    handler: Arc<RequestHandler<impl Routes>>,
     limits: Limits,
     stop: CancellationToken,
 ) {
@@ -112,7 +113,7 @@ async fn connection(
     let peer = stream.peer();
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());
-        Arc::clone(&front).answer(request)
+        Arc::clone(&handler).handle(request)
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -141,11 +142,11 @@ async fn connection(
     }
 }
 
-/// Tells the peer that there is no place, without waiting for it.
-fn refuse(mut stream: TcpStream) {
+/// Sends the 503 response in the background and closes the connection.
+fn reject_connection(mut stream: TcpStream) {
     tokio::spawn(async move {
-        let told = stream.write_all(OVERLOADED);
-        let _ = tokio::time::timeout(Duration::from_secs(1), told).await;
+        let write = stream.write_all(OVERLOADED);
+        let _ = tokio::time::timeout(Duration::from_secs(1), write).await;
     });
 }
 
@@ -165,18 +166,18 @@ mod tests {
         (address, stop)
     }
 
-    async fn ask(stream: &mut TcpStream) -> String {
+    async fn send_request(stream: &mut TcpStream) -> String {
         stream
             .write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
             .await
             .unwrap();
-        let mut answer = vec![0; 4096];
-        let read = stream.read(&mut answer).await.unwrap();
-        String::from_utf8_lossy(&answer[..read]).into_owned()
+        let mut response = vec![0; 4096];
+        let read = stream.read(&mut response).await.unwrap();
+        String::from_utf8_lossy(&response[..read]).into_owned()
     }
 
     #[test]
-    fn the_refusal_is_well_formed() {
+    fn overloaded_response_has_correct_content_length() {
         let text = std::str::from_utf8(OVERLOADED).unwrap();
         let (head, body) = text.split_once("\r\n\r\n").unwrap();
         assert!(
@@ -187,23 +188,23 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_connection_too_many_is_told_so() {
+    async fn connection_over_the_limit_gets_503() {
         let limits = Limits {
             connections_max: 1,
             ..Limits::default()
         };
         let (address, _stop) = started(limits).await;
         let mut first = TcpStream::connect(address).await.unwrap();
-        assert!(ask(&mut first).await.starts_with("HTTP/1.1 200"));
+        assert!(send_request(&mut first).await.starts_with("HTTP/1.1 200"));
         let mut second = TcpStream::connect(address).await.unwrap();
-        let mut answer = String::new();
-        second.read_to_string(&mut answer).await.unwrap();
-        assert!(answer.starts_with("HTTP/1.1 503"), "{answer}");
-        assert!(ask(&mut first).await.starts_with("HTTP/1.1 200"));
+        let mut response = String::new();
+        second.read_to_string(&mut response).await.unwrap();
+        assert!(response.starts_with("HTTP/1.1 503"), "{response}");
+        assert!(send_request(&mut first).await.starts_with("HTTP/1.1 200"));
     }
 
     #[tokio::test]
-    async fn a_slow_head_is_cut_off() {
+    async fn header_timeout_closes_the_connection() {
         let limits = Limits {
             header_timeout: Duration::from_millis(50),
             ..Limits::default()
@@ -211,8 +212,8 @@ mod tests {
         let (address, _stop) = started(limits).await;
         let mut slow = TcpStream::connect(address).await.unwrap();
         slow.write_all(b"GET / HT").await.unwrap();
-        let mut answer = Vec::new();
-        let read = slow.read_to_end(&mut answer);
+        let mut response = Vec::new();
+        let read = slow.read_to_end(&mut response);
         tokio::time::timeout(Duration::from_secs(10), read)
             .await
             .unwrap()
@@ -220,56 +221,56 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_has_said_everything_still_gets_an_answer() {
+    async fn half_closed_client_receives_its_response() {
         let limits = Limits {
             half_close: true,
             ..Limits::default()
         };
         let listener = crate::bind("127.0.0.1:0", false).await.unwrap();
         let address = listener.local_addr().unwrap();
-        let asked = Arc::new(tokio::sync::Notify::new());
+        let request_started = Arc::new(tokio::sync::Notify::new());
         let go = Arc::new(tokio::sync::Notify::new());
-        let (told, waits) = (Arc::clone(&asked), Arc::clone(&go));
-        let answer = move || async move {
-            told.notify_one();
+        let (started_notifier, waits) = (Arc::clone(&request_started), Arc::clone(&go));
+        let handler = move || async move {
+            started_notifier.notify_one();
             waits.notified().await;
             "ok"
         };
-        let router = Router::new().route("/", get(answer));
+        let router = Router::new().route("/", get(handler));
         tokio::spawn(serve(listener, router, limits, CancellationToken::new()));
         let mut stream = TcpStream::connect(address).await.unwrap();
         let request = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
         stream.write_all(request).await.unwrap();
-        asked.notified().await;
+        request_started.notified().await;
         stream.shutdown().await.unwrap();
-        // The connection's task gets to see that end before it may answer.
+        // Let the connection task observe the half-close before the handler responds.
         for _ in 0..10 {
             tokio::task::yield_now().await;
         }
         go.notify_one();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
-        assert!(answer.ends_with("ok"), "{answer}");
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+        assert!(response.ends_with("ok"), "{response}");
     }
 
     #[tokio::test]
-    async fn what_follows_a_request_does_not_hold_up_its_answer() {
+    async fn trailing_bytes_do_not_delay_the_response() {
         let (address, _stop) = started(Limits::default()).await;
-        for behind in ["\r\n", "G", "GET / HT"] {
+        for trailing in ["\r\n", "G", "GET / HT"] {
             let mut stream = TcpStream::connect(address).await.unwrap();
-            let request = format!("GET / HTTP/1.1\r\nhost: x\r\n\r\n{behind}");
+            let request = format!("GET / HTTP/1.1\r\nhost: x\r\n\r\n{trailing}");
             stream.write_all(request.as_bytes()).await.unwrap();
             let mut start = [0; 12];
             let read = stream.read_exact(&mut start);
             let read = tokio::time::timeout(Duration::from_secs(10), read);
-            read.await.expect("an answer at once").unwrap();
-            assert_eq!(&start, b"HTTP/1.1 200", "{behind:?}");
+            read.await.expect("an immediate response").unwrap();
+            assert_eq!(&start, b"HTTP/1.1 200", "{trailing:?}");
         }
     }
 
     #[tokio::test]
-    async fn a_head_that_is_none_is_refused_in_words() {
+    async fn invalid_or_oversized_head_gets_an_error_response() {
         let (address, _stop) = started(Limits::default()).await;
         let many = "a: b\r\n".repeat(101);
         for (head, status) in [
@@ -281,7 +282,7 @@ mod tests {
             ),
         ] {
             let mut stream = TcpStream::connect(address).await.unwrap();
-            // The answer may come before all of it was taken.
+            // The server may respond before it has read the whole head.
             let _ = stream.write_all(head.as_bytes()).await;
             let mut start = [0; 12];
             stream.read_exact(&mut start).await.unwrap();
@@ -290,20 +291,20 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_farewell_answers_what_comes_and_closes_behind_it() {
+    async fn lingering_listener_responds_and_then_closes() {
         let limits = Limits {
             linger: Duration::from_secs(3_600),
             ..Limits::default()
         };
         let (address, stop) = started(limits).await;
         let mut open = TcpStream::connect(address).await.unwrap();
-        let before = ask(&mut open).await;
+        let before = send_request(&mut open).await;
         assert!(before.starts_with("HTTP/1.1 200"), "{before}");
         assert!(!before.contains("connection: close"), "{before}");
         stop.cancel();
         let mut new = TcpStream::connect(address).await.unwrap();
         for stream in [&mut open, &mut new] {
-            let last = ask(stream).await;
+            let last = send_request(stream).await;
             assert!(last.starts_with("HTTP/1.1 200"), "{last}");
             assert!(last.contains("connection: close"), "{last}");
             assert_eq!(stream.read(&mut [0]).await.unwrap(), 0);
@@ -314,7 +315,7 @@ mod tests {
     async fn stopping_ends_idle_connections() {
         let (address, stop) = started(Limits::default()).await;
         let mut idle = TcpStream::connect(address).await.unwrap();
-        assert!(ask(&mut idle).await.starts_with("HTTP/1.1 200"));
+        assert!(send_request(&mut idle).await.starts_with("HTTP/1.1 200"));
         stop.cancel();
         let mut rest = Vec::new();
         let read = idle.read_to_end(&mut rest);

@@ -1,4 +1,4 @@
-//! [`serve_streams`]: a protocol of its own over bounded connections.
+//! [`serve_streams`]: serves a custom protocol with the listener's connection limits.
 
 use std::io::{IoSlice, Result};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -9,12 +9,12 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 
-use crate::accept::{Connections, accept};
+use crate::accept::{ConnectionHandlers, accept};
 use crate::peer::Connection;
 use crate::write_timeout::WriteTimeout;
 use crate::{Limits, Listener, Peer};
 
-/// A client's connection. It ends when the client takes nothing for [`Limits::write_timeout`].
+/// A client connection. Writes fail if the client reads nothing for [`Limits::write_timeout`].
 #[derive(Debug)]
 pub struct ClientStream {
     stream: WriteTimeout<Connection>,
@@ -24,7 +24,7 @@ pub struct ClientStream {
 
 impl ClientStream {
     fn new(stream: TcpStream, limits: &Limits) -> Self {
-        // One that is gone already has none.
+        // The peer address is unavailable if the client has already disconnected.
         let address = stream.peer_addr();
         let stream = Connection::new(stream);
         Self {
@@ -34,19 +34,20 @@ impl ClientStream {
         }
     }
 
-    /// The client, for work that may take long.
+    /// Returns a handle for cancelling long-running work when the client disconnects.
     pub fn peer(&self) -> Peer {
         self.peer.clone()
     }
 
-    /// Where it comes from.
+    /// Returns the client's address.
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 }
 
-/// Has each connection served by `serve` until `stop`. Its token tells it to end after what it is at. One
-/// connection too many is closed.
+/// Calls `serve` for each connection until `stop` is cancelled. When its token is cancelled,
+/// `serve` must finish the current request and close. Connections over the limit are closed
+/// immediately.
 pub async fn serve_streams<S, F>(
     listener: Listener,
     limits: Limits,
@@ -56,9 +57,9 @@ pub async fn serve_streams<S, F>(
     S: Fn(ClientStream, CancellationToken) -> F,
     F: Future<Output = ()> + Send + 'static,
 {
-    let handlers = Connections {
-        take: |stream, close| serve(ClientStream::new(stream, &limits), close),
-        refuse: drop,
+    let handlers = ConnectionHandlers {
+        on_accept: |stream, close| serve(ClientStream::new(stream, &limits), close),
+        reject: drop,
     };
     accept(listener, handlers, &limits, stop).await;
 }
@@ -110,7 +111,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn one_too_many_is_closed_and_the_others_end_with_the_listener() {
+    async fn closes_excess_connections_and_drains_on_stop() {
         let listener = crate::bind("127.0.0.1:0", false).await.unwrap();
         let address = listener.local_addr().unwrap();
         let limits = Limits {

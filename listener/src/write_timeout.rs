@@ -1,7 +1,6 @@
-//! [`WriteTimeout`]: a connection that ends when its peer takes nothing for too long.
+//! [`WriteTimeout`]: fails a connection whose peer stops reading.
 //!
-//! What waits to be sent is memory of this process, and a peer that has gone without a word, or that
-//! never reads, would keep it for ever.
+//! Unsent data occupies memory, which a dead or stalled peer would otherwise hold forever.
 
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::pin::Pin;
@@ -11,12 +10,12 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
-/// Around a connection.
+/// A stream wrapper that fails writes that make no progress within the timeout.
 #[derive(Debug)]
 pub(crate) struct WriteTimeout<S> {
     stream: S,
     timeout: Duration,
-    /// Runs while the peer takes nothing.
+    /// The timer that runs while a write is blocked.
     stalled: Option<Pin<Box<Sleep>>>,
 }
 
@@ -29,16 +28,16 @@ impl<S> WriteTimeout<S> {
         }
     }
 
-    /// Passes progress on; without any, the time runs.
-    fn judge<T>(&mut self, cx: &mut Context<'_>, tried: Poll<Result<T>>) -> Poll<Result<T>> {
-        if tried.is_ready() {
+    /// Returns a ready result and resets the timer, or polls the timer if the write is pending.
+    fn apply_timeout<T>(&mut self, cx: &mut Context<'_>, poll_result: Poll<Result<T>>) -> Poll<Result<T>> {
+        if poll_result.is_ready() {
             self.stalled = None;
-            return tried;
+            return poll_result;
         }
         let timeout = self.timeout;
         let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(timeout)));
         ready!(stalled.as_mut().poll(cx));
-        let cause = format!("the peer took nothing for {} s", timeout.as_secs());
+        let cause = format!("the peer read no data for {} s", timeout.as_secs());
         Poll::Ready(Err(Error::new(ErrorKind::TimedOut, cause)))
     }
 }
@@ -59,8 +58,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<S> {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<Result<usize>> {
-        let tried = Pin::new(&mut self.stream).poll_write(cx, bytes);
-        self.judge(cx, tried)
+        let poll_result = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        self.apply_timeout(cx, poll_result)
     }
 
     fn poll_write_vectored(
@@ -68,8 +67,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<S> {
         cx: &mut Context<'_>,
         pieces: &[IoSlice<'_>],
     ) -> Poll<Result<usize>> {
-        let tried = Pin::new(&mut self.stream).poll_write_vectored(cx, pieces);
-        self.judge(cx, tried)
+        let poll_result = Pin::new(&mut self.stream).poll_write_vectored(cx, pieces);
+        self.apply_timeout(cx, poll_result)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -77,8 +76,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<S> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
-        let tried = Pin::new(&mut self.stream).poll_flush(cx);
-        self.judge(cx, tried)
+        let poll_result = Pin::new(&mut self.stream).poll_flush(cx);
+        self.apply_timeout(cx, poll_result)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
@@ -95,29 +94,29 @@ mod tests {
     const TIMEOUT: Duration = Duration::from_secs(30);
 
     #[tokio::test(start_paused = true)]
-    async fn a_peer_that_takes_nothing_is_left() {
-        let (near, mut far) = tokio::io::duplex(8);
-        let mut near = WriteTimeout::new(near, TIMEOUT);
-        near.write_all(b"12345678").await.unwrap();
-        let began = Instant::now();
-        let error = near.write_all(b"9").await.unwrap_err();
+    async fn write_times_out_when_peer_stops_reading() {
+        let (local, mut remote) = tokio::io::duplex(8);
+        let mut local = WriteTimeout::new(local, TIMEOUT);
+        local.write_all(b"12345678").await.unwrap();
+        let start = Instant::now();
+        let error = local.write_all(b"9").await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::TimedOut);
-        assert_eq!(began.elapsed(), TIMEOUT);
+        assert_eq!(start.elapsed(), TIMEOUT);
         let mut taken = [0; 8];
-        far.read_exact(&mut taken).await.unwrap();
+        remote.read_exact(&mut taken).await.unwrap();
     }
 
     #[tokio::test(start_paused = true)]
-    async fn one_that_takes_a_little_in_time_is_waited_for() {
-        let (near, mut far) = tokio::io::duplex(8);
-        let mut near = WriteTimeout::new(near, TIMEOUT);
+    async fn slow_reader_resets_the_timeout() {
+        let (local, mut remote) = tokio::io::duplex(8);
+        let mut local = WriteTimeout::new(local, TIMEOUT);
         let taking = async {
             for _ in 0..4 {
                 advance(TIMEOUT - Duration::from_secs(1)).await;
-                far.read_exact(&mut [0; 8]).await.unwrap();
+                remote.read_exact(&mut [0; 8]).await.unwrap();
             }
         };
-        let (sent, ()) = tokio::join!(near.write_all(&[7; 32]), taking);
+        let (sent, ()) = tokio::join!(local.write_all(&[7; 32]), taking);
         sent.unwrap();
     }
 }

@@ -1,7 +1,8 @@
-//! [`ImageDelta`]: what differs between two images.
+//! [`ImageDelta`]: the differences between two images.
 //!
-//! Found by comparing, so it is right however the newer image came about: entry by entry or from a
-//! snapshot. Parts that the images share are skipped, so the cost follows the difference.
+//! The delta is computed by comparing the images, so it is correct whether the newer image was
+//! built by replay or loaded from a snapshot. Shared structure is skipped, so the cost is
+//! proportional to the size of the difference.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,56 +13,57 @@ use trimaran_types::{BrokerId, PartitionIndex, TopicId, TopicIdPartition, TopicN
 
 use crate::image::{BrokerRegistration, MetadataImage, PartitionState, TopicImage};
 
-/// What differs between an older and a newer image. Nothing that is alike is listed.
+/// The differences between an older and a newer image. Unchanged items are not listed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ImageDelta {
-    /// Brokers that came, went or changed, by id.
+    /// Brokers that were registered, unregistered or changed, sorted by id.
     pub brokers: Vec<BrokerDelta>,
-    /// Topics that came, with their names, by id.
+    /// The ids and names of the created topics, sorted by id.
     pub topics_created: Vec<(TopicId, TopicName)>,
-    /// Topics that went, with their names, by id. One that was deleted and created again under its
-    /// name stands in both lists, under two ids.
+    /// The ids and names of the deleted topics, sorted by id. A topic that was deleted and
+    /// recreated under the same name appears both here and in `topics_created`, with different ids.
     pub topics_removed: Vec<(TopicId, TopicName)>,
-    /// Partitions that came, went or changed, by topic id and number; those of removed topics too.
+    /// Partitions that were created, deleted or changed, sorted by topic id and partition index.
+    /// This includes the partitions of deleted topics.
     pub partitions: Vec<PartitionDelta>,
-    /// Topics in either image whose own configuration differs.
+    /// Topics in either image whose topic-level settings differ.
     pub topic_configs: BTreeSet<TopicName>,
-    /// Brokers whose own configuration differs.
+    /// Brokers whose broker-level settings differ.
     pub broker_configs: BTreeSet<BrokerId>,
-    /// Whether the configuration of all brokers differs.
+    /// Whether the cluster-wide settings differ.
     pub cluster_config: bool,
     /// Whether a feature level differs.
     pub features: bool,
-    /// Whether producer ids were handed out.
+    /// Whether producer ids were allocated.
     pub producer_ids: bool,
 }
 
-/// A broker that differs. Absent means "not registered".
+/// A change to a broker's registration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerDelta {
-    /// The broker.
+    /// The id of the broker.
     pub broker_id: BrokerId,
-    /// As it was.
+    /// The registration in the older image, or `None` if the broker was not registered.
     pub old: Option<Arc<BrokerRegistration>>,
-    /// As it is.
+    /// The registration in the newer image, or `None` if the broker is no longer registered.
     pub new: Option<Arc<BrokerRegistration>>,
 }
 
-/// A partition that differs. Absent means "does not exist".
+/// A change to a partition's state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionDelta {
     /// The topic's name.
     pub topic: TopicName,
     /// The partition.
     pub partition: TopicIdPartition,
-    /// As it was.
+    /// The state in the older image, or `None` if the partition did not exist.
     pub old: Option<Arc<PartitionState>>,
-    /// As it is.
+    /// The state in the newer image, or `None` if the partition was deleted.
     pub new: Option<Arc<PartitionState>>,
 }
 
 impl ImageDelta {
-    /// What differs from `old` to `new`. The positions do not count.
+    /// Computes the changes from `old` to `new`, ignoring their log positions.
     pub fn between(old: &MetadataImage, new: &MetadataImage) -> Self {
         let mut delta = Self {
             cluster_config: old.configs.cluster_map() != new.configs.cluster_map(),
@@ -70,7 +72,7 @@ impl ImageDelta {
             ..Self::default()
         };
         for item in old.brokers.map().diff(new.brokers.map()) {
-            let (broker_id, old, new) = sides(item);
+            let (broker_id, old, new) = into_key_old_new(item);
             delta.brokers.push(BrokerDelta {
                 broker_id,
                 old,
@@ -78,17 +80,17 @@ impl ImageDelta {
             });
         }
         for item in old.topics.map().diff(new.topics.map()) {
-            let (topic_id, old, new) = sides(item);
+            let (topic_id, old, new) = into_key_old_new(item);
             delta.compare_topic(topic_id, old.as_deref(), new.as_deref());
         }
         let topics = old.configs.topics_map().diff(new.configs.topics_map());
-        delta.topic_configs = topics.map(|item| sides(item).0).collect();
+        delta.topic_configs = topics.map(|item| into_key_old_new(item).0).collect();
         let brokers = old.configs.brokers_map().diff(new.configs.brokers_map());
-        delta.broker_configs = brokers.map(|item| sides(item).0).collect();
+        delta.broker_configs = brokers.map(|item| into_key_old_new(item).0).collect();
         delta
     }
 
-    /// Whether nothing differs.
+    /// Returns whether the images are equal apart from their log positions.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -106,11 +108,11 @@ impl ImageDelta {
             (Some(_), None) => self.topics_removed.push((topic_id, name.clone())),
             _ => {}
         }
-        let none = OrdMap::<PartitionIndex, Arc<PartitionState>>::new();
-        let old = old.map_or(&none, TopicImage::map);
-        let new = new.map_or(&none, TopicImage::map);
+        let no_partitions = OrdMap::<PartitionIndex, Arc<PartitionState>>::new();
+        let old = old.map_or(&no_partitions, TopicImage::map);
+        let new = new.map_or(&no_partitions, TopicImage::map);
         for item in old.diff(new) {
-            let (partition, old, new) = sides(item);
+            let (partition, old, new) = into_key_old_new(item);
             let partition = TopicIdPartition {
                 topic_id,
                 partition,
@@ -125,7 +127,7 @@ impl ImageDelta {
     }
 }
 
-fn sides<K: Clone, V: Clone>(item: DiffItem<'_, '_, K, V>) -> (K, Option<V>, Option<V>) {
+fn into_key_old_new<K: Clone, V: Clone>(item: DiffItem<'_, '_, K, V>) -> (K, Option<V>, Option<V>) {
     match item {
         DiffItem::Add(key, new) => (key.clone(), None, Some(new.clone())),
         DiffItem::Remove(key, old) => (key.clone(), Some(old.clone()), None),

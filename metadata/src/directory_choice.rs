@@ -1,16 +1,18 @@
-//! [`directory_for`]: in which of its directories a broker keeps a replica. Pure.
+//! [`directory_for`]: chooses the log directory in which a broker stores a replica.
 //!
-//! Controllers record the directory of each replica when a topic is created and when a replica
-//! enters the ISR; brokers put the log there. Both ask this function, with the same registration,
-//! so that no message about it is needed: a directory that fails changes the answer for the replicas
-//! in it and for no other.
+//! The controllers record each replica's directory when its topic is created and when the replica
+//! joins the ISR, and the broker stores the log there. Both call this pure function with the same
+//! broker registration, so they agree without exchanging a message. When a directory fails, the
+//! result changes only for the replicas in that directory.
 
 use trimaran_types::{DirectoryId, TopicIdPartition};
 
-/// Where a replica lies among `directories`, those that its broker has registered and that have
-/// not failed: where it is `recorded`, if that is one of them; else the one that ranks highest for
-/// this partition (rendezvous hashing), so that the replicas of a lost directory are spread over
-/// all others. `None` when there is no directory.
+/// Chooses a replica's directory from `directories`, the broker's registered directories that have
+/// not failed.
+///
+/// Returns `recorded` if it is among them. Otherwise returns the directory that ranks highest for
+/// this partition (rendezvous hashing), which spreads the replicas of a lost directory over all the
+/// others. Returns `None` if `directories` is empty.
 pub fn directory_for(
     directories: &[DirectoryId],
     partition: TopicIdPartition,
@@ -23,8 +25,9 @@ pub fn directory_for(
     directories.iter().max_by_key(rank).copied()
 }
 
-/// FNV-1a over the three, then mixed, since the ids may differ in their last bits alone. Both sides
-/// of the wire compute it, so it never changes.
+/// Hashes the topic id, directory id and partition index with FNV-1a, then mixes the result because
+/// ids may differ only in their last bits. Controllers and brokers must compute the same rank, so
+/// this function must never change.
 fn rank(directory: DirectoryId, partition: TopicIdPartition) -> u64 {
     const OFFSET: u64 = 0xcbf2_9ce4_8422_2325;
     const PRIME: u64 = 0x0000_0100_0000_01b3;
@@ -47,31 +50,31 @@ mod tests {
 
     use super::*;
 
-    /// The id whose last byte is `number`, as text.
-    fn text(number: u8) -> String {
+    /// Returns the text form of the id whose last byte is `number`.
+    fn id_text(number: u8) -> String {
         let alphabet: Vec<char> = ('A'..='Z').chain('a'..='z').chain('0'..='9').collect();
         let last = [number >> 2, (number & 3) << 4].map(|six| alphabet[usize::from(six)]);
         format!("{}{}{}", "A".repeat(20), last[0], last[1])
     }
 
     fn directory(number: u8) -> DirectoryId {
-        text(number).parse().unwrap()
+        id_text(number).parse().unwrap()
     }
 
     fn partition(topic: u8, number: u32) -> TopicIdPartition {
         TopicIdPartition {
-            topic_id: text(topic).parse::<TopicId>().unwrap(),
+            topic_id: id_text(topic).parse::<TopicId>().unwrap(),
             partition: PartitionIndex(number),
         }
     }
 
     #[test]
-    fn what_is_recorded_counts_while_it_is_there() {
+    fn recorded_directory_is_used_while_it_is_registered() {
         let directories: Vec<_> = (1..=4).map(directory).collect();
         let partition = partition(9, 0);
         for recorded in &directories {
-            let found = directory_for(&directories, partition, Some(*recorded));
-            assert_eq!(found, Some(*recorded));
+            let chosen = directory_for(&directories, partition, Some(*recorded));
+            assert_eq!(chosen, Some(*recorded));
         }
         assert_eq!(directory_for(&[], partition, Some(directory(1))), None);
         let only = [directory(3)];
@@ -79,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_of_a_lost_directory_are_spread_and_the_others_stay() {
+    fn replicas_spread_evenly_and_move_only_if_their_directory_is_lost() {
         let all: Vec<_> = (1..=4).map(directory).collect();
         let mut reversed = all.clone();
         reversed.reverse();
@@ -89,8 +92,8 @@ mod tests {
             let chosen = directory_for(&all, partition, None).unwrap();
             assert_eq!(directory_for(&reversed, partition, None), Some(chosen));
             *counts.entry(chosen).or_insert(0) += 1;
-            let left: Vec<_> = all.iter().copied().filter(|it| *it != all[0]).collect();
-            let after = directory_for(&left, partition, None);
+            let remaining: Vec<_> = all.iter().copied().filter(|directory_id| *directory_id != all[0]).collect();
+            let after = directory_for(&remaining, partition, None);
             assert!(chosen == all[0] || after == Some(chosen), "{partition}");
         }
         assert!(
@@ -100,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ranks_never_change() {
+    fn rank_matches_golden_value() {
         assert_eq!(rank(directory(1), partition(2, 3)), 0x78a0_8400_aa08_3c8b);
     }
 }

@@ -1,7 +1,8 @@
-//! [`MetadataEntry`]: what one entry of the replicated log carries, and its bytes.
+//! [`MetadataEntry`]: the payload of one entry of the metadata log, and its encoding.
 //!
-//! Layout: one format byte (frozen: 1), then the MessagePack map of the fields, with their names.
-//! Bytes after the map, a newer format, an unknown record or anything over the limits are refused.
+//! An encoded entry is one format byte (always 1) followed by a MessagePack map with named fields.
+//! Decoding rejects trailing bytes, newer formats, unknown records and entries that exceed the
+//! limits.
 
 use std::io::Cursor;
 
@@ -12,20 +13,22 @@ use trimaran_types::{MetadataOffset, Timestamp};
 use crate::metadata_version::MetadataVersion;
 use crate::record::{DecodedRecord, MetadataRecord};
 
-/// The only format so far.
+/// The only entry format.
 const ENTRY_FORMAT: u8 = 1;
 
-/// The records of one atomic change, with the guard of what they were decided on.
+/// The records of one atomic change, with the term and offset at which the controller decided on
+/// them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MetadataEntry {
-    /// The term of the controller that decided. Replay refuses the entry under any other.
+    /// The term of the controller that made the decision. Replay rejects the entry if it was
+    /// appended in another term.
     pub term: u64,
-    /// The offset of the first record. Replay refuses the entry on any other position.
+    /// The offset of the first record. Replay rejects the entry if the image's next offset differs.
     pub base_offset: MetadataOffset,
-    /// When it was decided, by the deciding controller's wall clock.
+    /// The time of the decision, by the deciding controller's wall clock.
     pub timestamp: Timestamp,
-    /// What changed, in order.
+    /// The records, in replay order.
     pub records: Vec<MetadataRecord>,
 }
 
@@ -38,39 +41,39 @@ struct DecodedEntry {
     records: Vec<DecodedRecord>,
 }
 
-/// Why bytes are no entry, or an entry cannot become bytes.
+/// An error in encoding or decoding an entry.
 #[derive(Debug, thiserror::Error)]
 pub enum EntryError {
-    /// No bytes at all.
+    /// The input is empty.
     #[error("metadata entry is empty")]
     Empty,
-    /// Written by a newer version of the software, or not an entry.
-    #[error("metadata entry has format {format}, the only known one is {ENTRY_FORMAT}")]
+    /// The input was written by a newer release, or is not an entry.
+    #[error("metadata entry has format {format}; only format {ENTRY_FORMAT} is supported")]
     UnknownFormat {
         /// The leading byte.
         format: u8,
     },
-    /// Over [`METADATA_ENTRY_BYTES_MAX`].
+    /// The entry exceeds [`METADATA_ENTRY_BYTES_MAX`].
     #[error("metadata entry has {bytes} bytes, the limit is {METADATA_ENTRY_BYTES_MAX}")]
     TooLarge {
-        /// Its size.
+        /// The size of the entry in bytes.
         bytes: usize,
     },
-    /// Over [`METADATA_ENTRY_RECORDS_MAX`].
+    /// The entry exceeds [`METADATA_ENTRY_RECORDS_MAX`].
     #[error("metadata entry has {records} records, the limit is {METADATA_ENTRY_RECORDS_MAX}")]
     TooManyRecords {
-        /// How many.
+        /// The number of records in the entry.
         records: usize,
     },
-    /// A record that this software does not know.
+    /// The entry contains a record type that this release does not support.
     #[error("unknown record type '{type_name}' (version {version})")]
     UnknownType {
-        /// The name in the envelope, cut to 64 characters.
+        /// The type name in the record's envelope, truncated to 64 characters.
         type_name: String,
         /// The version in the envelope.
         version: u16,
     },
-    /// A record in a version that this software does not know.
+    /// The entry contains a record version that this release does not support.
     #[error(
         "version {version} of record type '{type_name}' is unknown, the newest known is {version_max}"
     )]
@@ -79,38 +82,39 @@ pub enum EntryError {
         type_name: &'static str,
         /// The version in the envelope.
         version: u16,
-        /// The newest version that this software reads.
+        /// The newest version that this release can read.
         version_max: u16,
     },
-    /// The cluster was switched to a level that this software does not know.
+    /// The entry sets a `metadata.version` that this release does not support.
     #[error(
         "the cluster is at metadata.version {level}, and this program knows it up to {}; install the \
          release that the other nodes run",
         MetadataVersion::LATEST
     )]
     UnknownLevel {
-        /// The level.
+        /// The unsupported level.
         level: u16,
     },
-    /// Not the MessagePack of an entry.
+    /// The input is not a valid MessagePack encoding of an entry.
     #[error("metadata entry is malformed")]
     Malformed(#[source] rmp_serde::decode::Error),
-    /// Bytes after the end of the entry.
-    #[error("metadata entry is followed by {bytes} stray bytes")]
+    /// The input continues after the end of the entry.
+    #[error("metadata entry is followed by {bytes} trailing bytes")]
     TrailingBytes {
-        /// How many.
+        /// The number of trailing bytes.
         bytes: u64,
     },
-    /// The entry has no MessagePack form.
+    /// MessagePack encoding failed.
     #[error("metadata entry cannot be encoded")]
     Unencodable(#[source] rmp_serde::encode::Error),
 }
 
 impl MetadataEntry {
-    /// The bytes of this entry.
+    /// Encodes the entry.
     ///
     /// # Errors
-    /// When it is over the limits, so that what was written can always be read.
+    /// Fails if the entry exceeds the limits, so that every entry that is written can also be
+    /// decoded.
     pub fn encode(&self) -> Result<Vec<u8>, EntryError> {
         if self.records.len() > METADATA_ENTRY_RECORDS_MAX {
             return Err(EntryError::TooManyRecords {
@@ -125,10 +129,10 @@ impl MetadataEntry {
         Ok(bytes)
     }
 
-    /// The entry in these bytes.
+    /// Decodes an entry.
     ///
     /// # Errors
-    /// When they are not exactly one entry that this software knows in full.
+    /// Fails unless `bytes` hold exactly one entry and this release supports all its records.
     pub fn decode(bytes: &[u8]) -> Result<Self, EntryError> {
         if bytes.len() > METADATA_ENTRY_BYTES_MAX {
             return Err(EntryError::TooLarge { bytes: bytes.len() });
@@ -143,12 +147,12 @@ impl MetadataEntry {
             term: entry.term,
             base_offset: entry.base_offset,
             timestamp: entry.timestamp,
-            records: known_records(entry.records)?,
+            records: require_supported_records(entry.records)?,
         })
     }
 }
 
-/// Reads the format byte and the one MessagePack value after it.
+/// Checks the format byte and decodes the single MessagePack value that follows it.
 pub(crate) fn decode_formatted<T: for<'de> Deserialize<'de>>(
     bytes: &[u8],
 ) -> Result<T, EntryError> {
@@ -158,15 +162,16 @@ pub(crate) fn decode_formatted<T: for<'de> Deserialize<'de>>(
     }
     let mut deserializer = rmp_serde::Deserializer::new(Cursor::new(body));
     let value = T::deserialize(&mut deserializer).map_err(EntryError::Malformed)?;
-    let rest = (body.len() as u64).saturating_sub(deserializer.position());
-    if rest > 0 {
-        return Err(EntryError::TrailingBytes { bytes: rest });
+    let trailing_bytes = (body.len() as u64).saturating_sub(deserializer.position());
+    if trailing_bytes > 0 {
+        return Err(EntryError::TrailingBytes { bytes: trailing_bytes });
     }
     Ok(value)
 }
 
-/// Turns the first record that is too new into an error that names it.
-pub(crate) fn known_records(
+/// Unwraps the decoded records, or returns an error for the first record that this release does not
+/// support.
+pub(crate) fn require_supported_records(
     decoded: Vec<DecodedRecord>,
 ) -> Result<Vec<MetadataRecord>, EntryError> {
     decoded
@@ -204,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_reads_back_from_its_bytes_and_from_json() {
+    fn entry_round_trips_through_messagepack_and_json() {
         let bytes = entry().encode().unwrap();
         assert_eq!(MetadataEntry::decode(&bytes).unwrap(), entry());
         let json = serde_json::to_string(&entry()).unwrap();
@@ -219,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_of_an_entry_are_frozen() {
+    fn entry_encoding_matches_golden_bytes() {
         let golden =
             b"\x01\x84\xa4term\x03\xabbase_offset\x07\xa9timestamp\xcf\0\0\x01\x8b\xcf\xe5\x68\0\
             \xa7records\x91\x83\xa4type\xa4NoOp\xa7version\0\xa4data\x80";
@@ -227,12 +232,12 @@ mod tests {
     }
 
     #[test]
-    fn every_cut_and_every_stray_byte_is_refused() {
+    fn decode_rejects_truncation_trailing_bytes_and_newer_format() {
         let bytes = entry().encode().unwrap();
         for length in 0..bytes.len() {
             assert!(
                 MetadataEntry::decode(&bytes[..length]).is_err(),
-                "cut to {length}"
+                "truncated to {length} bytes"
             );
         }
         let mut longer = bytes.clone();
@@ -250,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_hold_both_ways() {
+    fn encode_and_decode_enforce_limits() {
         let mut large = entry();
         large.records = vec![NoOp {}.into(); METADATA_ENTRY_RECORDS_MAX + 1];
         assert!(matches!(
@@ -265,31 +270,31 @@ mod tests {
     }
 
     #[test]
-    fn a_record_from_the_future_is_named() {
-        let replaced = |from: &[u8], to: &[u8]| {
+    fn decode_error_names_unknown_record_type_or_version() {
+        let decode_error_after_replacing = |from: &[u8], to: &[u8]| {
             let bytes = entry().encode().unwrap();
-            let place = bytes
+            let start = bytes
                 .windows(from.len())
                 .position(|window| window == from)
                 .unwrap();
-            let mut changed = bytes[..place].to_vec();
+            let mut changed = bytes[..start].to_vec();
             changed.extend_from_slice(to);
-            changed.extend_from_slice(&bytes[place + from.len()..]);
+            changed.extend_from_slice(&bytes[start + from.len()..]);
             MetadataEntry::decode(&changed).unwrap_err().to_string()
         };
         assert_eq!(
-            replaced(b"NoOp", b"NoXp"),
+            decode_error_after_replacing(b"NoOp", b"NoXp"),
             "unknown record type 'NoXp' (version 0)"
         );
         assert_eq!(
-            replaced(b"\xa7version\x00", b"\xa7version\x05"),
+            decode_error_after_replacing(b"\xa7version\x00", b"\xa7version\x05"),
             "version 5 of record type 'NoOp' is unknown, the newest known is 0"
         );
     }
 
     #[test]
-    fn a_level_from_the_future_ends_the_reading() {
-        let at = |level| MetadataEntry {
+    fn decode_rejects_unsupported_metadata_version() {
+        let entry_with_level = |level| MetadataEntry {
             records: vec![
                 FeatureLevel {
                     name: MetadataVersion::FEATURE.to_owned(),
@@ -299,10 +304,10 @@ mod tests {
             ],
             ..entry()
         };
-        let newest = at(MetadataVersion::LATEST.0);
+        let newest = entry_with_level(MetadataVersion::LATEST.0);
         let bytes = newest.encode().unwrap();
         assert_eq!(MetadataEntry::decode(&bytes).unwrap(), newest);
-        let bytes = at(MetadataVersion::LATEST.0 + 1).encode().unwrap();
+        let bytes = entry_with_level(MetadataVersion::LATEST.0 + 1).encode().unwrap();
         let error = MetadataEntry::decode(&bytes).unwrap_err();
         assert!(matches!(error, EntryError::UnknownLevel { .. }), "{error}");
     }

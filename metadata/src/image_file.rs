@@ -1,7 +1,7 @@
-//! [`ImageFile`]: an image as the content of a file, which each broker keeps one of.
+//! [`ImageFile`]: the format of the file in which each broker stores its metadata image.
 //!
-//! Layout: eight bytes of name and version, four of CRC-32C over the rest, the cluster's id as text, the
-//! snapshot. All frozen.
+//! The file contains eight magic bytes (name and version), a four-byte CRC-32C of the remainder,
+//! the cluster id as text, and the snapshot. This layout must not change.
 
 use trimaran_types::ClusterId;
 
@@ -12,18 +12,18 @@ const MAGIC: &[u8; 8] = b"TRIMIMG1";
 const CHECKSUM_END: usize = MAGIC.len() + 4;
 const CLUSTER_ID_BYTES: usize = 22;
 
-/// The content of a file whose checksum is right. The image in it is not read yet.
+/// An image file whose checksum has been verified. The snapshot in it has not been decoded yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ImageFile<'a> {
-    /// Whose image it is.
+    /// The cluster that the image belongs to.
     pub cluster_id: ClusterId,
     snapshot: &'a [u8],
 }
 
 impl<'a> ImageFile<'a> {
-    /// The content that keeps `image`.
+    /// Encodes `image` as the contents of an image file.
     pub fn encode(cluster_id: ClusterId, image: &MetadataImage) -> Result<Vec<u8>, SnapshotError> {
-        let snapshot = Snapshot::of(image).encode()?;
+        let snapshot = Snapshot::from_image(image).encode()?;
         let mut bytes = Vec::with_capacity(CHECKSUM_END + CLUSTER_ID_BYTES + snapshot.len());
         bytes.extend_from_slice(MAGIC);
         bytes.extend_from_slice(&[0; 4]);
@@ -34,30 +34,30 @@ impl<'a> ImageFile<'a> {
         Ok(bytes)
     }
 
-    /// Whether `bytes` begin as such a file does.
-    pub fn is_one(bytes: &[u8]) -> bool {
+    /// Returns whether `bytes` start with the magic bytes of an image file.
+    pub fn has_magic(bytes: &[u8]) -> bool {
         bytes.starts_with(MAGIC)
     }
 
-    /// What is in `bytes`.
+    /// Verifies the header and the checksum, without decoding the snapshot.
     ///
     /// # Errors
-    /// What is wrong with them.
+    /// Returns a description of the problem if the file is truncated, corrupt or of another type.
     pub fn open(bytes: &'a [u8]) -> Result<Self, &'static str> {
         if bytes.len() < CHECKSUM_END + CLUSTER_ID_BYTES {
             return Err("it is cut short");
         }
-        if !Self::is_one(bytes) {
+        if !Self::has_magic(bytes) {
             return Err("it is another kind of file, or a newer version");
         }
-        let (head, checked) = bytes.split_at(CHECKSUM_END);
-        if head[MAGIC.len()..] != crc32c::crc32c(checked).to_be_bytes() {
+        let (header, checksummed) = bytes.split_at(CHECKSUM_END);
+        if header[MAGIC.len()..] != crc32c::crc32c(checksummed).to_be_bytes() {
             return Err("its checksum does not fit");
         }
-        let (owner, snapshot) = checked.split_at(CLUSTER_ID_BYTES);
-        let cluster_id = std::str::from_utf8(owner)
+        let (cluster_id_text, snapshot) = checksummed.split_at(CLUSTER_ID_BYTES);
+        let cluster_id = std::str::from_utf8(cluster_id_text)
             .ok()
-            .and_then(|owner| owner.parse().ok())
+            .and_then(|cluster_id_text| cluster_id_text.parse().ok())
             .ok_or("it names no cluster")?;
         Ok(Self {
             cluster_id,
@@ -65,10 +65,10 @@ impl<'a> ImageFile<'a> {
         })
     }
 
-    /// The image in it.
+    /// Decodes the snapshot and builds the image.
     ///
     /// # Errors
-    /// This software does not know all of it.
+    /// Fails if the snapshot is invalid or contains records that this release does not support.
     pub fn image(&self) -> Result<MetadataImage, SnapshotError> {
         Snapshot::decode(self.snapshot)?.image()
     }

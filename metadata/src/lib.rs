@@ -1,15 +1,18 @@
-//! What the cluster knows, and how a record changes it.
+//! The cluster metadata: its records, the image that they produce, and the settings that can be
+//! changed at run time.
 //!
-//! Pure: no clock, no disk, no socket, no randomness. The controllers replicate [`MetadataEntry`]s;
-//! every node, controller or broker, replays them into a [`MetadataImage`] with this code, so every
-//! node that has replayed up to one index holds the same image at it (promise P-METADATA).
+//! The controllers replicate [`MetadataEntry`]s. Every controller and broker replays them into a
+//! [`MetadataImage`] with this crate, so all nodes that have replayed up to the same index hold the
+//! same image (promise P-METADATA). The crate is pure: it uses no clock, disk, socket or
+//! randomness.
 //!
-//! Reading order: `record` (what may change), `entry` (how changes travel), `image` (what is known),
-//! `replay` (how a record changes an image, and when an entry is refused), `delta` (what differs
-//! between two images), `snapshot` (an image as records), `settings` (what can be configured),
-//! `metadata_version` (what older nodes understand).
+//! Start with `record` (the record types) and `entry` (an atomic batch of records), then read
+//! `image` (the resulting state) and `replay` (how records change an image, and when an entry is
+//! rejected). `delta` compares two images, `snapshot` converts an image back to records, `settings`
+//! lists the settings, and `metadata_version` limits the log to what older nodes can read.
 //!
-//! It refuses to decide: whether a change is wise is settled before its record is written.
+//! This crate makes no policy decisions. The active controller decides on a change before it writes
+//! the record.
 
 mod delta;
 mod directory_choice;
@@ -35,9 +38,9 @@ pub use image::{
 pub use image_file::ImageFile;
 pub use metadata_version::MetadataVersion;
 pub use record::{ChangeOrigin, ChangeReason, FenceReason, LeaderRecovery, MetadataRecord};
-pub use replay::{ApplyOutcome, InvalidRecord, Refused};
-pub use snapshot::{Snapshot, SnapshotError, records_of};
+pub use replay::{ApplyOutcome, InvalidRecord, EntryRejection};
+pub use snapshot::{Snapshot, SnapshotError, image_to_records};
 pub use snapshot_replay::SnapshotReplay;
 
 #[cfg(test)]
-mod laws_test;
+mod properties_test;

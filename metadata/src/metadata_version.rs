@@ -1,14 +1,15 @@
-//! [`MetadataVersion`]: what may be in the metadata log, so that nodes of different releases read it alike.
+//! [`MetadataVersion`]: limits the contents of the metadata log to what every node's release can read.
 
 use serde::{Deserialize, Serialize};
 
 use crate::record::FeatureLevel;
 
-/// The level of the feature `metadata.version`, by Kafka's name (KIP-778).
+/// The level of the `metadata.version` feature (KIP-778).
 ///
-/// A cluster stands at one level, which is a record of its log. A node knows every level up to
-/// [`MetadataVersion::LATEST`]; what a level brought is written only where the cluster stands at it. So a
-/// cluster whose nodes are replaced one by one goes on at the level that all of them know.
+/// The cluster's level is set by a record in the metadata log. A node supports every level up to
+/// [`MetadataVersion::LATEST`], and writes the records that a level introduced only once the
+/// cluster has reached that level. During a rolling upgrade, the cluster therefore stays at a level
+/// that all nodes support.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct MetadataVersion(pub u16);
@@ -16,17 +17,17 @@ pub struct MetadataVersion(pub u16);
 impl MetadataVersion {
     /// The feature's name.
     pub const FEATURE: &'static str = "metadata.version";
-    /// Of release 0.1, which writes no level down.
+    /// The level of release 0.1, which does not record a level.
     pub const V1: Self = Self(1);
-    /// Brokers register an address for Kafka's clients; partitions move to other brokers, and count their
-    /// smallest ISR accordingly; consumer groups have coordinators.
+    /// Adds the Kafka address in broker registrations, partition reassignment with its effect on
+    /// the minimum ISR size, and group coordinators.
     pub const V2: Self = Self(2);
     /// Record batches may be larger than 9 MiB, which earlier releases treat as corruption.
     pub const V3: Self = Self(3);
-    /// The newest that this code knows.
+    /// The newest level that this release supports.
     pub const LATEST: Self = Self::V3;
 
-    /// The record that switches the cluster to this level.
+    /// Returns the record that sets the cluster to this level.
     pub fn record(self) -> FeatureLevel {
         FeatureLevel {
             name: Self::FEATURE.to_owned(),
@@ -36,7 +37,7 @@ impl MetadataVersion {
 }
 
 impl Default for MetadataVersion {
-    /// Of a cluster, or a node, that says nothing of it.
+    /// Returns the level of a cluster or node that does not report one.
     fn default() -> Self {
         Self::V1
     }

@@ -1,12 +1,12 @@
-//! [`Snapshot`]: an image as the records that make it.
+//! [`Snapshot`]: an image expressed as the records that rebuild it.
 //!
-//! Law: `Snapshot::of(image).image()` is `image`, with epochs, reasons and position. The bytes are
-//! laid out like an entry's: one format byte, then MessagePack with the names of the fields; the
-//! checksum is the store's work.
+//! Taking a snapshot of an image and rebuilding it gives the same image, including epochs, change
+//! reasons and log position. A snapshot is encoded like an entry: one format byte, then MessagePack
+//! with named fields. The code that stores it adds the checksum.
 
 use serde::{Deserialize, Serialize};
 
-use crate::entry::{EntryError, decode_formatted, known_records};
+use crate::entry::{EntryError, decode_formatted, require_supported_records};
 use crate::image::{BrokerRegistration, ImagePosition, MetadataImage, PartitionRef};
 use crate::record::{
     Config, ConfigResourceType, DecodedRecord, FeatureLevel, MetadataRecord, Partition,
@@ -15,16 +15,16 @@ use crate::record::{
 use crate::replay::InvalidRecord;
 use crate::snapshot_replay::SnapshotReplay;
 
-/// The only format so far.
+/// The only snapshot format.
 const SNAPSHOT_FORMAT: u8 = 1;
 
-/// An image as the records that make it, with the position that it stands at.
+/// The records that rebuild an image, and the image's log position.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Snapshot {
-    /// How far the log had been replayed.
+    /// The log position of the image.
     pub position: ImagePosition,
-    /// The records.
+    /// The records, in replay order.
     pub records: Vec<MetadataRecord>,
 }
 
@@ -35,64 +35,65 @@ struct DecodedSnapshot {
     records: Vec<DecodedRecord>,
 }
 
-/// Why bytes are no snapshot, or a snapshot makes no image.
+/// An error in encoding, decoding or replaying a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
-    /// The bytes are not a snapshot that this software knows in full.
+    /// Encoding failed, or the bytes are not a snapshot that this release supports.
     #[error("metadata snapshot cannot be read or written")]
     Bytes(#[from] EntryError),
-    /// A record makes no sense after those before it.
+    /// A record is inconsistent with the preceding records.
     #[error("record {record} of the metadata snapshot is invalid")]
     Invalid {
-        /// Its place, from 0.
+        /// The zero-based index of the record.
         record: usize,
-        /// What is wrong with it.
+        /// The reason why the record is invalid.
         #[source]
         cause: InvalidRecord,
     },
 }
 
 impl Snapshot {
-    /// The snapshot of an image.
-    pub fn of(image: &MetadataImage) -> Self {
+    /// Takes a snapshot of `image`.
+    pub fn from_image(image: &MetadataImage) -> Self {
         Self {
             position: image.position,
-            records: records_of(image),
+            records: image_to_records(image),
         }
     }
 
-    /// The image that it was taken of.
+    /// Rebuilds the image.
     ///
     /// # Errors
-    /// When a record makes no sense: the snapshot is damaged.
+    /// Fails if a record is invalid, which means that the snapshot is corrupt.
     pub fn image(&self) -> Result<MetadataImage, SnapshotError> {
         let mut replay = SnapshotReplay::begin(self.position);
         replay.replay(&self.records)?;
         Ok(replay.finish())
     }
 
-    /// Its bytes.
+    /// Encodes the snapshot.
     pub fn encode(&self) -> Result<Vec<u8>, SnapshotError> {
         let mut bytes = vec![SNAPSHOT_FORMAT];
         rmp_serde::encode::write_named(&mut bytes, self).map_err(EntryError::Unencodable)?;
         Ok(bytes)
     }
 
-    /// The snapshot in these bytes.
+    /// Decodes a snapshot.
     ///
     /// # Errors
-    /// When they are not exactly one snapshot that this software knows in full.
+    /// Fails unless `bytes` hold exactly one snapshot and this release supports all its records.
     pub fn decode(bytes: &[u8]) -> Result<Self, SnapshotError> {
         let decoded: DecodedSnapshot = decode_formatted(bytes)?;
         Ok(Self {
             position: decoded.position,
-            records: known_records(decoded.records)?,
+            records: require_supported_records(decoded.records)?,
         })
     }
 }
 
-/// The records that make `image` from an empty one: features, brokers, then topic after topic.
-pub fn records_of(image: &MetadataImage) -> Vec<MetadataRecord> {
+/// Returns the records that rebuild `image` from an empty image: features, brokers, each topic with
+/// its partitions, settings, and producer ids.
+pub fn image_to_records(image: &MetadataImage) -> Vec<MetadataRecord> {
     let mut records = Vec::new();
     for (name, level) in image.features.iter() {
         records.push(
@@ -127,7 +128,7 @@ pub fn records_of(image: &MetadataImage) -> Vec<MetadataRecord> {
             .into()
         }));
     }
-    config_records(image, &mut records);
+    append_config_records(image, &mut records);
     let producer_ids = &image.producer_ids;
     if let Some(owner) = producer_ids.last_block {
         records.push(
@@ -143,7 +144,8 @@ pub fn records_of(image: &MetadataImage) -> Vec<MetadataRecord> {
 }
 
 impl From<&BrokerRegistration> for RegisterBroker {
-    /// The record that makes this registration, with its reason.
+    /// Returns the record that recreates this registration, including the reason for its last
+    /// change.
     fn from(broker: &BrokerRegistration) -> Self {
         Self {
             broker_id: broker.broker_id,
@@ -162,11 +164,11 @@ impl From<&BrokerRegistration> for RegisterBroker {
     }
 }
 
-fn partition_record(found: PartitionRef<'_>) -> Partition {
-    let state = found.state;
+fn partition_record(partition_ref: PartitionRef<'_>) -> Partition {
+    let state = partition_ref.state;
     Partition {
-        topic_id: found.topic.topic_id,
-        partition: found.partition,
+        topic_id: partition_ref.topic.topic_id,
+        partition: partition_ref.partition,
         replicas: state.replicas.clone(),
         directories: state.directories.clone(),
         isr: state.isr.clone(),
@@ -184,7 +186,7 @@ fn partition_record(found: PartitionRef<'_>) -> Partition {
     }
 }
 
-fn config_records(image: &MetadataImage, records: &mut Vec<MetadataRecord>) {
+fn append_config_records(image: &MetadataImage, records: &mut Vec<MetadataRecord>) {
     let configs = &image.configs;
     let topics = configs
         .topics_map()
@@ -195,14 +197,14 @@ fn config_records(image: &MetadataImage, records: &mut Vec<MetadataRecord>) {
         .iter()
         .map(|(id, values)| (id.to_string(), values));
     let cluster = std::iter::once((String::new(), configs.cluster_map()));
-    let owners = topics
-        .map(|owner| (ConfigResourceType::Topic, owner))
+    let resources = topics
+        .map(|resource| (ConfigResourceType::Topic, resource))
         .chain(
             brokers
                 .chain(cluster)
-                .map(|owner| (ConfigResourceType::Broker, owner)),
+                .map(|resource| (ConfigResourceType::Broker, resource)),
         );
-    for (resource_type, (resource_name, values)) in owners {
+    for (resource_type, (resource_name, values)) in resources {
         records.extend(values.iter().map(|(key, value)| {
             MetadataRecord::from(Config {
                 resource_type,
@@ -234,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_of_a_snapshot_are_frozen() {
+    fn snapshot_encoding_matches_golden_bytes() {
         let golden = b"\x01\x82\xa8position\x83\xa5index\x09\xa4term\x02\xabnext_offset\x05\
             \xa7records\x91\x83\xa4type\xa4NoOp\xa7version\0\xa4data\x80";
         assert_eq!(snapshot().encode().unwrap(), golden);
@@ -242,23 +244,23 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_or_makes_no_sense_is_refused() {
+    fn truncated_or_inconsistent_snapshot_is_rejected() {
         let bytes = snapshot().encode().unwrap();
         for length in 0..bytes.len() {
             assert!(
                 Snapshot::decode(&bytes[..length]).is_err(),
-                "cut to {length}"
+                "truncated to {length} bytes"
             );
         }
         let partition = trimaran_types::PartitionIndex(0);
         let topic_id = "AAAAAAAAAAAAAAAAAAAAAQ".parse().unwrap();
-        let stray = crate::record::PartitionChange::new(
+        let unknown_topic_change = crate::record::PartitionChange::new(
             topic_id,
             partition,
             crate::record::ChangeReason::Elected,
         );
         let damaged = Snapshot {
-            records: vec![NoOp {}.into(), stray.into()],
+            records: vec![NoOp {}.into(), unknown_topic_change.into()],
             ..snapshot()
         };
         assert!(matches!(

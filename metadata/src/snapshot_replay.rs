@@ -1,4 +1,4 @@
-//! [`SnapshotReplay`]: an image built from a snapshot's records as they come.
+//! [`SnapshotReplay`]: builds an image incrementally from a stream of snapshot records.
 
 use trimaran_types::Timestamp;
 
@@ -6,30 +6,32 @@ use crate::image::{ImagePosition, MetadataImage};
 use crate::record::{ChangeOrigin, MetadataRecord};
 use crate::snapshot::SnapshotError;
 
-/// A snapshot that has arrived in part. It is no image before [`SnapshotReplay::finish`].
+/// A partially replayed snapshot. [`SnapshotReplay::finish`] returns the image.
 #[derive(Debug)]
 pub struct SnapshotReplay {
     position: ImagePosition,
     image: MetadataImage,
-    records: usize,
+    replayed_records: usize,
 }
 
 impl SnapshotReplay {
-    /// Of the snapshot that was taken at `position`.
+    /// Starts the replay of a snapshot that was taken at `position`.
     pub fn begin(position: ImagePosition) -> Self {
         Self {
             position,
             image: MetadataImage::default(),
-            records: 0,
+            replayed_records: 0,
         }
     }
 
-    /// The next records of the snapshot, in order.
+    /// Replays the next records of the snapshot, in order.
     ///
     /// # Errors
-    /// When a record makes no sense after those before it: the snapshot is damaged.
+    /// Fails if a record is inconsistent with the preceding records, which means that the snapshot
+    /// is corrupt.
     pub fn replay(&mut self, records: &[MetadataRecord]) -> Result<(), SnapshotError> {
-        // Every record of a snapshot that needs an origin carries its own.
+        // This origin is only a placeholder: every snapshot record that needs an origin carries its
+        // own.
         let ImagePosition {
             index, next_offset, ..
         } = self.position;
@@ -40,16 +42,16 @@ impl SnapshotReplay {
         };
         for record in records {
             let invalid = |cause| SnapshotError::Invalid {
-                record: self.records,
+                record: self.replayed_records,
                 cause,
             };
             self.image.replay(record, origin).map_err(invalid)?;
-            self.records += 1;
+            self.replayed_records += 1;
         }
         Ok(())
     }
 
-    /// All records have come.
+    /// Returns the image. Call this after the last record has been replayed.
     pub fn finish(mut self) -> MetadataImage {
         self.image.position = self.position;
         debug_assert_eq!(self.image.validate(), Ok(()), "replay keeps the invariants");

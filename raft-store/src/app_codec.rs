@@ -1,11 +1,11 @@
-//! [`AppCodec`]: the application's half of the stored formats.
+//! [`AppCodec`]: the encoding of application-defined data in the store.
 
 use openraft::RaftTypeConfig;
 
-/// Turns the application's entry data and nodes into bytes for the disk, and back.
+/// Encodes and decodes the application's entry data and nodes.
 ///
-/// The bytes live as long as the log: an implementation versions them. Decoding gets whatever the
-/// disk holds (the store has checked the checksum) and must answer with an error, never panic.
+/// The encoding is stored in the log, so implementations must version it. The store verifies
+/// checksums, but decoders must still return an error for unexpected bytes and never panic.
 pub trait AppCodec<C: RaftTypeConfig>: Clone + Send + Sync + 'static {
     /// Appends the bytes of `data` to `out`.
     ///
@@ -38,12 +38,12 @@ pub trait AppCodec<C: RaftTypeConfig>: Clone + Send + Sync + 'static {
 pub struct CodecError {
     /// What was being encoded or decoded.
     pub what: &'static str,
-    /// The codec's own complaint.
+    /// The codec's error message.
     pub cause: String,
 }
 
 impl CodecError {
-    /// An error about `what`, in the codec's own words.
+    /// Creates an error for a failure to encode or decode `what`.
     pub fn new(what: &'static str, cause: impl std::fmt::Display) -> Self {
         Self {
             what,

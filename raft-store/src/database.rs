@@ -1,7 +1,7 @@
-//! The RocksDB database: how it is opened, and what is found in it.
+//! Opens the RocksDB database and reads its column families.
 //!
-//! How damage in its write-ahead log is to be met is for [`crate::verified_open`] to say: a node whose log is
-//! silently shorter could take back what it acknowledged.
+//! [`crate::verified_open`] decides how to handle write-ahead log corruption, because a silently
+//! shortened log could lose acknowledged entries.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,18 +19,18 @@ const META: &str = "meta";
 const LOG: &str = "log";
 const SNAPSHOT: &str = "snapshot";
 
-/// RocksDB keeps a small write-ahead log only if the total is bounded: tiny column families would
-/// pin its files for ever.
+/// Limit on the total write-ahead log size. Without it, rarely flushed small column families would
+/// pin log files forever.
 const WAL_BYTES_MAX: u64 = 64 * 1024 * 1024;
 const BLOCK_CACHE_BYTES: usize = 4 * 1024 * 1024;
 
 /// Stored entries as `(index, value)`.
-pub(crate) struct LogPiece {
+pub(crate) struct LogChunk {
     pub(crate) entries: Vec<(u64, Vec<u8>)>,
-    /// Stored bytes of all of them.
+    /// The total stored size of `entries`.
     pub(crate) bytes: usize,
-    /// Whether it ends where the bytes were used up, not where the range did.
-    pub(crate) is_cut: bool,
+    /// Whether the read stopped at the byte limit before the end of the range.
+    pub(crate) hit_byte_limit: bool,
 }
 
 /// The open database with its three column families.
@@ -39,18 +39,19 @@ pub(crate) struct Database {
 }
 
 impl Database {
-    /// Makes an empty one; `None` where there is one, which is left as it is.
-    pub(crate) fn make(path: &Path) -> Result<Option<Self>, rocksdb::Error> {
+    /// Creates an empty database. Returns `None` and changes nothing if one already exists.
+    pub(crate) fn create(path: &Path) -> Result<Option<Self>, rocksdb::Error> {
         let mut options = database_options()?;
         options.set_error_if_exists(true);
         match Self::open_as(path, &mut options) {
-            // Said after it was locked, so nobody else has it open.
+            // RocksDB reports this after acquiring the lock, so no other process has the database
+            // open.
             Err(error) if error.kind() == ErrorKind::InvalidArgument => Ok(None),
-            made => made.map(Some),
+            result => result.map(Some),
         }
     }
 
-    /// Opens it; `mode` says how damage in the write-ahead log is met.
+    /// Opens the database. `mode` selects how write-ahead log corruption is handled.
     pub(crate) fn open(path: &Path, mode: DBRecoveryMode) -> Result<Self, rocksdb::Error> {
         let mut options = database_options()?;
         options.set_wal_recovery_mode(mode);
@@ -64,8 +65,8 @@ impl Database {
         Ok(Self { db })
     }
 
-    /// The same to look at: nothing on the disk changes.
-    pub(crate) fn look(path: &Path, mode: DBRecoveryMode) -> Result<Self, rocksdb::Error> {
+    /// Opens the database without modifying anything on disk.
+    pub(crate) fn open_read_only(path: &Path, mode: DBRecoveryMode) -> Result<Self, rocksdb::Error> {
         let mut options = database_options()?;
         options.set_wal_recovery_mode(mode);
         let db = DB::open_cf_descriptors_read_only(&options, path, families(), false)?;
@@ -98,34 +99,34 @@ impl Database {
         self.db.get_cf(self.meta(), key)
     }
 
-    /// Stored entries of `[start, end)` in order; stops before `bytes_max` is passed, but never
-    /// before the first.
+    /// Reads the entries in `[start, end)`, up to `bytes_max` bytes. The first entry is returned
+    /// regardless of its size.
     pub(crate) fn read_log(
         &self,
         start: u64,
         end: u64,
         bytes_max: usize,
-    ) -> Result<LogPiece, rocksdb::Error> {
-        let mut piece = LogPiece {
+    ) -> Result<LogChunk, rocksdb::Error> {
+        let mut chunk = LogChunk {
             entries: Vec::new(),
             bytes: 0,
-            is_cut: false,
+            hit_byte_limit: false,
         };
         self.walk_log(start, Some(end), |index, value| {
-            let bytes = piece.bytes.saturating_add(value.len());
-            if !piece.entries.is_empty() && bytes > bytes_max {
-                piece.is_cut = true;
+            let bytes = chunk.bytes.saturating_add(value.len());
+            if !chunk.entries.is_empty() && bytes > bytes_max {
+                chunk.hit_byte_limit = true;
                 return false;
             }
-            piece.bytes = bytes;
-            piece.entries.push((index, value.to_vec()));
+            chunk.bytes = bytes;
+            chunk.entries.push((index, value.to_vec()));
             true
         })?;
-        Ok(piece)
+        Ok(chunk)
     }
 
-    /// Walks the log from `start` while `visit` says so. A key that is not an index ends the walk
-    /// as index `u64::MAX`, which no log reaches.
+    /// Visits entries from `start` until `visit` returns false. A malformed key is passed as index
+    /// `u64::MAX`, which no log reaches, so that the visitor stops.
     pub(crate) fn walk_log(
         &self,
         start: u64,
@@ -187,8 +188,8 @@ fn families() -> [ColumnFamilyDescriptor; 4] {
 }
 
 fn database_options() -> Result<Options, rocksdb::Error> {
-    // The binding has no setter for this one. After a failed sync RocksDB must not resume by
-    // itself: the first failure is final.
+    // The Rust binding has no setter for this option. RocksDB must not resume automatically after a
+    // failed sync, because the first failure is permanent.
     let mut options = Options::default().get_options_from_string("max_bgerror_resume_count=0")?;
     options.set_track_and_verify_wals_in_manifest(true);
     options.set_paranoid_checks(true);
@@ -215,7 +216,7 @@ fn family_options(cache: &Cache, write_buffer_bytes: usize) -> Options {
     options
 }
 
-/// The database while it is open. Readers of a closed store get `None`.
+/// A shared handle to the database, which yields `None` once the store is closed.
 #[derive(Clone)]
 pub(crate) struct DatabaseHandle(Arc<RwLock<Option<Arc<Database>>>>);
 

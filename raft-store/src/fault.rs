@@ -1,9 +1,10 @@
-//! [`StoreFault`] and [`WriteError`]: what may go wrong with the store, and how it stays wrong.
+//! [`StoreFault`] and [`WriteError`]: permanent store failures and the errors of individual calls.
 
 use std::io;
 use std::sync::Arc;
 
-/// The first fault of the store. It is final for this process.
+/// A permanent failure of the store. Only the first is recorded, and it lasts until the process
+/// exits.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreFault {
     /// The disk failed. After a failed sync the kernel may have dropped the pages, so that a retry
@@ -12,34 +13,35 @@ pub enum StoreFault {
     Disk {
         /// What was attempted.
         operation: &'static str,
-        /// What the disk or the database said.
+        /// The error reported by the disk or the database.
         cause: String,
     },
-    /// The leader's history is not the one that this node has committed and applied. Raft cannot
-    /// come to this while what was synced stays; to follow would change what was answered.
+    /// The leader's log conflicts with entries that this node has committed and applied. Raft
+    /// prevents this unless synced data was lost. Following the leader would change results that
+    /// were already returned.
     #[error(
         "the leader's log contradicts entry {index}, and this node has committed and applied \
          everything up to entry {committed}: a controller has lost synced data"
     )]
     Contradicted {
-        /// The first entry that would go.
+        /// The first entry that would be removed.
         index: u64,
-        /// The last that is committed here.
+        /// The last locally committed entry.
         committed: u64,
     },
-    /// Two nodes were elected in one term: somebody voted twice.
+    /// Two nodes were elected in the same term, so some node voted twice.
     #[error(
         "nodes {known} and {other} are both leader of term {term}: a controller has lost its vote"
     )]
     TwoLeaders {
         /// The term.
         term: u64,
-        /// Whom this node has followed in it.
+        /// The leader that this node has followed in the term.
         known: u64,
-        /// Who claims it, too.
+        /// The other node that claims to lead the term.
         other: u64,
     },
-    /// The application has found that its state is not the leader's.
+    /// The application detected that its state has diverged from the leader's.
     #[error("{0}")]
     Diverged(String),
 }
@@ -53,7 +55,7 @@ impl StoreFault {
     }
 }
 
-/// Why a call was not carried out.
+/// The reason why a write failed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum WriteError {
     /// The store failed, now or at an earlier call.
@@ -62,7 +64,7 @@ pub enum WriteError {
     /// The store was closed.
     #[error("the metadata log is closed")]
     Closed,
-    /// A newer snapshot is in place; this one was dropped.
+    /// The snapshot was discarded because a newer one is already current.
     #[error("a newer snapshot is already in place")]
     Superseded,
 }

@@ -1,7 +1,7 @@
 //! [`JoinWriter`]: waits for the writer thread when the last handle of a store is dropped.
 //!
-//! The writer closes the database. A process that ends while it does tears the database's own
-//! threads apart under it, and is aborted.
+//! The writer closes the database. If the process exited during the close, RocksDB's background
+//! threads would be destroyed while in use and the process would abort.
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::ThreadId;
@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-/// How long a drop waits. Staged snapshots that are still held keep the writer going.
+/// Maximum time that a drop waits. The writer keeps running while staged snapshots are still
+/// referenced.
 const WAIT: Duration = Duration::from_secs(5);
 
 pub(crate) struct JoinWriter {
@@ -18,7 +19,7 @@ pub(crate) struct JoinWriter {
 }
 
 impl JoinWriter {
-    /// The writer keeps the sender until it has ended.
+    /// Creates the exit channel. The writer holds the sender until it exits.
     pub(crate) fn channel() -> (Sender<()>, Receiver<()>) {
         channel()
     }

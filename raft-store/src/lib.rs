@@ -1,23 +1,23 @@
-//! The durable half of a raft node: log, vote, committed index and snapshots, on RocksDB.
+//! Durable Raft storage on RocksDB: the log, vote, committed index and snapshots. Start with
+//! `RaftStore`.
 //!
-//! It serves any openraft type config whose node ids and terms are numbers, and knows nothing of
-//! what the entries mean: an [`AppCodec`] turns application data and nodes into bytes and back.
+//! The store supports any openraft type config with numeric node ids and terms. It does not
+//! interpret entries: an [`AppCodec`] encodes and decodes application data and nodes.
 //!
-//! What it promises, and where the promise is kept:
-//! - one thread makes every write, in the order in which the calls arrived (module `writer`), so that
-//!   an entry of a term never reaches the disk before the vote of that term;
-//! - vote, append, truncate and snapshot switch are synced before they are acknowledged; what waits
-//!   together shares one sync, and nobody waits for a purge;
-//! - entries can be read as soon as `append` returns (module `log_view`);
-//! - entries that are committed here never leave the log for a leader's others, and a database that
-//!   holds less than was synced is not opened (module `synced_end_note`): whoever lost what it
-//!   acknowledged must stop, not vote;
-//! - what a power cut tore before it was synced is left out, and damage in what was synced is refused
-//!   (module `verified_open`);
-//! - the first failure of the disk is final: it is kept, and every later call fails with it
-//!   ([`StoreFault`]);
-//! - every stored byte has our own versioned format with a checksum (module `format`), never openraft's
-//!   serde, so that a new openraft is never a migration of data.
+//! Guarantees, and the modules that implement them:
+//! - A single thread performs all writes in call order (`writer`), so an entry never reaches the
+//!   disk before the vote of its term.
+//! - Votes, appends, truncations and snapshot switches are synced before they are acknowledged.
+//!   Queued operations share one sync, and callers do not wait for purges.
+//! - Entries are readable as soon as `append` returns (`log_view`).
+//! - Locally committed entries are never replaced by a leader's entries, and a database that is
+//!   missing synced data fails to open (`synced_end_file`). A node that has lost acknowledged data
+//!   must stop rather than vote.
+//! - Recovery discards unsynced writes torn by a power failure, but rejects corruption in synced
+//!   data (`verified_open`).
+//! - The first disk failure is permanent: every later call returns it ([`StoreFault`]).
+//! - All data uses this crate's versioned, checksummed format (`format`) instead of openraft's
+//!   serde encoding, so upgrading openraft never requires a data migration.
 
 mod app_codec;
 mod database;
@@ -36,7 +36,7 @@ mod snapshot_store;
 mod snapshot_writer;
 mod store;
 mod stored_types;
-mod synced_end_note;
+mod synced_end_file;
 mod synced_mark;
 mod verified_open;
 mod write_op;

@@ -1,8 +1,7 @@
-//! [`LogReader`]: reads entries while others append, truncate and purge.
+//! [`LogReader`]: reads entries concurrently with appends, truncations and purges.
 //!
-//! Recent entries come from memory. The rest comes from the database on a blocking thread, never
-//! on the executor. A read is atomic: when entries left the log while it was on the disk, it
-//! starts again.
+//! Recent entries are read from memory, and older ones from the database on a blocking thread.
+//! Reads are atomic: a read restarts if entries were removed while it was accessing the disk.
 
 use std::fmt::Debug;
 use std::io;
@@ -35,16 +34,16 @@ impl<C: StoredTypes, K: AppCodec<C>> LogReader<C, K> {
         }
     }
 
-    /// Judges `ids`, the log ids in order that a leader of `vote` has told, before raft sees them: raft
-    /// takes for granted that what is committed here is so there.
+    /// Checks the ascending log `ids` sent by the leader with `vote` before Raft processes them,
+    /// because Raft assumes that the leader has every locally committed entry.
     ///
-    /// Two logs that have the same id at an index are the same up to there, so only the highest id
-    /// that is committed here is compared. One that was purged is not known any more.
+    /// Two logs with the same id at an index are identical up to that index, so only the highest
+    /// locally committed id is compared. Purged entries cannot be checked.
     ///
     /// # Errors
-    /// When the leader has another entry where one is committed here, or another one leads in its
-    /// term. That is final: the store takes nothing
-    /// more, and the process should end. Else when the store has failed or is closed.
+    /// Fails if the leader's log conflicts with a committed entry, or if the term already has
+    /// another leader. Both faults are permanent, and the process should exit. Also fails if the
+    /// store has failed or is closed.
     pub async fn check_history(
         &self,
         vote: &StoredVote,
@@ -65,25 +64,25 @@ impl<C: StoredTypes, K: AppCodec<C>> LogReader<C, K> {
             };
             return Err(WriteError::Fault(self.shared.progress.fail(fault)).into());
         }
-        // Whoever led in an earlier term may have what was never committed; raft turns it away.
+        // A leader of an earlier term may have uncommitted entries. Raft rejects its requests.
         let is_current =
             own_vote.is_none_or(|own| own.leader_id.term <= vote.leader_id.term) && vote.committed;
         let Some(committed) = committed.filter(|_| is_current) else {
             return Ok(());
         };
-        let Some(theirs) = ids.take_while(|id| id.index <= committed.index).last() else {
+        let Some(leader_log_id) = ids.take_while(|id| id.index <= committed.index).last() else {
             return Ok(());
         };
-        let own = if theirs.index == committed.index {
+        let own = if leader_log_id.index == committed.index {
             Some(committed)
         } else {
-            let end = theirs.index.saturating_add(1);
-            let found = self.read(theirs.index, end, 1).await?;
-            found.first().map(|entry| entry.log_id)
+            let end = leader_log_id.index.saturating_add(1);
+            let entries = self.read(leader_log_id.index, end, 1).await?;
+            entries.first().map(|entry| entry.log_id)
         };
-        if own.is_some_and(|own| own != theirs) {
+        if own.is_some_and(|own| own != leader_log_id) {
             let fault = StoreFault::Contradicted {
-                index: theirs.index,
+                index: leader_log_id.index,
                 committed: committed.index,
             };
             return Err(WriteError::Fault(self.shared.progress.fail(fault)).into());
@@ -91,11 +90,11 @@ impl<C: StoredTypes, K: AppCodec<C>> LogReader<C, K> {
         Ok(())
     }
 
-    /// Entries of `[start, end)` that the log holds, in order: at most `bytes_max` of them in
-    /// stored bytes, but at least one when there is any.
+    /// Reads the entries in `[start, end)`, up to `bytes_max` stored bytes. Returns at least one
+    /// entry if any exists.
     ///
     /// # Errors
-    /// When the store has failed or is closed, or an entry is damaged or missing.
+    /// Fails if the store has failed or is closed, or if an entry is corrupt or missing.
     pub async fn read(
         &self,
         start: u64,
@@ -110,7 +109,7 @@ impl<C: StoredTypes, K: AppCodec<C>> LogReader<C, K> {
         }
     }
 
-    /// One try; `None` when entries left the log meanwhile.
+    /// Makes one read attempt. Returns `None` if entries were removed concurrently.
     async fn read_once(
         &self,
         start: u64,
@@ -130,14 +129,14 @@ impl<C: StoredTypes, K: AppCodec<C>> LogReader<C, K> {
                 return Ok(Some(entries));
             }
             let (from, to) = (plan.disk.start, plan.disk.end);
-            let found = self.read_disk(from, to, left).await;
-            // Whatever the disk said, it does not count if entries left the log meanwhile.
+            let disk_result = self.read_disk(from, to, left).await;
+            // Discard the result, even an error, if entries were removed during the read.
             if self.shared.log.lock().view.removals() != removals {
                 return Ok(None);
             }
-            let (piece, bytes) = found?;
-            next = from.saturating_add(piece.len() as u64);
-            entries.extend(piece);
+            let (chunk, bytes) = disk_result?;
+            next = from.saturating_add(chunk.len() as u64);
+            entries.extend(chunk);
             left = left.saturating_sub(bytes);
             if next < to || next >= end || left == 0 {
                 return Ok(Some(entries));
@@ -153,13 +152,13 @@ impl<C: StoredTypes, K: AppCodec<C>> LogReader<C, K> {
     ) -> Result<(Vec<StoredEntry<C>>, usize), io::Error> {
         let database = self.shared.database.get().ok_or(WriteError::Closed)?;
         tokio::task::spawn_blocking(move || {
-            let piece = database
+            let chunk = database
                 .read_log(from, to, bytes_max)
                 .map_err(|error| io::Error::other(format!("cannot read the log: {error}")))?;
             drop(database);
-            let mut entries = Vec::with_capacity(piece.entries.len());
+            let mut entries = Vec::with_capacity(chunk.entries.len());
             let mut expected = from;
-            for (index, value) in piece.entries {
+            for (index, value) in chunk.entries {
                 if index != expected {
                     return Err(missing(expected, Some(index)));
                 }
@@ -171,10 +170,10 @@ impl<C: StoredTypes, K: AppCodec<C>> LogReader<C, K> {
                 })?);
                 expected = expected.saturating_add(1);
             }
-            if expected < to && !piece.is_cut {
+            if expected < to && !chunk.hit_byte_limit {
                 return Err(missing(expected, None));
             }
-            Ok((entries, piece.bytes))
+            Ok((entries, chunk.bytes))
         })
         .await
         .map_err(io::Error::other)?
@@ -226,7 +225,8 @@ impl<C: StoredTypes, K: AppCodec<C>> RaftLogReader<C> for LogReader<C, K> {
             .await
     }
 
-    /// In pieces, so that a restart that replays the whole log does not hold it in memory.
+    /// Streams the entries in chunks, so that replaying the whole log at startup does not hold it
+    /// all in memory.
     async fn entries_stream<R>(
         &mut self,
         range: R,

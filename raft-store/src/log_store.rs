@@ -1,7 +1,8 @@
-//! [`LogStore`]: openraft's log storage.
+//! [`LogStore`]: the implementation of openraft's log storage.
 //!
-//! Entries go into memory and to the writer in one step, so that they can be read when `append`
-//! returns and memory and disk see the same order. openraft calls these methods one at a time.
+//! Entries are added to memory and queued for the writer under one lock, so they are readable when
+//! `append` returns and have the same order in memory and on disk. openraft calls these methods
+//! sequentially.
 
 use std::io;
 use std::marker::PhantomData;
@@ -34,7 +35,7 @@ impl<C: StoredTypes, K: AppCodec<C>> LogStore<C, K> {
         }
     }
 
-    /// A reader of the log, as openraft's replication gets one.
+    /// Returns a log reader, like the one used by openraft's replication.
     pub fn reader(&self) -> LogReader<C, K> {
         LogReader::new(Arc::clone(&self.shared))
     }
@@ -59,13 +60,14 @@ impl<C: StoredTypes, K: AppCodec<C>> RaftLogStorage<C> for LogStore<C, K> {
     async fn save_vote(&mut self, vote: &StoredVote) -> Result<(), io::Error> {
         let value = seal(META_VOTE, &encode_vote(vote));
         self.shared
-            .carry_out(|done| WriteOp::Vote {
+            .execute(|done| WriteOp::Vote {
                 vote: *vote,
                 value,
                 done,
             })
             .await?;
-        // Only a durable vote may be seen: a reader takes it as proof of who leads.
+        // Publish the vote only once it is durable, because readers treat it as proof of
+        // leadership.
         self.shared.log.lock().vote = Some(*vote);
         Ok(())
     }
@@ -133,7 +135,7 @@ impl<C: StoredTypes, K: AppCodec<C>> RaftLogStorage<C> for LogStore<C, K> {
         let (sender, receiver) = tokio::sync::oneshot::channel();
         {
             let mut log = self.shared.log.lock();
-            if let Some(fault) = log.contradicted_by_cut(keep) {
+            if let Some(fault) = log.truncation_conflict(keep) {
                 return Err(WriteError::Fault(self.shared.progress.fail(fault)).into());
             }
             let removed = log.view.truncate_after(keep);
@@ -147,8 +149,9 @@ impl<C: StoredTypes, K: AppCodec<C>> RaftLogStorage<C> for LogStore<C, K> {
         Ok(receiver.await.unwrap_or(Err(WriteError::Closed))?)
     }
 
-    /// Returns before the disk has done it: raft says no word while it waits here, no sign of life
-    /// either. What a crash brings back is purged again; a failure is kept for whatever comes next.
+    /// Returns without waiting for the disk, because Raft sends nothing, not even heartbeats,
+    /// during this call. Entries that reappear after a crash are purged again, and a failure is
+    /// reported by a later call.
     async fn purge(&mut self, up_to: StoredLogId) -> Result<(), io::Error> {
         let permit = self.shared.reserve().await?;
         let mut log = self.shared.log.lock();
@@ -168,19 +171,19 @@ impl<C: StoredTypes, K: AppCodec<C>> RaftLogStorage<C> for LogStore<C, K> {
 }
 
 impl<C: StoredTypes, K> LogStore<C, K> {
-    /// Room for `bytes` among what waits for the disk; a single append larger than all the room
-    /// gets all of it.
+    /// Reserves `bytes` of the pending-write budget. An append larger than the whole budget
+    /// reserves all of it.
     async fn budget(&self, bytes: usize) -> Result<tokio::sync::OwnedSemaphorePermit, WriteError> {
         let all = budget_units(self.shared.options.pending_bytes_max);
-        let wanted = budget_units(bytes).min(all);
+        let requested = budget_units(bytes).min(all);
         Arc::clone(&self.shared.budget)
-            .acquire_many_owned(wanted)
+            .acquire_many_owned(requested)
             .await
             .map_err(|_| WriteError::Closed)
     }
 }
 
-/// Bytes as units of the semaphore, which counts in KiB.
+/// Converts bytes to semaphore permits of 1 KiB each.
 pub(crate) fn budget_units(bytes: usize) -> u32 {
     u32::try_from(bytes / 1024)
         .unwrap_or(u32::MAX >> 4)

@@ -1,15 +1,15 @@
-//! [`LogView`]: where the log begins and ends, and its recent entries. Pure.
+//! [`LogView`]: the log's bounds and a cache of its recent entries. Performs no I/O.
 //!
 //! Invariants, checked by `validate` after each change in debug builds:
-//! - `first <= next`; the log is empty when they are equal;
-//! - the recent entries are consecutive and end right before `next`;
-//! - an entry that the writer has not written yet is among them.
+//! - `first <= next`, and the log is empty when they are equal.
+//! - The recent entries are consecutive and end immediately before `next`.
+//! - Every entry that the writer has not yet written is among the recent entries.
 
 use std::collections::VecDeque;
 
 use crate::stored_types::StoredLogId;
 
-/// A change that the log cannot take.
+/// An appended entry does not have the next index.
 #[derive(Debug, thiserror::Error)]
 #[error("entry {found} cannot follow: entry {expected} comes next")]
 pub(crate) struct NotConsecutive {
@@ -20,7 +20,7 @@ pub(crate) struct NotConsecutive {
 struct Recent<E> {
     entry: E,
     bytes: usize,
-    /// The number of the write that carries it.
+    /// The sequence number of the write that persists this entry.
     write: u64,
 }
 
@@ -32,7 +32,7 @@ pub(crate) struct LogView<E> {
     recent: VecDeque<Recent<E>>,
     recent_bytes: usize,
     recent_bytes_max: usize,
-    /// Grows when entries leave the log, so that a read which spans disk and memory can tell.
+    /// Incremented whenever entries are removed, so that a read can detect a concurrent removal.
     removals: u64,
 }
 
@@ -45,8 +45,8 @@ pub(crate) struct ReadPlan<E> {
 }
 
 impl<E: Clone> LogView<E> {
-    /// The view of a log as found on disk: `[first, next)`, `last` its last entry or what was
-    /// purged.
+    /// Creates the view of a recovered log covering `[first, next)`. `last` is the last entry or,
+    /// if the log is empty, the last purged entry.
     pub(crate) fn new(
         first: u64,
         next: u64,
@@ -70,8 +70,8 @@ impl<E: Clone> LogView<E> {
         self.last_purged
     }
 
-    /// The first index that a cut after `keep` would take, if it would take any.
-    pub(crate) fn first_cut(&self, keep: Option<StoredLogId>) -> Option<u64> {
+    /// Returns the first index that truncating after `keep` would remove, if any.
+    pub(crate) fn first_truncated_index(&self, keep: Option<StoredLogId>) -> Option<u64> {
         let from = keep
             .map_or(0, |log_id| log_id.index.saturating_add(1))
             .max(self.first);
@@ -92,8 +92,8 @@ impl<E: Clone> LogView<E> {
         self.first..self.next
     }
 
-    /// Takes entries that write number `write` will carry. A log that never held anything may
-    /// begin at any index.
+    /// Appends entries that write number `write` will persist. A log that has never held entries
+    /// may start at any index.
     pub(crate) fn append(
         &mut self,
         entries: Vec<(StoredLogId, E, usize)>,
@@ -101,8 +101,8 @@ impl<E: Clone> LogView<E> {
         written: u64,
     ) -> Result<(), NotConsecutive> {
         let mut expected = self.next;
-        for (place, (log_id, ..)) in entries.iter().enumerate() {
-            if place == 0 && self.last.is_none() {
+        for (position, (log_id, ..)) in entries.iter().enumerate() {
+            if position == 0 && self.last.is_none() {
                 expected = log_id.index;
             }
             if log_id.index != expected || expected == u64::MAX {
@@ -131,9 +131,9 @@ impl<E: Clone> LogView<E> {
         Ok(())
     }
 
-    /// Drops what comes after `keep`; everything when `None`. Returns the indexes that left.
+    /// Removes the entries after `keep`, or all entries for `None`. Returns the removed indexes.
     pub(crate) fn truncate_after(&mut self, keep: Option<StoredLogId>) -> std::ops::Range<u64> {
-        let Some(from) = self.first_cut(keep) else {
+        let Some(from) = self.first_truncated_index(keep) else {
             return self.next..self.next;
         };
         let removed = from..self.next;
@@ -154,8 +154,8 @@ impl<E: Clone> LogView<E> {
         removed
     }
 
-    /// Drops everything up to `up_to`, inclusive, whether the log reaches that far or not.
-    /// Returns the indexes that left, or `None` when it was purged further already.
+    /// Removes the entries up to and including `up_to`, which may be beyond the end of the log.
+    /// Returns the removed indexes, or `None` if they were already purged.
     pub(crate) fn purge(&mut self, up_to: StoredLogId) -> Option<std::ops::Range<u64>> {
         if self
             .last_purged
@@ -182,9 +182,9 @@ impl<E: Clone> LogView<E> {
         Some(removed)
     }
 
-    /// Plans the next step of a read of `[start, end)`, clipped to what the log holds: a piece from
-    /// the disk, or, when none is needed, entries from memory, no more than `bytes_max` of them
-    /// but at least one.
+    /// Plans the next step of reading `[start, end)`, clipped to the log's bounds. The plan is
+    /// either a disk range or cached entries: at least one, and otherwise at most `bytes_max`
+    /// bytes.
     pub(crate) fn plan(&self, start: u64, end: u64, bytes_max: usize) -> ReadPlan<E> {
         let start = start.max(self.first);
         let end = end.min(self.next).max(start);

@@ -1,4 +1,4 @@
-//! Tables for the view: change -> range, last, purged, and what a read plans.
+//! Tests how appends, truncations and purges affect the bounds and read plans of a `LogView`.
 
 use openraft::LogId;
 use openraft::vote::leader_id_std::CommittedLeaderId;
@@ -25,7 +25,7 @@ fn filled(recent_bytes_max: usize) -> LogView<u64> {
 }
 
 #[test]
-fn append_takes_only_what_follows() {
+fn append_rejects_non_consecutive_entries() {
     let mut view = filled(1_000);
     assert_eq!(view.range(), 0..10);
     assert!(view.append(items(11..12), 3, 2).is_err());
@@ -68,7 +68,7 @@ fn truncation_drops_the_tail() {
 }
 
 #[test]
-fn truncation_never_reaches_below_what_was_purged() {
+fn truncation_stops_at_the_purged_index() {
     let mut view = filled(1_000);
     assert_eq!(view.purge(id(4)), Some(0..5));
     assert_eq!(view.truncate_after(None), 5..10);

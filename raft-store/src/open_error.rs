@@ -5,10 +5,10 @@ use crate::format::FormatError;
 /// Why a store could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// RocksDB refused.
+    /// RocksDB returned an error.
     #[error("cannot open the metadata log: {0}")]
     Database(#[from] rocksdb::Error),
-    /// A stored value is damaged or of a newer build.
+    /// A stored value is corrupt or was written by a newer release.
     #[error("the metadata log is damaged: {what}: {cause}")]
     Format {
         /// Which value.
@@ -16,15 +16,15 @@ pub enum OpenError {
         /// What is wrong with it.
         cause: FormatError,
     },
-    /// The log misses an entry.
+    /// An entry is missing from the log.
     #[error("the metadata log is damaged: entry {expected} is missing from the log, found {found}")]
     Hole {
-        /// The index that should have come next.
+        /// The expected index.
         expected: u64,
-        /// The index that came.
+        /// The actual index.
         found: u64,
     },
-    /// A number that no cluster can have counted to; raft could not count on from it.
+    /// A term or index is implausibly large, and Raft could overflow it.
     #[error(
         "the metadata log cannot be used: {what} is of term {term} and index {index}, far beyond \
          what a cluster can come to; a forged or damaged message brought it here. Leave this \
@@ -39,36 +39,36 @@ pub enum OpenError {
         /// Its index; 0 for a vote.
         index: u64,
     },
-    /// The database holds less than it had synced.
+    /// The database is missing data that was previously synced.
     #[error(
-        "the metadata log has lost what it had synced: it holds {found}, and had {noted}; the disk \
+        "the metadata log has lost what it had synced: it holds {found}, and had {recorded}; the disk \
          lost or changed data, or an older copy was put in its place. Nothing was changed now. \
          Leave this controller stopped while the others are a majority: it starts when the right \
          bytes are back. Never delete raft.synced-end"
     )]
     LostTail {
-        /// What was synced.
-        noted: String,
-        /// What is there.
+        /// The recorded synced end.
+        recorded: String,
+        /// The end found in the database.
         found: String,
     },
-    /// The note of what was synced cannot be read or made.
-    #[error("cannot use {path}, which says how far the metadata log was synced: {cause}")]
-    Note {
+    /// The file that records the synced end cannot be read or created.
+    #[error("cannot use {path}, which records how far the metadata log was synced: {cause}")]
+    SyncedEndFile {
         /// The file.
         path: String,
-        /// The system's word.
+        /// The I/O error.
         cause: std::io::Error,
     },
     /// The write-ahead log cannot be read.
     #[error("cannot read the write-ahead log of the metadata log in {path}: {cause}")]
     ReadLog {
-        /// The database's folder.
+        /// The database directory.
         path: String,
-        /// The system's word.
+        /// The I/O error.
         cause: std::io::Error,
     },
-    /// Data is there, the format marker is not.
+    /// The database contains data but no format marker.
     #[error("the metadata log is damaged: it has no format marker")]
     Unmarked,
     /// The writer thread could not be started.

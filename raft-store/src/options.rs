@@ -1,34 +1,35 @@
-//! [`StoreOptions`].
+//! [`StoreOptions`]: the store's memory limits and hooks.
 
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A moment of the writer at which a test may stop the world.
+/// A point in the writer's cycle at which a test can inject a failure or crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    /// A group of writes is ready, nothing of it is in the database.
+    /// A group of writes is ready but not yet written.
     BeforeWrite,
     /// The group is in the database and readable, not synced.
     Written,
-    /// The group is synced, nobody has been told.
+    /// The group is synced, but its callers have not been notified.
     Synced,
     /// Superseded snapshots are removed.
     Swept,
 }
 
-/// How much memory and disk the store may use, who hears of its syncs, and the hook for crash tests.
+/// The store's memory limits, sync observer and crash-test hook.
 #[derive(Clone)]
 pub struct StoreOptions {
-    /// Recent entries kept in memory, in stored bytes. Entries not yet written stay beyond it.
+    /// Size of the recent-entry cache, in stored bytes. Unwritten entries are retained even above
+    /// this limit.
     pub recent_entries_bytes_max: usize,
-    /// Bytes of entries that may wait for the writer; `append` waits when they are used up.
+    /// Maximum bytes of entries queued for the writer. `append` waits when the limit is reached.
     pub pending_bytes_max: usize,
     /// Most bytes that one read for replication returns; the first entry is always returned.
     pub read_bytes_max: usize,
-    /// Told how long each sync took.
+    /// Called with the duration of each sync.
     pub on_sync: Option<Arc<dyn Fn(Duration) + Send + Sync>>,
-    /// Called by the writer between its steps; an error is treated as the disk's own.
+    /// Called by the writer between steps. An error is treated as a disk failure.
     pub steps: Option<Arc<dyn Fn(Step) -> io::Result<()> + Send + Sync>>,
 }
 

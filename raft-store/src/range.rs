@@ -1,7 +1,7 @@
-//! The range of terms and indexes that a store takes.
+//! The range of terms and indexes that the store accepts.
 //!
-//! Raft counts on from what the store holds. A number at the end of the range would overflow there,
-//! at each start again; half of the range is more than a cluster can ever use.
+//! Raft increments the stored values, so a value near `u64::MAX` would overflow after every
+//! restart. Half of the range is more than any cluster can use.
 
 /// Highest term of a vote or an entry.
 pub const TERM_MAX: u64 = u64::MAX / 2;

@@ -1,4 +1,4 @@
-//! [`Shared`]: what the writer thread, the log and the readers have in common.
+//! [`Shared`]: the state shared by the writer thread, the log store and the readers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,11 +15,11 @@ use crate::snapshot_store::CurrentSnapshot;
 use crate::stored_types::{StoredEntry, StoredLogId, StoredTypes, StoredVote};
 use crate::write_op::WriteOp;
 
-/// Operations that may wait for the writer; raft stands still beyond. During one long sync a leader
-/// whose followers have better disks adds an append and a committed index for each entry.
+/// Maximum operations queued for the writer; Raft blocks when the queue is full. During a slow
+/// sync, a leader with faster followers queues an append and a committed index for each entry.
 pub(crate) const QUEUE_LENGTH_MAX: usize = 4_096;
 
-/// The first fault, and how far the writer has come.
+/// The store's first fault and the number of the last completed write.
 pub(crate) struct Progress {
     fault: watch::Sender<Option<Arc<StoreFault>>>,
     written: AtomicU64,
@@ -33,7 +33,7 @@ impl Progress {
         }
     }
 
-    /// Keeps the first fault; later ones follow from it.
+    /// Records `fault` unless there is an earlier one, and returns the first fault.
     pub(crate) fn fail(&self, fault: StoreFault) -> Arc<StoreFault> {
         let mut first_fault = None;
         self.fault.send_if_modified(|current| {
@@ -83,15 +83,15 @@ pub(crate) struct LogMemory<C: StoredTypes> {
 }
 
 impl<C: StoredTypes> LogMemory<C> {
-    /// The fault that it would be to drop what comes after `keep`: entries that are committed stay.
-    pub(crate) fn contradicted_by_cut(&self, keep: Option<StoredLogId>) -> Option<StoreFault> {
-        let (index, committed) = (self.view.first_cut(keep)?, self.committed?.index);
+    /// Returns a fault if truncating after `keep` would remove committed entries.
+    pub(crate) fn truncation_conflict(&self, keep: Option<StoredLogId>) -> Option<StoreFault> {
+        let (index, committed) = (self.view.first_truncated_index(keep)?, self.committed?.index);
         (index <= committed).then_some(StoreFault::Contradicted { index, committed })
     }
 
-    /// The fault that it would be to take a snapshot that ends with `last`: a later leader's that
-    /// ends at or before what is committed here is of another history.
-    pub(crate) fn contradicted_by_snapshot(&self, last: Option<StoredLogId>) -> Option<StoreFault> {
+    /// Returns a fault if a snapshot ending at `last` conflicts with committed entries, which means
+    /// that it has a later term but does not extend past the committed index.
+    pub(crate) fn snapshot_conflict(&self, last: Option<StoredLogId>) -> Option<StoreFault> {
         let (last, committed) = (last?, self.committed?);
         (last > committed && last.index <= committed.index).then_some(StoreFault::Contradicted {
             index: last.index,
@@ -109,26 +109,26 @@ pub(crate) struct Shared<C: StoredTypes> {
     pub(crate) log: Mutex<LogMemory<C>>,
     pub(crate) snapshot: Mutex<Option<CurrentSnapshot<C>>>,
     pub(crate) next_snapshot: AtomicU64,
-    /// Last, so that the queue is closed before the wait for the writer begins.
+    /// Must be the last field, so that the queue is closed before the drop waits for the writer.
     pub(crate) _join_writer: JoinWriter,
 }
 
 impl<C: StoredTypes> Shared<C> {
-    /// A place in the writer's queue.
+    /// Reserves a slot in the writer's queue.
     pub(crate) async fn reserve(&self) -> Result<mpsc::Permit<'_, WriteOp>, WriteError> {
         self.progress.check()?;
         self.ops.reserve().await.map_err(|_| WriteError::Closed)
     }
 
     /// Hands an operation to the writer and waits until it is done.
-    pub(crate) async fn carry_out(
+    pub(crate) async fn execute(
         &self,
         op: impl FnOnce(crate::write_op::Done) -> WriteOp,
     ) -> Result<(), WriteError> {
         let permit = self.reserve().await?;
         let (sender, receiver) = tokio::sync::oneshot::channel();
         permit.send(op(Box::new(move |result| {
-            // A caller that went away needs no answer.
+            // Ignore the error if the caller has stopped waiting.
             drop(sender.send(result));
         })));
         receiver.await.unwrap_or(Err(WriteError::Closed))

@@ -1,8 +1,7 @@
-//! [`SnapshotBody`]: the bytes of one finished snapshot, read piece by piece.
+//! [`SnapshotBody`]: reads the bytes of a complete snapshot in chunks.
 //!
-//! It may be the current snapshot, a newer one that nobody switched to yet, or one that was just
-//! superseded: then its chunks may vanish, and reading says so. A reader starts again with the
-//! current one.
+//! The snapshot may be current, staged or superseded. The chunks of a superseded snapshot can be
+//! deleted at any time. A read then fails, and the reader should restart with the current snapshot.
 
 use std::sync::Arc;
 
@@ -15,12 +14,12 @@ pub enum SnapshotReadError {
     /// The store was closed.
     #[error("the metadata log is closed")]
     Closed,
-    /// The database refused.
+    /// RocksDB returned an error.
     #[error("cannot read a snapshot: {0}")]
     Database(#[from] rocksdb::Error),
-    /// A chunk is gone: a newer snapshot has taken its place, or the store is damaged.
+    /// A chunk is missing because the snapshot was superseded or the store is corrupt.
     #[error("chunk {number} of snapshot {sequence} is gone")]
-    Gone {
+    ChunkMissing {
         /// Which snapshot.
         sequence: u64,
         /// Which chunk.
@@ -36,7 +35,7 @@ pub enum SnapshotReadError {
         /// What is wrong with it.
         cause: FormatError,
     },
-    /// The whole is not what was written.
+    /// The snapshot's total length or checksum differs from the recorded value.
     #[error(
         "snapshot {sequence} has length {length} and checksum {checksum:08x}, not those it was written with"
     )]
@@ -45,10 +44,10 @@ pub enum SnapshotReadError {
         sequence: u64,
         /// Bytes that were read.
         length: u64,
-        /// Their sum.
+        /// The checksum of the bytes that were read.
         checksum: u32,
     },
-    /// The reading thread was lost.
+    /// The blocking read task panicked or was cancelled.
     #[error("the read was interrupted")]
     Interrupted,
 }
@@ -61,7 +60,7 @@ pub struct SnapshotBody {
     pub(crate) guard: Option<Arc<StagedGuard>>,
 }
 
-/// Tells the store to forget a staged snapshot when nobody can switch to it any more.
+/// Discards a staged snapshot when its last handle is dropped without a switch to it.
 pub(crate) struct StagedGuard {
     pub(crate) sequence: u64,
     pub(crate) ops: tokio::sync::mpsc::WeakSender<crate::write_op::WriteOp>,
@@ -88,7 +87,7 @@ impl std::fmt::Debug for SnapshotBody {
 }
 
 impl SnapshotBody {
-    /// Bytes in all.
+    /// Returns the total length in bytes.
     pub fn length(&self) -> u64 {
         self.pointer.length
     }
@@ -98,7 +97,7 @@ impl SnapshotBody {
         self.pointer.checksum
     }
 
-    /// How many chunks it has.
+    /// Returns the number of chunks.
     pub fn chunks(&self) -> u32 {
         self.pointer.chunks
     }
@@ -117,16 +116,16 @@ impl SnapshotBody {
     /// [`Self::chunk`] for a caller that may block.
     pub fn chunk_blocking(&self, number: u32) -> Result<Vec<u8>, SnapshotReadError> {
         let sequence = self.pointer.sequence;
-        let gone = SnapshotReadError::Gone { sequence, number };
+        let missing = SnapshotReadError::ChunkMissing { sequence, number };
         if number >= self.pointer.chunks {
-            return Err(gone);
+            return Err(missing);
         }
         let database = self.database.get().ok_or(SnapshotReadError::Closed)?;
         let key = format::snapshot_chunk_key(sequence, number);
         let value = database
             .db()
             .get_cf(database.snapshot(), key)?
-            .ok_or(gone)?;
+            .ok_or(missing)?;
         match format::open(&key, &value) {
             Ok(bytes) => Ok(bytes.to_vec()),
             Err(cause) => Err(SnapshotReadError::Damaged {
@@ -137,10 +136,10 @@ impl SnapshotBody {
         }
     }
 
-    /// All bytes, with length and checksum compared. For a caller that may block.
+    /// Reads all bytes and verifies their length and checksum. Blocks the calling thread.
     ///
     /// # Errors
-    /// As [`Self::chunk`], and when the whole is not what was written.
+    /// Fails like [`Self::chunk`], or if the length or checksum does not match.
     pub fn read_all_blocking(&self) -> Result<Vec<u8>, SnapshotReadError> {
         let mut bytes = Vec::new();
         for number in 0..self.pointer.chunks {

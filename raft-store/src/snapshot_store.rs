@@ -1,8 +1,8 @@
-//! [`SnapshotStore`]: keeps one current snapshot, and replaces it in one step.
+//! [`SnapshotStore`]: holds the current snapshot and replaces it atomically.
 //!
-//! New bytes are stored beside the old ones. One synced write then moves the pointer; the old
-//! bytes are removed after it. Whatever step a crash interrupts, the pointer names a whole
-//! snapshot: the old one or the new one. Leftovers are removed at the next open.
+//! A new snapshot is stored alongside the old one. One synced write then updates the pointer, after
+//! which the old snapshot is deleted. After a crash at any step, the pointer refers to a complete
+//! snapshot. The next open removes leftover chunks.
 
 use std::io;
 use std::marker::PhantomData;
@@ -20,9 +20,9 @@ use crate::write_op::WriteOp;
 /// The snapshot that a restart would find.
 #[derive(Clone)]
 pub struct CurrentSnapshot<C: StoredTypes> {
-    /// What it covers.
+    /// The last log id and membership that the snapshot covers.
     pub meta: StoredMeta<C>,
-    /// Its bytes.
+    /// The snapshot's bytes.
     pub body: SnapshotBody,
 }
 
@@ -52,35 +52,35 @@ impl<C: StoredTypes, K: AppCodec<C>> SnapshotStore<C, K> {
         SnapshotWriter::new(Arc::clone(&self.shared), sequence)
     }
 
-    /// Judges what a leader's snapshot covers before it is taken in.
+    /// Checks a leader's snapshot against the committed log before it is installed.
     ///
     /// # Errors
-    /// When it is of another history than what is committed here. That is final: the store takes
-    /// nothing more, and the process should end.
+    /// Fails if the snapshot conflicts with committed entries. The fault is permanent, and the
+    /// process should exit.
     pub fn check_history(&self, meta: &StoredMeta<C>) -> Result<(), WriteError> {
         match self
             .shared
             .log
             .lock()
-            .contradicted_by_snapshot(meta.last_log_id)
+            .snapshot_conflict(meta.last_log_id)
         {
             Some(fault) => Err(WriteError::Fault(self.shared.progress.fail(fault))),
             None => Ok(()),
         }
     }
 
-    /// The application's state is not the leader's: nothing more may be taken in. That is final: the
-    /// store keeps the fault, and the process should end.
+    /// Records that the application's state has diverged from the leader's. The fault is permanent,
+    /// and the process should exit.
     pub fn diverged(&self, cause: String) -> WriteError {
         WriteError::Fault(self.shared.progress.fail(StoreFault::Diverged(cause)))
     }
 
-    /// Makes `body`, which covers `meta`, the current snapshot; durable when this returns. The
-    /// current one again is fine and changes nothing.
+    /// Durably makes `body`, described by `meta`, the current snapshot. Does nothing if it is
+    /// already current.
     ///
     /// # Errors
-    /// `Superseded` when the current snapshot covers more; else when the store has failed or is
-    /// closed.
+    /// Returns `Superseded` if the current snapshot is newer. Also fails if the store has failed or
+    /// is closed.
     pub async fn switch_to(
         &self,
         meta: &StoredMeta<C>,
@@ -106,7 +106,7 @@ impl<C: StoredTypes, K: AppCodec<C>> SnapshotStore<C, K> {
         let shared = Arc::clone(&self.shared);
         let guard = body.guard.clone();
         self.shared
-            .carry_out(|done| WriteOp::SnapshotSwitch {
+            .execute(|done| WriteOp::SnapshotSwitch {
                 value,
                 sequence: pointer.sequence,
                 covers,

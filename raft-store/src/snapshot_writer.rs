@@ -13,8 +13,8 @@ use crate::write_op::WriteOp;
 /// Bytes of one chunk.
 const CHUNK_BYTES: usize = 1024 * 1024;
 
-/// Takes the bytes of a snapshot in pieces of any size. Until somebody switches to what
-/// [`Self::finish`] returns, the current snapshot stays; dropped half-way, it leaves nothing.
+/// Writes a snapshot incrementally. The current snapshot remains until the caller switches to the
+/// result of [`Self::finish`]. Dropping the writer early discards its chunks.
 pub struct SnapshotWriter<C: StoredTypes> {
     shared: Arc<Shared<C>>,
     guard: Arc<StagedGuard>,
@@ -43,21 +43,21 @@ impl<C: StoredTypes> SnapshotWriter<C> {
         }
     }
 
-    /// Bytes taken so far.
+    /// Returns the number of bytes written so far.
     pub fn length(&self) -> u64 {
         self.pointer
             .length
             .saturating_add(self.pending.len() as u64)
     }
 
-    /// Takes more bytes; waits for the disk when a chunk is full.
+    /// Appends bytes, and waits for the disk whenever a chunk is full.
     ///
     /// # Errors
-    /// When the store has failed or is closed.
+    /// Fails if the store has failed or is closed.
     pub async fn write(&mut self, mut bytes: &[u8]) -> Result<(), WriteError> {
         while !bytes.is_empty() {
-            let room = CHUNK_BYTES - self.pending.len();
-            let (now, later) = bytes.split_at(room.min(bytes.len()));
+            let remaining = CHUNK_BYTES - self.pending.len();
+            let (now, later) = bytes.split_at(remaining.min(bytes.len()));
             self.pending.extend_from_slice(now);
             bytes = later;
             if self.pending.len() == CHUNK_BYTES {
@@ -87,7 +87,7 @@ impl<C: StoredTypes> SnapshotWriter<C> {
         let key = format::snapshot_chunk_key(self.pointer.sequence, self.pointer.chunks);
         let value = format::seal(&key, &bytes);
         self.shared
-            .carry_out(|done| WriteOp::SnapshotChunk { key, value, done })
+            .execute(|done| WriteOp::SnapshotChunk { key, value, done })
             .await?;
         self.pointer.checksum = crc32c::crc32c_append(self.pointer.checksum, &bytes);
         self.pointer.length = self.pointer.length.saturating_add(bytes.len() as u64);

@@ -1,4 +1,4 @@
-//! [`RaftStore`]: opens a store, hands out its parts, closes it.
+//! [`RaftStore`]: opens and closes a store, and provides its log and snapshot handles.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use crate::shared::{LogMemory, Progress, QUEUE_LENGTH_MAX, Shared};
 use crate::snapshot_body::SnapshotBody;
 use crate::snapshot_store::{CurrentSnapshot, SnapshotStore};
 use crate::stored_types::{StoredLogId, StoredTypes};
-use crate::synced_end_note::SyncedEndNote;
+use crate::synced_end_file::SyncedEndFile;
 use crate::verified_open;
 use crate::write_op::WriteOp;
 use crate::writer::Writer;
@@ -48,11 +48,12 @@ impl<C: StoredTypes, K> Clone for RaftStore<C, K> {
 }
 
 impl<C: StoredTypes, K: AppCodec<C>> RaftStore<C, K> {
-    /// Opens the store in `path`, or makes an empty one; a small file beside `path` belongs to it. Checks every entry of the log. Blocks.
+    /// Opens or creates the store in `path` and verifies every log entry. The store also uses a
+    /// small file next to `path`. Blocks the calling thread.
     ///
     /// # Errors
-    /// When another process has it open, or it is damaged, or holds less than was synced, or a newer
-    /// build wrote it.
+    /// Fails if the store is locked by another process, corrupt, missing synced data, or written by
+    /// a newer release.
     pub fn open(path: &Path, options: StoreOptions) -> Result<Self, OpenError> {
         let database = verified_open::open(path, |database| {
             Ok(synced_end(&recover_log::<C>(database, &options)?))
@@ -68,8 +69,8 @@ impl<C: StoredTypes, K: AppCodec<C>> RaftStore<C, K> {
         };
         let current = pointer.as_ref().map(|(pointer, _)| pointer.sequence);
         let next_snapshot = remove_leftovers(&database, current)?;
-        let found = synced_end(&log);
-        let note = SyncedEndNote::open(path, found)?;
+        let recovered_end = synced_end(&log);
+        let synced_end_file = SyncedEndFile::open(path, recovered_end)?;
 
         let handle = DatabaseHandle::new(database);
         let progress = Arc::new(Progress::new());
@@ -83,9 +84,9 @@ impl<C: StoredTypes, K: AppCodec<C>> RaftStore<C, K> {
                 .as_ref()
                 .map(|(pointer, meta)| (pointer.sequence, meta.last_log_id)),
             superseded: Vec::new(),
-            end: found,
+            end: recovered_end,
             synced_sequence: 0,
-            note,
+            synced_end_file,
         };
         let (ending, ended) = JoinWriter::channel();
         let thread = std::thread::Builder::new()
@@ -136,7 +137,8 @@ impl<C: StoredTypes, K: AppCodec<C>> RaftStore<C, K> {
         self.shared.progress.watch()
     }
 
-    /// Writes what waits, syncs, closes the database and frees its lock. Every later call fails.
+    /// Flushes queued writes, syncs, closes the database and releases its lock. All later calls
+    /// fail.
     pub async fn close(&self) -> Result<(), WriteError> {
         let Ok(permit) = self.shared.ops.reserve().await else {
             return Ok(());
@@ -145,12 +147,12 @@ impl<C: StoredTypes, K: AppCodec<C>> RaftStore<C, K> {
         permit.send(WriteOp::Close {
             done: Box::new(move |result| drop(sender.send(result))),
         });
-        // A second close finds the writer gone, which is what it wanted.
+        // If the writer has already exited, the store is closed and this call succeeds.
         receiver.await.unwrap_or(Ok(()))
     }
 }
 
-/// How far a log reaches.
+/// Returns the last log id and the vote of `log`.
 fn synced_end<C: StoredTypes>(log: &LogMemory<C>) -> SyncedEnd {
     SyncedEnd {
         last: log.view.last(),
@@ -212,8 +214,8 @@ fn recover_log<C: StoredTypes>(
     })
 }
 
-fn check_range(what: &'static str, found: Option<(u64, u64)>) -> Result<(), OpenError> {
-    match found {
+fn check_range(what: &'static str, term_and_index: Option<(u64, u64)>) -> Result<(), OpenError> {
+    match term_and_index {
         Some((term, index)) if term > TERM_MAX || index > INDEX_MAX => {
             Err(OpenError::OutOfRange { what, term, index })
         }

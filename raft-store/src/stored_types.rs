@@ -1,9 +1,9 @@
-//! [`StoredTypes`]: which openraft type configs this store can keep.
+//! [`StoredTypes`]: the openraft type configs that this store supports.
 
 use openraft::vote::leader_id_std::{CommittedLeaderId, LeaderId};
 use openraft::{Entry, EntryPayload, LogId, RaftTypeConfig, SnapshotMeta, Vote};
 
-/// A log id as stored: one leader a term, so the term names the leader.
+/// A stored log id. Each term has one leader, so the term identifies the leader.
 pub type StoredLogId = LogId<CommittedLeaderId<u64>>;
 
 /// A vote as stored.
@@ -19,11 +19,11 @@ pub type StoredEntry<C> = Entry<
 pub type StoredMembership<C> =
     openraft::StoredMembership<CommittedLeaderId<u64>, u64, <C as RaftTypeConfig>::Node>;
 
-/// What a snapshot covers.
+/// The last log id and membership that a snapshot covers.
 pub type StoredMeta<C> = SnapshotMeta<CommittedLeaderId<u64>, u64, <C as RaftTypeConfig>::Node>;
 
-/// A raft type config with numbers for nodes and terms, one leader a term, and openraft's own
-/// entry. Implemented for every config of that shape.
+/// A Raft type config with numeric node ids and terms, one leader per term, and openraft's default
+/// entry type. Implemented for every such config.
 pub trait StoredTypes:
     RaftTypeConfig<
         D: Clone,

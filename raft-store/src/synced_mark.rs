@@ -1,14 +1,15 @@
-//! Marks in the write-ahead log that say how far it was synced when a record was written.
+//! Marks in the write-ahead log that record how far it had been synced when each record was
+//! written.
 //!
-//! They are data for the log alone, which RocksDB skips when it replays a record. Where a record is damaged,
-//! one behind it proves that the damaged one had been synced. The records are found here without RocksDB,
-//! which gives up the rest of a block with the first damage in it.
+//! Marks are log-only data, which RocksDB skips during replay. A mark after a corrupt record can
+//! prove that the corrupt record had been synced. This module parses the log itself, because
+//! RocksDB discards the rest of a block after the first corruption.
 //!
 //! ```text
 //! block of 32 KiB: fragments, padding | fragment: masked CRC-32C u32, length u16, type u8, content
 //! record: sequence number u64, count u32, changes | mark, the first change: 3, length, "synced", sequence u64
 //! ```
-//! Little-endian but for the sequence in the mark.
+//! All numbers are little-endian, except for the sequence in the mark.
 
 use std::fs;
 use std::io;
@@ -19,18 +20,19 @@ use crate::open_error::OpenError;
 const BLOCK: usize = 32 * 1024;
 const FRAGMENT_HEADER: usize = 7;
 const RECORD_HEADER: usize = 12;
-/// A record that lies in one fragment, and the first fragment of another.
-const WITH_START: [u8; 2] = [1, 2];
+/// The fragment types that start a record: a full record and a first fragment.
+const RECORD_START_TYPES: [u8; 2] = [1, 2];
 const FRAGMENT_TYPES: std::ops::RangeInclusive<u8> = 1..=4;
 const LOG_DATA: u8 = 3;
 const NAME: &[u8] = b"synced";
 
-/// The mark of a record that is written when everything up to `sequence` is on the disk.
+/// Encodes a mark stating that everything up to `sequence` is synced.
 pub(crate) fn encode(sequence: u64) -> Vec<u8> {
     [NAME, &sequence.to_be_bytes()].concat()
 }
 
-/// The highest mark in the write-ahead logs of the database in `path`; 0 where there is none.
+/// Returns the highest mark in the write-ahead logs of the database in `path`, or 0 if there is
+/// none.
 pub(crate) fn highest(path: &Path) -> Result<u64, OpenError> {
     let failed = |cause: io::Error| OpenError::ReadLog {
         path: path.display().to_string(),
@@ -55,19 +57,19 @@ fn highest_in_block(mut block: &[u8]) -> u64 {
     while !block.is_empty() {
         match fragment(block) {
             Some((kind, content)) => {
-                if WITH_START.contains(&kind) {
+                if RECORD_START_TYPES.contains(&kind) {
                     highest = highest.max(mark(content).unwrap_or(0));
                 }
                 block = &block[FRAGMENT_HEADER + content.len()..];
             }
-            // The next one may begin at any byte behind a damage.
+            // After corruption, the next fragment may start at any byte.
             None => block = &block[1..],
         }
     }
     highest
 }
 
-/// The whole fragment that begins here, and its type.
+/// Returns the type and content of the fragment at the start of `block`, if it is valid.
 fn fragment(block: &[u8]) -> Option<(u8, &[u8])> {
     let (sum, rest) = block.split_first_chunk::<4>()?;
     let (length, summed) = rest.split_first_chunk::<2>()?;
@@ -79,7 +81,7 @@ fn fragment(block: &[u8]) -> Option<(u8, &[u8])> {
     is_whole.then(|| (kind, &summed[1..]))
 }
 
-/// RocksDB stores its checksums turned and shifted.
+/// Reverses RocksDB's checksum masking.
 const fn unmasked(sum: u32) -> u32 {
     sum.wrapping_sub(0xa282_ead8).rotate_left(15)
 }

@@ -1,12 +1,12 @@
-//! Opens a database only when it holds all that was synced.
+//! Opens a database only if it contains all data that was synced.
 //!
-//! A power cut leaves the records that were not synced yet as the disk had them by then: cut off, garbled, or
-//! the later ones without the earlier. Nobody was told that they are stored, so the write-ahead log may end
-//! before them. The same damage among synced records is a loss, and to RocksDB the two look alike.
+//! A power failure can leave unsynced records truncated, garbled or with gaps. They were never
+//! acknowledged, so recovery may discard them. The same corruption in synced records is data loss,
+//! but RocksDB cannot distinguish the two cases.
 //!
-//! Two witnesses tell how far the log was synced: the note beside the database, which a power cut may have
-//! left older, and the marks in the records behind the damage ([`crate::synced_mark`]). The database is looked
-//! at before it is opened, so that one that is refused stays as it was.
+//! Two sources show how far the log was synced: the synced-end file, which may be stale after a
+//! power failure, and the marks in records after the corruption ([`crate::synced_mark`]). The
+//! database is first inspected read-only, so a rejected database is left unchanged.
 
 use std::path::Path;
 
@@ -15,66 +15,68 @@ use rocksdb::{DBRecoveryMode, ErrorKind};
 use crate::database::Database;
 use crate::format::SyncedEnd;
 use crate::open_error::OpenError;
-use crate::synced_end_note::SyncedEndNote;
+use crate::synced_end_file::SyncedEndFile;
 use crate::synced_mark;
 
-/// Opens the database in `path`, or makes an empty one; without the end of its write-ahead log where that
-/// was torn before it was synced. `reach` tells how far an open database goes.
+/// Opens or creates the database in `path`, discarding any torn, unsynced tail of its write-ahead
+/// log. `read_end` returns the log end and vote of an open database.
 pub(crate) fn open(
     path: &Path,
-    reach: impl Fn(&Database) -> Result<SyncedEnd, OpenError>,
+    read_end: impl Fn(&Database) -> Result<SyncedEnd, OpenError>,
 ) -> Result<Database, OpenError> {
-    SyncedEndNote::begin(path)?;
-    if let Some(new) = Database::make(path)? {
+    SyncedEndFile::create_if_new(path)?;
+    if let Some(new) = Database::create(path)? {
         return Ok(new);
     }
-    let Some(noted) = SyncedEndNote::read(path)? else {
-        // Nothing tells a torn end from a loss but where the damage is.
+    let Some(recorded) = SyncedEndFile::read(path)? else {
+        // Without a synced-end file, only the position of the corruption distinguishes a torn tail
+        // from data loss.
         let mode = DBRecoveryMode::TolerateCorruptedTailRecords;
         return Ok(Database::open(path, mode)?);
     };
-    let (looked, damage) = match Database::look(path, DBRecoveryMode::AbsoluteConsistency) {
+    let (read_only, damage) = match Database::open_read_only(path, DBRecoveryMode::AbsoluteConsistency) {
         Err(damage) if damage.kind() == ErrorKind::Corruption => (
-            Database::look(path, DBRecoveryMode::PointInTime),
+            Database::open_read_only(path, DBRecoveryMode::PointInTime),
             Some(damage),
         ),
-        looked => (looked, None),
+        read_only => (read_only, None),
     };
-    match looked {
-        Ok(looked) => {
-            let found = reach(&looked)?;
-            let sequence = looked.db().latest_sequence_number();
-            check(path, (found, sequence), &noted)?;
+    match read_only {
+        Ok(read_only) => {
+            let found = read_end(&read_only)?;
+            let sequence = read_only.db().latest_sequence_number();
+            check(path, (found, sequence), &recorded)?;
             if let Some(damage) = damage {
                 tracing::warn!(
                     path = %path.display(),
                     %damage,
                     %found,
-                    "removed the torn end of the metadata log: a crash had cut it short before it \
-                     was synced, and nobody was told that it is stored"
+                    "removed the torn end of the metadata log: a crash interrupted the write \
+                     before it was synced or acknowledged"
                 );
             }
         }
-        // Its first start was broken off, perhaps before it had all its parts.
-        Err(_) if noted == SyncedEnd::default() => {}
+        // The first startup was interrupted, possibly before the database was fully created.
+        Err(_) if recorded == SyncedEnd::default() => {}
         Err(error) => return Err(error.into()),
     }
     Ok(Database::open(path, DBRecoveryMode::PointInTime)?)
 }
 
-/// Refuses a database that reaches to `found`, RocksDB's number `sequence`, where more was synced.
+/// Fails if more was synced than the database contains. The database ends at `found`, with RocksDB
+/// sequence number `sequence`.
 fn check(
     path: &Path,
     (found, sequence): (SyncedEnd, u64),
-    noted: &SyncedEnd,
+    recorded: &SyncedEnd,
 ) -> Result<(), OpenError> {
-    let noted = if found.lacks(noted) {
-        noted.to_string()
+    let recorded = if found.is_behind(recorded) {
+        recorded.to_string()
     } else if synced_mark::highest(path)? > sequence {
         "more, as later records of its write-ahead log tell".to_owned()
     } else {
         return Ok(());
     };
     let found = found.to_string();
-    Err(OpenError::LostTail { noted, found })
+    Err(OpenError::LostTail { recorded, found })
 }

@@ -1,4 +1,4 @@
-//! [`WriteOp`]: what the writer thread is asked for.
+//! [`WriteOp`]: the operations queued for the writer thread.
 
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -6,7 +6,8 @@ use crate::fault::WriteError;
 use crate::format::SyncedEnd;
 use crate::stored_types::{StoredLogId, StoredVote};
 
-/// Told once, in the order of the calls, after the write is as durable as its kind demands.
+/// A completion callback, invoked once and in call order when the write has the durability that its
+/// operation requires.
 pub(crate) type Done = Box<dyn FnOnce(Result<(), WriteError>) + Send>;
 
 pub(crate) enum WriteOp {
@@ -31,15 +32,15 @@ pub(crate) enum WriteOp {
         last: Option<StoredLogId>,
         done: Done,
     },
-    /// Synced, though nobody waits. Writes the marker and deletes `[from, end)`; the log then ends
-    /// with `last`.
+    /// Synced, although no caller waits for it. Writes the purge marker and deletes `[from, end)`.
+    /// The log then ends with `last`.
     Purge {
         last: Option<StoredLogId>,
         last_purged: Vec<u8>,
         from: u64,
         end: u64,
     },
-    /// Not synced: a hint.
+    /// Not synced, because the committed index is only a hint.
     Committed { value: Vec<u8> },
     /// Not synced; the switch that follows syncs it.
     SnapshotChunk {
@@ -54,9 +55,9 @@ pub(crate) enum WriteOp {
         covers: Option<StoredLogId>,
         done: Done,
     },
-    /// The writer of this snapshot gave up.
+    /// Discards the chunks of an abandoned snapshot.
     SnapshotForget { sequence: u64 },
-    /// The last one.
+    /// Closes the store. No later operation is processed.
     Close { done: Done },
 }
 
@@ -85,7 +86,7 @@ impl WriteOp {
         }
     }
 
-    /// How far the store reaches after it, where it reached to `end` before.
+    /// Returns the store's end after this operation, given the previous `end`.
     pub(crate) fn end_after(&self, end: SyncedEnd) -> SyncedEnd {
         match self {
             Self::Vote { vote, .. } => SyncedEnd {
@@ -103,15 +104,15 @@ impl WriteOp {
         }
     }
 
-    /// Whether it is rare, and worth a durable note.
-    pub(crate) fn is_landmark(&self) -> bool {
+    /// Returns whether the operation is rare enough to justify syncing the synced-end file.
+    pub(crate) fn syncs_end_file(&self) -> bool {
         matches!(
             self,
             Self::Vote { .. } | Self::Purge { .. } | Self::SnapshotSwitch { .. }
         )
     }
 
-    /// Ends the operation and tells whoever waits.
+    /// Completes the operation and notifies its caller.
     pub(crate) fn complete(self, result: Result<(), WriteError>) {
         match self {
             Self::Vote { done, .. }

@@ -1,13 +1,13 @@
-//! The writer thread: the only place that writes to the database.
+//! The writer thread, which performs all writes to the database.
 //!
-//! It takes what waits, puts it into one batch in the order of the calls, writes it, syncs once if
-//! anything in it must be synced, and completes the calls in the same order. So votes and appends
-//! share one order, a crash keeps a prefix of it, and a purge can never be half done: its marker
-//! and its deletion are one record of the write-ahead log.
+//! It collects queued operations into one batch in call order, writes the batch, syncs once if
+//! required, and completes the calls in the same order. Votes and appends therefore share one
+//! order, and a crash preserves a prefix of it. A purge is atomic, because its marker and deletion
+//! are one write-ahead log record.
 //!
-//! After the sync, before the calls are completed, it notes how far the store now reaches.
+//! The writer updates the synced-end file after the sync and before completing the calls.
 //!
-//! The first error is kept. From then on nothing is written and every call fails with it.
+//! After the first error, the writer writes nothing more and every call fails with that error.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -22,20 +22,20 @@ use crate::format::{self, META_COMMITTED, META_LAST_PURGED, META_SNAPSHOT, META_
 use crate::options::{Step, StoreOptions};
 use crate::shared::Progress;
 use crate::stored_types::StoredLogId;
-use crate::synced_end_note::SyncedEndNote;
+use crate::synced_end_file::SyncedEndFile;
 use crate::synced_mark;
 use crate::write_op::WriteOp;
 
-/// A group stops growing here, so that a vote does not wait behind a long write.
+/// Maximum size of a write group, so that a vote is not delayed by a long write.
 const GROUP_BYTES_MAX: usize = 8 * 1024 * 1024;
 const GROUP_OPS_MAX: usize = 256;
 
 /// Up to this many entries are deleted one by one: a range tombstone slows every later iterator.
 const POINT_DELETES_MAX: u64 = 64;
 
-const NOTE: &str = "note what was synced";
+const RECORD_SYNCED_END: &str = "note what was synced";
 
-/// How long a close waits for readers to let go of the database.
+/// How long a close waits for readers to release the database.
 const CLOSE_WAIT: Duration = Duration::from_secs(5);
 
 pub(crate) struct Writer {
@@ -47,11 +47,11 @@ pub(crate) struct Writer {
     pub(crate) current: Option<(u64, Option<StoredLogId>)>,
     /// Snapshots to be removed after the next switch.
     pub(crate) superseded: Vec<u64>,
-    /// How far the database reaches.
+    /// The last log id and vote written to the database.
     pub(crate) end: SyncedEnd,
-    /// RocksDB's number of the last change that this writer has synced.
+    /// The RocksDB sequence number of the last change that this writer synced.
     pub(crate) synced_sequence: u64,
-    pub(crate) note: SyncedEndNote,
+    pub(crate) synced_end_file: SyncedEndFile,
 }
 
 impl Writer {
@@ -70,52 +70,53 @@ impl Writer {
             }
             if matches!(group.last(), Some(WriteOp::Close { .. })) {
                 let close = group.pop();
-                self.carry_out(group);
+                self.execute_group(group);
                 self.close(close);
                 return;
             }
-            self.carry_out(group);
+            self.execute_group(group);
         }
     }
 
-    fn carry_out(&mut self, group: Vec<WriteOp>) {
+    fn execute_group(&mut self, group: Vec<WriteOp>) {
         if group.is_empty() {
             return;
         }
         let before = self.current;
-        let (group, refused) = self.refuse_stale_snapshots(group);
+        let (group, rejected) = self.reject_stale_snapshots(group);
         let result = self.progress.check().and_then(|()| {
             let database = self.database.get().ok_or(WriteError::Closed)?;
             self.write(&database, &group)
                 .map_err(|fault| WriteError::Fault(self.progress.fail(fault)))
         });
-        let is_landmark = group.iter().any(WriteOp::is_landmark);
+        let sync_end_file = group.iter().any(WriteOp::syncs_end_file);
         if result.is_err() {
             self.current = before;
         }
         for op in group {
             op.complete(result.clone());
         }
-        for op in refused {
+        for op in rejected {
             op.complete(Err(WriteError::Superseded));
         }
-        // After the answers: the note has told it already, and only a power cut could take it back.
+        // Sync the file after completing the calls: it is already updated, and only a power failure
+        // could revert it.
         if result.is_ok()
-            && is_landmark
-            && let Err(error) = self.note.sync()
+            && sync_end_file
+            && let Err(error) = self.synced_end_file.sync()
         {
-            self.progress.fail(StoreFault::new(NOTE, error));
+            self.progress.fail(StoreFault::new(RECORD_SYNCED_END, error));
         }
-        // A transfer that broke off leaves something to sweep, too.
+        // An aborted snapshot transfer also leaves chunks to delete.
         if result.is_ok() && !self.superseded.is_empty() {
             self.sweep();
         }
     }
 
-    /// Takes out snapshot switches that would go back behind the current one, and notes what the
-    /// others replace.
-    fn refuse_stale_snapshots(&mut self, group: Vec<WriteOp>) -> (Vec<WriteOp>, Vec<WriteOp>) {
-        let (mut kept, mut refused) = (Vec::with_capacity(group.len()), Vec::new());
+    /// Separates out switches to snapshots older than the current one, and records which snapshots
+    /// are superseded.
+    fn reject_stale_snapshots(&mut self, group: Vec<WriteOp>) -> (Vec<WriteOp>, Vec<WriteOp>) {
+        let (mut accepted, mut rejected) = (Vec::with_capacity(group.len()), Vec::new());
         for op in group {
             match &op {
                 WriteOp::SnapshotSwitch {
@@ -123,7 +124,7 @@ impl Writer {
                 } => {
                     if self.current.is_some_and(|(_, current)| *covers < current) {
                         self.superseded.push(*sequence);
-                        refused.push(op);
+                        rejected.push(op);
                         continue;
                     }
                     if let Some((old, _)) = self.current.replace((*sequence, *covers)) {
@@ -133,9 +134,9 @@ impl Writer {
                 WriteOp::SnapshotForget { sequence } => self.superseded.push(*sequence),
                 _ => {}
             }
-            kept.push(op);
+            accepted.push(op);
         }
-        (kept, refused)
+        (accepted, rejected)
     }
 
     fn write(&mut self, database: &Database, group: &[WriteOp]) -> Result<(), StoreFault> {
@@ -145,10 +146,10 @@ impl Writer {
             end = op.end_after(end);
             lowest.last = lowest.last.min(end.last);
         }
-        self.note
+        self.synced_end_file
             .lower(lowest)
-            .map_err(|error| StoreFault::new(NOTE, error))?;
-        // What a snapshot consists of is on the disk before anything points to it.
+            .map_err(|error| StoreFault::new(RECORD_SYNCED_END, error))?;
+        // A snapshot's chunks must be durable before the pointer refers to them.
         if group
             .iter()
             .any(|op| matches!(op, WriteOp::SnapshotSwitch { .. }))
@@ -176,26 +177,26 @@ impl Writer {
         if group.iter().any(WriteOp::is_synced) {
             self.sync(database)?;
             self.step(Step::Synced)?;
-            self.note
+            self.synced_end_file
                 .raise(end)
-                .map_err(|error| StoreFault::new(NOTE, error))?;
+                .map_err(|error| StoreFault::new(RECORD_SYNCED_END, error))?;
         }
         Ok(())
     }
 
     fn sync(&mut self, database: &Database) -> Result<(), StoreFault> {
-        let began = Instant::now();
+        let start = Instant::now();
         let synced = database.db().flush_wal(true);
         synced.map_err(|error| StoreFault::new("sync", error))?;
         if let Some(on_sync) = &self.options.on_sync {
-            on_sync(began.elapsed());
+            on_sync(start.elapsed());
         }
         self.synced_sequence = database.db().latest_sequence_number();
         Ok(())
     }
 
-    /// Removes superseded snapshots. Not synced: what a crash brings back is removed at the next
-    /// open.
+    /// Deletes superseded snapshots without syncing. The next open removes any that reappear after
+    /// a crash.
     fn sweep(&mut self) {
         let Some(database) = self.database.get() else {
             return;
@@ -225,21 +226,21 @@ impl Writer {
         }
     }
 
-    /// Syncs, closes the database and lets go of its lock, then tells the caller.
+    /// Syncs and closes the database, releases its lock, and then notifies the caller.
     fn close(&mut self, close: Option<WriteOp>) {
         let mut result = self.progress.check();
         if let Some(database) = self.database.take() {
             if result.is_ok() {
                 let synced = database.db().flush_wal(true);
-                let noted = synced
+                let recorded = synced
                     .map_err(|error| StoreFault::new("sync", error))
                     .and_then(|()| {
-                        self.note
+                        self.synced_end_file
                             .raise(self.end)
-                            .and_then(|()| self.note.sync())
-                            .map_err(|error| StoreFault::new(NOTE, error))
+                            .and_then(|()| self.synced_end_file.sync())
+                            .map_err(|error| StoreFault::new(RECORD_SYNCED_END, error))
                     });
-                result = noted.map_err(|fault| WriteError::Fault(self.progress.fail(fault)));
+                result = recorded.map_err(|fault| WriteError::Fault(self.progress.fail(fault)));
             }
             wait_for_readers(&database);
             drop(database);

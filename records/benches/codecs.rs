@@ -1,7 +1,7 @@
-//! What each codec costs: `cargo bench -p trimaran-records --bench codecs`.
+//! Measures the throughput of each codec: `cargo bench -p trimaran-records --bench codecs`.
 //!
-//! MB/s of plain records, and how that compares with copying them, measured in turn in the same run;
-//! the median of the rounds counts. Absolute numbers mean little on another machine.
+//! Reports MB/s of uncompressed records, also relative to a plain copy measured in the same run.
+//! Each figure is the median over all rounds. Absolute numbers depend on the machine.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 
@@ -16,21 +16,21 @@ use trimaran_types::Timestamp;
 const ROUNDS: usize = 9;
 const RECORDS: u64 = 1_000;
 
-/// Events as services send them: the same fields, values that differ.
+/// Builds a batch of typical JSON events, with fixed field names and varying values.
 fn json_batch() -> RecordBatch {
     let mut builder = BatchBuilder::new(TimestampType::CreateTime);
-    let mut draw = 88_172_645_463_325_252_u64;
+    let mut random = 88_172_645_463_325_252_u64;
     for number in 0..RECORDS {
-        draw ^= draw << 13;
-        draw ^= draw >> 7;
-        draw ^= draw << 17;
+        random ^= random << 13;
+        random ^= random >> 7;
+        random ^= random << 17;
         let text = format!(
             "{{\"id\":{number},\"user\":\"u-{:x}\",\"action\":\"page_view\",\"path\":\"/items/{}\",\
-             \"amount\":{}.{:02},\"session\":\"{draw:016x}\",\"region\":\"eu-central-1\"}}",
-            draw % 50_000,
-            draw % 977,
-            draw % 1_000,
-            draw % 100,
+             \"amount\":{}.{:02},\"session\":\"{random:016x}\",\"region\":\"eu-central-1\"}}",
+            random % 50_000,
+            random % 977,
+            random % 1_000,
+            random % 100,
         );
         builder
             .push(
@@ -44,7 +44,7 @@ fn json_batch() -> RecordBatch {
     builder.build().expect("not empty")
 }
 
-/// Seconds of one call.
+/// Returns the duration of one call in seconds.
 fn timed<T>(work: impl FnOnce() -> T) -> f64 {
     let start = Instant::now();
     black_box(work());
@@ -72,22 +72,22 @@ fn main() {
         ("zstd 1", Codec::Zstd { level: 1 }),
         ("zstd 3", Codec::Zstd { level: 3 }),
     ] {
-        let packed = compress(&plain, codec, &limits).expect("compresses");
-        let (mut copies, mut inward, mut outward) = (Vec::new(), Vec::new(), Vec::new());
+        let compressed = compress(&plain, codec, &limits).expect("compresses");
+        let (mut copies, mut compress_seconds, mut decompress_seconds) = (Vec::new(), Vec::new(), Vec::new());
         for _ in 0..ROUNDS {
             copies.push(timed(|| black_box(plain.bytes()).to_vec()));
-            inward.push(timed(|| compress(&plain, codec, &limits)));
-            outward.push(timed(|| decompress(&packed, &limits)));
+            compress_seconds.push(timed(|| compress(&plain, codec, &limits)));
+            decompress_seconds.push(timed(|| decompress(&compressed, &limits)));
         }
-        let (copy, inward, outward) = (median(copies), median(inward), median(outward));
+        let (copy, compress_seconds, decompress_seconds) = (median(copies), median(compress_seconds), median(decompress_seconds));
         let rate = |seconds: f64| bytes as f64 / seconds / 1e6;
         println!(
             "{name:<10} {:>7.2} {:>15.0} {:>7.1} % {:>17.0} {:>7.1} %",
-            bytes as f64 / packed.bytes().len() as f64,
-            rate(inward),
-            100.0 * copy / inward,
-            rate(outward),
-            100.0 * copy / outward,
+            bytes as f64 / compressed.bytes().len() as f64,
+            rate(compress_seconds),
+            100.0 * copy / compress_seconds,
+            rate(decompress_seconds),
+            100.0 * copy / decompress_seconds,
         );
     }
 }

@@ -1,8 +1,11 @@
-//! Records: how they lie in batches, how batches are compressed, and which partition a key belongs to.
+//! Kafka's record batch format, batch compression and the default partitioner.
 //!
-//! A batch is the unit that producers send, logs keep, replicas copy and consumers read. Everybody who
-//! makes, opens or judges one does it here: listeners, log, coordinators and tools. Pure: bytes come in, bytes
-//! and errors go out.
+//! A batch is the unit that producers send, logs store, followers replicate and consumers read.
+//! Listeners, the log, coordinators and tools all use this crate to build, parse and validate
+//! batches. It performs no I/O.
+//!
+//! Start with `RecordBatch` (an encoded batch) and `BatchBuilder` in `record_batch`. The
+//! `compression` module holds the codecs.
 
 mod compression;
 mod partitioner;

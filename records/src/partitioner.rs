@@ -1,18 +1,18 @@
-//! Which partition a record goes to: Kafka's default partitioner.
+//! Kafka's default partitioner, which maps a record key to a partition.
 //!
-//! A key decides by murmur2, so a key keeps its partition as long as the number of partitions stays
-//! (`BuiltInPartitioner.partitionForKey`, `Utils.murmur2`). Records without a key stick to one
-//! partition for a while (`produce/sticky`).
+//! Keys are hashed with murmur2, so a key maps to the same partition as long as the partition count
+//! is unchanged (`BuiltInPartitioner.partitionForKey`, `Utils.murmur2`). Records without a key use
+//! the sticky partitioner instead (`produce/sticky`).
 
 use trimaran_types::PartitionIndex;
 
-/// The partition of a key among `count`; `None` when there is no partition at all.
+/// Returns the partition for `key` among `count` partitions, or `None` if `count` is zero.
 pub fn partition_of_key(key: &[u8], count: u32) -> Option<PartitionIndex> {
     let positive = murmur2(key) & 0x7fff_ffff;
     positive.checked_rem(count).map(PartitionIndex)
 }
 
-/// Kafka's 32-bit murmur2, with its seed.
+/// Computes the 32-bit murmur2 hash with Kafka's seed.
 pub fn murmur2(data: &[u8]) -> u32 {
     const SEED: u32 = 0x9747_b28c;
     const M: u32 = 0x5bd1_e995;
@@ -26,8 +26,8 @@ pub fn murmur2(data: &[u8]) -> u32 {
         k ^= k >> R;
         hash = hash.wrapping_mul(M) ^ k.wrapping_mul(M);
     }
-    for (place, byte) in tail.iter().enumerate() {
-        hash ^= u32::from(*byte) << (8 * place);
+    for (index, byte) in tail.iter().enumerate() {
+        hash ^= u32::from(*byte) << (8 * index);
     }
     if !tail.is_empty() {
         hash = hash.wrapping_mul(M);
@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_falls_into_range_and_no_partition_is_no_answer() {
+    fn partition_is_in_range_and_none_for_zero_partitions() {
         for count in 1..50 {
             let partition = partition_of_key(b"N12345", count).unwrap();
             assert!(partition.0 < count);

@@ -1,22 +1,23 @@
-//! [`TimestampBounds`]: how far the timestamps that producers write may lie from the clock (KIP-937).
+//! [`TimestampBounds`] limits how far producer timestamps may differ from the broker's clock
+//! (KIP-937).
 
 use trimaran_types::Timestamp;
 
 const BEFORE: &str = "message.timestamp.before.max.ms";
 const AFTER: &str = "message.timestamp.after.max.ms";
 
-/// A topic's bounds. They are those of the records that producers stamp: where the leader stamps them
-/// (`LogAppendTime`), they do not count.
+/// A topic's limits on producer timestamps. They do not apply to topics that use `LogAppendTime`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TimestampBounds {
-    /// `message.timestamp.before.max.ms`: a record may be so much older.
+    /// `message.timestamp.before.max.ms`: how far a timestamp may be in the past.
     pub before_ms_max: u64,
-    /// `message.timestamp.after.max.ms`: a record may lie so far in the future.
+    /// `message.timestamp.after.max.ms`: how far a timestamp may be in the future.
     pub after_ms_max: u64,
 }
 
 impl Default for TimestampBounds {
-    /// Kafka's since version 4.0 (KIP-1030): as old as it likes, an hour in the future.
+    /// Returns the defaults of Kafka 4.0 (KIP-1030): no limit in the past, and one hour in the
+    /// future.
     fn default() -> Self {
         Self {
             before_ms_max: i64::MAX.unsigned_abs(),
@@ -25,7 +26,7 @@ impl Default for TimestampBounds {
     }
 }
 
-/// A timestamp that its topic does not take.
+/// A timestamp is outside the topic's bounds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "timestamp {} lies {distance_ms} ms {} the broker's clock, {setting} is {ms_max}",
@@ -35,16 +36,16 @@ impl Default for TimestampBounds {
 pub struct TimestampOutOfBounds {
     /// The timestamp.
     pub timestamp: Timestamp,
-    /// How far it is from the broker's clock.
+    /// The distance from the broker's clock.
     pub distance_ms: u64,
-    /// Kafka's name of the bound.
+    /// The name of the setting that was exceeded.
     pub setting: &'static str,
-    /// The bound.
+    /// The value of that setting.
     pub ms_max: u64,
 }
 
 impl TimestampBounds {
-    /// Takes every timestamp.
+    /// Bounds that accept every timestamp.
     pub const NONE: Self = Self {
         before_ms_max: u64::MAX,
         after_ms_max: u64::MAX,
@@ -83,13 +84,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_ends_are_included_and_no_timestamp_is_none() {
+    fn bounds_are_inclusive_and_a_missing_timestamp_is_accepted() {
         let now = Timestamp(10_000);
         let bounds = TimestampBounds {
             before_ms_max: 100,
             after_ms_max: 10,
         };
-        for (timestamp, refused_by) in [
+        for (timestamp, expected_error) in [
             (9_900, None),
             (9_899, Some("message.timestamp.before.max.ms is 100")),
             (10_010, None),
@@ -100,7 +101,7 @@ mod tests {
             (-2, Some("message.timestamp.before.max.ms is 100")),
         ] {
             let checked = bounds.check(Timestamp(timestamp), now);
-            match (checked, refused_by) {
+            match (checked, expected_error) {
                 (Ok(()), None) => {}
                 (Err(error), Some(cause)) => {
                     assert!(error.to_string().ends_with(cause), "{error}");

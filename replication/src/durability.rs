@@ -2,18 +2,19 @@
 
 use trimaran_types::Offset;
 
-/// What "a replica has the record" means.
+/// The condition under which a record counts as replicated to a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Durability {
-    /// It is on the replica's disk: the default, `flush.messages=1`.
+    /// The record is on the replica's disk. This is the default, `flush.messages=1`.
     Synced,
-    /// The replica has written it, perhaps only to memory: Kafka's own rule.
+    /// The replica has written the record, possibly only to the page cache, as in Kafka.
     Written,
 }
 
 impl Durability {
-    /// The position that counts, of a replica's flushed end and its log end.
-    pub fn counted(self, flushed_end: Offset, log_end: Offset) -> Offset {
+    /// Returns the offset that counts towards the high watermark: the flushed end offset or the log
+    /// end offset.
+    pub fn effective_end(self, flushed_end: Offset, log_end: Offset) -> Offset {
         match self {
             Self::Synced => flushed_end.min(log_end),
             Self::Written => log_end,

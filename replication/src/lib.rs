@@ -1,14 +1,15 @@
-//! One replica of a partition, leader or follower, as a function of events.
+//! The replication protocol for one replica of a partition, as two state machines:
+//! [`leader::Leader`] and [`follower::Follower`].
 //!
-//! Pure: time comes in as an argument, effects go out as values. Whoever owns a replica tells the
-//! core what happened (a fetch, a write, a finished flush, a committed ISR change) and carries out
-//! the actions that come back. Nothing here reads a clock, a log or a socket.
+//! The crate is pure: it reads no clock, log or socket. The task that owns a replica reports each
+//! event (a fetch, an append, a completed flush, a committed ISR change) along with the current
+//! time, and executes the actions that the state machine returns.
 //!
-//! Positions of a leader that acknowledges synced records, in order:
+//! On a leader that acknowledges only synced records,
 //! `log_start ≤ high_watermark ≤ flushed_end ≤ log_end`.
 //!
-//! Reading order: `committed_state` and `peers` (what the controllers have agreed), `leader` (what
-//! may be acknowledged, who is in sync), `follower` (what to append, where to truncate).
+//! Start with `committed_state` and `peers` (the metadata that the controllers committed), then
+//! read `leader` (acknowledgements and the ISR) and `follower` (appends and truncation).
 
 mod committed_state;
 mod durability;

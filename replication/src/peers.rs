@@ -1,4 +1,4 @@
-//! [`Peers`]: what the leader knows of the brokers that host its partition.
+//! [`Peers`]: the registration state of the brokers that host a partition.
 
 use std::collections::BTreeMap;
 
@@ -7,9 +7,10 @@ use trimaran_types::{BrokerEpoch, BrokerId};
 /// One registered broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Peer {
-    /// Its registration. A fetch of another one is not proof that this one is in sync (KIP-903).
+    /// The epoch of the current registration. A fetch with another epoch does not prove that the
+    /// broker is in sync (KIP-903).
     pub broker_epoch: BrokerEpoch,
-    /// Neither fenced nor shutting down: it may enter the ISR (KIP-841).
+    /// Whether the broker is neither fenced nor shutting down, and so may join the ISR (KIP-841).
     pub active: bool,
 }
 

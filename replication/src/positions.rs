@@ -5,16 +5,16 @@ use trimaran_types::Offset;
 /// The bounds of a log; `log_start ≤ flushed_end ≤ log_end`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogPositions {
-    /// First offset kept.
+    /// The log start offset.
     pub log_start: Offset,
-    /// Everything below is on disk.
+    /// The flushed end offset: all records below it are on disk.
     pub flushed_end: Offset,
-    /// First unwritten offset.
+    /// The log end offset.
     pub log_end: Offset,
 }
 
 impl LogPositions {
-    /// Whether the three are in order.
+    /// Returns whether `log_start ≤ flushed_end ≤ log_end` holds.
     pub fn are_ordered(&self) -> bool {
         self.log_start <= self.flushed_end && self.flushed_end <= self.log_end
     }

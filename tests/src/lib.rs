@@ -1,9 +1,10 @@
-//! Proof by real processes: a cluster is started, hurt and judged by what its clients saw.
+//! End-to-end test harness: starts a cluster of real processes, injects faults and checks what its
+//! clients observed.
 //!
-//! [`cluster`] runs controllers and brokers as the operating system's processes, [`client`] talks to
-//! them as any user would, [`history`] keeps what each client asked and was told, and [`checker`]
-//! judges that history against the promises. [`workload`] ties them together: load while something
-//! breaks, then the verdict. Nothing here knows how the cluster works inside.
+//! [`cluster`] runs the controllers and brokers, [`client`] calls their public APIs, [`history`]
+//! records each request and its outcome, and [`checker`] verifies that history against the
+//! guarantees. Start with [`workload`], which generates load during a fault and then runs the
+//! checker. The harness treats the cluster as a black box.
 
 pub mod checker;
 pub mod client;

@@ -5,39 +5,38 @@ use std::time::Duration;
 use anyhow::{Result, anyhow};
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// How long to pause between two looks.
-const LOOK_PAUSE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Looks again and again until `look` finds something; gives up after `timeout`.
+/// Calls `poll` until it returns `Ok(Some(value))` or `timeout` elapses.
 ///
-/// `look` answers `Ok(Some(found))`, `Ok(None)` for not yet, or an error, which also means not yet:
-/// a cluster that is being hurt refuses many calls. The last error is told when time is up.
-pub async fn until<T, F>(what: &str, timeout: Duration, mut look: F) -> Result<T>
+/// Errors are retried like `Ok(None)`, because a cluster rejects many requests during a fault. On
+/// timeout, the last error is returned.
+pub async fn until<T, F>(what: &str, timeout: Duration, mut poll: F) -> Result<T>
 where
     F: AsyncFnMut() -> Result<Option<T>>,
 {
     let began = Instant::now();
     let deadline = began + timeout;
-    let mut last = anyhow!("not once answered");
+    let mut last = anyhow!("no poll completed");
     loop {
-        match timeout_at(deadline, look()).await {
+        match timeout_at(deadline, poll()).await {
             Ok(Ok(Some(found))) => {
-                tell_if_long(what, began.elapsed());
+                log_slow_wait(what, began.elapsed());
                 return Ok(found);
             }
             Ok(Ok(None)) => last = anyhow!("not yet"),
             Ok(Err(error)) => last = error,
-            Err(_) => last = last.context("the last look did not return"),
+            Err(_) => last = last.context("the last poll did not return"),
         }
         if Instant::now() >= deadline {
-            return Err(last.context(format!("waited {timeout:?} in vain for {what}")));
+            return Err(last.context(format!("timed out after {timeout:?} waiting for {what}")));
         }
-        sleep(LOOK_PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Shows on failure, and with `--nocapture`, where a test spends its time.
-fn tell_if_long(what: &str, waited: Duration) {
+/// Logs waits of two seconds or more, which appear on failure or with `--nocapture`.
+fn log_slow_wait(what: &str, waited: Duration) {
     if waited >= Duration::from_secs(2) {
         eprintln!("waited {:.1} s for {what}", waited.as_secs_f32());
     }
@@ -48,18 +47,18 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_last_error_is_told() {
+    async fn timeout_reports_the_last_error() {
         let error = until("rain", Duration::from_millis(30), async || {
             Err::<Option<()>, _>(anyhow!("dry"))
         })
         .await
         .unwrap_err();
-        let told = format!("{error:#}");
-        assert!(told.contains("rain") && told.contains("dry"), "{told}");
+        let message = format!("{error:#}");
+        assert!(message.contains("rain") && message.contains("dry"), "{message}");
     }
 
     #[tokio::test]
-    async fn what_comes_later_is_found() {
+    async fn polls_until_a_value_is_returned() {
         let mut looks = 0;
         let found = until("the third look", Duration::from_secs(5), async || {
             looks += 1;

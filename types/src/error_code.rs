@@ -1,12 +1,12 @@
-//! [`KafkaError`]: the errors of the cluster, by Kafka's own names and numbers.
+//! [`KafkaError`]: the cluster's error codes, with Kafka's names and numbers.
 
 use serde::{Deserialize, Serialize};
 
 macro_rules! kafka_errors {
     ($($(#[doc = $doc:literal])* $variant:ident = $code:literal, $name:literal, $retriable:literal;)*) => {
-        /// An error under the name and number that Kafka's protocol gives it.
+        /// An error code of the Kafka protocol.
         ///
-        /// Serialized as its name (`NOT_LEADER_OR_FOLLOWER`), so that a person can read it.
+        /// It is serialised as its name (`NOT_LEADER_OR_FOLLOWER`), so that people can read it.
         #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
         #[derive(
             Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
@@ -16,20 +16,20 @@ macro_rules! kafka_errors {
         }
 
         impl KafkaError {
-            /// Every error, in the order of the numbers.
+            /// All errors, ordered by their codes.
             pub const ALL: &'static [Self] = &[$(Self::$variant),*];
 
-            /// The number on the wire.
+            /// Returns the numeric code of the Kafka protocol.
             pub const fn code(self) -> i16 {
                 match self { $(Self::$variant => $code),* }
             }
 
-            /// The name, as Kafka writes it.
+            /// Returns Kafka's name for the error.
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$variant => $name),* }
             }
 
-            /// Whether the same request may succeed later with nothing changed by the caller.
+            /// Returns whether the same request may succeed later without any change by the caller.
             pub const fn is_retriable(self) -> bool {
                 match self { $(Self::$variant => $retriable),* }
             }
@@ -38,155 +38,156 @@ macro_rules! kafka_errors {
 }
 
 kafka_errors! {
-    /// Something unforeseen; the log of the node has the cause.
+    /// An unexpected error. The node's log has the cause.
     UnknownServerError = -1, "UNKNOWN_SERVER_ERROR", false;
-    /// The offset asked for is below the log's start or beyond its end.
+    /// The requested offset is below the log start offset or beyond the end of the log.
     OffsetOutOfRange = 1, "OFFSET_OUT_OF_RANGE", false;
-    /// Bytes whose checksum or structure is wrong.
+    /// The data has an invalid checksum or structure.
     CorruptMessage = 2, "CORRUPT_MESSAGE", true;
-    /// No such topic, or no such partition of it.
+    /// The topic or the partition does not exist.
     UnknownTopicOrPartition = 3, "UNKNOWN_TOPIC_OR_PARTITION", true;
-    /// The partition has no leader now.
+    /// The partition currently has no leader.
     LeaderNotAvailable = 5, "LEADER_NOT_AVAILABLE", true;
-    /// This broker does not lead the partition (any more).
+    /// This broker is not, or is no longer, the partition's leader.
     NotLeaderOrFollower = 6, "NOT_LEADER_OR_FOLLOWER", true;
-    /// The work was not done in the time that the caller gave it; it may still take effect.
+    /// The request did not complete within its timeout. It may still take effect.
     RequestTimedOut = 7, "REQUEST_TIMED_OUT", true;
-    /// The broker that owns the work cannot be reached.
+    /// The broker that must handle the request is unreachable.
     BrokerNotAvailable = 8, "BROKER_NOT_AVAILABLE", true;
     /// A replica of the partition is offline; only version 0 of Metadata reports this.
     ReplicaNotAvailable = 9, "REPLICA_NOT_AVAILABLE", true;
-    /// A record or batch over the limit.
+    /// A record or a batch exceeds the size limit.
     MessageTooLarge = 10, "MESSAGE_TOO_LARGE", false;
-    /// The note with a committed offset is longer than the coordinator takes.
+    /// The metadata of a committed offset exceeds the coordinator's limit.
     OffsetMetadataTooLarge = 12, "OFFSET_METADATA_TOO_LARGE", false;
-    /// The connection broke before the answer; the work may have taken effect.
+    /// The connection broke before the response arrived. The request may have taken effect.
     NetworkException = 13, "NETWORK_EXCEPTION", true;
-    /// The coordinator of the group is reading its records.
+    /// The coordinator is loading its state from the log.
     CoordinatorLoadInProgress = 14, "COORDINATOR_LOAD_IN_PROGRESS", true;
-    /// The group has no coordinator now.
+    /// The group currently has no coordinator.
     CoordinatorNotAvailable = 15, "COORDINATOR_NOT_AVAILABLE", true;
     /// Another broker coordinates the group.
     NotCoordinator = 16, "NOT_COORDINATOR", true;
-    /// A name that topics may not have.
+    /// The topic name is invalid.
     InvalidTopicException = 17, "INVALID_TOPIC_EXCEPTION", false;
     /// A batch that is larger than a segment of its topic.
     RecordListTooLarge = 18, "RECORD_LIST_TOO_LARGE", false;
-    /// Fewer in-sync replicas than `min.insync.replicas`; nothing was written.
+    /// The ISR is smaller than `min.insync.replicas`. Nothing was written.
     NotEnoughReplicas = 19, "NOT_ENOUGH_REPLICAS", true;
-    /// The in-sync replicas became too few after the write; the records are in the log.
+    /// The ISR shrank below `min.insync.replicas` after the write. The records are in the log.
     NotEnoughReplicasAfterAppend = 20, "NOT_ENOUGH_REPLICAS_AFTER_APPEND", true;
-    /// `acks` is none of all, 1 and 0.
+    /// `acks` is not all, 1 or 0.
     InvalidRequiredAcks = 21, "INVALID_REQUIRED_ACKS", false;
     /// The generation is not the group's current one.
     IllegalGeneration = 22, "ILLEGAL_GENERATION", false;
-    /// The member supports no protocol that the others do.
+    /// The member has no protocol in common with the other members.
     InconsistentGroupProtocol = 23, "INCONSISTENT_GROUP_PROTOCOL", false;
-    /// A name that groups may not have.
+    /// The group id is invalid.
     InvalidGroupId = 24, "INVALID_GROUP_ID", false;
-    /// The group has no such member (any more).
+    /// The member is not, or is no longer, in the group.
     UnknownMemberId = 25, "UNKNOWN_MEMBER_ID", false;
-    /// A session timeout outside the coordinator's bounds.
+    /// The session timeout is outside the coordinator's bounds.
     InvalidSessionTimeout = 26, "INVALID_SESSION_TIMEOUT", false;
-    /// The group shares its partitions out again: the member has to join again.
+    /// The group is rebalancing, so the member must rejoin.
     RebalanceInProgress = 27, "REBALANCE_IN_PROGRESS", false;
     /// The caller may not use this topic.
     TopicAuthorizationFailed = 29, "TOPIC_AUTHORIZATION_FAILED", false;
-    /// The caller may not do this.
+    /// The caller is not authorised to perform this cluster operation.
     ClusterAuthorizationFailed = 31, "CLUSTER_AUTHORIZATION_FAILED", false;
-    /// A timestamp out of bounds.
+    /// A record's timestamp is outside the permitted range.
     InvalidTimestamp = 32, "INVALID_TIMESTAMP", false;
-    /// Nobody logs in here.
+    /// The broker does not use SASL authentication.
     IllegalSaslState = 34, "ILLEGAL_SASL_STATE", false;
-    /// A request of a version that this broker does not speak.
+    /// This broker does not support the version of the request.
     UnsupportedVersion = 35, "UNSUPPORTED_VERSION", false;
-    /// A topic of this name exists.
+    /// A topic with this name already exists.
     TopicAlreadyExists = 36, "TOPIC_ALREADY_EXISTS", false;
-    /// A number of partitions that cannot be.
+    /// The number of partitions is invalid.
     InvalidPartitions = 37, "INVALID_PARTITIONS", false;
-    /// More replicas than usable brokers, or none.
+    /// The replication factor is zero, or exceeds the number of usable brokers.
     InvalidReplicationFactor = 38, "INVALID_REPLICATION_FACTOR", false;
-    /// A replica assignment that cannot be.
+    /// The replica assignment is invalid.
     InvalidReplicaAssignment = 39, "INVALID_REPLICA_ASSIGNMENT", false;
-    /// A configuration key or value that cannot be.
+    /// A configuration key or value is invalid.
     InvalidConfig = 40, "INVALID_CONFIG", false;
     /// This controller is not the active one.
     NotController = 41, "NOT_CONTROLLER", true;
-    /// A request that makes no sense.
+    /// The request is invalid.
     InvalidRequest = 42, "INVALID_REQUEST", false;
-    /// A bound of the cluster refuses the request.
+    /// The request exceeds a limit of the cluster.
     PolicyViolation = 44, "POLICY_VIOLATION", false;
-    /// A producer's sequence number that does not follow its last one; nothing was written.
+    /// The batch's sequence number does not follow the producer's previous one. Nothing was
+    /// written.
     OutOfOrderSequenceNumber = 45, "OUT_OF_ORDER_SEQUENCE_NUMBER", false;
-    /// A producer epoch below one that the partition has seen: the producer was fenced.
+    /// The partition has seen a higher epoch of this producer, so the producer is fenced.
     InvalidProducerEpoch = 47, "INVALID_PRODUCER_EPOCH", false;
-    /// A write that does not fit the state of its producer's transaction.
+    /// The request is invalid in the current state of the producer's transaction.
     InvalidTxnState = 48, "INVALID_TXN_STATE", false;
     /// The transactional id belongs to another producer id.
     InvalidProducerIdMapping = 49, "INVALID_PRODUCER_ID_MAPPING", false;
-    /// A transaction may not last so long.
+    /// The transaction timeout is outside the permitted range.
     InvalidTransactionTimeout = 50, "INVALID_TRANSACTION_TIMEOUT", false;
-    /// The producer's last transaction is still being ended.
+    /// The producer's previous transaction is still completing.
     ConcurrentTransactions = 51, "CONCURRENT_TRANSACTIONS", true;
-    /// A marker of a transaction coordinator that was deposed.
+    /// The marker comes from a deposed transaction coordinator.
     TransactionCoordinatorFenced = 52, "TRANSACTION_COORDINATOR_FENCED", false;
-    /// Transactions under this id are not for the caller.
+    /// The caller is not authorised to use this transactional id.
     TransactionalIdAuthorizationFailed = 53, "TRANSACTIONAL_ID_AUTHORIZATION_FAILED", false;
-    /// Nobody's rights are kept here.
+    /// The cluster does not support ACLs.
     SecurityDisabled = 54, "SECURITY_DISABLED", false;
-    /// Nothing was done, since another part of the request was refused.
+    /// The operation was not attempted, because another part of the request was rejected.
     OperationNotAttempted = 55, "OPERATION_NOT_ATTEMPTED", false;
-    /// The log directory failed; its partitions are out of service on this broker.
+    /// The log directory has failed, and its partitions are offline on this broker.
     KafkaStorageError = 56, "KAFKA_STORAGE_ERROR", true;
-    /// The replicas of the partition are being moved already.
+    /// The partition is already being reassigned.
     ReassignmentInProgress = 60, "REASSIGNMENT_IN_PROGRESS", false;
-    /// The group has members.
+    /// The group still has members.
     NonEmptyGroup = 68, "NON_EMPTY_GROUP", false;
-    /// No such group.
+    /// The group does not exist.
     GroupIdNotFound = 69, "GROUP_ID_NOT_FOUND", false;
-    /// The broker keeps no such fetch session (any more).
+    /// The fetch session does not exist on this broker, or no longer exists.
     FetchSessionIdNotFound = 70, "FETCH_SESSION_ID_NOT_FOUND", true;
-    /// A fetch is not the next one of its session.
+    /// The fetch does not have the next epoch of its session.
     InvalidFetchSessionEpoch = 71, "INVALID_FETCH_SESSION_EPOCH", true;
     /// `delete.topic.enable` is false.
     TopicDeletionDisabled = 73, "TOPIC_DELETION_DISABLED", false;
-    /// A leader epoch older than the current one.
+    /// The request's leader epoch is older than the current one.
     FencedLeaderEpoch = 74, "FENCED_LEADER_EPOCH", true;
-    /// A leader epoch that this broker has not heard of yet.
+    /// The request's leader epoch is newer than the latest one that this broker knows.
     UnknownLeaderEpoch = 75, "UNKNOWN_LEADER_EPOCH", true;
     /// The request's version is too old for the batch's codec.
     UnsupportedCompressionType = 76, "UNSUPPORTED_COMPRESSION_TYPE", false;
-    /// A broker epoch of an earlier registration.
+    /// The broker epoch belongs to an earlier registration.
     StaleBrokerEpoch = 77, "STALE_BROKER_EPOCH", false;
     /// The new leader does not know the end offset yet.
     OffsetNotAvailable = 78, "OFFSET_NOT_AVAILABLE", true;
-    /// The member has to join again with the id that it was given.
+    /// The member must rejoin with the member id in this response.
     MemberIdRequired = 79, "MEMBER_ID_REQUIRED", false;
-    /// The replica that is to lead cannot: it is not in sync, or has no free space.
+    /// The preferred replica cannot lead, because it is not in sync or its disk is full.
     PreferredLeaderNotAvailable = 80, "PREFERRED_LEADER_NOT_AVAILABLE", true;
-    /// The group has as many members as it may have.
+    /// The group has reached its maximum size.
     GroupMaxSizeReached = 81, "GROUP_MAX_SIZE_REACHED", false;
-    /// Another process took over the name of this static member.
+    /// Another process has taken over the instance id of this static member.
     FencedInstanceId = 82, "FENCED_INSTANCE_ID", false;
-    /// No replica of the partition can lead, not even one that lacks records.
+    /// No replica of the partition can lead, even in an unclean election.
     EligibleLeadersNotAvailable = 83, "ELIGIBLE_LEADERS_NOT_AVAILABLE", true;
-    /// The partition is led by the replica that is to lead it.
+    /// The partition already has the requested leader.
     ElectionNotNeeded = 84, "ELECTION_NOT_NEEDED", false;
-    /// The replicas of the partition are not being moved.
+    /// The partition is not being reassigned.
     NoReassignmentInProgress = 85, "NO_REASSIGNMENT_IN_PROGRESS", false;
-    /// The group reads the topic, so its offsets stay.
+    /// The group is subscribed to the topic, so its offsets cannot be deleted.
     GroupSubscribedToTopic = 86, "GROUP_SUBSCRIBED_TO_TOPIC", false;
-    /// A record that breaks a rule of its topic.
+    /// A record failed the topic's validation.
     InvalidRecord = 87, "INVALID_RECORD", false;
-    /// An offset that a transaction has not decided on.
+    /// An open transaction has a pending offset commit for the partition.
     UnstableOffsetCommit = 88, "UNSTABLE_OFFSET_COMMIT", true;
-    /// A quota or a limit is reached; the same may work later.
+    /// A quota or a limit is reached. The same request may succeed later.
     ThrottlingQuotaExceeded = 89, "THROTTLING_QUOTA_EXCEEDED", true;
     /// Another producer has taken over the transactional id.
     ProducerFenced = 90, "PRODUCER_FENCED", false;
-    /// The partition's state changed meanwhile; the change was refused.
+    /// The partition's state has changed since the request was made, so the update was rejected.
     InvalidUpdateVersion = 95, "INVALID_UPDATE_VERSION", false;
-    /// The cluster cannot go over to the level of a feature that was asked for.
+    /// The cluster cannot change to the requested feature level.
     FeatureUpdateFailed = 96, "FEATURE_UPDATE_FAILED", false;
     /// No topic has this id.
     UnknownTopicId = 100, "UNKNOWN_TOPIC_ID", true;
@@ -196,31 +197,32 @@ kafka_errors! {
     BrokerIdNotRegistered = 102, "BROKER_ID_NOT_REGISTERED", false;
     /// The node belongs to another cluster.
     InconsistentClusterId = 104, "INCONSISTENT_CLUSTER_ID", false;
-    /// No such transactional id.
+    /// The transactional id does not exist.
     TransactionalIdNotFound = 105, "TRANSACTIONAL_ID_NOT_FOUND", false;
     /// A fetch session switched between topic names and topic ids.
     FetchSessionTopicIdError = 106, "FETCH_SESSION_TOPIC_ID_ERROR", true;
-    /// A replica that may not be in the ISR now.
+    /// The replica is currently not eligible for the ISR.
     IneligibleReplica = 107, "INELIGIBLE_REPLICA", false;
-    /// The change was done and deposed the caller.
+    /// The change was applied, and it moved the leadership away from the caller.
     NewLeaderElected = 108, "NEW_LEADER_ELECTED", false;
-    /// The member's epoch is not the current one: it lets go of all partitions and joins again.
+    /// The member epoch is not the current one. The member must give up all its partitions and
+    /// rejoin.
     FencedMemberEpoch = 110, "FENCED_MEMBER_EPOCH", false;
-    /// The name of this static member is in use by a process that has not left.
+    /// The instance id of this static member is in use by a process that has not left the group.
     UnreleasedInstanceId = 111, "UNRELEASED_INSTANCE_ID", false;
     /// The coordinator does not know the assignor.
     UnsupportedAssignor = 112, "UNSUPPORTED_ASSIGNOR", false;
-    /// A commit under an earlier epoch of the member.
+    /// The offset commit has an earlier member epoch.
     StaleMemberEpoch = 113, "STALE_MEMBER_EPOCH", false;
     /// A request for controller endpoints was sent to a broker.
     MismatchedEndpointType = 114, "MISMATCHED_ENDPOINT_TYPE", false;
-    /// The cluster does not lead clients to nodes of this kind.
+    /// The cluster does not describe endpoints of this type.
     UnsupportedEndpointType = 115, "UNSUPPORTED_ENDPOINT_TYPE", false;
-    /// A registration that cannot be.
+    /// The broker registration is invalid.
     InvalidRegistration = 119, "INVALID_REGISTRATION", false;
-    /// The transaction cannot go on: its producer has to abort it.
+    /// The transaction cannot continue, so its producer must abort it.
     TransactionAbortable = 120, "TRANSACTION_ABORTABLE", false;
-    /// A pattern that is no regular expression of RE2.
+    /// The pattern is not a valid RE2 regular expression.
     InvalidRegularExpression = 128, "INVALID_REGULAR_EXPRESSION", false;
 }
 
@@ -235,9 +237,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_names_are_distinct() {
-        for (place, error) in KafkaError::ALL.iter().enumerate() {
-            for later in &KafkaError::ALL[place + 1..] {
+    fn codes_are_ascending_and_names_are_distinct() {
+        for (index, error) in KafkaError::ALL.iter().enumerate() {
+            for later in &KafkaError::ALL[index + 1..] {
                 assert!(
                     error.code() < later.code(),
                     "{error} and {later} are out of order"

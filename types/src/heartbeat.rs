@@ -1,38 +1,39 @@
-//! What a heartbeat says of a broker's replicas, and what its answer lets the broker rely on.
+//! The replica reports in a broker's heartbeat, and the lease in the heartbeat response.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{BrokerEpoch, BrokerId, LeaderEpoch, MetadataOffset, TopicIdPartition};
 
-/// A replica that its broker cannot serve from.
+/// A replica that its broker cannot serve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DamagedReplica {
     /// The partition.
     #[serde(flatten)]
     pub partition: TopicIdPartition,
-    /// What is wrong with it.
+    /// The kind of damage.
     pub cause: DamageCause,
-    /// A bound on the leader epochs in which it led or fetched during this run of the broker; absent
-    /// when it never did. What its leader learned in them must not be believed of a new log.
+    /// An upper bound on the leader epochs in which the replica led or fetched during this run of
+    /// the broker, or `None` if it did neither. The progress that the leader recorded in those
+    /// epochs does not apply to a new log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub served_up_to: Option<LeaderEpoch>,
 }
 
-/// What is wrong with a replica's log.
+/// The kind of damage to a replica's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DamageCause {
-    /// Bytes that were synced do not match their checksum any more, or are not all there.
+    /// Synced data is incomplete or no longer matches its checksum.
     Corrupt,
-    /// It was there, and its folder or its segments are gone.
+    /// The log existed, but its directory or its segments have disappeared.
     Missing,
-    /// Its owner could not go on with it.
+    /// The partition's owner task could not continue to use the log.
     Failed,
 }
 
 impl DamageCause {
-    /// The cause, for people.
-    pub const fn text(self) -> &'static str {
+    /// Returns a human-readable description of the cause.
+    pub const fn description(self) -> &'static str {
         match self {
             Self::Corrupt => "its log is damaged",
             Self::Missing => "its log is gone",
@@ -58,16 +59,18 @@ impl PeerReachability {
     }
 }
 
-/// What a broker may rely on after a heartbeat: the controllers take it out of no ISR for silence
-/// before `session_ms` have passed since it sent the heartbeat, less `quorum_age_ms`.
+/// The guarantee in a heartbeat response. The controllers do not remove the broker from any ISR for
+/// missed heartbeats until `session_ms` minus `quorum_age_ms` have passed since the broker sent the
+/// heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionLease {
-    /// For how long, in milliseconds; never longer than the session timeout in force.
+    /// The duration of the lease in milliseconds. It never exceeds the current session timeout.
     pub session_ms: u64,
-    /// How long ago a majority last followed the answering controller, in milliseconds: another
-    /// one may have been elected since, which began the session anew then and not later.
+    /// Milliseconds since a majority last acknowledged the responding controller. Another
+    /// controller may have been elected since then, and may have restarted the session as early as
+    /// that moment.
     pub quorum_age_ms: u64,
-    /// First metadata record that was not decided; whoever has applied all before knows every
-    /// change that was made before the heartbeat.
+    /// The offset of the first metadata record that was not yet decided. A broker that has applied
+    /// all earlier records knows every change made before the heartbeat.
     pub metadata_end: MetadataOffset,
 }

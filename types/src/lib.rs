@@ -1,7 +1,11 @@
-//! The vocabulary of the cluster: ids, epochs, offsets, error codes, limits, and what replicas are asked.
+//! The basic types of the cluster: ids, epochs, offsets, error codes, limits, and the requests that
+//! replicas serve.
 //!
-//! Pure: nothing here touches a clock, a disk, a socket or randomness. Every other crate may name
-//! this one; it names none of ours. A word belongs here only when two crates use it.
+//! Start with `number` for [`Offset`] and the epochs, then read [`KafkaError`] and [`replica`].
+//!
+//! The crate is pure: it uses no clock, disk, socket or randomness. Every other crate may depend on
+//! it, and it depends on no other crate of the workspace. A type belongs here only if at least two
+//! crates use it.
 
 mod backoff;
 mod error_code;

@@ -1,13 +1,15 @@
-//! Bounds that every node of a cluster shares. Bounds of one process live in its configuration.
+//! Limits that all nodes of a cluster share. The limits of a single process are in its
+//! configuration.
 
-/// Longest topic name, in bytes (Kafka's `Topic.java`: 249, so that folder names fit in 255).
+/// The maximum length of a topic name in bytes. Kafka uses 249 so that directory names fit in 255
+/// bytes.
 pub const TOPIC_NAME_LENGTH_MAX: usize = 249;
 
 /// Largest body of an HTTP request from a client, in bytes: 8 MiB. A produce request may be larger if its topic's
 /// `max.message.bytes` requires it.
 pub const REQUEST_BODY_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// Most records in one produce request.
+/// The maximum number of records in one produce request.
 pub const REQUEST_RECORDS_MAX: usize = 10_000;
 
 /// Largest record batch, in bytes, its 61-byte header included. A higher `max.message.bytes` counts as this value.
@@ -26,33 +28,36 @@ pub const RECORD_HEADERS_MAX: usize = 1_000;
 /// Most headers on a stored record. An empty header takes two bytes in a batch but tens of bytes in a reader.
 pub const STORED_HEADERS_MAX: usize = 100_000;
 
-/// Most partitions of one topic.
+/// The maximum number of partitions in one topic.
 pub const TOPIC_PARTITIONS_MAX: u32 = 10_000;
 
-/// Most replicas of one partition.
+/// The maximum number of replicas of one partition.
 pub const REPLICATION_FACTOR_MAX: u16 = 100;
 
-/// Most metadata records in one entry of the metadata log (Kafka's bound on an atomic batch).
+/// The maximum number of metadata records in one entry of the metadata log (Kafka's limit for an
+/// atomic batch).
 pub const METADATA_ENTRY_RECORDS_MAX: usize = 20_000;
 
-/// Largest entry of the metadata log, in bytes, before it is proposed: 8 MiB.
+/// The maximum size of a proposed entry of the metadata log in bytes.
 pub const METADATA_ENTRY_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// Longest wait that a client may ask of a long poll, in milliseconds.
+/// The maximum time that a client may request for a long poll, in milliseconds.
 pub const LONG_POLL_MS_MAX: u64 = 60_000;
 
-/// Most bytes of records that one read answers with; the first batch is always whole.
+/// The maximum bytes of records in the response to one read. The first batch is always returned
+/// whole.
 pub const READ_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// Most bytes of records in one answer to a follower's fetch.
+/// The maximum bytes of records in one response to a follower's fetch.
 pub const REPLICA_FETCH_BYTES_MAX: usize = 10 * 1024 * 1024;
 
-/// Most bytes of one partition in one answer to a follower's fetch.
+/// The maximum bytes of one partition in one response to a follower's fetch.
 pub const REPLICA_FETCH_PARTITION_BYTES_MAX: usize = 1024 * 1024;
 
-/// Most replicas that one heartbeat reports as damaged, as restored, and as without free space: some 70 KB
-/// of JSON each. The rest follows in the heartbeats after it.
+/// The maximum number of replicas that one heartbeat reports as damaged, as restored, or as out of
+/// disk space. Each list takes about 70 KB of JSON. Later heartbeats report the rest.
 pub const REPLICAS_REPORTED_MAX: usize = 1_000;
 
-/// Most partitions that one heartbeat names as written to: their new leaders are one small change.
+/// The maximum number of partitions that one heartbeat reports as recently written. The limit keeps
+/// the election of their new leaders a small metadata change.
 pub const WRITTEN_REPORTED_MAX: usize = 500;

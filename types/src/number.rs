@@ -1,4 +1,4 @@
-//! Ids, epochs and offsets that are plain numbers: each a type of its own, so that none is taken for another.
+//! Numeric ids, epochs and offsets. Each has its own type, so that the compiler catches mix-ups.
 
 use serde::{Deserialize, Serialize};
 
@@ -27,42 +27,46 @@ numbers! {
     /// A controller's `node.id`, unique among the controllers of a cluster.
     ControllerId(u64);
 
-    /// The number of a partition within its topic, from 0.
+    /// The index of a partition within its topic, starting at 0.
     PartitionIndex(u32);
 
-    /// Counts the leaderships of one partition; a higher epoch deposes every lower one.
+    /// The epoch of a partition's leadership. A higher epoch deposes the leaders of all lower ones.
     ///
-    /// It grows whenever a change names a leader, the same one included (KIP-631).
+    /// It increases with every change that names a leader, even if the leader stays the same
+    /// (KIP-631).
     LeaderEpoch(i32);
 
-    /// Counts the changes of one partition's state; an ISR change must name the current one.
+    /// The version of a partition's state. An ISR change must name the current one.
     PartitionEpoch(i32);
 
-    /// One registration of a broker: the offset of its record in the metadata log.
+    /// Identifies one registration of a broker by the offset of its record in the metadata log.
     ///
-    /// Grows over the whole cluster, so a call of an earlier registration is recognised (KIP-903).
+    /// It increases across the whole cluster, so a request from an earlier registration is
+    /// recognised (KIP-903).
     BrokerEpoch(u64);
 
-    /// A position in a partition's log: the place of one record, or the first place after some.
+    /// A position in a partition's log: the offset of a record, or the first offset after a range
+    /// of records.
     ///
-    /// Which of the two is in the name of the value: `up_to` and `last` include, `before` and `end`
-    /// exclude. Valid offsets run from 0 to `i64::MAX`; an absent one is `None`, never 0 and never -1.
+    /// The name of the value says which: `up_to` and `last` are inclusive, and `before` and `end`
+    /// are exclusive. Valid offsets run from 0 to `i64::MAX`. An absent offset is `None`, never 0
+    /// or -1.
     Offset(i64);
 
-    /// The place of one record in the metadata log, counted over records, not over raft entries.
+    /// The position of a record in the metadata log. It counts records, not Raft entries.
     ///
-    /// A raft entry holds many records; its guard names the offset of its first one. Offsets are dense
-    /// over the entries that replay accepts, so they are alike on every node.
+    /// A Raft entry holds many records, and its guard names the offset of the first. Offsets have
+    /// no gaps across the entries that replay accepts, so they are the same on every node.
     #[derive(Default)]
     MetadataOffset(u64);
 
-    /// An idempotent producer, by the number that the cluster gave it; never negative (KIP-98).
+    /// The id that the cluster assigned to an idempotent producer. It is never negative (KIP-98).
     ProducerId(i64);
 
-    /// Counts the holders of one producer id; a higher epoch fences every lower one.
+    /// The epoch of a producer id. A higher epoch fences all lower ones.
     ProducerEpoch(i16);
 
-    /// Milliseconds since 1970-01-01 UTC, as records carry them. Never used for deadlines.
+    /// Milliseconds since 1970-01-01 UTC, as stored in records. It is never used for deadlines.
     Timestamp(i64);
 }
 
@@ -70,7 +74,7 @@ impl LeaderEpoch {
     /// The epoch of a partition that has just been created.
     pub const FIRST: Self = Self(0);
 
-    /// The epoch after this one; saturates, so that it can never go back.
+    /// Returns the next epoch. It saturates, so an epoch never decreases.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
@@ -81,7 +85,7 @@ impl PartitionEpoch {
     /// The epoch of a partition that has just been created.
     pub const FIRST: Self = Self(0);
 
-    /// The epoch after this one; saturates, so that it can never go back.
+    /// Returns the next epoch. It saturates, so an epoch never decreases.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
@@ -89,22 +93,22 @@ impl PartitionEpoch {
 }
 
 impl Offset {
-    /// Where the first record of a new log goes.
+    /// The offset of the first record in a new log.
     pub const ZERO: Self = Self(0);
 
-    /// The offset `count` places further; saturates at `i64::MAX`.
+    /// Adds `count` to the offset, saturating at `i64::MAX`.
     #[must_use]
     pub const fn plus(self, count: i64) -> Self {
         Self(self.0.saturating_add(count))
     }
 
-    /// The offset right after this one; saturates at `i64::MAX`.
+    /// Returns the next offset, saturating at `i64::MAX`.
     #[must_use]
     pub const fn next(self) -> Self {
         self.plus(1)
     }
 
-    /// How many places `self` lies beyond `earlier`; 0 when it does not.
+    /// Returns `self` minus `earlier`, or 0 if that is negative.
     #[must_use]
     pub const fn distance_from(self, earlier: Self) -> i64 {
         let distance = self.0.saturating_sub(earlier.0);
@@ -113,10 +117,10 @@ impl Offset {
 }
 
 impl MetadataOffset {
-    /// Where the first record of a new cluster goes.
+    /// The offset of the first metadata record of a new cluster.
     pub const ZERO: Self = Self(0);
 
-    /// The offset `count` records further; saturates.
+    /// Adds `count` to the offset, saturating at `u64::MAX`.
     #[must_use]
     pub const fn plus(self, count: u64) -> Self {
         Self(self.0.saturating_add(count))
@@ -124,17 +128,19 @@ impl MetadataOffset {
 }
 
 impl ProducerId {
-    /// The first of the ids that are made of a request's idempotency key, one for each of its batches;
-    /// those that the controllers hand out lie below.
-    pub const FIRST_OF_KEYS: Self = Self(1 << 62);
+    /// The lowest of the ids that are derived from a request's idempotency key, one for each of its
+    /// batches. The controllers assign only lower ids.
+    pub const FIRST_KEY_DERIVED: Self = Self(1 << 62);
 
-    /// The id that `digest` of a key stands for; its last two bits do not count.
-    pub const fn of_key(digest: u64) -> Self {
-        Self((digest >> 2).cast_signed() | Self::FIRST_OF_KEYS.0)
+    /// Derives a producer id from the digest of an idempotency key, ignoring the digest's two
+    /// lowest bits.
+    pub const fn from_key_digest(digest: u64) -> Self {
+        Self((digest >> 2).cast_signed() | Self::FIRST_KEY_DERIVED.0)
     }
 
-    /// Whether a key was made into it, so that it sends one batch and never another.
-    pub const fn is_of_key(self) -> bool {
-        self.0 >= Self::FIRST_OF_KEYS.0
+    /// Returns whether the id was derived from an idempotency key. Such a producer sends exactly
+    /// one batch.
+    pub const fn is_key_derived(self) -> bool {
+        self.0 >= Self::FIRST_KEY_DERIVED.0
     }
 }

@@ -1,5 +1,5 @@
-//! What is asked of a partition's replica, and what it answers: between brokers, and between the
-//! listeners of one broker and its own partitions.
+//! The requests and responses of a partition's replica. They travel between brokers, and between a
+//! broker's listeners and its own partitions.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,15 +11,15 @@ use crate::{
     BrokerEpoch, BrokerId, KafkaError, LeaderEpoch, Offset, ProducerId, Timestamp, TopicIdPartition,
 };
 
-/// When an append is answered (Kafka's `acks`).
+/// When an append is acknowledged (Kafka's `acks`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RequiredAcks {
-    /// Synced on every member of the ISR: Kafka's -1.
+    /// After every member of the ISR has synced the records (Kafka's -1).
     All,
-    /// Written by the leader: Kafka's 1.
+    /// After the leader has written the records (Kafka's 1).
     Leader,
-    /// At once: Kafka's 0.
+    /// Immediately (Kafka's 0).
     None,
 }
 
@@ -38,33 +38,35 @@ impl FromStr for RequiredAcks {
     }
 }
 
-/// Where the records of an append went.
+/// The result of a successful append.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppendResponse {
-    /// Offset of the first record; absent with `acks=none`.
+    /// The offset of the first record, or `None` with `acks=none`.
     pub base_offset: Option<Offset>,
-    /// The broker's timestamp, where the topic takes the append's time.
+    /// The broker's timestamp, if the topic uses `LogAppendTime`.
     pub log_append_time: Option<Timestamp>,
-    /// The epoch that wrote them.
+    /// The leader epoch in which the records were written.
     pub leader_epoch: LeaderEpoch,
-    /// Whether all of the records were in the log before, as the same producer's.
+    /// Whether all records were duplicates of records that the same producer had already appended.
     #[serde(default)]
-    pub is_repetition: bool,
+    #[serde(rename = "is_repetition")]
+    pub is_duplicate: bool,
 }
 
-/// What a reader wants to see of transactions (Kafka's `isolation.level`).
+/// Which transactional records a consumer reads (Kafka's `isolation.level`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Isolation {
-    /// All records, whatever becomes of them.
+    /// All records, including those of open and aborted transactions.
     #[default]
     ReadUncommitted,
-    /// Records up to the first transaction that has not ended, and what was aborted before.
+    /// The records before the first open transaction, with a list of the aborted transactions among
+    /// them.
     ReadCommitted,
 }
 
 impl Isolation {
-    /// Kafka's name of it.
+    /// Returns Kafka's name for the isolation level.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::ReadUncommitted => "read_uncommitted",
@@ -77,22 +79,22 @@ impl std::str::FromStr for Isolation {
     type Err = UnknownIsolation;
 
     fn from_str(text: &str) -> Result<Self, UnknownIsolation> {
-        let all = [Self::ReadUncommitted, Self::ReadCommitted];
-        let found = all.into_iter().find(|it| it.as_str() == text);
-        found.ok_or(UnknownIsolation)
+        let levels = [Self::ReadUncommitted, Self::ReadCommitted];
+        let matching = levels.into_iter().find(|it| it.as_str() == text);
+        matching.ok_or(UnknownIsolation)
     }
 }
 
-/// A text names no [`Isolation`].
+/// The error for a string that is not the name of an [`Isolation`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("expected 'read_committed' or 'read_uncommitted'")]
 pub struct UnknownIsolation;
 
-/// A transaction that was aborted: what its producer wrote from the first offset up to the marker at the last
-/// one does not count.
+/// An aborted transaction. Consumers of committed records skip its producer's records from `first`
+/// up to the marker at `last`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Aborted {
-    /// Whose it was.
+pub struct AbortedRange {
+    /// The producer of the transaction.
     pub producer: ProducerId,
     /// Offset of its first record.
     pub first: Offset,
@@ -100,66 +102,67 @@ pub struct Aborted {
     pub last: Offset,
 }
 
-impl Aborted {
-    /// Bytes of one that travels in front of the records.
+impl AbortedRange {
+    /// The encoded size in bytes. Aborted transactions precede the records in a read response.
     pub const BYTES: usize = 24;
 
-    /// Writes it: three numbers, big-endian.
-    pub fn put(&self, into: &mut Vec<u8>) {
+    /// Appends the three fields to `output` as big-endian integers.
+    pub fn encode(&self, output: &mut Vec<u8>) {
         for number in [self.producer.0, self.first.0, self.last.0] {
-            into.extend_from_slice(&number.to_be_bytes());
+            output.extend_from_slice(&number.to_be_bytes());
         }
     }
 
-    /// Reads it back.
-    pub fn take(bytes: &[u8]) -> Option<Self> {
-        let number = |at: usize| Some(i64::from_be_bytes(*bytes.get(at..)?.first_chunk()?));
+    /// Decodes what `encode` wrote. Returns `None` if `bytes` is too short.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let read_i64 = |position: usize| Some(i64::from_be_bytes(*bytes.get(position..)?.first_chunk()?));
         Some(Self {
-            producer: ProducerId(number(0)?),
-            first: Offset(number(8)?),
-            last: Offset(number(16)?),
+            producer: ProducerId(read_i64(0)?),
+            first: Offset(read_i64(8)?),
+            last: Offset(read_i64(16)?),
         })
     }
 }
 
-/// What to read at a leader for a client.
+/// A client's read request to a partition's leader.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadQuery {
-    /// First offset wanted.
+    /// The first offset to read.
     pub offset: Offset,
-    /// Soft bound of the answer; the first batch is always whole.
+    /// The soft limit on the size of the response. The first batch is always returned whole.
     pub bytes_max: usize,
-    /// Answer as soon as so many bytes are there.
+    /// The leader responds as soon as this many bytes are available.
     pub bytes_min: usize,
-    /// How long to wait for them.
+    /// The maximum time to wait for `bytes_min`.
     pub wait_ms: u64,
-    /// Which records.
+    /// The isolation level of the read.
     #[serde(default)]
     pub isolation: Isolation,
 }
 
-/// What a leader says of the bounds of its log.
+/// The offsets of a leader's log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionOffsets {
-    /// First offset kept.
+    /// The log start offset.
     pub log_start: Offset,
-    /// First offset that consumers may not read yet.
+    /// The first offset that consumers may not read yet.
     pub high_watermark: Offset,
-    /// First offset that readers of committed records may not read yet; absent where a broker of the first
-    /// release says it, which has no transactions.
+    /// The first offset that consumers of committed records may not read yet. It is `None` from a
+    /// broker of the first release, which has no transactions.
     #[serde(default)]
     pub last_stable: Option<Offset>,
-    /// First unwritten offset.
+    /// The log end offset.
     pub log_end: Offset,
     /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The record that was asked for by its timestamp; absent when there is none, or nobody asked.
+    /// The result of the search by timestamp, or `None` if no record matches or the request had no
+    /// search.
     #[serde(default)]
     pub found: Option<OffsetAndTimestamp>,
 }
 
 impl PartitionOffsets {
-    /// First offset that a reader may not read yet.
+    /// Returns the first offset that a consumer with this isolation level may not read yet.
     pub fn end_for(&self, isolation: Isolation) -> Offset {
         match isolation {
             Isolation::ReadUncommitted => self.high_watermark,
@@ -168,22 +171,22 @@ impl PartitionOffsets {
     }
 }
 
-/// A record that was found by its timestamp (Kafka's `ListOffsets`). It lay below the high watermark.
+/// A record below the high watermark that a search by timestamp found (Kafka's `ListOffsets`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OffsetAndTimestamp {
-    /// Its offset.
+    /// The record's offset.
     pub offset: Offset,
-    /// Its timestamp.
+    /// The record's timestamp.
     pub timestamp: Timestamp,
 }
 
-/// Which record is asked for by its timestamp. As text: milliseconds since 1970, or `max`.
+/// A search for a record by timestamp. Its text form is milliseconds since 1970, or `max`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum TimestampQuery {
-    /// The first one that is so late or later.
+    /// The first record with this timestamp or a later one.
     AtLeast(Timestamp),
-    /// The first of those with the largest timestamp (KIP-734).
+    /// The first record with the largest timestamp (KIP-734).
     Max,
 }
 
@@ -204,8 +207,8 @@ impl FromStr for TimestampQuery {
             Ok(ms) => Ok(Self::AtLeast(Timestamp(ms))),
             Err(_) if text == "max" => Ok(Self::Max),
             Err(_) => {
-                let shown: String = text.chars().take(64).collect();
-                Err(format!("timestamp '{shown}' is neither a number nor 'max'"))
+                let truncated: String = text.chars().take(64).collect();
+                Err(format!("timestamp '{truncated}' is neither a number nor 'max'"))
             }
         }
     }
@@ -225,114 +228,118 @@ impl From<TimestampQuery> for String {
     }
 }
 
-/// How large a replica is.
+/// The size and growth rate of a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaSize {
     /// The partition.
     pub partition: TopicIdPartition,
-    /// Bytes of its log.
+    /// The size of its log in bytes.
     pub bytes: u64,
-    /// How much came in a second since this broker began with it.
+    /// The average rate of appends since this broker opened the replica.
     pub bytes_per_second: u64,
 }
 
-/// How far one replica goes: an element of the answer to `POST /v1/replica/ends`, whose body is a list of
-/// partitions. Replicas that are not open are left out.
+/// The end of one replica's log. It is an element of the response to `POST /v1/replica/ends`, whose
+/// request body is a list of partitions. The response omits replicas that are not open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaEnd {
     /// The partition.
     pub partition: TopicIdPartition,
-    /// The latest leader epoch in its log; absent when that is empty.
+    /// The latest leader epoch in the log, or `None` if the log is empty.
     pub last_epoch: Option<LeaderEpoch>,
-    /// First unwritten offset.
+    /// The log end offset.
     pub log_end: Offset,
-    /// When its last record was written, as that says itself.
+    /// The timestamp in the last record.
     pub last_timestamp: Option<Timestamp>,
 }
 
-/// A follower's fetch: many partitions of one leader in one long poll (KIP-595).
+/// A follower's full fetch request: one long poll for many partitions of one leader (KIP-595).
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ReplicaFetchRequest {
     /// The follower.
     pub replica_id: BrokerId,
-    /// Its registration (KIP-903).
+    /// The epoch of the follower's registration (KIP-903).
     pub broker_epoch: BrokerEpoch,
     /// How long the leader may wait for data.
     pub wait_ms: u64,
-    /// Soft bound of all records in the answer.
+    /// The soft limit on the bytes of all records in the response.
     pub bytes_max: usize,
-    /// The partitions that it follows at this leader.
+    /// The partitions that the follower replicates from this leader.
     pub partitions: Vec<FetchPartition>,
 }
 
-/// A follower's fetch as it differs from the one before on the same stream (KIP-227).
+/// A follower's incremental fetch request. It holds only the changes since the previous request on
+/// the same stream (KIP-227).
 #[derive(Debug, Clone, PartialEq)]
-pub struct FetchQuestion {
+pub struct IncrementalFetchRequest {
     /// The follower.
     pub replica_id: BrokerId,
-    /// Its registration (KIP-903).
+    /// The epoch of the follower's registration (KIP-903).
     pub broker_epoch: BrokerEpoch,
     /// How long the leader may wait for data.
     pub wait_ms: u64,
-    /// Soft bound of all records in the answer.
+    /// The soft limit on the bytes of all records in the response.
     pub bytes_max: usize,
-    /// Whose turn it is when not all records fit.
-    pub first: Option<TopicIdPartition>,
-    /// New partitions, and new positions in others.
+    /// The partition to serve first if not all records fit in the response.
+    pub first_partition: Option<TopicIdPartition>,
+    /// The partitions that are new or have a new position.
     pub changed: Vec<FetchPartition>,
-    /// Partitions that are asked for no more.
-    pub gone: Vec<TopicIdPartition>,
+    /// The partitions that the follower no longer fetches.
+    pub removed: Vec<TopicIdPartition>,
 }
 
-/// Where a follower stands in one partition.
+/// A follower's position in one partition.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct FetchPartition {
     /// The partition.
     pub partition: TopicIdPartition,
     /// The leader epoch that the follower knows.
     pub current_leader_epoch: LeaderEpoch,
-    /// Its log end: the first offset it lacks.
+    /// The follower's log end offset.
     pub fetch_offset: Offset,
-    /// Everything below is on its disk: what the leader may count for an acknowledgement.
+    /// The follower has flushed everything below this offset, so the leader may count it for
+    /// acknowledgements.
     pub flushed_end: Offset,
-    /// The epoch of its last batch; absent on an empty log.
+    /// The leader epoch of the follower's last batch, or `None` if its log is empty.
     pub last_fetched_epoch: Option<LeaderEpoch>,
-    /// Its first offset.
+    /// The follower's log start offset.
     pub log_start: Offset,
 }
 
-/// Where the follower's history leaves the leader's: it truncates and asks again.
+/// The point at which the follower's log diverges from the leader's. The follower truncates and
+/// fetches again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DivergingEpoch {
-    /// The last epoch that both may share.
+    /// The latest epoch that both logs may share.
     pub epoch: LeaderEpoch,
-    /// Where that epoch ends at the leader.
+    /// The end offset of that epoch in the leader's log.
     pub end_offset: Offset,
 }
 
-/// The answer for one partition.
+/// The result of a follower's fetch for one partition.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct FetchPartitionResult {
     /// The partition.
     pub partition: TopicIdPartition,
-    /// Why there is nothing; absent on success.
+    /// The error for this partition, or `None` on success.
     #[serde(default)]
     pub error: Option<KafkaError>,
     /// The leader's high watermark.
     pub high_watermark: Offset,
-    /// The leader's first offset.
+    /// The leader's log start offset.
     pub log_start: Offset,
-    /// Set when the histories differ; then there are no records.
+    /// Set if the logs diverge, in which case `records` is empty.
     #[serde(default)]
     pub diverging: Option<DivergingEpoch>,
-    /// Whole record batches, as they lie in the leader's log.
+    /// Whole record batches, as stored in the leader's log.
     pub records: Bytes,
 }
 
-/// Answer to a fetch: the partitions that have something to say.
+/// The response to a follower's fetch. It lists only the partitions that have records or another
+/// change to report.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ReplicaFetchResponse {
-    /// The results.
+    /// The result for each of those partitions.
     pub partitions: Vec<FetchPartitionResult>,
 }
 
@@ -341,7 +348,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_asked_for_comes_back_from_its_text() {
+    fn timestamp_query_round_trips_through_text() {
         for query in [
             TimestampQuery::Max,
             TimestampQuery::AtLeast(Timestamp(0)),
@@ -349,8 +356,8 @@ mod tests {
         ] {
             assert_eq!(query.to_string().parse(), Ok(query));
         }
-        for nonsense in ["", "MAX", "1.5", "9223372036854775808", "latest"] {
-            assert!(nonsense.parse::<TimestampQuery>().is_err(), "{nonsense}");
+        for invalid in ["", "MAX", "1.5", "9223372036854775808", "latest"] {
+            assert!(invalid.parse::<TimestampQuery>().is_err(), "{invalid}");
         }
     }
 }

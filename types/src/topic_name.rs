@@ -1,4 +1,4 @@
-//! [`TopicName`]: Kafka's rule for the names of topics.
+//! [`TopicName`]: a topic name that is valid under Kafka's rules.
 
 use std::sync::Arc;
 
@@ -16,24 +16,25 @@ use crate::limits::TOPIC_NAME_LENGTH_MAX;
 #[serde(try_from = "String", into = "String")]
 pub struct TopicName(Arc<str>);
 
-/// Why a text is no topic name.
+/// The reason why a string is not a valid topic name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidTopicName {
-    /// Nothing was given.
+    /// The name is empty.
     #[error("topic name is empty")]
     Empty,
-    /// `.` and `..` would be folders.
+    /// The name is `.` or `..`, which have special meanings as directory names.
     #[error("topic name cannot be '.' or '..'")]
     Dots,
-    /// Longer than [`TOPIC_NAME_LENGTH_MAX`].
+    /// The name is longer than [`TOPIC_NAME_LENGTH_MAX`].
     #[error("topic name has {length} characters, the limit is {TOPIC_NAME_LENGTH_MAX}")]
     TooLong {
-        /// Bytes in the name.
+        /// The length of the name in bytes.
         length: usize,
     },
-    /// A character outside the legal set.
+    /// The name contains an illegal character.
     #[error(
-        "topic name contains the character {character:?}; legal are ASCII letters, digits, '.', '_' and '-'"
+        "topic name contains the character {character:?}; only ASCII letters, digits, '.', '_' \
+         and '-' are legal"
     )]
     IllegalCharacter {
         /// The first illegal character.
@@ -42,10 +43,10 @@ pub enum InvalidTopicName {
 }
 
 impl TopicName {
-    /// Checks `name` against the rule.
+    /// Validates `name`.
     ///
     /// # Errors
-    /// What the rule says against it.
+    /// Returns the first rule that the name breaks.
     pub fn new(name: &str) -> Result<Self, InvalidTopicName> {
         if name.is_empty() {
             return Err(InvalidTopicName::Empty);
@@ -63,7 +64,7 @@ impl TopicName {
         }
     }
 
-    /// The text.
+    /// Returns the name as a string slice.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -74,8 +75,8 @@ impl TopicName {
         matches!(self.as_str(), "__consumer_offsets" | "__transaction_state")
     }
 
-    /// The name with `.` read as `_`: two topics with one such key collide in metric names, so
-    /// Kafka refuses the second.
+    /// Returns the name with each `.` replaced by `_`. Two topics with the same key would collide
+    /// in metric names, so Kafka rejects the second.
     pub fn collision_key(&self) -> String {
         self.0.replace('.', "_")
     }
@@ -114,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn legal_names_pass_and_illegal_ones_say_why() {
+    fn valid_names_are_accepted_and_invalid_ones_report_the_reason() {
         for legal in ["a", "flights", "a.b_c-D9", "...", "__x", &"x".repeat(249)] {
             assert!(TopicName::new(legal).is_ok(), "{legal}");
         }

@@ -1,24 +1,25 @@
-//! A partition named by its topic: by name towards people, by id between nodes.
+//! Partition identifiers: by topic name for users, and by topic id between nodes.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{PartitionIndex, TopicId, TopicName};
 
-/// A partition as people name it.
+/// A partition identified by its topic's name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TopicPartition {
     /// The topic's name.
     pub topic: TopicName,
-    /// The partition within it.
+    /// The index of the partition within the topic.
     pub partition: PartitionIndex,
 }
 
-/// A partition as nodes name it: safe against a topic that was deleted and created again.
+/// A partition identified by its topic's id, which distinguishes it from a partition of a deleted
+/// topic with the same name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TopicIdPartition {
     /// The topic's id.
     pub topic_id: TopicId,
-    /// The partition within it.
+    /// The index of the partition within the topic.
     pub partition: PartitionIndex,
 }
 

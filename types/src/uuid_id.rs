@@ -5,7 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use uuid::Uuid;
 
-/// A text that is not a 22-character base64url id.
+/// The error for a string that is not a 22-character base64url id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("'{text}' is not an id: expected 22 base64url characters")]
 pub struct InvalidUuidText {
@@ -15,17 +15,18 @@ pub struct InvalidUuidText {
 
 const TEXT_BYTES: usize = 22;
 
-/// Hands out the text. Ids stand in every message between brokers, so no memory is taken for one.
-fn encoded<T>(id: Uuid, take: impl FnOnce(&str) -> T) -> T {
+/// Calls `use_text` with the text form of `id`. Every message between brokers contains ids, so this
+/// does not allocate.
+fn with_encoded<T>(id: Uuid, use_text: impl FnOnce(&str) -> T) -> T {
     let mut text = [0; TEXT_BYTES];
     let length = URL_SAFE_NO_PAD.encode_slice(id.as_bytes(), &mut text);
     let text = length.ok().and_then(|length| text.get(..length));
     let text = text.and_then(|text| std::str::from_utf8(text).ok());
-    take(text.expect("16 bytes make 22 characters of base64"))
+    use_text(text.expect("16 bytes make 22 characters of base64"))
 }
 
 fn decode(text: &str) -> Result<Uuid, InvalidUuidText> {
-    // Room for the 24 characters that 22 would be with padding.
+    // The decoder needs space for 18 bytes, because 22 characters are 24 with padding.
     let mut bytes = [0; 18];
     let decoded = (text.len() == TEXT_BYTES)
         .then(|| URL_SAFE_NO_PAD.decode_slice(text, &mut bytes).ok())
@@ -36,7 +37,7 @@ fn decode(text: &str) -> Result<Uuid, InvalidUuidText> {
     })
 }
 
-/// Reads the text from where it lies.
+/// Decodes an id from the deserialiser's borrowed string, without copying it.
 struct IdVisitor;
 
 impl serde::de::Visitor<'_> for IdVisitor {
@@ -51,10 +52,10 @@ impl serde::de::Visitor<'_> for IdVisitor {
     }
 }
 
-/// 128-bit ids, each a type of its own, with their text form in `Display`, `FromStr` and serde alike.
+/// Defines 128-bit id types that have the same text form in `Display`, `FromStr` and serde.
 ///
-/// The text is used in every encoding, the binary ones too, so that a record reads the same
-/// wherever it is met.
+/// Binary encodings use the text form too, so that an id looks the same in every encoding of a
+/// record.
 macro_rules! uuid_ids {
     ($($(#[$about:meta])* $name:ident;)*) => {$(
         $(#[$about])*
@@ -62,12 +63,12 @@ macro_rules! uuid_ids {
         pub struct $name(Uuid);
 
         impl $name {
-            /// Wraps 128 bits that the caller drew.
+            /// Wraps a UUID that the caller generated.
             pub const fn from_uuid(id: Uuid) -> Self {
                 Self(id)
             }
 
-            /// The 128 bits.
+            /// Returns the underlying UUID.
             pub const fn as_uuid(self) -> Uuid {
                 self.0
             }
@@ -75,7 +76,7 @@ macro_rules! uuid_ids {
 
         impl std::fmt::Display for $name {
             fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                encoded(self.0, |text| f.write_str(text))
+                with_encoded(self.0, |text| f.write_str(text))
             }
         }
 
@@ -110,7 +111,7 @@ macro_rules! uuid_ids {
 
         impl serde::Serialize for $name {
             fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                encoded(self.0, |text| serializer.serialize_str(text))
+                with_encoded(self.0, |text| serializer.serialize_str(text))
             }
         }
 
@@ -124,31 +125,31 @@ macro_rules! uuid_ids {
 }
 
 uuid_ids! {
-    /// The identity of one cluster, chosen once by its bootstrap quorum.
+    /// The id of a cluster, chosen once by its bootstrap quorum.
     ///
-    /// Every directory and every call between nodes carries it, so that nodes of two clusters never
-    /// exchange state by a mistake in an address.
+    /// Every directory and every request between nodes carries it, so that a wrong address never
+    /// makes nodes of two clusters exchange state.
     ClusterId;
 
-    /// The identity of one log or metadata directory, written into it at first start (KIP-858).
+    /// The id of a log or metadata directory, written into it at the first start (KIP-858).
     ///
-    /// A wiped disk comes back under another id; that is how its loss is seen.
+    /// A wiped disk gets a new id, which reveals the loss of its data.
     DirectoryId;
 
-    /// One run of a broker process: drawn at each start.
+    /// The id of one run of a broker process, generated at each start.
     ///
-    /// Tells a restart from a repeated registration.
+    /// It distinguishes a restart from a retried registration.
     IncarnationId;
 
-    /// The identity of one topic: drawn at creation, never used again.
+    /// The id of a topic, generated at its creation and never reused.
     ///
-    /// A topic deleted and created again under the same name has another id, so that data, fetches and
-    /// ISR changes of the old one cannot touch the new one (KIP-516).
+    /// A topic that is deleted and created again under the same name has a new id, so the data,
+    /// fetches and ISR changes of the old topic cannot affect the new one (KIP-516).
     TopicId;
 }
 
 impl DirectoryId {
-    /// Stands in a partition's state for the directory of a replica that is lost: its broker said
-    /// that the log is damaged or gone (KIP-858, `LOST`). No directory has this id.
+    /// The directory id of a replica whose broker has reported the log as corrupt or missing
+    /// (KIP-858, `LOST`). No real directory has this id.
     pub const LOST: Self = Self(Uuid::from_u128(1));
 }

@@ -1,4 +1,4 @@
-//! One call: send, bound the answer, read it or the refusal.
+//! Sends one HTTP request, and reads its response or error within a size limit.
 
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt as _;
@@ -9,47 +9,48 @@ use super::CallError;
 use crate::{ApiError, ErrorBody, body, headers};
 
 /// Largest response that a call accepts, in bytes. It has room for the largest record in base64.
-const ANSWER_BYTES_MAX: usize = 2 * trimaran_types::limits::BATCH_BYTES_MAX;
+const RESPONSE_BYTES_MAX: usize = 2 * trimaran_types::limits::BATCH_BYTES_MAX;
 
-/// Sends `request` and reads its answer, JSON or MessagePack by its content type.
+/// Sends `request` and decodes the response as JSON or MessagePack, according to its content type.
 pub async fn call<T: DeserializeOwned>(
     request: reqwest::RequestBuilder,
     address: &str,
 ) -> Result<T, CallError> {
-    let (_, answer) = call_with_headers(request, address).await?;
-    Ok(answer)
+    let (_, decoded) = call_with_headers(request, address).await?;
+    Ok(decoded)
 }
 
-/// The same, with the answer's headers.
+/// Sends `request` as [`call`] does, and also returns the response headers.
 pub async fn call_with_headers<T: DeserializeOwned>(
     request: reqwest::RequestBuilder,
     address: &str,
 ) -> Result<(HeaderMap, T), CallError> {
     let mut response = call_bytes(request, address).await?;
-    let told = std::mem::take(response.headers_mut());
-    let is_msgpack = told
+    let response_headers = std::mem::take(response.headers_mut());
+    let is_msgpack = response_headers
         .get(http::header::CONTENT_TYPE)
-        .is_some_and(|kind| kind.as_bytes().starts_with(headers::MSGPACK.as_bytes()));
+        .is_some_and(|content_type| content_type.as_bytes().starts_with(headers::MSGPACK.as_bytes()));
     let bytes = read_body(response, address).await?;
     let unreadable = |cause: String| CallError::Unreadable {
         address: address.to_owned(),
         cause,
     };
-    let answer = if is_msgpack {
+    let decoded = if is_msgpack {
         body::from_msgpack(&bytes).map_err(|error| unreadable(error.to_string()))
     } else {
-        // An empty answer (204) reads as null, so that `()` can be asked for.
+        // An empty response (204) is decoded as null, so that the caller can expect `()`.
         let json: &[u8] = if bytes.is_empty() { b"null" } else { &bytes };
         serde_json::from_slice(json).map_err(|error| unreadable(error.to_string()))
     };
-    Ok((told, answer?))
+    Ok((response_headers, decoded?))
 }
 
-/// Sends `request` and hands back a successful response whose body is not read yet, or one that
-/// agrees to the upgrade asked for.
+/// Sends `request` and returns the response with its body unread, if it is a success or accepts the
+/// requested upgrade.
 ///
 /// # Errors
-/// As [`CallError`] tells; a status that is no success is [`CallError::Refused`].
+/// Returns [`CallError::Refused`] for any other status, and another [`CallError`] if no response
+/// arrives.
 pub async fn call_bytes(
     request: reqwest::RequestBuilder,
     address: &str,
@@ -63,7 +64,7 @@ pub async fn call_bytes(
     }
     let status = response.status();
     let bytes = read_body(response, address).await?;
-    let refusal = match serde_json::from_slice::<ErrorBody>(&bytes) {
+    let api_error = match serde_json::from_slice::<ErrorBody>(&bytes) {
         Ok(body) => ApiError {
             status,
             body: Box::new(body),
@@ -73,7 +74,7 @@ pub async fn call_bytes(
             ApiError::new(u32::from(status.as_u16()), format!("{status}: {text}"))
         }
     };
-    Err(CallError::Refused(refusal))
+    Err(CallError::Refused(api_error))
 }
 
 /// Reads a body of at most 256 MiB.
@@ -83,16 +84,16 @@ pub async fn call_bytes(
 pub async fn read_body(response: reqwest::Response, address: &str) -> Result<Bytes, CallError> {
     let mut collected = BytesMut::new();
     let mut stream = response.bytes_stream();
-    while let Some(piece) = stream.next().await {
-        let piece = piece.map_err(|error| CallError::of(&error, address))?;
-        if collected.len() + piece.len() > ANSWER_BYTES_MAX {
-            let cause = format!("answer larger than {ANSWER_BYTES_MAX} bytes");
+    while let Some(chunk) = stream.next().await {
+        let chunk = chunk.map_err(|error| CallError::of(&error, address))?;
+        if collected.len() + chunk.len() > RESPONSE_BYTES_MAX {
+            let cause = format!("the response is larger than {RESPONSE_BYTES_MAX} bytes");
             return Err(CallError::Unreadable {
                 address: address.to_owned(),
                 cause,
             });
         }
-        collected.extend_from_slice(&piece);
+        collected.extend_from_slice(&chunk);
     }
     Ok(collected.freeze())
 }

@@ -1,80 +1,81 @@
-//! [`CallError`]: what can come back instead of an answer.
+//! [`CallError`]: the ways in which an HTTP request can fail.
 
 use crate::ApiError;
 
-/// Why a call gave no answer. It says whether the callee may have done the work all the same.
+/// The reason why a request failed. The variant shows whether the server may have executed the
+/// request anyway.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum CallError {
-    /// No connection: the callee has not seen the request.
+    /// The connection failed, so the server has not seen the request.
     #[error("cannot reach {address}: {cause}")]
     Unreachable {
-        /// `host:port`.
+        /// The server's address, as `host:port`.
         address: String,
-        /// The system's word.
+        /// The operating system's error message.
         cause: String,
     },
-    /// No answer in time: the callee may do, or have done, the work.
-    #[error("no answer from {address} in time")]
+    /// The request timed out. The server may have executed it, or may still do so.
+    #[error("no response from {address} in time")]
     TimedOut {
-        /// `host:port`.
+        /// The server's address, as `host:port`.
         address: String,
     },
-    /// The connection broke after the request was sent: the work may be done.
-    #[error("the connection to {address} broke before its answer: {cause}")]
+    /// The connection broke after the request was sent. The server may have executed it.
+    #[error("the connection to {address} broke before the response arrived: {cause}")]
     Broken {
-        /// `host:port`.
+        /// The server's address, as `host:port`.
         address: String,
-        /// The system's word.
+        /// The operating system's error message.
         cause: String,
     },
-    /// The callee refused.
+    /// The server returned an error response.
     #[error(transparent)]
     Refused(#[from] ApiError),
-    /// The callee answered something else than the message expected.
-    #[error("unreadable answer from {address}: {cause}")]
+    /// The response is not the expected message.
+    #[error("invalid response from {address}: {cause}")]
     Unreadable {
-        /// `host:port`.
+        /// The server's address, as `host:port`.
         address: String,
-        /// What was wrong.
+        /// What is wrong with the response.
         cause: String,
     },
 }
 
 impl CallError {
-    /// Whether another address, or a later try, may do better.
+    /// Returns whether a retry may succeed, later or at another address.
     pub fn is_retriable(&self) -> bool {
         match self {
             Self::Unreachable { .. } | Self::TimedOut { .. } | Self::Broken { .. } => true,
-            Self::Refused(refusal) => refusal.body.retriable,
+            Self::Refused(api_error) => api_error.body.retriable,
             Self::Unreadable { .. } => false,
         }
     }
 
-    /// Whether the callee surely did nothing.
+    /// Returns whether it is certain that the server did not execute the request.
     pub fn is_surely_without_effect(&self) -> bool {
         matches!(self, Self::Unreachable { .. } | Self::Refused(_))
     }
 
-    /// What went wrong with a call to `address`, as its client tells.
+    /// Classifies a `reqwest` error from a request to `address`.
     pub fn of(error: &reqwest::Error, address: &str) -> Self {
         let address = address.to_owned();
         if error.is_connect() {
             Self::Unreachable {
                 address,
-                cause: innermost(error),
+                cause: root_cause(error),
             }
         } else if error.is_timeout() {
             Self::TimedOut { address }
         } else {
             Self::Broken {
                 address,
-                cause: innermost(error),
+                cause: root_cause(error),
             }
         }
     }
 }
 
-fn innermost(error: &dyn std::error::Error) -> String {
+fn root_cause(error: &dyn std::error::Error) -> String {
     let mut cause = error;
     while let Some(source) = cause.source() {
         cause = source;

@@ -1,4 +1,4 @@
-//! [`Controllers`]: the quorum as its callers see it, a list of addresses of which some answer.
+//! [`Controllers`]: a client for the controller quorum, which fails over between the controllers' addresses.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -10,9 +10,10 @@ use trimaran_types::Backoff;
 
 use super::{CallError, call_with_headers};
 
-/// Calls any controller that answers; a follower forwards what only the active one can do.
+/// Sends requests to any controller that responds. A follower forwards those that only the active
+/// controller can handle.
 ///
-/// Remembers which one answered last, so a healthy quorum costs one connection.
+/// It remembers which controller responded last, so a healthy quorum needs only one connection.
 #[derive(Debug)]
 pub struct Controllers {
     http: Client,
@@ -24,7 +25,7 @@ pub struct Controllers {
 const ROUND_BACKOFF: Backoff = Backoff::from_millis(50, 250);
 
 impl Controllers {
-    /// Over these `host:port` addresses; at least one.
+    /// Creates a client for these `host:port` addresses, of which there must be at least one.
     pub fn new(http: Client, addresses: Vec<String>) -> Self {
         Self {
             http,
@@ -33,20 +34,20 @@ impl Controllers {
         }
     }
 
-    /// All addresses.
+    /// Returns the addresses of all controllers.
     pub fn addresses(&self) -> &[String] {
         &self.addresses
     }
 
-    /// The address to try first now.
+    /// Returns the address that the next request tries first.
     pub fn preferred(&self) -> &str {
-        let place = self.preferred.load(Ordering::Relaxed);
+        let index = self.preferred.load(Ordering::Relaxed);
         self.addresses
-            .get(place % self.addresses.len().max(1))
+            .get(index % self.addresses.len().max(1))
             .map_or("", String::as_str)
     }
 
-    /// Prefers another address from now on, if `failed` is still the preferred one.
+    /// Moves on to the next address, if `failed` is still the preferred one.
     pub fn avoid(&self, failed: &str) {
         if self.preferred() == failed {
             self.preferred.fetch_add(1, Ordering::Relaxed);
@@ -60,61 +61,63 @@ impl Controllers {
         }
     }
 
-    /// The pooled client, for calls that do not fit [`Controllers::call`].
+    /// Returns the pooled HTTP client, for requests that do not fit [`Controllers::call`].
     pub fn http(&self) -> &Client {
         &self.http
     }
 
-    /// One try at the preferred address; on failure the next try goes elsewhere.
+    /// Sends one request to the preferred address. After a retriable error, the next request goes
+    /// to another address.
     ///
-    /// `request` gets the client and the base URL (`http://host:port`).
+    /// `request` receives the client and the base URL (`http://host:port`).
     pub async fn try_once<T: DeserializeOwned>(
         &self,
         request: impl Fn(&Client, &str) -> RequestBuilder,
     ) -> Result<T, CallError> {
-        let (_, answer) = self.try_once_with_headers(request).await?;
-        Ok(answer)
+        let (_, response) = self.try_once_with_headers(request).await?;
+        Ok(response)
     }
 
-    /// The same, with the answer's headers.
+    /// Sends one request as `try_once` does, and also returns the response headers.
     pub async fn try_once_with_headers<T: DeserializeOwned>(
         &self,
         request: impl Fn(&Client, &str) -> RequestBuilder,
     ) -> Result<(HeaderMap, T), CallError> {
         let address = self.preferred().to_owned();
-        let answer =
+        let result =
             call_with_headers(request(&self.http, &format!("http://{address}")), &address).await;
-        if let Err(error) = &answer
+        if let Err(error) = &result
             && error.is_retriable()
         {
             self.avoid(&address);
         }
-        answer
+        result
     }
 
-    /// Tries every controller in turn until one answers, the refusal is final, or `timeout` ends.
+    /// Tries the controllers in turn until one responds, an error is not retriable, or `timeout`
+    /// expires.
     ///
-    /// Only for requests that may be carried out twice.
+    /// Use it only for requests that are safe to execute twice.
     ///
     /// # Errors
-    /// The last error met.
+    /// Returns the last error.
     pub async fn call<T: DeserializeOwned>(
         &self,
         timeout: Duration,
         request: impl Fn(&Client, &str) -> RequestBuilder,
     ) -> Result<T, CallError> {
         let deadline = tokio::time::Instant::now() + timeout;
-        let mut tries = 0_usize;
+        let mut attempts = 0_usize;
         let mut backoff = ROUND_BACKOFF;
         loop {
             match self.try_once(&request).await {
                 Err(error) if error.is_retriable() && tokio::time::Instant::now() < deadline => {
-                    tries += 1;
-                    if tries.is_multiple_of(self.addresses.len().max(1)) {
+                    attempts += 1;
+                    if attempts.is_multiple_of(self.addresses.len().max(1)) {
                         tokio::time::sleep(backoff.next_delay()).await;
                     }
                 }
-                answer => return answer,
+                result => return result,
             }
         }
     }

@@ -1,14 +1,15 @@
-//! How every HTTP client of the cluster is made.
+//! Builds the HTTP client that all nodes use.
 
 use std::time::Duration;
 
-/// A client for calls between nodes: no proxy, no redirects, short idle connections.
+/// Creates a client for requests between nodes. It uses no proxy, follows no redirects, and closes
+/// idle connections soon.
 ///
-/// A peer that was killed and restarted leaves dead connections in the pool; a short idle time and
-/// the caller's retry keep them from hiding the new process.
+/// A peer that was killed and restarted leaves dead connections in the pool. The short idle timeout
+/// and the caller's retries keep them from hiding the new process.
 ///
 /// # Errors
-/// When the system gives no resources for it.
+/// Fails if the system lacks the resources for the client.
 pub fn http_client(connect_timeout: Duration) -> Result<reqwest::Client, reqwest::Error> {
     reqwest::Client::builder()
         .no_proxy()

@@ -1,4 +1,4 @@
-//! The calls that nodes and tools make, on one pooled HTTP client.
+//! The pooled HTTP client with which nodes and tools call the cluster.
 
 mod call;
 mod call_error;

@@ -8,20 +8,21 @@ use trimaran_types::{
 /// Body of `POST /v1/partitions/alter`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct AlterPartitionsRequest {
-    /// The leader that asks.
+    /// The leader that proposes the changes.
     pub broker_id: BrokerId,
-    /// Its registration.
+    /// The epoch of the leader's registration.
     pub broker_epoch: BrokerEpoch,
-    /// The changes; each is decided by itself.
+    /// The changes, each of which is decided independently.
     pub partitions: Vec<PartitionAlteration>,
 }
 
-/// A replica that the leader wants in the ISR, under the epoch it last fetched with.
+/// A proposed ISR member, with the broker epoch of its latest fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IsrMember {
     /// The replica's broker.
     pub broker_id: BrokerId,
-    /// Its registration; absent where the leader does not know it (its own predecessors did not).
+    /// The epoch of the broker's registration, or `None` if neither the leader nor its predecessors
+    /// knew it.
     pub broker_epoch: Option<BrokerEpoch>,
 }
 
@@ -32,33 +33,33 @@ pub struct PartitionAlteration {
     pub partition: TopicIdPartition,
     /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The state that the change is based on.
+    /// The partition epoch on which the change is based.
     pub partition_epoch: PartitionEpoch,
     /// The whole new ISR, the leader included.
     pub new_isr: Vec<IsrMember>,
 }
 
-/// What became of one change: the new state, or why not.
+/// The result of one change: the committed state, or an error.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct PartitionAlterationResult {
     /// The partition.
     pub partition: TopicIdPartition,
-    /// Why the change was refused; absent when it is committed.
+    /// The reason why the change was rejected, or `None` if it is committed.
     #[serde(default)]
     pub error: Option<KafkaError>,
-    /// The leader as committed.
+    /// The committed leader.
     pub leader: Option<BrokerId>,
-    /// Its epoch.
+    /// The committed leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The ISR as committed.
+    /// The committed ISR.
     pub isr: Vec<BrokerId>,
-    /// The state's epoch.
+    /// The committed partition epoch.
     pub partition_epoch: PartitionEpoch,
 }
 
-/// Answer to `POST /v1/partitions/alter`: one result for each change, in order.
+/// The response to `POST /v1/partitions/alter`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct AlterPartitionsResponse {
-    /// The results.
+    /// One result for each change, in the order of the request.
     pub partitions: Vec<PartitionAlterationResult>,
 }

@@ -1,4 +1,4 @@
-//! Registration and life of brokers.
+//! The registration, heartbeats, status and removal of brokers.
 
 use std::collections::BTreeMap;
 
@@ -17,38 +17,39 @@ pub use trimaran_types::limits::{REPLICAS_REPORTED_MAX, WRITTEN_REPORTED_MAX};
 /// Body of `POST /v1/brokers` (KIP-631).
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RegisterBrokerRequest {
-    /// The cluster in the broker's directory; absent on an empty one, which joins whom it asks.
+    /// The cluster id in the broker's directory. It is `None` for an empty directory, and the
+    /// broker then joins the cluster that it contacts.
     pub cluster_id: Option<ClusterId>,
-    /// Its `node.id`.
+    /// The broker's `node.id`.
     pub broker_id: BrokerId,
-    /// This run of its process.
+    /// Identifies this run of the broker's process.
     pub incarnation_id: IncarnationId,
-    /// Where clients reach it, `host:port`.
+    /// The address for HTTP clients, as `host:port`.
     pub client_address: String,
-    /// Where brokers reach it, `host:port`.
+    /// The address for other brokers, as `host:port`.
     pub inter_node_address: String,
-    /// Where Kafka's clients reach it, `host:port`.
+    /// The address for Kafka clients, as `host:port`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kafka_address: Option<String>,
-    /// Its rack, for placement.
+    /// The broker's rack, which replica placement takes into account.
     #[serde(default)]
     pub rack: Option<String>,
-    /// Its log directories, all of them; at least one.
+    /// The ids of all the broker's log directories. There is at least one.
     pub directories: Vec<DirectoryId>,
-    /// The epoch of its last registration, when that run ended cleanly.
+    /// The epoch of the broker's previous registration, if that run shut down cleanly.
     #[serde(default)]
     pub previous_broker_epoch: Option<BrokerEpoch>,
-    /// The newest `metadata.version` that it knows; absent, the first.
+    /// The newest `metadata.version` that the broker supports. The default is the first version.
     #[serde(default)]
     pub metadata_version_max: MetadataVersion,
 }
 
-/// Answer to a registration that is committed.
+/// The response to a committed registration.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RegisterBrokerResponse {
     /// The cluster that the broker now belongs to.
     pub cluster_id: ClusterId,
-    /// The epoch that every later call carries.
+    /// The broker epoch that every later request carries.
     pub broker_epoch: BrokerEpoch,
 }
 
@@ -57,29 +58,33 @@ pub struct RegisterBrokerResponse {
 pub struct HeartbeatRequest {
     /// The broker.
     pub broker_id: BrokerId,
-    /// Its registration.
+    /// The epoch of the broker's registration.
     pub broker_epoch: BrokerEpoch,
-    /// First metadata record that it has not applied.
+    /// The offset of the first metadata record that the broker has not applied.
     pub metadata_end: MetadataOffset,
-    /// It wants to be, or to stay, fenced.
+    /// Whether the broker requests to become or to stay fenced.
     pub want_fence: bool,
-    /// It wants to stop, once it leads nothing.
+    /// Whether the broker requests a controlled shutdown, in which it stops once it leads no
+    /// partition.
     pub want_shutdown: bool,
-    /// Directories that failed.
+    /// The log directories that have failed.
     #[serde(default)]
     pub offline_directories: Vec<DirectoryId>,
-    /// Replicas whose log is damaged or gone, while the directory as such works. Each is named in
-    /// every heartbeat until the metadata shows it as lost. At most [`REPLICAS_REPORTED_MAX`].
+    /// The replicas whose log is corrupt or missing in a directory that otherwise works. Every
+    /// heartbeat repeats them until the metadata shows them as lost. The limit is
+    /// [`REPLICAS_REPORTED_MAX`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub damaged_replicas: Vec<DamagedReplica>,
-    /// Replicas that the metadata shows as lost although their old log is open and in order here,
-    /// and nobody else holds what they hold. Likewise bounded and repeated.
+    /// The replicas that the metadata shows as lost, although their old log is open and intact on
+    /// this broker and no other replica has their records. They are limited and repeated like
+    /// `damaged_replicas`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restored_replicas: Vec<TopicIdPartition>,
-    /// Replicas whose log has found no free space for what it should append for some seconds, those that
-    /// lead first. Another member of the ISR leads in their place if one has free space, and none of these
-    /// is chosen. At most [`REPLICAS_REPORTED_MAX`]; with as many, every replica of the broker counts
-    /// as one of them. Each is named in every heartbeat until it has free space.
+    /// The replicas whose appends have failed for some seconds because the disk is full, with
+    /// leaders first. The controller moves their leadership to an ISR member that has free space,
+    /// if there is one, and elects none of them. The limit is [`REPLICAS_REPORTED_MAX`], and a full
+    /// list counts as naming every replica of the broker. Every heartbeat repeats a replica until
+    /// it has free space.
     #[serde(
         default,
         rename = "replicas_lacking_room",
@@ -89,90 +94,94 @@ pub struct HeartbeatRequest {
     /// The brokers that it can and cannot connect to, while at least one is unreachable.
     #[serde(default, skip_serializing_if = "PeerReachability::is_empty")]
     pub peers: PeerReachability,
-    /// Partitions that it leads and that clients write to, by topic: should it die, others lead these first.
-    /// At most [`WRITTEN_REPORTED_MAX`].
+    /// The partitions that the broker leads and that clients are writing to, by topic. If the
+    /// broker fails, these get new leaders first. The limit is [`WRITTEN_REPORTED_MAX`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub written_partitions: BTreeMap<TopicId, Vec<PartitionIndex>>,
-    /// Why it does not follow the metadata log, for people.
+    /// A human-readable reason why the broker does not follow the metadata log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_problem: Option<String>,
 }
 
-/// Answer to a heartbeat.
+/// The response to a heartbeat.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HeartbeatResponse {
-    /// It has applied its own registration.
+    /// Whether the broker has applied its own registration record.
     pub is_caught_up: bool,
-    /// It is fenced: it leads nothing and is in no ISR that has another member.
+    /// Whether the broker is fenced: it leads no partition, and is in no ISR that has another
+    /// member.
     pub is_fenced: bool,
-    /// It may stop now.
+    /// Whether the broker may shut down now.
     pub should_shut_down: bool,
-    /// How long the broker's leaderships are safe; absent while it has none to rely on.
+    /// How long the broker may rely on its leaderships, or `None` while it may not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease: Option<SessionLease>,
 }
 
-/// Where a broker stands.
+/// The state of a registered broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum BrokerState {
-    /// Registered and not trusted to serve.
+    /// The broker is registered, but may not serve.
     Fenced,
-    /// In service.
+    /// The broker is in service.
     Active,
-    /// Handing over before it stops.
+    /// The broker is handing over its leaderships before it stops.
     ControlledShutdown,
 }
 
-/// One broker, with the reason of its state.
+/// A broker's status, with the reason for its state.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct BrokerStatus {
-    /// Its id.
+    /// The broker's id.
     pub broker_id: BrokerId,
-    /// Its registration.
+    /// The epoch of the broker's registration.
     pub broker_epoch: BrokerEpoch,
-    /// Where it stands.
+    /// The broker's state.
     pub state: BrokerState,
-    /// Why it stands there, for people.
+    /// A human-readable reason for the state.
     pub reason: String,
-    /// Where clients reach it.
+    /// The address for HTTP clients.
     pub client_address: String,
-    /// Where brokers reach it.
+    /// The address for other brokers.
     pub inter_node_address: String,
-    /// Where Kafka's clients reach it.
+    /// The address for Kafka clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kafka_address: Option<String>,
-    /// Its rack.
+    /// The broker's rack.
     pub rack: Option<String>,
-    /// Whether it gets no new replicas.
+    /// Whether the broker is excluded from the placement of new replicas.
     #[serde(default)]
     pub cordoned: bool,
-    /// Whether it is cordoned and holds no replica any more, so that it can be taken away.
+    /// Whether the broker is cordoned and has no replicas left, so that it can be removed.
     #[serde(default)]
     pub drained: bool,
-    /// Partitions that it leads.
+    /// The number of partitions that the broker leads.
     pub leaders: usize,
-    /// Partitions that it holds a replica of.
+    /// The number of replicas on the broker.
     pub replicas: usize,
-    /// Of these, the ones whose ISR it is in.
+    /// The number of those replicas that are in their ISR.
     pub in_sync: usize,
-    /// Milliseconds since its last heartbeat; only the active controller knows.
+    /// Milliseconds since the broker's last heartbeat. Only the active controller knows it.
     pub last_contact_ms: Option<u64>,
-    /// First metadata record that it had not applied at its last heartbeat; likewise.
+    /// The offset of the first metadata record that the broker had not applied at its last
+    /// heartbeat. Only the active controller knows it.
     pub metadata_end: Option<MetadataOffset>,
-    /// For how many milliseconds at least it has lacked a committed record; absent while it lacks none,
-    /// and where the active controller cannot tell.
+    /// A lower bound on how long the broker has lacked a committed metadata record, in
+    /// milliseconds. It is absent if the broker is up to date, or if the active controller cannot
+    /// determine it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_lag_ms: Option<u64>,
-    /// Why it does not follow the metadata log, in its own words; absent while it does.
+    /// The broker's own explanation of why it does not follow the metadata log. It is absent while
+    /// the broker follows the log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_problem: Option<String>,
 }
 
-/// Answer to `GET /v1/brokers`.
+/// The response to `GET /v1/brokers`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct BrokersResponse {
-    /// Every registered broker, by id.
+    /// All registered brokers, ordered by id.
     pub brokers: Vec<BrokerStatus>,
 }
 
@@ -180,13 +189,13 @@ pub struct BrokersResponse {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RemoveBrokerRequest {
-    /// The broker that will not come back.
+    /// The broker to remove permanently.
     pub broker_id: BrokerId,
 }
 
-/// Answer to it.
+/// The response to `POST /v1/brokers/remove`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RemoveBrokerResponse {
-    /// The brokers that are left.
+    /// The remaining brokers.
     pub brokers: Vec<BrokerId>,
 }

@@ -1,4 +1,4 @@
-//! What brokers are told while they run.
+//! Dynamic broker settings, which change while the brokers run.
 
 use std::collections::BTreeMap;
 
@@ -7,25 +7,26 @@ use trimaran_types::BrokerId;
 
 use super::ConfigEntry;
 
-/// Body of `POST /v1/broker-configs`: all of it is done, or nothing (KIP-339).
+/// The body of `POST /v1/broker-configs`. The changes apply atomically (KIP-339).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlterBrokerConfigsRequest {
-    /// For whom; absent, for every broker.
+    /// The broker to configure, or `None` for all brokers.
     #[serde(default)]
     pub broker_id: Option<BrokerId>,
-    /// New values by setting; null unsets one. Others stay.
+    /// The new values. A null value unsets its setting, and settings that are not listed stay
+    /// unchanged.
     pub configs: Vec<ConfigEntry>,
-    /// Check only.
+    /// Whether to validate the request without applying it.
     #[serde(default)]
     pub validate_only: bool,
 }
 
-/// What is set for every broker, or for one.
+/// The dynamic settings of one broker or of all brokers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BrokerConfigs {
-    /// For whom; absent, for every broker.
+    /// The broker to which the settings apply, or `None` for all brokers.
     #[serde(default)]
     pub broker_id: Option<BrokerId>,
-    /// The values, by setting.
+    /// The values by setting name.
     pub configs: BTreeMap<String, String>,
 }

@@ -1,30 +1,33 @@
-//! The level that the cluster stands at, and what its nodes know (Kafka's `UpdateFeatures`, KIP-584).
+//! The cluster's feature level, and the levels that its nodes support (Kafka's `UpdateFeatures`,
+//! KIP-584).
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_metadata::MetadataVersion;
 
-/// Answer to `GET /v1/features`.
+/// The response to `GET /v1/features`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FeaturesStatus {
-    /// The `metadata.version` that the cluster stands at.
+    /// The cluster's current `metadata.version`.
     #[schemars(with = "u16")]
     pub metadata_version: MetadataVersion,
-    /// The newest that every node knows; absent while one that counts does not answer.
+    /// The newest version that all nodes support. It is absent while a node that must support it
+    /// does not respond.
     #[schemars(with = "Option<u16>")]
     pub metadata_version_possible: Option<MetadataVersion>,
     /// Every controller and every registered broker.
     pub nodes: Vec<NodeFeatures>,
 }
 
-/// What one node knows.
+/// The versions that one node supports.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NodeFeatures {
-    /// `controller-1`, `broker-2`.
+    /// The node's name, such as `controller-1` or `broker-2`.
     pub node: String,
-    /// Its release; absent when it does not answer.
+    /// The node's release. It is absent if the node does not respond.
     pub version: Option<String>,
-    /// The newest `metadata.version` that it knows; absent when it does not answer.
+    /// The newest `metadata.version` that the node supports. It is absent if the node does not
+    /// respond.
     #[schemars(with = "Option<u16>")]
     pub metadata_version_max: Option<MetadataVersion>,
 }
@@ -33,25 +36,25 @@ pub struct NodeFeatures {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct UpdateFeaturesRequest {
-    /// The `metadata.version` to switch to; absent, the newest that every node knows.
+    /// The `metadata.version` to switch to. The default is the newest that all nodes support.
     #[serde(default)]
     #[schemars(with = "Option<u16>")]
     pub metadata_version: Option<MetadataVersion>,
-    /// Whether the level may be lower than it is.
+    /// Whether the new level may be lower than the current one.
     #[serde(default)]
     pub allow_downgrade: bool,
-    /// Check only.
+    /// Whether to validate the request without applying it.
     #[serde(default)]
     pub validate_only: bool,
 }
 
-/// Answer to `POST /v1/features`.
+/// The response to `POST /v1/features`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct UpdateFeaturesResponse {
-    /// The `metadata.version` before.
+    /// The previous `metadata.version`.
     #[schemars(with = "u16")]
     pub from: MetadataVersion,
-    /// The one from now on, or the one that it could be.
+    /// The new `metadata.version`. With `validate_only`, it is the version that would apply.
     #[schemars(with = "u16")]
     pub to: MetadataVersion,
 }

@@ -1,4 +1,4 @@
-//! The metadata feed: brokers and people pull the committed log.
+//! The metadata feed, through which brokers and operators read the committed metadata log.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -8,73 +8,77 @@ use trimaran_types::{ClusterId, MetadataOffset, Timestamp};
 /// Query of `GET /v1/metadata/log`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MetadataLogQuery {
-    /// First raft index wanted; absent: the oldest that is kept.
+    /// The first Raft index to return. The default is the oldest one that is retained.
     #[serde(default)]
     pub from: Option<u64>,
-    /// Soft bound of the answer in bytes; one entry is always whole. Default 1 MiB, at most 8 MiB.
+    /// The soft limit on the response in bytes; the first entry is always returned whole. The
+    /// default is 1 MiB, and the maximum 8 MiB.
     #[serde(default)]
     pub max_bytes: Option<usize>,
-    /// How long to wait for an entry at `from` before an empty answer. Default 0, at most 60 s.
+    /// How long to wait for an entry at `from` before returning an empty page. The default is 0,
+    /// and the maximum 60 s.
     #[serde(default)]
     pub wait_ms: Option<u64>,
 }
 
-/// One committed raft entry as the image met it.
+/// One committed Raft entry, as it was applied to the metadata image.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FeedEntry {
-    /// Its raft index.
+    /// The entry's Raft index.
     pub index: u64,
-    /// Its raft term.
+    /// The entry's Raft term.
     pub term: u64,
-    /// When it was decided; absent on entries that carry no records.
+    /// The time at which the entry was decided. It is absent in entries without records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timestamp: Option<Timestamp>,
-    /// The guard of the entry: the offset of its first record. Absent like the timestamp.
+    /// The offset of the entry's first record, which is part of its guard. It is absent in entries
+    /// without records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base_offset: Option<MetadataOffset>,
-    /// The term that it was decided in, for the guard.
+    /// The term in which the entry was decided, which is part of its guard.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decided_in_term: Option<u64>,
-    /// Its records; a follower replays them through the same guard. Empty on blank entries.
+    /// The entry's records, which a reader replays with the same guard check. A blank entry has
+    /// none.
     #[serde(default)]
     #[schemars(with = "Vec<serde_json::Value>")]
     pub records: Vec<MetadataRecord>,
 }
 
-/// Where to start when the entry asked for is gone.
+/// Points to the snapshot from which to start when the requested entry is no longer available.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SnapshotPointer {
     /// Raft index of the last entry in the snapshot.
     pub index: u64,
-    /// Its term.
+    /// The term of that entry.
     pub term: u64,
-    /// The path to get it from, on the same controller.
+    /// The path of the snapshot on the same controller.
     pub path: String,
 }
 
-/// Answer to `GET /v1/metadata/log`.
+/// The response to `GET /v1/metadata/log`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct MetadataLogPage {
     /// The cluster.
     pub cluster_id: ClusterId,
-    /// The entries from the index asked for, without a gap; may be none.
+    /// Consecutive entries, starting at the requested index. The list may be empty.
     pub entries: Vec<FeedEntry>,
-    /// The index to ask for next.
+    /// The index to request next.
     pub next: u64,
     /// First index that this controller has not applied.
     pub applied_end: u64,
-    /// Set instead of entries when the index asked for was purged, or lies beyond what this
-    /// controller has ever had.
+    /// Set instead of `entries` if the requested index was purged, or is beyond any entry that this
+    /// controller has had.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<SnapshotPointer>,
 }
 
-/// Answer to `GET /v1/metadata/snapshot`: an image as the records that make it.
+/// The response to `GET /v1/metadata/snapshot`: a metadata image as the records that rebuild it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct MetadataSnapshot {
     /// The cluster.
     pub cluster_id: ClusterId,
-    /// The image, as its own crate writes it.
+    /// The image, in the snapshot form of the `metadata` crate.
     pub snapshot: trimaran_metadata::Snapshot,
 }
 
@@ -82,7 +86,7 @@ pub struct MetadataSnapshot {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MetadataSnapshotQuery {
-    /// As it was after this index of the log; absent, as it is.
+    /// The log index after which to take the image. The default is the current image.
     #[serde(default)]
     pub at: Option<u64>,
 }

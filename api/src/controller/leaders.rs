@@ -1,65 +1,69 @@
-//! Elections that somebody asks for (Kafka's ElectLeaders, KIP-183, KIP-460), and what they may cost.
+//! Leader elections on request (Kafka's ElectLeaders, KIP-183, KIP-460), and the records that they
+//! may lose.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, MetadataOffset, Offset, Timestamp, TopicIdPartition};
 
-/// Who is to lead.
+/// Which replica an election chooses.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ElectionType {
-    /// The first replica, where it is in sync.
+    /// The first replica of the assignment, if it is in sync.
     #[default]
     Preferred,
-    /// Whoever has most, where nobody leads: acknowledged records may be lost.
+    /// The replica with the most records, for a partition without a leader. Acknowledged records
+    /// may be lost.
     Unclean,
 }
 
 /// Body of `POST /v1/leaders`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ElectLeadersRequest {
-    /// The partitions; absent, all of them.
+    /// The partitions, or `None` for all of them.
     #[serde(default)]
     pub partitions: Option<Vec<TopicIdPartition>>,
-    /// Who is to lead.
+    /// The type of the election.
     #[serde(default)]
     pub election_type: ElectionType,
-    /// Check only; of unclean elections alone.
+    /// Whether to report the result without applying it. It applies only to unclean elections.
     #[serde(default)]
     pub validate_only: bool,
 }
 
-/// Answer to `POST /v1/leaders`.
+/// The response to `POST /v1/leaders`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ElectLeadersResponse {
-    /// Who has applied all records before this one knows the new leaders.
+    /// A node that has applied all metadata records before this offset knows the new leaders.
     pub metadata_end: MetadataOffset,
-    /// What became of each partition without a leader; of unclean elections alone.
+    /// The result for each partition that had no leader. It applies only to unclean elections.
     #[serde(default)]
     pub elected: Vec<UncleanElection>,
 }
 
-/// A partition that had no leader.
+/// The result of an unclean election for a partition that had no leader.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UncleanElection {
     /// The partition.
     pub partition: TopicIdPartition,
-    /// Who leads now, or would; absent when no replica can.
+    /// The new leader (or the one that would be elected), or `None` if no replica can lead.
     pub leader: Option<BrokerId>,
-    /// What may be lost with that; absent when nothing is.
+    /// The records that the election may lose, or `None` if it loses none.
     pub possible_loss: Option<PossibleLoss>,
 }
 
-/// What an election may cost: acknowledged records that the new leader lacks.
+/// The acknowledged records that the new leader may lack after an unclean election.
 ///
-/// How many there are only the replicas know that have them, and those are away.
+/// Only the replicas that have those records know their number, and those replicas are offline.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PossibleLoss {
-    /// Records from this offset on are lost, if there were any; absent when the new leader does not say.
+    /// Any records from this offset on are lost. It is absent if the new leader did not report its
+    /// log end.
     pub from_offset: Option<Offset>,
-    /// Milliseconds since 1970: when the last record was written that the new leader has; absent when it
-    /// has none.
+    /// The timestamp of the new leader's last record, in milliseconds since 1970. It is absent if
+    /// its log is empty.
     pub since: Option<Timestamp>,
-    /// The replicas that may have more. What they have alone goes when they come back.
+    /// The replicas that may have more records. When they return, they discard the records that the
+    /// new leader lacks.
     pub held_by: Vec<BrokerId>,
 }

@@ -1,4 +1,4 @@
-//! Messages of the controller's listener.
+//! The requests and responses of the controller's listener.
 
 mod alter_partition;
 mod bootstrap;
@@ -44,7 +44,7 @@ pub use reassignments::{ReassignRequest, ReassignResponse, ReassignedPartition, 
 pub use rebalance::{BrokerLoad, PartitionSize, RebalancePlan, RebalanceRequest};
 pub use snapshot_stream::{
     SNAPSHOT_FRAME_BYTES_MAX, SNAPSHOT_PART_BYTES, SNAPSHOT_RECORDS_MAX, SNAPSHOT_STREAM,
-    SnapshotFrames, SnapshotHead, SnapshotPiece, SnapshotReader, SnapshotStreamError,
+    SnapshotFrames, SnapshotHeader, SnapshotFrame, SnapshotReader, SnapshotStreamError,
 };
 pub use topics::{
     AddPartitionsRequest, AlterTopicConfigsRequest, ConfigEntry, CreateTopicRequest,

@@ -1,4 +1,4 @@
-//! Ids of idempotent producers, handed out in blocks (Kafka's `AllocateProducerIds`).
+//! The allocation of ids for idempotent producers in blocks (Kafka's `AllocateProducerIds`).
 
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerEpoch, BrokerId};
@@ -6,17 +6,17 @@ use trimaran_types::{BrokerEpoch, BrokerId};
 /// Body of `POST /v1/producer-ids`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProducerIdsRequest {
-    /// The broker that asks.
+    /// The requesting broker.
     pub broker_id: BrokerId,
-    /// Its registration.
+    /// The epoch of the broker's registration.
     pub broker_epoch: BrokerEpoch,
 }
 
-/// Ids that belong to the broker now, and to nobody else ever.
+/// A range of producer ids that is allocated to one broker, and never again to any other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProducerIdBlock {
-    /// The first one.
+    /// The first id in the block.
     pub first: u64,
-    /// The first one after the block.
+    /// The first id after the block.
     pub end: u64,
 }

@@ -1,17 +1,17 @@
-//! The quorum, in the words of Kafka's `kafka-metadata-quorum`.
+//! The status of the quorum and changes to it, in the terms of Kafka's `kafka-metadata-quorum`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{ClusterId, ControllerId, DirectoryId};
 
-/// Answer to `GET /v1/quorum`.
+/// The response to `GET /v1/quorum`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct QuorumStatus {
     /// The cluster.
     pub cluster_id: ClusterId,
-    /// The controller that answered; what follows is its view.
+    /// The responding controller (the observer). The other fields show its view.
     pub observed_by: ControllerId,
-    /// The active controller; absent while there is none.
+    /// The active controller. It is absent while there is none.
     pub leader_id: Option<ControllerId>,
     /// The raft term.
     pub leader_epoch: u64,
@@ -23,42 +23,42 @@ pub struct QuorumStatus {
     pub snapshot_index: Option<u64>,
     /// First index still in the observer's log.
     pub log_start: u64,
-    /// Every voter, by id.
+    /// All voters, ordered by id.
     pub voters: Vec<VoterStatus>,
 }
 
-/// What a voter is doing.
+/// The Raft role of a voter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum VoterRole {
-    /// It leads.
+    /// The voter is the leader.
     Leader,
-    /// It follows the leader.
+    /// The voter follows the leader.
     Follower,
-    /// It stands for election.
+    /// The voter is a candidate in an election.
     Candidate,
-    /// It catches up and does not vote yet.
+    /// The controller is catching up and does not vote yet.
     Learner,
-    /// The observer cannot tell.
+    /// The observer does not know the role.
     Unknown,
 }
 
 /// One voter as the observer sees it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct VoterStatus {
-    /// Its id.
+    /// The voter's id.
     pub controller_id: ControllerId,
-    /// Its directory.
+    /// The id of the voter's metadata directory.
     pub directory_id: DirectoryId,
-    /// Its listener.
+    /// The address of the voter's listener.
     pub address: String,
-    /// What it does.
+    /// The voter's role.
     pub role: VoterRole,
-    /// First unwritten index of its log; only a leader knows it of others.
+    /// The first unwritten index of the voter's log. Only the leader knows it for other voters.
     pub log_end: Option<u64>,
-    /// Entries that it lacks of the leader's log.
+    /// The number of entries by which the voter is behind the leader.
     pub lag: Option<u64>,
-    /// Milliseconds since the leader last heard of it; only a leader knows.
+    /// Milliseconds since the leader's last contact with the voter. Only the leader knows it.
     pub last_contact_ms: Option<u64>,
 }
 
@@ -66,7 +66,7 @@ pub struct VoterStatus {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TransferLeadershipRequest {
-    /// Who is to lead; absent, whoever has most of the log.
+    /// The new leader. The default is the voter with the most complete log.
     #[serde(default)]
     pub to: Option<ControllerId>,
 }
@@ -77,7 +77,7 @@ pub struct TransferLeadershipRequest {
 pub struct AddControllerRequest {
     /// The new voter.
     pub controller_id: ControllerId,
-    /// Where it listens, `host:port`.
+    /// The address of its listener, as `host:port`.
     pub address: String,
 }
 
@@ -85,15 +85,15 @@ pub struct AddControllerRequest {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RemoveControllerRequest {
-    /// The voter that is to be none any more.
+    /// The voter to remove.
     pub controller_id: ControllerId,
 }
 
-/// Answer to a change of the quorum.
+/// The response to a change of the quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct QuorumChange {
-    /// Who leads now, as far as the answering controller knows.
+    /// The current leader, as far as the responding controller knows.
     pub leader_id: Option<ControllerId>,
-    /// The voters now.
+    /// The voters after the change.
     pub voters: Vec<ControllerId>,
 }

@@ -1,4 +1,4 @@
-//! How partitions would best be shared out over the brokers.
+//! Plans that balance the partitions across the brokers.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,56 +6,56 @@ use trimaran_types::{BrokerId, TopicIdPartition};
 
 use crate::rest::ReassignmentPlan;
 
-/// Body of `POST /v1/rebalance`, by which a broker asks the controllers.
+/// The body of `POST /v1/rebalance`, with which a broker requests a plan from the controllers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RebalanceRequest {
-    /// A broker that is to hold nothing.
+    /// A broker from which to move all replicas.
     pub without: Option<BrokerId>,
-    /// The largest partitions; others count as empty.
+    /// The sizes of the largest partitions. All others count as empty.
     pub sizes: Vec<PartitionSize>,
 }
 
-/// How large the log of a partition is.
+/// The size of a partition's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionSize {
     /// The partition.
     pub partition: TopicIdPartition,
-    /// Bytes of one replica.
+    /// The size of one replica in bytes.
     pub bytes: u64,
 }
 
-/// Answer to `GET /v1/rebalance`.
+/// The response to `GET /v1/rebalance`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RebalancePlan {
-    /// What to do, as `POST …/topics/-/partitions/-/reassignment` takes it.
+    /// The reassignments, in the form that `POST …/topics/-/partitions/-/reassignment` accepts.
     pub plan: ReassignmentPlan,
     /// Whether a further plan is needed once this one is done.
     pub has_more: bool,
-    /// What each broker holds, by id.
+    /// The load of each broker, ordered by id.
     pub brokers: Vec<BrokerLoad>,
-    /// Partitions that cannot leave the broker that is to hold nothing, and why.
+    /// The partitions that cannot leave the broker that is being drained, each with the reason.
     pub stuck: Vec<String>,
 }
 
-/// What one broker holds, before and after.
+/// A broker's load before and after the plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BrokerLoad {
     /// The broker.
     pub broker_id: BrokerId,
-    /// Its rack.
+    /// The broker's rack.
     pub rack: Option<String>,
-    /// Replicas that it holds, where those under way have arrived.
+    /// The number of replicas on the broker once the reassignments in progress are complete.
     pub replicas: usize,
-    /// Partitions of which it is the preferred leader.
+    /// The number of partitions whose preferred leader is this broker.
     pub preferred: usize,
-    /// Replicas that it would hold.
+    /// The number of replicas after the plan.
     pub replicas_after: usize,
-    /// Partitions of which it would be the preferred leader.
+    /// The number of preferred leaderships after the plan.
     pub preferred_after: usize,
-    /// Bytes of the large partitions that it holds.
+    /// The bytes of the large partitions on the broker.
     #[serde(default)]
     pub bytes: u64,
-    /// Bytes that it would hold.
+    /// The bytes of the large partitions on the broker after the plan.
     #[serde(default)]
     pub bytes_after: u64,
 }

@@ -1,9 +1,10 @@
-//! The metadata snapshot as a stream: an image of any size, a bounded piece at a time.
+//! Streams a metadata snapshot of any size in frames of bounded size.
 //!
-//! `GET /v1/metadata/snapshot` answers with it where [`SNAPSHOT_STREAM`] is accepted. The body is
-//! frames, each behind its length as u32, big-endian. The first is a [`SnapshotHead`]; the others are
-//! records behind each other, in the snapshot's order, until as many have come as the head says. All
-//! of it is MessagePack with field names. What ends before is broken, never a smaller image.
+//! `GET /v1/metadata/snapshot` responds with this stream if the request accepts
+//! [`SNAPSHOT_STREAM`]. The body is a sequence of frames, each preceded by its length as a
+//! big-endian u32. The first frame is the header, a [`SnapshotHeader`]. The others hold consecutive
+//! records in the snapshot's order, up to the count in the header. Everything is MessagePack with
+//! field names. A stream that ends early is an error, never a smaller image.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
@@ -15,96 +16,97 @@ use crate::body::{BodyError, from_msgpack, to_msgpack};
 /// The content type of the stream.
 pub const SNAPSHOT_STREAM: &str = "application/vnd.trimaran.metadata-snapshot";
 
-/// A frame ends with the record that reaches so many bytes.
+/// The target size of a frame. A frame ends with the record that reaches this size.
 pub const SNAPSHOT_PART_BYTES: usize = 1024 * 1024;
 
-/// Most bytes of one frame: a part, and a record that is as large as a whole entry may be.
+/// The maximum size of a frame: the target size plus one record as large as a whole log entry.
 pub const SNAPSHOT_FRAME_BYTES_MAX: usize = SNAPSHOT_PART_BYTES + 8 * 1024 * 1024;
 
-/// Most records of a snapshot; each costs some hundred bytes of memory on every node.
+/// The maximum number of records in a snapshot. Each takes a few hundred bytes of memory on every
+/// node.
 pub const SNAPSHOT_RECORDS_MAX: u64 = 20_000_000;
 
 const LENGTH_BYTES: usize = 4;
 
-/// What comes, in the first frame.
+/// The first frame, which describes the snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SnapshotHead {
+pub struct SnapshotHeader {
     /// The cluster.
     pub cluster_id: ClusterId,
-    /// Where the image stands.
+    /// The image's position in the metadata log.
     pub position: ImagePosition,
-    /// Records in the frames that follow.
+    /// The number of records in the following frames.
     pub records: u64,
 }
 
-/// Why a stream is no snapshot. It cannot go on.
+/// An error that ends the reading of a snapshot stream.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotStreamError {
-    /// A frame is longer than any may be.
-    #[error("a frame of {bytes} bytes, the limit is {bytes_max}")]
+    /// A frame exceeds the size limit.
+    #[error("a snapshot frame has {bytes} bytes, the limit is {bytes_max}")]
     FrameTooLong {
-        /// Its length.
+        /// The frame's length.
         bytes: usize,
         /// The reader's limit.
         bytes_max: usize,
     },
-    /// The head promises more than any node could hold.
-    #[error("{records} records, the limit is {SNAPSHOT_RECORDS_MAX}")]
+    /// The header announces more records than a node can hold.
+    #[error("the snapshot has {records} records, the limit is {SNAPSHOT_RECORDS_MAX}")]
     TooManyRecords {
-        /// What it promises.
+        /// The record count in the header.
         records: u64,
     },
-    /// More records than the head has promised.
-    #[error("records beyond the {records} that were promised")]
-    Surplus {
-        /// What the head has promised.
+    /// The stream has more records than the header announced.
+    #[error("the snapshot has more records than the {records} that its header announced")]
+    ExtraRecords {
+        /// The record count in the header.
         records: u64,
     },
     /// The stream ended too early.
     #[error("the stream ended with {missing} records missing")]
-    BrokenOff {
-        /// Records that have not come; absent when not even the head has.
+    Truncated {
+        /// The number of records that did not arrive. It is 0 if the header did not arrive either.
         missing: u64,
     },
-    /// A frame is not what it should be.
+    /// A frame cannot be decoded.
     #[error(transparent)]
     Body(#[from] BodyError),
 }
 
-/// The frames of a snapshot, made one after the other.
+/// An iterator that encodes the frames of a snapshot one at a time.
 #[derive(Debug)]
 pub struct SnapshotFrames {
-    head: Option<SnapshotHead>,
+    header: Option<SnapshotHeader>,
     records: std::vec::IntoIter<MetadataRecord>,
     part_bytes: usize,
 }
 
 impl SnapshotFrames {
-    /// Of `snapshot`, in parts of about `part_bytes`; see [`SNAPSHOT_PART_BYTES`].
-    pub fn of(cluster_id: ClusterId, snapshot: Snapshot, part_bytes: usize) -> Self {
-        let head = SnapshotHead {
+    /// Splits `snapshot` into frames of about `part_bytes`; see [`SNAPSHOT_PART_BYTES`].
+    pub fn new(cluster_id: ClusterId, snapshot: Snapshot, part_bytes: usize) -> Self {
+        let header = SnapshotHeader {
             cluster_id,
             position: snapshot.position,
             records: u64::try_from(snapshot.records.len()).unwrap_or(u64::MAX),
         };
         Self {
-            head: Some(head),
+            header: Some(header),
             records: snapshot.records.into_iter(),
             part_bytes,
         }
     }
 
-    fn part(&mut self) -> Result<Option<Vec<u8>>, BodyError> {
-        if let Some(head) = self.head.take() {
-            return to_msgpack(&head).map(Some);
+    fn payload(&mut self) -> Result<Option<Vec<u8>>, BodyError> {
+        if let Some(header) = self.header.take() {
+            return to_msgpack(&header).map(Some);
         }
-        let mut part = Vec::new();
-        while part.len() < self.part_bytes
+        let mut payload = Vec::new();
+        while payload.len() < self.part_bytes
             && let Some(record) = self.records.next()
         {
-            part.extend(to_msgpack(&record)?);
+            payload.extend(to_msgpack(&record)?);
         }
-        Ok((!part.is_empty()).then_some(part))
+        Ok((!payload.is_empty()).then_some(payload))
     }
 }
 
@@ -112,55 +114,56 @@ impl Iterator for SnapshotFrames {
     type Item = Result<Bytes, BodyError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let part = self.part().transpose()?;
-        Some(part.map(|part| {
-            // A record is never near 4 GiB: entries are bounded.
-            let length = u32::try_from(part.len()).unwrap_or(u32::MAX);
-            let mut frame = BytesMut::with_capacity(LENGTH_BYTES + part.len());
+        let payload = self.payload().transpose()?;
+        Some(payload.map(|payload| {
+            // A record is far smaller than 4 GiB, because log entries have a size limit.
+            let length = u32::try_from(payload.len()).unwrap_or(u32::MAX);
+            let mut frame = BytesMut::with_capacity(LENGTH_BYTES + payload.len());
             frame.extend_from_slice(&length.to_be_bytes());
-            frame.extend_from_slice(&part);
+            frame.extend_from_slice(&payload);
             frame.freeze()
         }))
     }
 }
 
-/// One frame.
+/// A decoded frame.
 #[derive(Debug, Clone, PartialEq)]
-pub enum SnapshotPiece {
-    /// The first.
-    Head(SnapshotHead),
+pub enum SnapshotFrame {
+    /// The first frame.
+    Header(SnapshotHeader),
     /// The next records.
     Records(Vec<MetadataRecord>),
 }
 
-/// Takes the stream apart as it comes, whatever pieces the network makes of it.
+/// Decodes the frames of a stream incrementally, however the network splits its bytes.
 #[derive(Debug)]
 pub struct SnapshotReader {
     input: BytesMut,
     frame_bytes_max: usize,
-    promised: Option<u64>,
+    announced_records: Option<u64>,
     missing: u64,
 }
 
 impl SnapshotReader {
-    /// Refuses frames above `frame_bytes_max`; see [`SNAPSHOT_FRAME_BYTES_MAX`].
+    /// Creates a reader that rejects frames larger than `frame_bytes_max`; see
+    /// [`SNAPSHOT_FRAME_BYTES_MAX`].
     pub fn new(frame_bytes_max: usize) -> Self {
         Self {
             input: BytesMut::new(),
             frame_bytes_max,
-            promised: None,
+            announced_records: None,
             missing: 0,
         }
     }
 
-    /// More bytes have come. They must be taken before the next ones: what is kept is then less than
-    /// a frame.
+    /// Buffers received bytes. The caller must take all complete frames before it adds more bytes,
+    /// so that less than one frame stays buffered.
     pub fn fill(&mut self, bytes: &[u8]) {
         self.input.extend_from_slice(bytes);
     }
 
-    /// The next frame; `None` while it is not all there.
-    pub fn take(&mut self) -> Result<Option<SnapshotPiece>, SnapshotStreamError> {
+    /// Returns the next frame, or `None` if it is not complete yet.
+    pub fn next_frame(&mut self) -> Result<Option<SnapshotFrame>, SnapshotStreamError> {
         let Some(length) = self.input.first_chunk::<LENGTH_BYTES>() else {
             return Ok(None);
         };
@@ -174,46 +177,47 @@ impl SnapshotReader {
         }
         self.input.advance(LENGTH_BYTES);
         let frame = self.input.split_to(bytes).freeze();
-        match self.promised {
-            None => self.head(&frame).map(Some),
-            Some(promised) => self.records(frame, promised).map(Some),
+        match self.announced_records {
+            None => self.decode_header(&frame).map(Some),
+            Some(announced_records) => self.decode_records(frame, announced_records).map(Some),
         }
     }
 
-    fn head(&mut self, frame: &[u8]) -> Result<SnapshotPiece, SnapshotStreamError> {
-        let head: SnapshotHead = from_msgpack(frame)?;
-        let records = head.records;
+    fn decode_header(&mut self, frame: &[u8]) -> Result<SnapshotFrame, SnapshotStreamError> {
+        let header: SnapshotHeader = from_msgpack(frame)?;
+        let records = header.records;
         if records > SNAPSHOT_RECORDS_MAX {
             return Err(SnapshotStreamError::TooManyRecords { records });
         }
-        (self.promised, self.missing) = (Some(records), records);
-        Ok(SnapshotPiece::Head(head))
+        (self.announced_records, self.missing) = (Some(records), records);
+        Ok(SnapshotFrame::Header(header))
     }
 
-    fn records(
+    fn decode_records(
         &mut self,
         frame: Bytes,
-        promised: u64,
-    ) -> Result<SnapshotPiece, SnapshotStreamError> {
+        announced_records: u64,
+    ) -> Result<SnapshotFrame, SnapshotStreamError> {
         let mut rest = frame.reader();
         let mut records = Vec::new();
         while rest.get_ref().has_remaining() {
-            let surplus = SnapshotStreamError::Surplus { records: promised };
+            let surplus = SnapshotStreamError::ExtraRecords { records: announced_records };
             self.missing = self.missing.checked_sub(1).ok_or(surplus)?;
             let record = rmp_serde::from_read(&mut rest).map_err(BodyError::Decode)?;
             records.push(record);
         }
-        Ok(SnapshotPiece::Records(records))
+        Ok(SnapshotFrame::Records(records))
     }
 
-    /// The stream has ended, and every frame was taken.
+    /// Checks that the snapshot is complete. Call it after the stream has ended and every frame was
+    /// taken.
     ///
     /// # Errors
-    /// It ended too early.
+    /// Fails if the stream ended too early.
     pub fn finish(self) -> Result<(), SnapshotStreamError> {
         let missing = self.missing;
-        if missing > 0 || self.promised.is_none() || !self.input.is_empty() {
-            return Err(SnapshotStreamError::BrokenOff { missing });
+        if missing > 0 || self.announced_records.is_none() || !self.input.is_empty() {
+            return Err(SnapshotStreamError::Truncated { missing });
         }
         Ok(())
     }
@@ -242,21 +246,21 @@ mod tests {
     }
 
     fn frames(topics: u128, part_bytes: usize) -> Vec<Bytes> {
-        let frames = SnapshotFrames::of(cluster_id(), Snapshot::of(&image(topics)), part_bytes);
+        let frames = SnapshotFrames::new(cluster_id(), Snapshot::from_image(&image(topics)), part_bytes);
         frames.map(Result::unwrap).collect()
     }
 
     fn read(bytes: &[u8], frame_bytes_max: usize) -> Result<MetadataImage, SnapshotStreamError> {
         let mut reader = SnapshotReader::new(frame_bytes_max);
         let mut replay = None;
-        for piece in bytes.chunks(7) {
-            reader.fill(piece);
-            while let Some(piece) = reader.take()? {
-                match piece {
-                    SnapshotPiece::Head(head) => {
-                        replay = Some(SnapshotReplay::begin(head.position));
+        for chunk in bytes.chunks(7) {
+            reader.fill(chunk);
+            while let Some(frame) = reader.next_frame()? {
+                match frame {
+                    SnapshotFrame::Header(header) => {
+                        replay = Some(SnapshotReplay::begin(header.position));
                     }
-                    SnapshotPiece::Records(records) => {
+                    SnapshotFrame::Records(records) => {
                         let replay: &mut SnapshotReplay = replay.as_mut().unwrap();
                         replay.replay(&records).unwrap();
                     }
@@ -268,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_comes_through_in_frames_that_are_much_smaller_than_it() {
+    fn image_round_trips_through_small_frames() {
         let frames = frames(500, 300);
         assert!(frames.len() > 50, "{} frames", frames.len());
         let longest = frames.iter().map(Bytes::len).max().unwrap();
@@ -280,37 +284,37 @@ mod tests {
     }
 
     #[test]
-    fn what_ends_early_or_promises_too_much_is_no_image() {
+    fn truncated_and_oversized_streams_are_rejected() {
         let frames = frames(20, 300);
         let whole = frames.concat();
         for end in 0..whole.len() {
-            let broken = read(&whole[..end], 500);
+            let truncated = read(&whole[..end], 500);
             assert!(
-                matches!(broken, Err(SnapshotStreamError::BrokenOff { .. })),
-                "{end}: {broken:?}"
+                matches!(truncated, Err(SnapshotStreamError::Truncated { .. })),
+                "{end}: {truncated:?}"
             );
         }
-        let more = [&whole[..], frames.last().unwrap()].concat();
-        let surplus = read(&more, 500);
+        let with_extra_frame = [&whole[..], frames.last().unwrap()].concat();
+        let surplus = read(&with_extra_frame, 500);
         assert!(matches!(
             surplus,
-            Err(SnapshotStreamError::Surplus { records: 20 })
+            Err(SnapshotStreamError::ExtraRecords { records: 20 })
         ));
-        let long = read(&whole, 200);
+        let frame_too_long = read(&whole, 200);
         assert!(matches!(
-            long,
+            frame_too_long,
             Err(SnapshotStreamError::FrameTooLong { .. })
         ));
-        let head = SnapshotHead {
+        let header = SnapshotHeader {
             cluster_id: cluster_id(),
             position: image(0).position,
             records: SNAPSHOT_RECORDS_MAX + 1,
         };
-        let head = to_msgpack(&head).unwrap();
-        let length = u32::try_from(head.len()).unwrap().to_be_bytes();
-        let vast = read(&[&length[..], &head].concat(), 500);
+        let header = to_msgpack(&header).unwrap();
+        let length = u32::try_from(header.len()).unwrap().to_be_bytes();
+        let too_many_records = read(&[&length[..], &header].concat(), 500);
         assert!(matches!(
-            vast,
+            too_many_records,
             Err(SnapshotStreamError::TooManyRecords { .. })
         ));
     }

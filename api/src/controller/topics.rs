@@ -1,4 +1,4 @@
-//! Topics: create, list, describe, change.
+//! The messages that create, list, describe and change topics.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +8,13 @@ use trimaran_types::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex, Topi
 
 use crate::rest::lenient;
 
-/// One setting; `None` asks for the default.
+/// A setting and its value. A missing value selects the default.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ConfigEntry {
     /// Kafka's name of the setting.
     pub name: String,
-    /// Its value; numbers and booleans are taken as their text.
+    /// The value. Numbers and booleans are converted to strings.
     #[serde(default, deserialize_with = "lenient::setting_value")]
     pub value: Option<String>,
 }
@@ -22,86 +22,89 @@ pub struct ConfigEntry {
 /// Body of `POST /v1/topics`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct CreateTopicRequest {
-    /// The name; checked by the controller.
+    /// The topic name, which the controller validates.
     pub name: String,
-    /// Partitions; default 1. Not together with `assignments`.
+    /// The number of partitions, 1 by default. It cannot be combined with `assignments`.
     #[serde(default)]
     pub partitions: Option<i64>,
-    /// Replicas of each; default 3, at most the number of usable brokers. Not with `assignments`.
+    /// The number of replicas of each partition: 3 by default, and at most the number of usable
+    /// brokers. It cannot be combined with `assignments`.
     #[serde(default)]
     pub replication_factor: Option<i64>,
-    /// Replicas by partition, the preferred leader first; partitions 0.. without a gap.
+    /// The replicas of each partition, with the preferred leader first. The partition indexes must
+    /// be consecutive from 0.
     #[serde(default)]
     pub assignments: Option<BTreeMap<PartitionIndex, Vec<BrokerId>>>,
     /// Settings that differ from the defaults.
     #[serde(default)]
     pub configs: Vec<ConfigEntry>,
-    /// Check only.
+    /// Whether to validate the request without applying it.
     #[serde(default)]
     pub validate_only: bool,
 }
 
-/// Answer to a creation that is committed (or valid).
+/// The response to a topic creation that was committed, or only validated.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct CreateTopicResponse {
-    /// The topic as created. On `validate_only` its id is what it would have been.
+    /// The created topic. With `validate_only`, its id is the one that it would have had.
     #[serde(flatten)]
     pub topic: TopicStatus,
 }
 
-/// One partition, with the reason of its last change.
+/// A partition's state, with the reason for its last change.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PartitionStatus {
-    /// Its number.
+    /// The partition's index.
     pub partition: PartitionIndex,
-    /// Its leader.
+    /// The partition's leader.
     pub leader: Option<BrokerId>,
-    /// The leadership's epoch.
+    /// The leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The state's epoch.
+    /// The partition epoch.
     pub partition_epoch: PartitionEpoch,
-    /// Its replicas, the preferred leader first.
+    /// The replicas, with the preferred leader first.
     pub replicas: Vec<BrokerId>,
-    /// Of these, the ones that a running reassignment adds.
+    /// The replicas that a reassignment in progress is adding.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub adding_replicas: Vec<BrokerId>,
-    /// The in-sync ones.
+    /// The in-sync replicas.
     pub isr: Vec<BrokerId>,
     /// Replicas that may lead though they left the ISR (KIP-966).
     pub eligible_leader_replicas: Vec<BrokerId>,
-    /// Who led last, while nobody leads; at most one.
+    /// The last leader, while the partition has none. The list has at most one element.
     #[serde(default)]
     pub last_known_eligible: Vec<BrokerId>,
-    /// What the last change was, and why, for people.
+    /// A human-readable description of the last change and its reason.
     pub last_change: Option<String>,
 }
 
-/// One topic.
+/// A topic with its settings and partitions.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct TopicStatus {
-    /// Its name.
+    /// The topic's name.
     pub name: TopicName,
-    /// Its id.
+    /// The topic's id.
     pub topic_id: TopicId,
     /// Settings that differ from the defaults.
     pub configs: BTreeMap<String, String>,
-    /// Its partitions, by number.
+    /// The partitions, ordered by index.
     pub partitions: Vec<PartitionStatus>,
 }
 
-/// Answer to `GET /v1/topics`.
+/// The response to `GET /v1/topics`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct TopicsResponse {
-    /// Every topic, by name.
+    /// All topics, ordered by name.
     pub topics: Vec<TopicStatus>,
 }
 
-/// Body of `POST /v1/topics/{topic}/configs`: all of it is done, or nothing (KIP-339).
+/// The body of `POST /v1/topics/{topic}/configs`. The changes apply atomically (KIP-339).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlterTopicConfigsRequest {
-    /// New values by setting; null goes back to the default. Others stay.
+    /// The new values. A null value restores the default, and settings that are not listed stay
+    /// unchanged.
     pub configs: Vec<ConfigEntry>,
-    /// Check only.
+    /// Whether to validate the request without applying it.
     #[serde(default)]
     pub validate_only: bool,
 }
@@ -109,12 +112,13 @@ pub struct AlterTopicConfigsRequest {
 /// Body of `POST /v1/topics/{topic}/partitions`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AddPartitionsRequest {
-    /// How many the topic is to have, more than it has.
+    /// The new total number of partitions, which must exceed the current one.
     pub partitions: i64,
-    /// The brokers of each new partition, the preferred leader first. Absent: the controllers choose.
+    /// The replicas of each new partition, with the preferred leader first. By default the
+    /// controllers choose them.
     #[serde(default)]
     pub assignments: Option<Vec<Vec<BrokerId>>>,
-    /// Check only.
+    /// Whether to validate the request without applying it.
     #[serde(default)]
     pub validate_only: bool,
 }

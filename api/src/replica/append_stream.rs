@@ -1,17 +1,18 @@
-//! The stream of small appends between two brokers: frames in both directions, answers in any order.
+//! Wire format of the stream that carries small appends between two brokers. Responses may arrive
+//! in any order.
 //!
-//! It begins as HTTP: a `GET` of [`APPEND_STREAM`](crate::paths::APPEND_STREAM) that asks for an
-//! upgrade to [`PROTOCOL`], with the headers of every call between nodes. After the 101 both sides
-//! send frames, big-endian, each behind its length as u32:
+//! The stream starts as an HTTP `GET` of [`APPEND_STREAM`](crate::paths::APPEND_STREAM) that
+//! requests an upgrade to [`PROTOCOL`] and carries the usual inter-node headers. After the 101
+//! response, both sides send big-endian frames, each prefixed with its length as a u32:
 //!
-//! - append: id u64, topic id 16 bytes, partition u32, acks i8 (Kafka's numbers), timeout in
+//! - request: id u64, topic id 16 bytes, partition u32, acks i8 (Kafka's values), timeout in
 //!   milliseconds u32, record batches v2;
-//! - appended: id u64, 0 u8, bits u8 (1 has a base offset, 2 has an append time, 4 a repetition), base
-//!   offset i64, append time i64, leader epoch i32;
-//! - refused: id u64, 1 u8, HTTP status u16, the error body as JSON.
+//! - success response: id u64, 0 u8, flags u8 (1 has a base offset, 2 has an append time, 4
+//!   duplicate), base offset i64, append time i64, leader epoch i32;
+//! - error response: id u64, 1 u8, HTTP status u16, the error body as JSON.
 //!
-//! An append that is larger than [`STREAMED_BYTES_MAX`] travels as a request of its own, so that small
-//! ones never stand behind it.
+//! An append larger than [`STREAMED_BYTES_MAX`] is sent as a separate HTTP request, so that it
+//! never blocks small appends.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use http::StatusCode;
@@ -20,59 +21,59 @@ use trimaran_types::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, To
 use super::{AppendResponse, RequiredAcks};
 use crate::{ApiError, ErrorBody};
 
-/// The name in the `Upgrade` headers; another form of the frames is another name.
+/// The protocol name in the `Upgrade` headers. A change to the frame format requires a new name.
 pub const PROTOCOL: &str = "trimaran-append-1";
 
-/// Most bytes of batches in one frame.
+/// Maximum size of the batches in one frame, in bytes.
 pub const STREAMED_BYTES_MAX: usize = 64 * 1024;
 
-/// Most bytes of a frame, without its length: batches and their head, or a refusal.
+/// Maximum frame size in bytes, excluding the length prefix.
 const FRAME_BYTES_MAX: usize = STREAMED_BYTES_MAX + 1024;
 
 const LENGTH_BYTES: usize = 4;
-const APPEND_HEAD_BYTES: usize = 8 + 16 + 4 + 1 + 4;
-const APPENDED_BYTES: usize = 8 + 1 + 1 + 8 + 8 + 4;
-const REFUSED_HEAD_BYTES: usize = 8 + 1 + 2;
+const REQUEST_HEADER_BYTES: usize = 8 + 16 + 4 + 1 + 4;
+const SUCCESS_FRAME_BYTES: usize = 8 + 1 + 1 + 8 + 8 + 4;
+const ERROR_HEADER_BYTES: usize = 8 + 1 + 2;
 
-const APPENDED: u8 = 0;
-const REFUSED: u8 = 1;
+const KIND_SUCCESS: u8 = 0;
+const KIND_ERROR: u8 = 1;
 const HAS_BASE_OFFSET: u8 = 1;
 const HAS_APPEND_TIME: u8 = 2;
-const IS_REPETITION: u8 = 4;
+const IS_DUPLICATE: u8 = 4;
 
-/// Bytes that are no frame. The stream cannot go on: where the next frame begins is not known.
+/// A malformed frame. The stream must be closed, because the start of the next frame is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    /// Longer than any frame may be.
-    #[error("a frame of {bytes} bytes, the limit is {FRAME_BYTES_MAX}")]
+    /// The frame exceeds the size limit.
+    #[error("frame of {bytes} bytes exceeds the limit of {FRAME_BYTES_MAX}")]
     TooLong {
-        /// Its length.
+        /// The frame length in bytes.
         bytes: usize,
     },
-    /// Shorter than its fields.
-    #[error("a frame of {bytes} bytes, too few for its fields")]
+    /// The frame is too short to hold its fields.
+    #[error("frame of {bytes} bytes is too short for its fields")]
     TooShort {
-        /// Its length.
+        /// The frame length in bytes.
         bytes: usize,
     },
-    /// A field has a value that it cannot have.
-    #[error("field '{field}' of a frame is {value}")]
+    /// A field has an invalid value.
+    #[error("invalid frame field '{field}': {value}")]
     Field {
-        /// Which.
+        /// The field name.
         field: &'static str,
-        /// Its value.
+        /// The invalid value.
         value: String,
     },
 }
 
-/// One append on its way to the leader.
+/// An append request sent to the partition leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AppendFrame {
-    /// Names it on this stream; the answer repeats it.
+    /// The correlation id, which the response echoes.
     pub id: u64,
-    /// Where the batches go.
+    /// The target partition.
     pub partition: TopicIdPartition,
-    /// When to answer.
+    /// The acknowledgements required before the leader responds.
     pub acks: RequiredAcks,
     /// How long the caller waits.
     pub timeout_ms: u32,
@@ -80,22 +81,22 @@ pub struct AppendFrame {
     pub batches: Bytes,
 }
 
-/// The answer to one append.
+/// The response to one append request.
 #[derive(Debug, Clone, PartialEq)]
-pub struct AnswerFrame {
-    /// The id of the append.
+pub struct AppendResponseFrame {
+    /// The correlation id of the request.
     pub id: u64,
-    /// Where the records went, or the refusal.
-    pub answer: Result<AppendResponse, ApiError>,
+    /// The result of the append.
+    pub result: Result<AppendResponse, ApiError>,
 }
 
 impl AppendFrame {
-    /// Writes the frame behind what `out` has.
+    /// Appends the encoded frame to `out`.
     ///
     /// # Errors
-    /// The batches are longer than a frame may be; nothing was written.
-    pub fn put(&self, out: &mut BytesMut) -> Result<(), FrameError> {
-        put_length(out, APPEND_HEAD_BYTES + self.batches.len())?;
+    /// Fails without writing anything if the batches exceed the frame size limit.
+    pub fn encode(&self, out: &mut BytesMut) -> Result<(), FrameError> {
+        put_length(out, REQUEST_HEADER_BYTES + self.batches.len())?;
         out.put_u64(self.id);
         out.put_slice(self.partition.topic_id.as_uuid().as_bytes());
         out.put_u32(self.partition.partition.0);
@@ -109,12 +110,12 @@ impl AppendFrame {
         Ok(())
     }
 
-    /// Takes the frame at the front of `input`; `None` while it is not all there.
+    /// Removes and decodes the first frame of `input`. Returns `None` if the frame is incomplete.
     ///
     /// # Errors
-    /// The bytes are no frame of this kind.
-    pub fn take(input: &mut BytesMut) -> Result<Option<Self>, FrameError> {
-        let Some(mut frame) = take_frame(input, APPEND_HEAD_BYTES)? else {
+    /// Fails if the bytes are not a valid request frame.
+    pub fn decode(input: &mut BytesMut) -> Result<Option<Self>, FrameError> {
+        let Some(mut frame) = split_frame(input, REQUEST_HEADER_BYTES)? else {
             return Ok(None);
         };
         let id = frame.get_u64();
@@ -145,52 +146,52 @@ impl AppendFrame {
     }
 }
 
-impl AnswerFrame {
-    /// Writes the frame behind what `out` has.
+impl AppendResponseFrame {
+    /// Appends the encoded frame to `out`.
     ///
     /// # Errors
-    /// A refusal is longer than a frame may be; nothing was written.
-    pub fn put(&self, out: &mut BytesMut) -> Result<(), FrameError> {
-        match &self.answer {
+    /// Fails without writing anything if the error body exceeds the frame size limit.
+    pub fn encode(&self, out: &mut BytesMut) -> Result<(), FrameError> {
+        match &self.result {
             Ok(appended) => {
-                put_length(out, APPENDED_BYTES)?;
+                put_length(out, SUCCESS_FRAME_BYTES)?;
                 out.put_u64(self.id);
-                out.put_u8(APPENDED);
+                out.put_u8(KIND_SUCCESS);
                 let base = appended.base_offset.map_or(0, |_| HAS_BASE_OFFSET);
                 let time = appended.log_append_time.map_or(0, |_| HAS_APPEND_TIME);
-                let repetition = IS_REPETITION * u8::from(appended.is_repetition);
-                out.put_u8(base | time | repetition);
+                let duplicate = IS_DUPLICATE * u8::from(appended.is_duplicate);
+                out.put_u8(base | time | duplicate);
                 out.put_i64(appended.base_offset.map_or(0, |offset| offset.0));
                 out.put_i64(appended.log_append_time.map_or(0, |time| time.0));
                 out.put_i32(appended.leader_epoch.0);
             }
-            Err(refusal) => {
-                // A struct of numbers and text always has a JSON form.
-                let body = serde_json::to_vec(&*refusal.body).unwrap_or_default();
-                put_length(out, REFUSED_HEAD_BYTES + body.len())?;
+            Err(error) => {
+                // Serialising a struct of numbers and strings cannot fail.
+                let body = serde_json::to_vec(&*error.body).unwrap_or_default();
+                put_length(out, ERROR_HEADER_BYTES + body.len())?;
                 out.put_u64(self.id);
-                out.put_u8(REFUSED);
-                out.put_u16(refusal.status.as_u16());
+                out.put_u8(KIND_ERROR);
+                out.put_u16(error.status.as_u16());
                 out.put_slice(&body);
             }
         }
         Ok(())
     }
 
-    /// Takes the frame at the front of `input`; `None` while it is not all there.
+    /// Removes and decodes the first frame of `input`. Returns `None` if the frame is incomplete.
     ///
     /// # Errors
-    /// The bytes are no frame of this kind.
-    pub fn take(input: &mut BytesMut) -> Result<Option<Self>, FrameError> {
-        let Some(mut frame) = take_frame(input, REFUSED_HEAD_BYTES)? else {
+    /// Fails if the bytes are not a valid response frame.
+    pub fn decode(input: &mut BytesMut) -> Result<Option<Self>, FrameError> {
+        let Some(mut frame) = split_frame(input, ERROR_HEADER_BYTES)? else {
             return Ok(None);
         };
         let bytes = frame.len();
         let id = frame.get_u64();
-        let answer = match frame.get_u8() {
-            APPENDED if bytes == APPENDED_BYTES => Ok(appended(&mut frame)),
-            APPENDED => return Err(FrameError::TooShort { bytes }),
-            REFUSED => Err(refusal(&mut frame)?),
+        let result = match frame.get_u8() {
+            KIND_SUCCESS if bytes == SUCCESS_FRAME_BYTES => Ok(decode_success(&mut frame)),
+            KIND_SUCCESS => return Err(FrameError::TooShort { bytes }),
+            KIND_ERROR => Err(decode_error(&mut frame)?),
             other => {
                 return Err(FrameError::Field {
                     field: "kind",
@@ -198,27 +199,27 @@ impl AnswerFrame {
                 });
             }
         };
-        Ok(Some(Self { id, answer }))
+        Ok(Some(Self { id, result }))
     }
 }
 
-fn appended(frame: &mut Bytes) -> AppendResponse {
-    let present = frame.get_u8();
+fn decode_success(frame: &mut Bytes) -> AppendResponse {
+    let flags = frame.get_u8();
     let (base_offset, time) = (Offset(frame.get_i64()), Timestamp(frame.get_i64()));
     AppendResponse {
-        base_offset: (present & HAS_BASE_OFFSET != 0).then_some(base_offset),
-        log_append_time: (present & HAS_APPEND_TIME != 0).then_some(time),
+        base_offset: (flags & HAS_BASE_OFFSET != 0).then_some(base_offset),
+        log_append_time: (flags & HAS_APPEND_TIME != 0).then_some(time),
         leader_epoch: LeaderEpoch(frame.get_i32()),
-        is_repetition: present & IS_REPETITION != 0,
+        is_duplicate: flags & IS_DUPLICATE != 0,
     }
 }
 
-fn refusal(frame: &mut Bytes) -> Result<ApiError, FrameError> {
+fn decode_error(frame: &mut Bytes) -> Result<ApiError, FrameError> {
     let status = frame.get_u16();
-    let wrong = |field, value: String| FrameError::Field { field, value };
-    let status = StatusCode::from_u16(status).map_err(|_| wrong("status", status.to_string()))?;
+    let invalid_field = |field, value: String| FrameError::Field { field, value };
+    let status = StatusCode::from_u16(status).map_err(|_| invalid_field("status", status.to_string()))?;
     let body: ErrorBody =
-        serde_json::from_slice(frame).map_err(|error| wrong("body", error.to_string()))?;
+        serde_json::from_slice(frame).map_err(|error| invalid_field("body", error.to_string()))?;
     Ok(ApiError {
         status,
         body: Box::new(body),
@@ -236,8 +237,9 @@ fn put_length(out: &mut BytesMut, bytes: usize) -> Result<(), FrameError> {
     Ok(())
 }
 
-/// The frame at the front, without its length; at least `head` bytes long.
-fn take_frame(input: &mut BytesMut, head: usize) -> Result<Option<Bytes>, FrameError> {
+/// Removes the first frame from `input` and strips its length prefix. The frame must be at least
+/// `header_bytes` long.
+fn split_frame(input: &mut BytesMut, header_bytes: usize) -> Result<Option<Bytes>, FrameError> {
     let Some(length) = input.first_chunk::<LENGTH_BYTES>() else {
         return Ok(None);
     };
@@ -245,7 +247,7 @@ fn take_frame(input: &mut BytesMut, head: usize) -> Result<Option<Bytes>, FrameE
     if bytes > FRAME_BYTES_MAX {
         return Err(FrameError::TooLong { bytes });
     }
-    if bytes < head {
+    if bytes < header_bytes {
         return Err(FrameError::TooShort { bytes });
     }
     if input.len() < LENGTH_BYTES + bytes {
@@ -273,75 +275,75 @@ mod tests {
         }
     }
 
-    fn answers() -> Vec<AnswerFrame> {
+    fn responses() -> Vec<AppendResponseFrame> {
         let appended = AppendResponse {
             base_offset: Some(Offset(41)),
             log_append_time: None,
             leader_epoch: LeaderEpoch(2),
-            is_repetition: true,
+            is_duplicate: true,
         };
-        let refusal = ApiError::kafka(KafkaError::NotLeaderOrFollower, "moved")
+        let error = ApiError::kafka(KafkaError::NotLeaderOrFollower, "moved")
             .with_details(serde_json::json!({ "outcome": "nothing-written" }));
         vec![
-            AnswerFrame {
+            AppendResponseFrame {
                 id: 1,
-                answer: Ok(appended),
+                result: Ok(appended),
             },
-            AnswerFrame {
+            AppendResponseFrame {
                 id: u64::MAX,
-                answer: Err(refusal),
+                result: Err(error),
             },
         ]
     }
 
     #[test]
-    fn frames_come_back_however_they_are_cut() {
+    fn frames_round_trip_when_received_byte_by_byte() {
         let appends = [append(1, b""), append(2, b"batches")];
         let mut wire = BytesMut::new();
         for frame in &appends {
-            frame.put(&mut wire).unwrap();
+            frame.encode(&mut wire).unwrap();
         }
         let golden = "0000002100000000000000010000000000000000000000000000000700000003ff00007530";
-        let front: String = wire[..37]
+        let prefix: String = wire[..37]
             .iter()
             .map(|byte| format!("{byte:02x}"))
             .collect();
-        assert_eq!(front, golden);
-        let (mut input, mut taken) = (BytesMut::new(), Vec::new());
+        assert_eq!(prefix, golden);
+        let (mut input, mut decoded) = (BytesMut::new(), Vec::new());
         for byte in wire {
             input.put_u8(byte);
-            taken.extend(AppendFrame::take(&mut input).unwrap());
+            decoded.extend(AppendFrame::decode(&mut input).unwrap());
         }
-        assert_eq!(taken, appends);
+        assert_eq!(decoded, appends);
         let mut wire = BytesMut::new();
-        for frame in answers() {
-            frame.put(&mut wire).unwrap();
+        for frame in responses() {
+            frame.encode(&mut wire).unwrap();
         }
-        let (mut input, mut taken) = (BytesMut::new(), Vec::new());
+        let (mut input, mut decoded) = (BytesMut::new(), Vec::new());
         for byte in wire {
             input.put_u8(byte);
-            taken.extend(AnswerFrame::take(&mut input).unwrap());
+            decoded.extend(AppendResponseFrame::decode(&mut input).unwrap());
         }
-        assert_eq!(taken, answers());
+        assert_eq!(decoded, responses());
     }
 
     #[test]
-    fn what_is_no_frame_is_refused_before_it_is_read() {
+    fn malformed_and_oversized_frames_are_rejected() {
         let mut long = BytesMut::from(&u32::MAX.to_be_bytes()[..]);
         assert!(matches!(
-            AppendFrame::take(&mut long),
+            AppendFrame::decode(&mut long),
             Err(FrameError::TooLong { .. })
         ));
         let mut short = BytesMut::from(&[0, 0, 0, 3, 1, 2, 3][..]);
         assert!(matches!(
-            AnswerFrame::take(&mut short),
+            AppendResponseFrame::decode(&mut short),
             Err(FrameError::TooShort { bytes: 3 })
         ));
         let mut wire = BytesMut::new();
-        append(1, b"x").put(&mut wire).unwrap();
+        append(1, b"x").encode(&mut wire).unwrap();
         wire[4 + 28] = 9;
         assert!(matches!(
-            AppendFrame::take(&mut wire),
+            AppendFrame::decode(&mut wire),
             Err(FrameError::Field { field: "acks", .. })
         ));
         let large = AppendFrame {
@@ -349,7 +351,7 @@ mod tests {
             ..append(1, b"")
         };
         let mut wire = BytesMut::new();
-        assert!(large.put(&mut wire).is_err());
+        assert!(large.encode(&mut wire).is_err());
         assert!(wire.is_empty());
     }
 }

@@ -1,4 +1,4 @@
-//! Messages of the inter-node listener, between brokers.
+//! The messages that brokers exchange on the inter-node listener.
 
 pub mod append_stream;
 pub mod fetch_stream;
@@ -13,7 +13,7 @@ pub use queries::{
 };
 pub use transaction::TransactionPartition;
 pub use trimaran_types::replica::{
-    Aborted, AppendResponse, DivergingEpoch, FetchPartition, FetchPartitionResult, FetchQuestion,
+    AbortedRange, AppendResponse, DivergingEpoch, FetchPartition, FetchPartitionResult, IncrementalFetchRequest,
     Isolation, OffsetAndTimestamp, PartitionOffsets, ReadQuery, ReplicaEnd, ReplicaFetchRequest,
     ReplicaFetchResponse, ReplicaSize, RequiredAcks, TimestampQuery, UnknownIsolation,
 };

@@ -1,14 +1,14 @@
-//! Queries, headers and names of the inter-node listener that are HTTP's alone.
+//! HTTP-specific query strings, headers and protocol names of the inter-node listener.
 
 use serde::{Deserialize, Serialize};
 use trimaran_types::Offset;
 
 use super::{RequiredAcks, TimestampQuery};
 
-/// Query of the append; the body is record batches.
+/// Query string of an append request, whose body holds the record batches.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppendQuery {
-    /// When to answer.
+    /// The acknowledgements required before the leader responds.
     pub acks: RequiredAcks,
     /// How long the caller waits.
     pub timeout_ms: u64,
@@ -17,7 +17,7 @@ pub struct AppendQuery {
 /// Query of `GET /v1/partitions/{topic_id}/{partition}/offsets`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OffsetsQuery {
-    /// The record that is looked for beside the bounds, if one is.
+    /// An optional timestamp to look up in addition to the offset bounds.
     #[serde(default)]
     pub timestamp: Option<TimestampQuery>,
     /// The caller uses only the log start offset, so the leader need not confirm its leadership.
@@ -31,30 +31,31 @@ pub struct OffsetsQuery {
 pub struct DeleteRecordsQuery {
     /// The first record to keep.
     pub before: Offset,
-    /// How long the in-sync replicas may take to follow.
+    /// How long to wait for the in-sync replicas to apply the deletion.
     pub timeout_ms: u64,
 }
 
-/// Answer to a deletion: no in-sync replica has anything below, and the leader has it on its disk.
+/// Response to a record deletion. All in-sync replicas have deleted the records, and the leader has
+/// persisted the new log start offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeleteRecordsResponse {
-    /// First offset that is left.
+    /// The new log start offset.
     pub log_start: Offset,
 }
 
-/// Header of the answer to a read, whose body is record batches: the high watermark.
+/// Read response header that holds the high watermark. The response body holds the record batches.
 pub const HIGH_WATERMARK: &str = "trimaran-high-watermark";
-/// Likewise: the first offset that a reader of committed records may not read yet.
+/// Read response header that holds the last stable offset.
 pub const LAST_STABLE: &str = "trimaran-last-stable";
-/// Likewise: how many [`Aborted`](super::Aborted) transactions stand in front of the records; absent where
-/// none do.
+/// Read response header that holds the number of [`Aborted`](super::Aborted) transactions that
+/// precede the records in the body. It is omitted if there are none.
 pub const ABORTED: &str = "trimaran-aborted";
-/// Likewise: the first offset kept.
+/// Read response header that holds the log start offset.
 pub const LOG_START: &str = "trimaran-log-start";
-/// Likewise: the leader's epoch.
+/// Read response header that holds the leader epoch.
 pub const LEADER_EPOCH: &str = "trimaran-leader-epoch";
 
-/// The name in the `Upgrade` headers of a follower's stream as the first release has it: requests and
-/// answers in turn, each MessagePack behind its length as u32, big-endian. All others are of
+/// The `Upgrade` protocol name of the first release's fetch stream, on which requests and responses
+/// alternate as MessagePack with a big-endian u32 length prefix. Later releases use
 /// [`fetch_stream`](super::fetch_stream).
 pub const REPLICA_FETCH_PROTOCOL: &str = "trimaran-fetch-1";

@@ -1,4 +1,4 @@
-//! Consumers of the v2 API: what clients send, and what they are told.
+//! Requests and responses of the v2 consumer API.
 
 use std::collections::BTreeMap;
 
@@ -8,23 +8,23 @@ use trimaran_types::{Offset, PartitionIndex, TopicName};
 
 use super::lenient;
 
-/// Body of `POST /consumers/{group}`. Every field may be left out, and the body, too.
+/// Body of `POST /consumers/{group}`. The body and all of its fields are optional.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct CreateConsumerBody {
-    /// The consumer's name in its group; one is drawn where there is none.
+    /// The consumer's name within its group. A random name is generated if it is omitted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// An older word for the name.
+    /// Legacy alias of `name`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// How keys and values come: `binary` (the default), `json` or `text`.
+    /// The format of keys and values: `binary` (the default), `json` or `text`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub format: Option<String>,
-    /// Where it begins without a committed offset: `latest` (the default) or `earliest`.
+    /// Where to start if there is no committed offset: `latest` (the default) or `earliest`.
     #[serde(rename = "auto.offset.reset", skip_serializing_if = "Option::is_none")]
     pub offset_reset: Option<String>,
-    /// Whether its offsets are committed as it reads; default true.
+    /// Whether offsets are committed automatically. Defaults to true.
     #[serde(
         rename = "auto.commit.enable",
         alias = "enable.auto.commit",
@@ -32,7 +32,8 @@ pub struct CreateConsumerBody {
         skip_serializing_if = "Option::is_none"
     )]
     pub auto_commit: Option<String>,
-    /// Bytes of records that a read waits for; default 1, and -1 waits for as long as it may.
+    /// Minimum bytes of records that a read waits for. Defaults to 1; -1 waits for the full
+    /// timeout.
     #[serde(
         rename = "fetch.min.bytes",
         alias = "responseMinBytes",
@@ -40,7 +41,7 @@ pub struct CreateConsumerBody {
         skip_serializing_if = "Option::is_none"
     )]
     pub fetch_min_bytes: Option<i64>,
-    /// Milliseconds that a read waits for where it does not say; default 1,000.
+    /// Timeout in milliseconds for reads that do not specify one. Defaults to 1,000.
     #[serde(
         rename = "consumer.request.timeout.ms",
         alias = "requestWaitMs",
@@ -48,30 +49,30 @@ pub struct CreateConsumerBody {
         skip_serializing_if = "Option::is_none"
     )]
     pub request_timeout_ms: Option<i64>,
-    /// Milliseconds without a request after which the consumer is deleted and its partitions go to
-    /// others; default 300,000.
+    /// Idle time in milliseconds after which the consumer is deleted and its partitions are
+    /// reassigned. Defaults to 300,000.
     #[serde(
         rename = "consumer.instance.timeout.ms",
         deserialize_with = "lenient::optional_integer",
         skip_serializing_if = "Option::is_none"
     )]
     pub instance_timeout_ms: Option<i64>,
-    /// Which records of transactions it reads: all (`read_uncommitted`, the default), or those that were
-    /// committed, up to the first transaction that has not ended (`read_committed`).
+    /// Which transactional records to read: all (`read_uncommitted`, the default), or only
+    /// committed records up to the first open transaction (`read_committed`).
     #[serde(rename = "isolation.level", skip_serializing_if = "Option::is_none")]
     pub isolation_level: Option<String>,
 }
 
-/// A consumer that was made.
+/// Response to the creation of a consumer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CreatedConsumer {
-    /// Its name.
+    /// The consumer's name.
     pub instance_id: String,
-    /// What the paths of its requests begin with.
+    /// The base URI for the consumer's requests.
     pub base_uri: String,
 }
 
-/// Body of `POST …/subscription`: one of the two.
+/// Body of `POST …/subscription`. Set either `topics` or `topic_pattern`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct SubscriptionBody {
@@ -83,20 +84,20 @@ pub struct SubscriptionBody {
     pub topic_pattern: Option<String>,
 }
 
-/// Answer to `GET …/subscription`.
+/// Response to `GET …/subscription`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SubscriptionV2 {
-    /// The topics that it is subscribed to.
+    /// The subscribed topics.
     pub topics: Vec<TopicName>,
-    /// The pattern, where it is subscribed by one.
+    /// The topic pattern, if the subscription uses one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic_pattern: Option<String>,
-    /// The partitions that it reads, by topic; only clients of Strimzi's bridge are told.
+    /// The assigned partitions by topic. Returned only to clients of the Strimzi bridge API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<Vec<BTreeMap<TopicName, Vec<PartitionIndex>>>>,
 }
 
-/// A partition by its name.
+/// A topic name and partition index.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct TopicPartitionV2 {
     /// The topic.
@@ -106,7 +107,7 @@ pub struct TopicPartitionV2 {
     pub partition: PartitionIndex,
 }
 
-/// Partitions of a consumer: to assign, as assigned, or to seek in.
+/// A list of partitions, used in assignment and seek requests and in assignment responses.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ConsumerPartitions {
     /// The partitions.
@@ -121,10 +122,10 @@ pub struct ConsumerOffset {
     /// The partition.
     #[serde(deserialize_with = "lenient::partition")]
     pub partition: PartitionIndex,
-    /// The offset; -1 where none is committed.
+    /// The offset, or -1 if none is committed.
     #[serde(deserialize_with = "lenient::offset")]
     pub offset: Offset,
-    /// A note that is kept with a committed offset.
+    /// Client metadata stored with a committed offset.
     #[serde(default, deserialize_with = "lenient::or_default")]
     pub metadata: String,
 }
@@ -142,14 +143,15 @@ pub struct ConsumerTime {
     pub timestamp: String,
 }
 
-/// Body of `POST …/offsets`. Without one, everything is committed that the consumer was given.
+/// Body of `POST …/offsets`. A request without a body commits all records delivered to the
+/// consumer.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct CommitBody {
-    /// By the last record that was dealt with: the offset behind it is committed.
+    /// Offsets of the last processed records. Each offset plus one is committed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub offsets: Option<Vec<ConsumerOffset>>,
-    /// By the next record to read: these very offsets are committed.
+    /// Offsets of the next records to read. They are committed unchanged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub partitions: Option<Vec<ConsumerOffset>>,
 }
@@ -161,15 +163,15 @@ pub struct SeekBody {
     /// The next record to read, by offset.
     #[serde(deserialize_with = "lenient::or_default")]
     pub offsets: Vec<ConsumerOffset>,
-    /// The same by time: the first record that is so late or later.
+    /// The next record to read, by time: the first record at or after the timestamp.
     #[serde(deserialize_with = "lenient::or_default")]
     pub timestamps: Vec<ConsumerTime>,
 }
 
-/// Answer to `GET …/offsets`.
+/// Response to `GET …/offsets`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CommittedOffsets {
-    /// The next record to read of each partition.
+    /// The offset of the next record to read in each partition.
     pub offsets: Vec<ConsumerOffset>,
 }
 
@@ -178,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_clients_of_the_field_send_is_read() {
+    fn bodies_from_existing_clients_are_parsed() {
         let body: CreateConsumerBody = serde_json::from_str(
             r#"{"name":"a","format":"json","auto.offset.reset":"earliest","enable.auto.commit":false,
                 "fetch.min.bytes":"1","consumer.request.timeout.ms":"500"}"#,

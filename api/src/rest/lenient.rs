@@ -1,26 +1,26 @@
-//! Values that clients write in another JSON type than the one documented: numbers and booleans as
-//! text and the reverse (seen of `kafka-bridge` clients), null where a field could be left out. Confluent's
-//! proxy takes them, too.
+//! Lenient deserialisers for values that clients send with an undocumented JSON type: numbers and
+//! booleans as strings and vice versa (as `kafka-bridge` clients do), or null for an optional
+//! field. Confluent's proxy also accepts these.
 
 use std::fmt;
 
 use serde::de::{self, Deserialize, Deserializer, Visitor};
 use trimaran_types::{Offset, PartitionIndex};
 
-/// A whole number, or the text of one, or nothing.
+/// Deserialises an optional integer from a number or a string.
 pub(super) fn optional_integer<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<i64>, D::Error> {
     #[derive(serde::Deserialize)]
     #[serde(untagged, expecting = "expected a whole number")]
-    enum Sent {
+    enum RawValue {
         Number(i64),
         Text(String),
     }
-    match Option::<Sent>::deserialize(deserializer)? {
+    match Option::<RawValue>::deserialize(deserializer)? {
         None => Ok(None),
-        Some(Sent::Number(number)) => Ok(Some(number)),
-        Some(Sent::Text(text)) => text
+        Some(RawValue::Number(number)) => Ok(Some(number)),
+        Some(RawValue::Text(text)) => text
             .trim()
             .parse()
             .map(Some)
@@ -28,12 +28,12 @@ pub(super) fn optional_integer<'de, D: Deserializer<'de>>(
     }
 }
 
-/// A whole number, or the text of one.
+/// Deserialises an integer from a number or a string.
 pub(super) fn integer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
     optional_integer(deserializer)?.ok_or_else(|| de::Error::custom("expected a whole number"))
 }
 
-/// A partition's number, or the text of one.
+/// Deserialises a partition index from a number or a string.
 pub(super) fn partition<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<PartitionIndex, D::Error> {
@@ -43,12 +43,12 @@ pub(super) fn partition<'de, D: Deserializer<'de>>(
         .map_err(|_| de::Error::custom(format_args!("there is no partition {number}")))
 }
 
-/// An offset, or the text of one.
+/// Deserialises an offset from a number or a string.
 pub(super) fn offset<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Offset, D::Error> {
     integer(deserializer).map(Offset)
 }
 
-/// A number from 0 up, or the text of one, or nothing.
+/// Deserialises an optional non-negative integer from a number or a string.
 pub(super) fn optional_count<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<u64>, D::Error> {
@@ -57,18 +57,18 @@ pub(super) fn optional_count<'de, D: Deserializer<'de>>(
     count.map_err(|_| de::Error::custom("expected a whole number, 0 or more"))
 }
 
-/// A boolean, or the text of one; null is false, as if the field were left out.
+/// Deserialises a boolean from a boolean or a string. Null is false, like an omitted field.
 pub(super) fn flag<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
     #[derive(serde::Deserialize)]
     #[serde(untagged, expecting = "expected true or false")]
-    enum Sent {
+    enum RawValue {
         Flag(bool),
         Text(String),
     }
-    match Option::<Sent>::deserialize(deserializer)? {
+    match Option::<RawValue>::deserialize(deserializer)? {
         None => Ok(false),
-        Some(Sent::Flag(flag)) => Ok(flag),
-        Some(Sent::Text(text)) => match text.trim().to_ascii_lowercase().as_str() {
+        Some(RawValue::Flag(flag)) => Ok(flag),
+        Some(RawValue::Text(text)) => match text.trim().to_ascii_lowercase().as_str() {
             "true" => Ok(true),
             "false" => Ok(false),
             _ => Err(de::Error::custom("expected true or false")),
@@ -76,7 +76,7 @@ pub(super) fn flag<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D
     }
 }
 
-/// Null stands for the default, as if the field were left out.
+/// Deserialises null as the default value, like an omitted field.
 pub(super) fn or_default<'de, D, T>(deserializer: D) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,
@@ -85,22 +85,22 @@ where
     Ok(Option::<T>::deserialize(deserializer)?.unwrap_or_default())
 }
 
-/// The value of a setting as text, also where it was sent as a number or a boolean; null is nothing.
+/// Deserialises a setting value as a string, converting numbers and booleans. Null becomes `None`.
 pub(crate) fn setting_value<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<String>, D::Error> {
-    deserializer.deserialize_any(SettingValue)
+    deserializer.deserialize_any(SettingValueVisitor)
 }
 
-/// The same where there must be one.
+/// Like `setting_value`, but rejects null.
 pub(super) fn set_value<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     setting_value(deserializer)?
-        .ok_or_else(|| de::Error::custom("a setting is set to a value; DELETE takes it back"))
+        .ok_or_else(|| de::Error::custom("a value is required; use DELETE to reset a setting"))
 }
 
-struct SettingValue;
+struct SettingValueVisitor;
 
-impl Visitor<'_> for SettingValue {
+impl Visitor<'_> for SettingValueVisitor {
     type Value = Option<String>;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -131,7 +131,7 @@ impl Visitor<'_> for SettingValue {
         Ok(Some(number.to_string()))
     }
 
-    /// A whole number comes without its `.0`, and none with an exponent: `6.048e8` is 604800000.
+    /// Formats the number without a trailing `.0` or an exponent: `6.048e8` becomes 604800000.
     fn visit_f64<E>(self, number: f64) -> Result<Self::Value, E> {
         Ok(Some(number.to_string()))
     }
@@ -156,12 +156,12 @@ mod tests {
         value: Option<String>,
     }
 
-    fn read(json: &str) -> Option<Body> {
+    fn parse(json: &str) -> Option<Body> {
         serde_json::from_str(json).ok()
     }
 
     #[test]
-    fn numbers_and_their_text_are_read_and_nothing_else() {
+    fn integers_parse_only_from_whole_numbers_and_numeric_strings() {
         for (json, expected) in [
             (r#"{"count":3}"#, Some(Some(3))),
             (r#"{"count":" -3 "}"#, Some(Some(-3))),
@@ -171,16 +171,16 @@ mod tests {
             (r#"{"count":1.5}"#, None),
             (r#"{"count":[1]}"#, None),
         ] {
-            assert_eq!(read(json).map(|body| body.count), expected, "{json}");
+            assert_eq!(parse(json).map(|body| body.count), expected, "{json}");
         }
-        let time = |json| read(json).map(|body| body.time);
+        let time = |json| parse(json).map(|body| body.time);
         assert_eq!(time(r#"{"time":"7"}"#), Some(Some(7)));
         assert_eq!(time(r#"{"time":-1}"#), None);
     }
 
     #[test]
-    fn null_stands_for_what_is_left_out() {
-        let body = read(r#"{"only":null,"list":null,"value":null}"#).unwrap();
+    fn null_is_treated_as_an_omitted_field() {
+        let body = parse(r#"{"only":null,"list":null,"value":null}"#).unwrap();
         assert_eq!((body.only, body.list, body.value), (false, vec![], None));
         for (json, expected) in [
             (r#"{"only":true}"#, Some(true)),
@@ -189,12 +189,12 @@ mod tests {
             (r#"{"only":"yes"}"#, None),
             (r#"{"only":1}"#, None),
         ] {
-            assert_eq!(read(json).map(|body| body.only), expected, "{json}");
+            assert_eq!(parse(json).map(|body| body.only), expected, "{json}");
         }
     }
 
     #[test]
-    fn the_value_of_a_setting_is_the_text_of_what_was_sent() {
+    fn setting_values_are_converted_to_strings() {
         for (json, expected) in [
             (r#"{"value":604800000}"#, Some("604800000")),
             (r#"{"value":-1}"#, Some("-1")),
@@ -207,10 +207,10 @@ mod tests {
             (r#"{"value":true}"#, Some("true")),
             (r#"{"value":" a "}"#, Some(" a ")),
         ] {
-            let value = read(json).and_then(|body| body.value);
+            let value = parse(json).and_then(|body| body.value);
             assert_eq!(value.as_deref(), expected, "{json}");
         }
-        assert!(read(r#"{"value":["a"]}"#).is_none());
-        assert!(read(r#"{"value":{}}"#).is_none());
+        assert!(parse(r#"{"value":["a"]}"#).is_none());
+        assert!(parse(r#"{"value":{}}"#).is_none());
     }
 }

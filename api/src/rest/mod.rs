@@ -1,4 +1,5 @@
-//! Messages of the client listener: the REST APIs of the field, and what we add in their style.
+//! Messages of the client HTTP listener: the established Kafka REST APIs and Trimaran's extensions
+//! to them.
 
 mod consumers;
 pub(crate) mod lenient;

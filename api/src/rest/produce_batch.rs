@@ -1,4 +1,5 @@
-//! The answer to `POST /v3/clusters/{cluster}/topics/{topic}/records:batch` (Confluent's REST API v3).
+//! The response to `POST /v3/clusters/{cluster}/topics/{topic}/records:batch` (Confluent's REST API
+//! v3).
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -7,12 +8,12 @@ use trimaran_types::{ClusterId, Offset, PartitionIndex, TopicName};
 use super::{ProducedData, ProducedRecord};
 use crate::ErrorBody;
 
-/// What became of each entry; together both lists hold every id once.
+/// The result of each entry. Every id appears in exactly one of the two lists.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct BatchResults {
     /// The entries that were acknowledged.
     pub successes: Vec<BatchSuccess>,
-    /// The others.
+    /// The entries that failed.
     pub failures: Vec<BatchFailure>,
 }
 
@@ -30,18 +31,18 @@ pub struct BatchSuccess {
     /// The record's offset; absent with `acks=none`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offset: Option<Offset>,
-    /// Its timestamp, ISO 8601.
+    /// The record timestamp in ISO 8601 format.
     pub timestamp: String,
-    /// What its key was; absent when it had none.
+    /// The type and size of the key; absent if the record has no key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<ProducedData>,
-    /// What its value was; absent when it had none.
+    /// The type and size of the value; absent if the record has no value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<ProducedData>,
 }
 
 impl BatchSuccess {
-    /// The receipt of a record, under its id.
+    /// Creates a success entry from an entry id and the record's receipt.
     pub fn new(id: String, receipt: ProducedRecord) -> Self {
         Self {
             id,
@@ -56,12 +57,12 @@ impl BatchSuccess {
     }
 }
 
-/// An entry that was refused, or whose fate is unknown.
+/// An entry that was rejected or whose outcome is unknown.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct BatchFailure {
     /// The entry's id.
     pub id: String,
-    /// Why.
+    /// The cause of the failure.
     #[serde(flatten)]
     pub error: ErrorBody,
 }

@@ -1,4 +1,4 @@
-//! The v2 messages (Confluent's REST Proxy API v2), with what the newer gateways add to them.
+//! Messages of Confluent's REST Proxy API v2, including the extensions of newer gateways.
 
 use std::collections::BTreeMap;
 
@@ -8,136 +8,136 @@ use trimaran_types::{BrokerId, KafkaError, Offset, PartitionIndex, Timestamp, To
 
 use super::WriteOutcome;
 
-/// Answer to `GET /brokers`.
+/// Response to `GET /brokers`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct BrokersV2 {
-    /// The ids of the brokers in service.
+    /// The ids of the live brokers.
     pub brokers: Vec<BrokerId>,
 }
 
-/// Answer to `GET /topics/{topic}`.
+/// Response to `GET /topics/{topic}`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct TopicV2 {
-    /// The name.
+    /// The topic name.
     pub name: TopicName,
     /// Effective settings; all values are text.
     pub configs: BTreeMap<String, Option<String>>,
-    /// The partitions, by number.
+    /// The partitions, ordered by index.
     pub partitions: Vec<PartitionV2>,
 }
 
-/// A partition in v2's words.
+/// A partition in the v2 API.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PartitionV2 {
-    /// Its number.
+    /// The partition index.
     pub partition: PartitionIndex,
-    /// Its leader; -1 when it has none, as v2 clients expect a number.
+    /// The leader's broker id, or -1 if there is no leader, because v2 clients expect a number.
     pub leader: i64,
-    /// Its replicas, the preferred leader first.
+    /// The replicas, with the preferred leader first.
     pub replicas: Vec<ReplicaV2>,
 }
 
-/// A replica in v2's words.
+/// A replica in the v2 API.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ReplicaV2 {
-    /// Where it is.
+    /// The broker that hosts the replica.
     pub broker: BrokerId,
-    /// Whether it leads.
+    /// Whether the replica is the leader.
     pub leader: bool,
-    /// Whether it is in the ISR.
+    /// Whether the replica is in the ISR.
     pub in_sync: bool,
 }
 
-/// Answer to `GET /topics/{topic}/partitions/{partition}/offsets`.
+/// Response to `GET /topics/{topic}/partitions/{partition}/offsets`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct OffsetsV2 {
-    /// First offset kept.
+    /// The log start offset.
     pub beginning_offset: Offset,
     /// The high watermark: the first offset that cannot be read yet.
     pub end_offset: Offset,
 }
 
-/// Answer to the same with `?timestamp=`: the bounds, and the record that was asked for. Both of its
-/// fields are null when there is none.
+/// Response to an offsets request with `?timestamp=`: the offset bounds and the matching record.
+/// `offset` and `timestamp` are null if no record matches.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct OffsetsAtTimeV2 {
-    /// The bounds.
+    /// The offset bounds of the partition.
     #[serde(flatten)]
     pub bounds: OffsetsV2,
     /// The record's offset.
     pub offset: Option<Offset>,
-    /// Its timestamp in milliseconds.
+    /// The record timestamp in milliseconds.
     pub timestamp: Option<Timestamp>,
 }
 
-/// Answer to a v2 produce request: one entry a record, in the order of the request.
+/// Response to a v2 produce request.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ProduceResponseV2 {
-    /// The entries.
+    /// One result per record, in request order.
     pub offsets: Vec<ProduceOffset>,
     /// Always null: schemas are not supported.
     pub key_schema_id: Option<i64>,
-    /// Always null likewise.
+    /// Always null: schemas are not supported.
     pub value_schema_id: Option<i64>,
 }
 
-/// What became of one record.
+/// The result of producing one record.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ProduceOffset {
-    /// The partition it went to, or was meant for.
+    /// The target partition.
     pub partition: Option<PartitionIndex>,
-    /// Its offset; null on failure and with `acks=none`.
+    /// The record's offset; null on failure and with `acks=none`.
     pub offset: Option<Offset>,
-    /// Null on success; 50002 for good, 50003 worth a retry.
+    /// Null on success, 50002 for a permanent error and 50003 for a retriable error.
     pub error_code: Option<u32>,
-    /// Null on success; the reason otherwise.
+    /// The error message; null on success.
     pub error: Option<String>,
-    /// Kafka's name of the error; failures only.
+    /// The Kafka error name. Present only on failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kafka_error: Option<KafkaError>,
-    /// What a failure means for the record: surely not written, or nobody knows. Failures only.
+    /// Whether the record may have been written despite the error. Present only on failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<WriteOutcome>,
 }
 
-/// A record as a v2 read gives it. Key and value are in the embedded format of the request.
+/// A record returned by a v2 read. The key and value use the embedded format of the request.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FetchedRecord {
-    /// Its topic.
+    /// The topic name.
     pub topic: TopicName,
-    /// Its key; null when it has none.
+    /// The key; null if the record has none.
     pub key: Option<serde_json::Value>,
-    /// Its value; null on a tombstone.
+    /// The value; null for a tombstone.
     pub value: Option<serde_json::Value>,
-    /// Its partition.
+    /// The partition index.
     pub partition: PartitionIndex,
-    /// Its offset.
+    /// The record's offset.
     pub offset: Offset,
-    /// Its timestamp in milliseconds.
+    /// The record timestamp in milliseconds.
     pub timestamp: Timestamp,
-    /// Its headers, where it has any.
+    /// The record headers; omitted if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub headers: Vec<RecordHeaderV2>,
 }
 
-/// A record as v1 gave it.
+/// A record in the format of the v1 API.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct MessageV1 {
-    /// Its key; null when it has none.
+    /// The key; null if the record has none.
     pub key: Option<serde_json::Value>,
-    /// Its value; null on a tombstone.
+    /// The value; null for a tombstone.
     pub value: Option<serde_json::Value>,
-    /// Its partition.
+    /// The partition index.
     pub partition: PartitionIndex,
-    /// Its offset.
+    /// The record's offset.
     pub offset: Offset,
 }
 
 /// A record's header; the value is base64.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RecordHeaderV2 {
-    /// Its name.
+    /// The header name.
     pub key: String,
-    /// Its value in base64, or null.
+    /// The header value in base64, or null.
     pub value: Option<String>,
 }

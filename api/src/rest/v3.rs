@@ -37,24 +37,24 @@ pub struct Link {
     pub related: String,
 }
 
-/// What a v3 resource says of itself.
+/// The metadata of a v3 resource.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Metadata {
-    /// Its absolute URL.
+    /// The absolute URL of the resource.
     #[serde(rename = "self")]
     pub this: String,
-    /// Its name, `crn:///kafka=…`.
+    /// The resource name, `crn:///kafka=…`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource_name: Option<String>,
 }
 
-/// What a v3 list says of itself.
+/// The metadata of a v3 list.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ListMetadata {
-    /// Its absolute URL.
+    /// The absolute URL of the list.
     #[serde(rename = "self")]
     pub this: String,
-    /// The next page; always null, lists come whole.
+    /// The next page. Always null, because lists are not paginated.
     #[serde(default)]
     pub next: Option<String>,
 }
@@ -66,64 +66,65 @@ pub struct ClusterData {
     pub kind: String,
     /// Links.
     pub metadata: Metadata,
-    /// Its id.
+    /// The cluster id.
     pub cluster_id: ClusterId,
-    /// Always null: no broker is the controller here.
+    /// Always null, because no broker acts as the controller.
     #[serde(default)]
     pub controller: Option<Link>,
-    /// Its access rules.
+    /// Link to the ACLs.
     pub acls: Link,
-    /// Its brokers.
+    /// Link to the brokers.
     pub brokers: Link,
-    /// Its brokers' settings.
+    /// Link to the broker settings.
     pub broker_configs: Link,
-    /// Its consumer groups.
+    /// Link to the consumer groups.
     pub consumer_groups: Link,
-    /// Its topics.
+    /// Link to the topics.
     pub topics: Link,
-    /// Moves of replicas under way.
+    /// Link to the reassignments in progress.
     pub partition_reassignments: Link,
 }
 
-/// Body of `POST /v3/clusters/{cluster}/topics`; an unknown field is refused with 422.
+/// Body of `POST /v3/clusters/{cluster}/topics`. Unknown fields are rejected with 422.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateTopicBody {
-    /// The name.
+    /// The topic name.
     pub topic_name: String,
-    /// Partitions; default 1.
+    /// The number of partitions. Defaults to 1.
     #[serde(default, deserialize_with = "lenient::optional_integer")]
     pub partitions_count: Option<i64>,
-    /// Replicas; default 3, limited by the brokers in service.
+    /// The replication factor. Defaults to 3, capped at the number of live brokers.
     #[serde(default, deserialize_with = "lenient::optional_integer")]
     pub replication_factor: Option<i64>,
-    /// Replicas by partition, instead of the two counts.
+    /// Explicit replicas for each partition, instead of `partitions_count` and
+    /// `replication_factor`.
     #[serde(default)]
     pub replicas_assignments: Option<BTreeMap<String, Vec<BrokerId>>>,
     /// Settings.
     #[serde(default, deserialize_with = "lenient::or_default")]
     pub configs: Vec<ConfigEntry>,
-    /// Check only.
+    /// Validates the request without applying it.
     #[serde(default, deserialize_with = "lenient::flag")]
     pub validate_only: bool,
 }
 
-/// Body of `POST /v3/clusters/{cluster}/topics/{topic}/partitions/{partition}:truncate`; an unknown
-/// field is refused with 422.
+/// Body of `POST /v3/clusters/{cluster}/topics/{topic}/partitions/{partition}:truncate`. Unknown
+/// fields are rejected with 422.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TruncateBody {
-    /// The first record to keep; -1 stands for the high watermark, so that nothing committed is
-    /// kept.
+    /// The offset of the first record to keep. -1 means the high watermark, which deletes all
+    /// committed records.
     #[serde(deserialize_with = "lenient::integer")]
     pub before_offset: i64,
-    /// How long the in-sync replicas may take to follow; default: the broker's
-    /// `request.timeout.ms`, which is also the most.
+    /// How long to wait for the in-sync replicas to apply the deletion. The broker's
+    /// `request.timeout.ms` is both the default and the maximum.
     #[serde(default, deserialize_with = "lenient::optional_count")]
     pub timeout_ms: Option<u64>,
 }
 
-/// Answer to the deletion of a partition's oldest records.
+/// Response to the deletion of a partition's oldest records.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct TruncationData {
     /// `KafkaPartitionTruncation`.
@@ -136,7 +137,7 @@ pub struct TruncationData {
     pub topic_name: TopicName,
     /// The partition.
     pub partition_id: PartitionIndex,
-    /// The first offset that is left, on every in-sync replica.
+    /// The new log start offset on every in-sync replica.
     pub log_start_offset: Offset,
 }
 
@@ -147,23 +148,23 @@ pub struct TopicData {
     pub kind: String,
     /// Links.
     pub metadata: Metadata,
-    /// Its cluster.
+    /// The cluster id.
     pub cluster_id: ClusterId,
-    /// Its name.
+    /// The topic name.
     pub topic_name: TopicName,
-    /// Whether it belongs to the cluster itself.
+    /// Whether this is an internal topic.
     pub is_internal: bool,
-    /// Replicas of each partition.
+    /// The number of replicas of each partition.
     pub replication_factor: usize,
-    /// How many partitions.
+    /// The number of partitions.
     pub partitions_count: usize,
     /// The partitions.
     pub partitions: Link,
     /// The settings.
     pub configs: Link,
-    /// Moves under way.
+    /// Link to the reassignments in progress.
     pub partition_reassignments: Link,
-    /// Always empty: there is no authorization yet.
+    /// Always empty: authorised operations are not reported.
     #[serde(default)]
     pub authorized_operations: Vec<String>,
 }
@@ -172,11 +173,11 @@ pub struct TopicData {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "{T}List")]
 pub struct ResourceList<T> {
-    /// The kind of the resources, and `List`.
+    /// The resource kind with the suffix `List`.
     pub kind: String,
     /// Links.
     pub metadata: ListMetadata,
-    /// The resources, whole.
+    /// All resources in the list.
     pub data: Vec<T>,
 }
 
@@ -187,18 +188,18 @@ pub struct PartitionData {
     pub kind: String,
     /// Links.
     pub metadata: Metadata,
-    /// Its cluster.
+    /// The cluster id.
     pub cluster_id: ClusterId,
-    /// Its topic.
+    /// The topic name.
     pub topic_name: TopicName,
-    /// Its number.
+    /// The partition index.
     pub partition_id: PartitionIndex,
     /// The leader's replica; null while there is no leader.
     #[serde(default)]
     pub leader: Option<Link>,
-    /// Its replicas.
+    /// Link to the replicas.
     pub replicas: Link,
-    /// A move under way.
+    /// Link to the reassignment in progress.
     pub reassignment: Link,
 }
 
@@ -209,49 +210,49 @@ pub struct ReplicaData {
     pub kind: String,
     /// Links.
     pub metadata: Metadata,
-    /// Its cluster.
+    /// The cluster id.
     pub cluster_id: ClusterId,
-    /// Its topic.
+    /// The topic name.
     pub topic_name: TopicName,
-    /// Its partition.
+    /// The partition index.
     pub partition_id: PartitionIndex,
-    /// Its broker.
+    /// The id of the broker that hosts the replica.
     pub broker_id: BrokerId,
-    /// Whether it leads.
+    /// Whether the replica is the leader.
     pub is_leader: bool,
-    /// Whether it is in sync.
+    /// Whether the replica is in the ISR.
     pub is_in_sync: bool,
-    /// Its broker.
+    /// Link to the broker.
     pub broker: Link,
 }
 
-/// A broker in service.
+/// A live broker.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct BrokerData {
     /// `KafkaBroker`.
     pub kind: String,
     /// Links.
     pub metadata: Metadata,
-    /// Its cluster.
+    /// The cluster id.
     pub cluster_id: ClusterId,
-    /// Its id.
+    /// The broker id.
     pub broker_id: BrokerId,
-    /// Where clients reach it.
+    /// The host advertised to clients.
     pub host: Option<String>,
-    /// The port there.
+    /// The port advertised to clients.
     pub port: Option<u16>,
-    /// Its rack.
+    /// The broker's rack.
     pub rack: Option<String>,
-    /// Its settings.
+    /// Link to the broker's settings.
     pub configs: Link,
-    /// Its replicas.
+    /// Link to the broker's replicas.
     pub partition_replicas: Link,
 }
 
-/// One receipt in the stream that answers a v3 produce request.
+/// The receipt for one record in a streamed v3 produce response.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ProducedRecord {
-    /// 200.
+    /// Always 200.
     pub error_code: u32,
     /// The cluster.
     pub cluster_id: ClusterId,
@@ -262,12 +263,12 @@ pub struct ProducedRecord {
     /// The record's offset; absent with `acks=none`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offset: Option<Offset>,
-    /// Its timestamp, ISO 8601.
+    /// The record timestamp in ISO 8601 format.
     pub timestamp: String,
-    /// What its key was; absent when it had none.
+    /// The type and size of the key; absent if the record has no key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<ProducedData>,
-    /// What its value was; absent when it had none.
+    /// The type and size of the value; absent if the record has no value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<ProducedData>,
 }

@@ -1,16 +1,17 @@
-//! [`WriteOutcome`]: what a refused produce request means for its records.
+//! [`WriteOutcome`]: whether the records of a failed produce request may have been written.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Whether the records of a refused write may be in the log all the same.
+/// Whether the records of a failed write may nevertheless be in the log.
 ///
-/// Stands in each failed entry of a produce answer, and as `outcome` in the details of a refusal.
+/// It appears in each failed entry of a produce response, and as `outcome` in the details of an
+/// error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum WriteOutcome {
-    /// Surely not: sending them again makes no duplicate.
+    /// The records were not written, so a retry cannot create duplicates.
     NothingWritten,
-    /// Nobody knows: they may have been written, or may still be.
+    /// The records may have been written, or may still be written.
     Unknown,
 }

@@ -1,5 +1,4 @@
-//! [`ListenersConfig`]: where a broker listens and is reached, and where it finds controllers. Whether
-//! a host exists is found out when it is used.
+//! [`ListenersConfig`]: the broker's listeners and advertised addresses, and the controller addresses. Host names are not resolved until they are used.
 
 use trimaran_config::{Address, ConfigError, InvalidAddress, Settings};
 use trimaran_listener::{AllowedHost, AllowedOrigin};
@@ -21,17 +20,20 @@ pub struct ListenersConfig {
     pub client: Address,
     /// `listeners.inter_node`: for other brokers; default `127.0.0.1:8083`.
     pub inter_node: Address,
-    /// `listeners.kafka`: Kafka's protocol for clients; default: port 9092 where `listeners.client` is.
+    /// `listeners.kafka`: the Kafka protocol for clients; default port 9092 on the host of
+    /// `listeners.client`.
     pub kafka: Address,
-    /// Whether nobody chose that port, so that another one does as well where it is taken.
-    pub is_kafka_port_free: bool,
-    /// `advertised.listeners.client`: where clients reach it; default: where it listens, or this
-    /// machine's address where that is every address.
+    /// Whether the Kafka port was not configured, so that a free port may be used if it is taken.
+    pub is_kafka_port_default: bool,
+    /// `advertised.listeners.client`: the address that clients connect to. The default is the
+    /// listener's address, or this machine's address for a wildcard listener.
     pub advertised_client: Option<Address>,
-    /// `advertised.listeners.inter_node`: where brokers reach it; default likewise.
+    /// `advertised.listeners.inter_node`: the address that other brokers connect to. The default is
+    /// the listener's address, or this machine's address for a wildcard listener.
     pub advertised_inter_node: Option<Address>,
-    /// `advertised.listeners.kafka`: where Kafka's clients reach it; default: as `listeners.kafka` where
-    /// that is set, else on the host of `advertised.listeners.client`.
+    /// `advertised.listeners.kafka`: the address that Kafka clients connect to. The default follows
+    /// `listeners.kafka` if that is set, and otherwise uses the host of
+    /// `advertised.listeners.client`.
     pub advertised_kafka: Option<Address>,
     /// `max.connections`: per listener; default 4,096.
     pub connections_max: usize,
@@ -47,29 +49,30 @@ impl ListenersConfig {
     pub(super) fn from_settings(settings: &Settings) -> Result<Self, ConfigError> {
         let listening = |key, default: &str, port| {
             let text = settings.or(key, default.to_owned())?;
-            Address::to_listen(&text, port).map_err(|error| refused(key, &text, &error))
+            Address::parse_listen(&text, port).map_err(|error| invalid_value(key, &text, &error))
         };
-        // Where Kafka's clients may come from afar, so may the others, unless it is said.
+        // If the Kafka listener is reachable from other machines, the other listeners default to
+        // its host.
         let kafka: Option<String> = settings.optional(KAFKA)?;
         let is_kafka_set = kafka.is_some();
         let kafka = kafka
             .map(|text| {
-                Address::to_listen(&text, KAFKA_PORT).map_err(|error| refused(KAFKA, &text, &error))
+                Address::parse_listen(&text, KAFKA_PORT).map_err(|error| invalid_value(KAFKA, &text, &error))
             })
             .transpose()?;
-        let beside = |default: &str, port| match &kafka {
+        let default_address = |default: &str, port| match &kafka {
             Some(kafka) if !is_local(kafka) => kafka.with_port(port).to_string(),
             _ => default.to_owned(),
         };
-        let client = listening(CLIENT, &beside("localhost:8082", CLIENT_PORT), CLIENT_PORT)?;
-        let inter_node = beside("127.0.0.1:8083", INTER_NODE_PORT);
+        let client = listening(CLIENT, &default_address("localhost:8082", CLIENT_PORT), CLIENT_PORT)?;
+        let inter_node = default_address("127.0.0.1:8083", INTER_NODE_PORT);
         let inter_node = listening(INTER_NODE, &inter_node, INTER_NODE_PORT)?;
         let advertised = |key, port| {
             let text: Option<String> = settings.optional(key)?;
-            let read = text.map(|text| {
-                Address::to_advertise(&text, port).map_err(|error| refused(key, &text, &error))
+            let parsed = text.map(|text| {
+                Address::to_advertise(&text, port).map_err(|error| invalid_value(key, &text, &error))
             });
-            read.transpose()
+            parsed.transpose()
         };
         let kafka_default = match client.port() {
             // An ephemeral port for REST implies an ephemeral port for Kafka's protocol.
@@ -81,9 +84,9 @@ impl ListenersConfig {
         let advertised_client = advertised("advertised.listeners.client", client.port())?;
         let advertised_kafka = match advertised("advertised.listeners.kafka", kafka.port())? {
             None if !is_kafka_set => {
-                let beside = advertised_client.as_ref();
-                // The port that it gets in the end.
-                beside.map(|address| address.with_port(0))
+                let client_address = advertised_client.as_ref();
+                // Port 0 is later replaced by the port that the listener is bound to.
+                client_address.map(|address| address.with_port(0))
             }
             address => address,
         };
@@ -97,41 +100,41 @@ impl ListenersConfig {
             client,
             inter_node,
             kafka,
-            is_kafka_port_free: !is_kafka_set,
+            is_kafka_port_default: !is_kafka_set,
             connections_max: settings.limit("max.connections", 4_096, 1, CONNECTIONS_MAX)?,
             allow_insecure: settings.or("allow_insecure", false)?,
             allowed_origins: settings.list("http.allowed.origins")?,
             allowed_hosts: settings.list("http.allowed.hosts")?,
         };
-        listeners.check_together()?;
+        listeners.validate()?;
         Ok(listeners)
     }
 
-    /// What is known without asking for a host's address: two listeners cannot share a port, and an
-    /// address beyond loopback must be wanted.
-    fn check_together(&self) -> Result<(), ConfigError> {
+    /// Checks, without resolving host names, that no two listeners share a port and that
+    /// non-loopback addresses are allowed.
+    fn validate(&self) -> Result<(), ConfigError> {
         let all = [
             (CLIENT, &self.client),
             (INTER_NODE, &self.inter_node),
             (KAFKA, &self.kafka),
         ];
-        for (place, (key, one)) in all.iter().enumerate() {
-            if one.is_open() && !self.allow_insecure {
+        for (index, (key, address)) in all.iter().enumerate() {
+            if address.is_open() && !self.allow_insecure {
                 let cause = "it is not loopback, and nothing is encrypted or authenticated: set \
                              allow_insecure = true to accept that";
-                return Err(refused(key, &one.to_string(), &cause));
+                return Err(invalid_value(key, &address.to_string(), &cause));
             }
-            let others = all.iter().skip(place + 1);
-            // A port that nobody chose gives way.
-            let others = others.filter(|(key, _)| *key != KAFKA || !self.is_kafka_port_free);
+            let others = all.iter().skip(index + 1);
+            // A default Kafka port cannot conflict, because another one is chosen if it is taken.
+            let others = others.filter(|(key, _)| *key != KAFKA || !self.is_kafka_port_default);
             for (other_key, other) in others {
                 let is_same_host =
-                    one.host() == other.host() || one.is_wildcard() || other.is_wildcard();
-                if one.port() == other.port() && one.port() != 0 && is_same_host {
+                    address.host() == other.host() || address.is_wildcard() || other.is_wildcard();
+                if address.port() == other.port() && address.port() != 0 && is_same_host {
                     let cause = format!(
                         "the same as {other_key} = '{other}': each needs a port of its own"
                     );
-                    return Err(refused(key, &one.to_string(), &cause));
+                    return Err(invalid_value(key, &address.to_string(), &cause));
                 }
             }
         }
@@ -139,31 +142,31 @@ impl ListenersConfig {
     }
 }
 
-/// Whether only this machine comes there.
+/// Returns whether only this machine can reach `address`.
 fn is_local(address: &Address) -> bool {
     address.host() == "localhost" || address.ip().is_some_and(|_| !address.is_open())
 }
 
-/// The controllers to ask; at least one.
+/// Returns the controller addresses, of which there must be at least one.
 pub(super) fn controllers(settings: &Settings) -> Result<Vec<String>, ConfigError> {
     let key = "controller.quorum.bootstrap.servers";
     let controllers: Vec<String> = settings.list(key)?;
     if controllers.is_empty() {
         return Err(ConfigError::Missing {
             key: key.to_owned(),
-            purpose: "it says where controllers answer, as host:port, host:port".to_owned(),
+            purpose: "it lists the controllers' addresses, as host:port, host:port".to_owned(),
         });
     }
-    let reached = |text: &String| match Address::to_reach(text, CONTROLLER_PORT) {
+    let parse_controller = |text: &String| match Address::parse_connect(text, CONTROLLER_PORT) {
         Ok(address) => Ok(address.to_string()),
-        // A controller that listens everywhere on this machine.
+        // A wildcard address refers to a controller on this machine.
         Err(InvalidAddress::Wildcard { port, .. }) => Ok(format!("localhost:{port}")),
-        Err(error) => Err(refused(key, text, &error)),
+        Err(error) => Err(invalid_value(key, text, &error)),
     };
-    controllers.iter().map(reached).collect()
+    controllers.iter().map(parse_controller).collect()
 }
 
-fn refused(key: &str, value: &str, cause: &dyn std::fmt::Display) -> ConfigError {
+fn invalid_value(key: &str, value: &str, cause: &dyn std::fmt::Display) -> ConfigError {
     ConfigError::Value {
         key: key.to_owned(),
         value: value.to_owned(),

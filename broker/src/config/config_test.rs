@@ -1,4 +1,4 @@
-//! The whole configuration of a broker, as people write it.
+//! Tests that parse complete broker configuration files.
 
 use super::*;
 
@@ -37,7 +37,7 @@ fn the_smallest_file_takes_the_documented_defaults() {
 }
 
 #[test]
-fn each_mistake_names_its_key_and_its_cure() {
+fn each_error_names_the_key_and_the_remedy() {
     let table = [
         (
             "broker.heartbeat.interval = 1",
@@ -95,7 +95,7 @@ fn each_mistake_names_its_key_and_its_cure() {
 }
 
 #[test]
-fn what_only_looks_like_a_mistake_is_taken() {
+fn unusual_but_valid_settings_are_accepted() {
     for line in [
         "allow_insecure = true\nlisteners.client = '0.0.0.0:8082'",
         "listeners.client = '127.0.0.1:0'\nlisteners.inter_node = '127.0.0.1:0'",
@@ -115,7 +115,7 @@ fn what_only_looks_like_a_mistake_is_taken() {
 }
 
 #[test]
-fn a_file_of_kafkas_is_read_or_says_all_that_is_to_be_changed() {
+fn kafka_file_is_accepted_or_all_required_changes_are_listed() {
     let parsed = |text: &str| {
         let settings = Settings::parse(text, &[]).map_err(|error| error.to_string())?;
         BrokerConfig::from_settings(settings).map_err(|error| error.to_string())
@@ -139,15 +139,15 @@ fn a_file_of_kafkas_is_read_or_says_all_that_is_to_be_changed() {
 }
 
 #[test]
-fn listeners_are_told_apart_by_their_names() {
-    let shown = |more: &str| {
+fn listener_names_select_the_protocol() {
+    let listener_addresses = |more: &str| {
         let listeners = read(&format!("allow_insecure = true\n{more}"))?.listeners;
         let advertised = listeners.advertised_kafka.map(|it| it.to_string());
-        let places = [listeners.client, listeners.inter_node, listeners.kafka];
-        let places = places.map(|place| place.to_string()).join(" ");
-        Ok::<_, String>((places, advertised))
+        let addresses = [listeners.client, listeners.inter_node, listeners.kafka];
+        let addresses = addresses.map(|address| address.to_string()).join(" ");
+        Ok::<_, String>((addresses, advertised))
     };
-    for (more, places, advertised) in [
+    for (more, addresses, advertised) in [
         ("", "localhost:8082 127.0.0.1:8083 localhost:9092", None),
         (
             "listeners.client = '127.0.0.1:0'",
@@ -170,8 +170,8 @@ fn listeners_are_told_apart_by_their_names() {
             Some("b1:0"),
         ),
     ] {
-        let expected = (places.to_owned(), advertised.map(str::to_owned));
-        assert_eq!(shown(more).unwrap(), expected, "{more}");
+        let expected = (addresses.to_owned(), advertised.map(str::to_owned));
+        assert_eq!(listener_addresses(more).unwrap(), expected, "{more}");
     }
     for (more, part) in [
         ("listeners = 'A://h:1,B://h:2'", "is one more"),
@@ -182,7 +182,7 @@ fn listeners_are_told_apart_by_their_names() {
             "the same as listeners.kafka",
         ),
     ] {
-        let error = shown(more).unwrap_err();
+        let error = listener_addresses(more).unwrap_err();
         assert!(error.contains(part), "{more}: {error}");
     }
 }

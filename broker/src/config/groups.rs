@@ -1,4 +1,4 @@
-//! [`GroupsConfig`] from a broker's file.
+//! Reads [`GroupsConfig`] from the broker's settings.
 
 use std::time::Duration;
 
@@ -9,22 +9,23 @@ use super::{DAY_MS, MIB, NEVER_MS, checked, ms};
 use crate::coordination::InternalTopicConfig;
 use crate::groups::{GroupsConfig, OFFSETS_TOPIC};
 
-/// Most minutes that offsets may be kept for: Kafka's own bound.
+/// The maximum offset retention in minutes, as in Kafka.
 const RETENTION_MINUTES_MAX: u64 = i32::MAX as u64;
 
-/// The longest time that a member may be silent or waited for.
+/// The upper bound of the session, heartbeat and rebalance settings.
 const HOUR_MS: u32 = 60 * 60 * 1000;
 
-/// Most members of a group, whose assignment is one record.
+/// The maximum group size. It is bounded because a group's assignment is stored in one record.
 const MEMBERS_MAX: usize = 10_000;
 
 /// The longest string of Kafka's protocol, which bounds the metadata of a committed offset.
 const METADATA_BYTES_MAX: usize = 32_767;
 
-/// The longest that the creation of an internal topic is waited for.
+/// The maximum time to wait for the creation of an internal topic.
 pub(super) const CREATION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// `request_timeout` bounds what a first request may wait for the topic.
+/// Reads the group settings. `request_timeout` limits how long the first request waits for the
+/// topic's creation.
 pub(super) fn from_settings(
     settings: &Settings,
     request_timeout: Duration,
@@ -42,7 +43,7 @@ pub(super) fn from_settings(
             name: OFFSETS_TOPIC,
             creation_timeout: request_timeout.min(CREATION_TIMEOUT),
             partitions: settings.bounded("offsets.topic.num.partitions", 50, 1, 10_000)?,
-            replication_factor: checked::factor(settings, "offsets.topic.replication.factor")?,
+            replication_factor: checked::replication_factor(settings, "offsets.topic.replication.factor")?,
             segment_bytes: settings.limit(
                 "offsets.topic.segment.bytes",
                 100 * MIB as u64,
@@ -64,7 +65,7 @@ pub(super) fn from_settings(
                 0,
                 METADATA_BYTES_MAX,
             )?,
-            ..bounds_of_groups(settings)?
+            ..coordinator_settings(settings)?
         },
         instance_timeout: ms(
             settings,
@@ -76,12 +77,12 @@ pub(super) fn from_settings(
     })
 }
 
-fn bounds_of_groups(settings: &Settings) -> Result<CoordinatorSettings, ConfigError> {
+fn coordinator_settings(settings: &Settings) -> Result<CoordinatorSettings, ConfigError> {
     let defaults = CoordinatorSettings::default();
     let ms = |key, default: u32, low| settings.limit(key, default, low, HOUR_MS);
-    let least = defaults.classic_session_timeout_min_ms;
-    let least = ms("group.min.session.timeout.ms", least, 1)?;
-    let most = defaults.classic_session_timeout_max_ms.max(least);
+    let min_session_ms = defaults.classic_session_timeout_min_ms;
+    let min_session_ms = ms("group.min.session.timeout.ms", min_session_ms, 1)?;
+    let max_session_ms = defaults.classic_session_timeout_max_ms.max(min_session_ms);
     Ok(CoordinatorSettings {
         session_timeout_ms: ms(
             "group.consumer.session.timeout.ms",
@@ -99,11 +100,11 @@ fn bounds_of_groups(settings: &Settings) -> Result<CoordinatorSettings, ConfigEr
             1,
             MEMBERS_MAX,
         )?,
-        classic_session_timeout_min_ms: least,
+        classic_session_timeout_min_ms: min_session_ms,
         classic_session_timeout_max_ms: settings.limit(
             "group.max.session.timeout.ms",
-            most,
-            least,
+            max_session_ms,
+            min_session_ms,
             i32::MAX.unsigned_abs(),
         )?,
         classic_join_delay_ms: settings.bounded(

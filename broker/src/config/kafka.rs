@@ -1,4 +1,4 @@
-//! Settings of Kafka's that are the same here under another name, or in another form.
+//! Translation of the Kafka settings that have another name or form in Trimaran.
 
 use trimaran_config::{ConfigError, Settings};
 
@@ -14,21 +14,21 @@ const UNSET_IF_EMPTY: &[&str] = &[
     "log.dirs",
 ];
 
-/// Takes them for ours.
+/// Rewrites Kafka's settings to their Trimaran equivalents.
 pub(super) fn translate(settings: &mut Settings) -> Result<(), ConfigError> {
     settings.unset_if_empty(UNSET_IF_EMPTY);
     let same = |value: &str| Ok(value.to_owned());
-    settings.also_called("broker.id", "node.id", same)?;
-    settings.also_called("log.dir", "log.dirs", same)?;
-    settings.also_called(
+    settings.resolve_alias("broker.id", "node.id", same)?;
+    settings.resolve_alias("log.dir", "log.dirs", same)?;
+    settings.resolve_alias(
         "controller.quorum.voters",
         "controller.quorum.bootstrap.servers",
         |voters| Ok(without_ids(voters)),
     )?;
-    settings.stands_for("listeners", |value| {
+    settings.expand_alias("listeners", |value| {
         by_protocol(value, ["listeners.client", "listeners.kafka"])
     })?;
-    settings.stands_for("advertised.listeners", |value| {
+    settings.expand_alias("advertised.listeners", |value| {
         by_protocol(
             value,
             ["advertised.listeners.client", "advertised.listeners.kafka"],
@@ -47,7 +47,7 @@ pub(super) fn translate(settings: &mut Settings) -> Result<(), ConfigError> {
     }
 }
 
-/// `host:port` of each `id@host:port`.
+/// Converts a list of `id@host:port` to a list of `host:port`.
 fn without_ids(voters: &str) -> String {
     let addresses = voters.split(',').map(|voter| match voter.split_once('@') {
         Some((_, address)) => address.trim(),
@@ -56,8 +56,8 @@ fn without_ids(voters: &str) -> String {
     addresses.collect::<Vec<_>>().join(",")
 }
 
-/// Listeners with the names that Kafka gives them: one may speak HTTP, as in the file of a REST proxy,
-/// and one of another name Kafka's protocol. Without a name it is HTTP.
+/// Maps Kafka-style named listeners to Trimaran's keys. One may be named `http`, as in a REST
+/// proxy's file, and one with any other name uses the Kafka protocol. An unnamed listener is HTTP.
 fn by_protocol(
     value: &str,
     [http, kafka]: [&'static str; 2],

@@ -1,4 +1,4 @@
-//! [`LogCleanerConfig`] from a broker's file, with Kafka's defaults.
+//! Reads [`LogCleanerConfig`] from the broker's settings, with Kafka's defaults.
 
 use trimaran_config::{ConfigError, Settings};
 use trimaran_data_plane::config::LogCleanerConfig;
@@ -32,7 +32,7 @@ fn io_rate(settings: &Settings) -> Result<Option<u64>, ConfigError> {
     // Kafka's type is `double`, so the value may have a fraction or an exponent.
     let double = settings
         .peek(key)
-        .map(|text| CLEANER_RATE.values.kept_form(text));
+        .map(|text| CLEANER_RATE.values.normalise(text));
     let rate = match double {
         Some(Ok(rate)) => settings.optional::<String>(key)?.and(rate.parse().ok()),
         _ => settings.optional_bounded(key, 1024, u64::MAX)?,
@@ -56,11 +56,11 @@ mod tests {
     fn defaults_are_kafkas_and_bounds_are_named() {
         let config = read("").unwrap();
         assert!(config.is_enabled);
-        assert_eq!(config.of_one_thread(), CleanerSettings::default());
+        assert_eq!(config.per_thread_settings(), CleanerSettings::default());
         assert_eq!(config.backoff, Duration::from_secs(15));
         assert_eq!(config.io_bytes_per_second_max, None);
         let two = read("log.cleaner.threads = 2").unwrap();
-        assert_eq!(two.of_one_thread().map_bytes_max, 64 * MIB);
+        assert_eq!(two.per_thread_settings().map_bytes_max, 64 * MIB);
         for (text, expected) in [
             (UNLIMITED_RATE, None),
             ("9223372036854775807", None),

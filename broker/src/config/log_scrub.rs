@@ -1,4 +1,4 @@
-//! [`LogScrubConfig`] from a broker's file.
+//! Reads [`LogScrubConfig`] from the broker's settings.
 
 use trimaran_config::{ConfigError, Settings};
 use trimaran_data_plane::config::LogScrubConfig;
@@ -34,7 +34,7 @@ mod tests {
     }
 
     #[test]
-    fn a_week_by_default_and_off_when_asked() {
+    fn scrub_is_weekly_by_default_and_a_zero_rate_disables_it() {
         let config = read("").unwrap();
         assert_eq!(config.bytes_per_second_max, 8 << 20);
         assert_eq!(config.interval, Duration::from_secs(7 * 24 * 3600));

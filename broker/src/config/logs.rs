@@ -1,4 +1,4 @@
-//! [`LogsConfig`]: where the logs lie, and how they are kept.
+//! [`LogsConfig`]: the log directories and their maintenance.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,24 +10,26 @@ use trimaran_config::{ConfigError, Settings};
 
 use super::{DAY_MS, NEVER_MS, ms};
 
-/// Where the logs lie, and how they are kept.
+/// The log directories and their maintenance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogsConfig {
-    /// `log.dirs`: where the data lies; at least one directory, each for itself. The first one also
-    /// holds what the broker remembers of the metadata.
+    /// `log.dirs`: at least one data directory, none of them inside another. The first one also
+    /// holds the metadata checkpoint.
     pub dirs: Vec<PathBuf>,
-    /// `num.recovery.threads.per.data.dir`: logs of a directory that are opened at once; default 8,
-    /// since they wait for the device more than for the cores.
+    /// `num.recovery.threads.per.data.dir`: how many logs of a directory are opened concurrently.
+    /// The default is 8, because recovery is limited by I/O rather than by CPU.
     pub recovery_threads: usize,
-    /// `log.journal.bytes`: how large the journal is that small flushes of a directory go through;
-    /// default 64 MiB, 0 switches it off.
+    /// `log.journal.bytes`: the size of the journal that takes a directory's small flushes. The
+    /// default is 64 MiB, and 0 disables it.
     pub journal: Option<JournalLimits>,
-    /// `log.retention.check.interval.ms`: how often old segments are looked for; default 300,000.
+    /// `log.retention.check.interval.ms`: the interval between checks for expired segments; default
+    /// 300,000.
     pub retention_check_interval: Duration,
-    /// `producer.id.expiration.ms`: a producer that was not heard of for so long is forgotten; default
-    /// 86,400,000, a day.
+    /// `producer.id.expiration.ms`: the state of a producer that is idle for this long is deleted;
+    /// default 86,400,000 (one day).
     pub producer_id_expiration: Duration,
-    /// `log.initial.task.delay.ms`: when that happens first after the start; default 30,000.
+    /// `log.initial.task.delay.ms`: the delay between start-up and the first retention check and
+    /// scrub; default 30,000.
     pub initial_task_delay: Duration,
     /// `log.retention.ms=-1`: records do not expire unless their topic or the cluster sets a retention
     /// time.
@@ -35,7 +37,7 @@ pub struct LogsConfig {
 }
 
 impl LogsConfig {
-    /// The settings of a log whose topic says nothing.
+    /// Returns the log configuration of a topic without overrides.
     pub fn log_defaults(&self) -> LogConfig {
         let expiration_ms = self.producer_id_expiration.as_millis();
         let defaults = LogConfig::default();
@@ -65,7 +67,7 @@ impl LogsConfig {
                 "producer.id.expiration.ms",
                 DAY_MS,
                 1,
-                // An int in Kafka.
+                // Kafka defines this setting as an int.
                 i32::MAX.unsigned_abs().into(),
             )?,
             initial_task_delay: ms(settings, "log.initial.task.delay.ms", 30_000, 0, NEVER_MS)?,
@@ -101,7 +103,7 @@ fn journal(settings: &Settings) -> Result<Option<JournalLimits>, ConfigError> {
             cause: format!("must be 0 or lie between {JOURNAL_BYTES_MIN} and {JOURNAL_BYTES_MAX}"),
         });
     }
-    Ok(JournalLimits::of_bytes(bytes))
+    Ok(JournalLimits::from_size(bytes))
 }
 
 fn dirs(settings: &Settings) -> Result<Vec<PathBuf>, ConfigError> {
@@ -110,11 +112,11 @@ fn dirs(settings: &Settings) -> Result<Vec<PathBuf>, ConfigError> {
     if dirs.is_empty() {
         return Err(ConfigError::Missing {
             key: key.to_owned(),
-            purpose: "it says where the data lies".to_owned(),
+            purpose: "it lists the directories that store the data".to_owned(),
         });
     }
-    for (place, dir) in dirs.iter().enumerate() {
-        if dirs[..place].contains(dir) {
+    for (index, dir) in dirs.iter().enumerate() {
+        if dirs[..index].contains(dir) {
             return Err(ConfigError::Value {
                 key: key.to_owned(),
                 value: dir.display().to_string(),
@@ -144,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_journal_has_a_default_can_be_left_out_and_has_bounds() {
+    fn journal_size_has_a_default_and_bounds_and_zero_disables_it() {
         let half_bytes = |text: &str| {
             let config = read(text).unwrap_or_else(|error| panic!("{text}: {error}"));
             config.journal.map(|limits| limits.half_bytes)

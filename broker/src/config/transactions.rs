@@ -1,4 +1,4 @@
-//! [`TransactionsConfig`] from a broker's file.
+//! Reads [`TransactionsConfig`] from the broker's settings.
 
 use std::time::Duration;
 
@@ -10,19 +10,20 @@ use super::{MIB, checked};
 use crate::coordination::InternalTopicConfig;
 use crate::transactions::{TRANSACTIONS_TOPIC, TransactionsConfig};
 
-/// `request_timeout` bounds what a first request may wait for the topic.
+/// Reads the transaction settings. `request_timeout` limits how long the first request waits for
+/// the topic's creation.
 pub(super) fn from_settings(
     settings: &Settings,
     request_timeout: Duration,
 ) -> Result<TransactionsConfig, ConfigError> {
     let defaults = TransactionSettings::default();
-    // Ints in Kafka.
+    // Kafka defines these settings as ints.
     let ms_max = i32::MAX.unsigned_abs();
     Ok(TransactionsConfig {
         topic: InternalTopicConfig {
             name: TRANSACTIONS_TOPIC,
             partitions: settings.bounded("transaction.state.log.num.partitions", 50, 1, 10_000)?,
-            replication_factor: checked::factor(
+            replication_factor: checked::replication_factor(
                 settings,
                 "transaction.state.log.replication.factor",
             )?,

@@ -1,5 +1,4 @@
-//! [`Coordinators`]: the coordinators of this broker, one for each partition of an internal topic that it
-//! leads, and where the others are.
+//! [`Coordinators`]: runs a coordinator for each partition of an internal topic that this broker leads, and locates the others.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,29 +17,29 @@ use trimaran_types::{
 };
 
 use super::handle::{Handle, MAILBOX_JOBS_MAX};
-use super::internal_topic::{self, InternalTopicConfig, partition_of_key, topic_in};
-use super::loading::Loading;
+use super::internal_topic::{self, InternalTopicConfig, partition_of_key, find_topic};
+use super::loading::LoadingGauge;
 use super::owner::Owner;
 use super::partition_log::PartitionLog;
 use super::state::CoordinatedState;
 use crate::routing::{LocalPartitions, Location, locate};
 
-/// How long a partition may be without a leader before the caller hears of it.
+/// How long a lookup waits for the partition to get a leader before it fails.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a coordinator that was replaced may still answer.
+/// How long a replaced coordinator is still given to respond.
 const MOVED_GRACE: Duration = Duration::from_millis(250);
 
-/// Where the coordinator of something is.
+/// The location of the coordinator for a group or transactional id.
 #[derive(Debug)]
-pub enum Coordinator<S> {
-    /// Here.
-    Here(Handle<S>),
+pub enum CoordinatorLocation<S> {
+    /// On this broker.
+    Local(Handle<S>),
     /// On another broker.
-    There {
-        /// Which.
+    Remote {
+        /// The broker's id.
         broker_id: BrokerId,
-        /// Its inter-node listener, `host:port`.
+        /// The broker's inter-node listener, as `host:port`.
         address: String,
     },
 }
@@ -48,90 +47,91 @@ pub enum Coordinator<S> {
 /// The coordinators of this broker for one internal topic.
 #[derive(Debug)]
 pub struct Coordinators<S: CoordinatedState> {
-    me: BrokerId,
+    broker_id: BrokerId,
     images: watch::Receiver<Arc<MetadataImage>>,
     local: Arc<dyn LocalPartitions>,
     controllers: Arc<Controllers>,
     shared: S::Shared,
     clock: Clock,
-    loading: Loading,
-    led: Mutex<AllLed<S>>,
-    /// Only one asks for the topic at a time.
-    creation: tokio::sync::Mutex<()>,
+    loading: LoadingGauge,
+    active: Mutex<ActiveCoordinators<S>>,
+    /// Ensures that only one request to create the topic is in flight.
+    creation_lock: tokio::sync::Mutex<()>,
 }
 
-/// The coordinators that run, and the image that says so.
+/// The running coordinators, and the metadata image that they correspond to.
 #[derive(Debug)]
-struct AllLed<S> {
+struct ActiveCoordinators<S> {
     image: Option<Arc<MetadataImage>>,
-    by_partition: BTreeMap<PartitionIndex, Led<S>>,
+    by_partition: BTreeMap<PartitionIndex, ActiveCoordinator<S>>,
 }
 
-/// A coordinator that runs.
+/// A running coordinator. Dropping it stops its task.
 #[derive(Debug)]
-struct Led<S> {
+struct ActiveCoordinator<S> {
     topic_id: TopicId,
     epoch: LeaderEpoch,
     handle: Handle<S>,
     task: AbortHandle,
 }
 
-impl<S> Drop for Led<S> {
+impl<S> Drop for ActiveCoordinator<S> {
     fn drop(&mut self) {
-        // Callers that wait for it hear at once that it is gone.
+        // Waiting callers fail immediately with `NotCoordinator`.
         self.task.abort();
     }
 }
 
 impl<S: CoordinatedState> Coordinators<S> {
-    /// Over the replicas `local` of the broker `me`. None runs before the first image is followed.
+    /// Creates the coordinators of a broker over its `local` replicas. None runs until the first
+    /// metadata image is applied.
     pub fn new(
-        me: BrokerId,
+        broker_id: BrokerId,
         images: watch::Receiver<Arc<MetadataImage>>,
         local: Arc<dyn LocalPartitions>,
         controllers: Arc<Controllers>,
         shared: impl Into<S::Shared>,
     ) -> Self {
         Self {
-            me,
+            broker_id,
             images,
             local,
             controllers,
             shared: shared.into(),
             clock: Clock::start(),
-            loading: Loading::default(),
-            led: Mutex::new(AllLed {
+            loading: LoadingGauge::default(),
+            active: Mutex::new(ActiveCoordinators {
                 image: None,
                 by_partition: BTreeMap::new(),
             }),
-            creation: tokio::sync::Mutex::default(),
+            creation_lock: tokio::sync::Mutex::default(),
         }
     }
 
-    /// Starts and ends coordinators as the leaderships come and go; never ends by itself.
+    /// Starts and stops coordinators as partition leadership changes. Never returns.
     pub async fn run(self: Arc<Self>) {
         let mut images = self.images.clone();
         loop {
             images.mark_unchanged();
-            self.follow();
+            self.sync_with_image();
             if images.changed().await.is_err() {
                 std::future::pending::<()>().await;
             }
         }
     }
 
-    /// What all of them have in common.
+    /// Returns the context that all coordinators share.
     pub const fn shared(&self) -> &S::Shared {
         &self.shared
     }
 
-    /// The partitions that they keep their state in.
+    /// Returns the local partitions, which store the coordinators' state.
     pub(crate) fn local(&self) -> &dyn LocalPartitions {
         &*self.local
     }
 
-    /// How many read their logs and serve nobody yet.
-    pub const fn loading(&self) -> &Loading {
+    /// Returns the count of coordinators that are still loading.
+    pub const fn loading(&self) -> &LoadingGauge {
         &self.loading
     }
 
@@ -139,9 +139,10 @@ impl<S: CoordinatedState> Coordinators<S> {
         S::topic(&self.shared)
     }
 
-    /// The partition that `key`, a group or a transactional id, belongs to; `None` while there is no topic.
+    /// Returns the partition that stores `key`, a group id or transactional id, or `None` if the
+    /// topic does not exist yet.
     pub fn partition_of(&self, image: &MetadataImage, key: &str) -> Option<TopicIdPartition> {
-        let topic = topic_in(image, self.topic().name)?;
+        let topic = find_topic(image, self.topic().name)?;
         let partition = partition_of_key(key, topic.partition_count())?;
         Some(TopicIdPartition {
             topic_id: topic.topic_id,
@@ -149,29 +150,30 @@ impl<S: CoordinatedState> Coordinators<S> {
         })
     }
 
-    /// The coordinator of `key`, if it runs here.
-    pub fn here(&self, key: &str) -> Option<Handle<S>> {
+    /// Returns the coordinator of `key`, if it runs on this broker.
+    pub fn local_for_key(&self, key: &str) -> Option<Handle<S>> {
         let partition = self.partition_of(&self.images.borrow(), key);
-        self.keeper_of(partition?)
+        self.local_for_partition(partition?)
     }
 
-    /// The coordinator that keeps its state in this partition, if it runs here.
-    pub fn keeper_of(&self, partition: TopicIdPartition) -> Option<Handle<S>> {
+    /// Returns the coordinator of `partition`, if it runs on this broker.
+    pub fn local_for_partition(&self, partition: TopicIdPartition) -> Option<Handle<S>> {
         let image = Arc::clone(&self.images.borrow());
-        match self.at(&image, partition) {
-            Ok(Coordinator::Here(handle)) => Some(handle),
+        match self.locate_coordinator(&image, partition) {
+            Ok(CoordinatorLocation::Local(handle)) => Some(handle),
             _ => None,
         }
     }
 
-    /// Whether coordinators keep their state in this partition.
-    pub fn keep_in(&self, partition: TopicIdPartition) -> bool {
+    /// Returns whether `partition` belongs to these coordinators' internal topic.
+    pub fn is_state_partition(&self, partition: TopicIdPartition) -> bool {
         let image = self.images.borrow();
-        topic_in(&image, self.topic().name).is_some_and(|it| it.topic_id == partition.topic_id)
+        find_topic(&image, self.topic().name).is_some_and(|it| it.topic_id == partition.topic_id)
     }
 
-    /// Waits until `broker` has not coordinated `key` for a moment: it would have answered by now.
-    pub async fn moved_from(&self, key: &str, broker: BrokerId) {
+    /// Waits until `broker` is no longer the coordinator of `key`, plus a grace period for its
+    /// response to arrive.
+    pub async fn wait_until_moved(&self, key: &str, broker: BrokerId) {
         let mut images = self.images.clone();
         let moved = images.wait_for(|image| {
             let state = self.partition_of(image, key);
@@ -179,27 +181,27 @@ impl<S: CoordinatedState> Coordinators<S> {
             state.is_none_or(|state| state.leader != Some(broker))
         });
         if moved.await.is_err() {
-            // The broker stops; the call has a deadline of its own.
+            // The broker is shutting down. The caller has its own deadline.
             std::future::pending::<()>().await;
         }
         tokio::time::sleep(MOVED_GRACE).await;
     }
 
-    /// Those that run here, by partition.
-    pub fn all_here(&self) -> Vec<Handle<S>> {
-        self.follow();
-        let led = self.led.lock();
-        led.by_partition
+    /// Returns the coordinators on this broker, in partition order.
+    pub fn all_local(&self) -> Vec<Handle<S>> {
+        self.sync_with_image();
+        let active = self.active.lock();
+        active.by_partition
             .values()
-            .map(|led| led.handle.clone())
+            .map(|coordinator| coordinator.handle.clone())
             .collect()
     }
 
-    /// The coordinator of `key`. The topic is made when nobody has needed it before.
+    /// Finds the coordinator of `key`, and creates the internal topic on first use.
     ///
     /// # Errors
-    /// `COORDINATOR_NOT_AVAILABLE`: there is none now; retriable.
-    pub async fn find(&self, key: &str) -> Result<Coordinator<S>, ApiError> {
+    /// Returns the retriable `COORDINATOR_NOT_AVAILABLE` if there is currently no coordinator.
+    pub async fn find(&self, key: &str) -> Result<CoordinatorLocation<S>, ApiError> {
         let deadline = Instant::now() + LEADER_TIMEOUT;
         let mut images = self.images.clone();
         loop {
@@ -208,8 +210,8 @@ impl<S: CoordinatedState> Coordinators<S> {
                 self.create_topic().await?;
                 continue;
             };
-            let error = match self.at(&image, partition) {
-                Ok(found) => return Ok(found),
+            let error = match self.locate_coordinator(&image, partition) {
+                Ok(location) => return Ok(location),
                 Err(error) => error,
             };
             let newer = tokio::time::timeout_at(deadline, images.changed()).await;
@@ -223,22 +225,22 @@ impl<S: CoordinatedState> Coordinators<S> {
         }
     }
 
-    fn at(
+    fn locate_coordinator(
         &self,
         image: &MetadataImage,
         partition: TopicIdPartition,
-    ) -> Result<Coordinator<S>, ApiError> {
-        match locate(image, partition, self.me)? {
-            Location::There { broker_id, address } => Ok(Coordinator::There { broker_id, address }),
-            Location::Here => {
-                self.follow();
-                let led = self.led.lock();
-                let found = led.by_partition.get(&partition.partition);
-                let found = found.map(|led| Coordinator::Here(led.handle.clone()));
-                found.ok_or_else(|| {
+    ) -> Result<CoordinatorLocation<S>, ApiError> {
+        match locate(image, partition, self.broker_id)? {
+            Location::Remote { broker_id, address } => Ok(CoordinatorLocation::Remote { broker_id, address }),
+            Location::Local => {
+                self.sync_with_image();
+                let active = self.active.lock();
+                let coordinator = active.by_partition.get(&partition.partition);
+                let coordinator = coordinator.map(|coordinator| CoordinatorLocation::Local(coordinator.handle.clone()));
+                coordinator.ok_or_else(|| {
                     let topic = self.topic().name;
                     let message = format!(
-                        "{topic}-{} has another leader now; ask again",
+                        "{topic}-{} has another leader now; try again",
                         partition.partition
                     );
                     ApiError::kafka(KafkaError::NotCoordinator, message)
@@ -248,36 +250,37 @@ impl<S: CoordinatedState> Coordinators<S> {
     }
 
     async fn create_topic(&self) -> Result<(), ApiError> {
-        let _one_at_a_time = self.creation.lock().await;
+        let _one_at_a_time = self.creation_lock.lock().await;
         {
             let image = self.images.borrow();
-            if topic_in(&image, self.topic().name).is_some() {
+            if find_topic(&image, self.topic().name).is_some() {
                 return Ok(());
             }
-            internal_topic::check_level(S::KEEPS, image.metadata_version())?;
+            internal_topic::check_metadata_version(S::STATE_NAME, image.metadata_version())?;
         }
-        internal_topic::ensure(self.topic(), &self.controllers, &self.images).await
+        internal_topic::ensure_exists(self.topic(), &self.controllers, &self.images).await
     }
 
-    /// Has one coordinator for each partition that this broker leads, each for its leader epoch.
-    fn follow(&self) {
-        let mut led = self.led.lock();
-        // Read under the lock, so that nobody goes back to an older image.
+    /// Starts and stops coordinators so that one runs for the current leader epoch of each
+    /// partition that this broker leads.
+    fn sync_with_image(&self) {
+        let mut active = self.active.lock();
+        // Read the image under the lock, so that no caller can apply an older one afterwards.
         let image = Arc::clone(&self.images.borrow());
-        if led.image.as_ref().is_some_and(|it| Arc::ptr_eq(it, &image)) {
+        if active.image.as_ref().is_some_and(|it| Arc::ptr_eq(it, &image)) {
             return;
         }
-        let mut wanted = BTreeMap::new();
-        if let Some(topic) = topic_in(&image, self.topic().name) {
+        let mut led_partitions = BTreeMap::new();
+        if let Some(topic) = find_topic(&image, self.topic().name) {
             for (index, state) in topic.partitions() {
-                if state.leader == Some(self.me) {
-                    wanted.insert(index, (topic.topic_id, state.leader_epoch));
+                if state.leader == Some(self.broker_id) {
+                    led_partitions.insert(index, (topic.topic_id, state.leader_epoch));
                 }
             }
         }
-        let running = &mut led.by_partition;
-        running.retain(|index, known| wanted.get(index) == Some(&(known.topic_id, known.epoch)));
-        for (partition, (topic_id, epoch)) in wanted {
+        let running = &mut active.by_partition;
+        running.retain(|index, coordinator| led_partitions.get(index) == Some(&(coordinator.topic_id, coordinator.epoch)));
+        for (partition, (topic_id, epoch)) in led_partitions {
             running.entry(partition).or_insert_with(|| {
                 let id = TopicIdPartition {
                     topic_id,
@@ -286,10 +289,10 @@ impl<S: CoordinatedState> Coordinators<S> {
                 self.start(id, epoch)
             });
         }
-        led.image = Some(image);
+        active.image = Some(image);
     }
 
-    fn start(&self, id: TopicIdPartition, epoch: LeaderEpoch) -> Led<S> {
+    fn start(&self, id: TopicIdPartition, epoch: LeaderEpoch) -> ActiveCoordinator<S> {
         let (sender, jobs) = mpsc::channel(MAILBOX_JOBS_MAX);
         let handle = Handle::new(sender);
         let owner = Owner {
@@ -298,10 +301,10 @@ impl<S: CoordinatedState> Coordinators<S> {
             shared: self.shared.clone(),
             clock: self.clock,
             jobs,
-            own: handle.clone(),
+            handle: handle.clone(),
             loading: self.loading.clone(),
         };
-        Led {
+        ActiveCoordinator {
             topic_id: id.topic_id,
             epoch,
             handle,

@@ -1,4 +1,4 @@
-//! [`CoordinationError`]: why a coordinator does not do what it is asked for.
+//! [`CoordinationError`]: errors of requests to a group or transaction coordinator.
 
 use std::time::Duration;
 
@@ -6,46 +6,46 @@ use trimaran_coordinator::{GroupError, TransactionError};
 use trimaran_data_plane::partition::PartitionError;
 use trimaran_types::{KafkaError, TopicPartition};
 
-/// Why a coordinator does not do what it is asked for.
+/// The reason why a request to a coordinator failed.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum CoordinationError {
-    /// The groups' own rules.
+    /// The group coordinator rejected the request.
     #[error(transparent)]
     Group(#[from] GroupError),
-    /// The transactions' own rules.
+    /// The transaction coordinator rejected the request.
     #[error(transparent)]
     Transaction(#[from] TransactionError),
     /// Another broker is the coordinator now.
     #[error("this broker is not the coordinator any more")]
     NotCoordinator,
-    /// A marker of a transaction that ended long ago.
-    #[error("the marker is of an earlier transaction")]
+    /// The marker belongs to an earlier transaction.
+    #[error("the marker belongs to an earlier transaction")]
     StaleMarker,
-    /// A marker of a transaction's coordinator that another one has replaced.
-    #[error("another coordinator has ended the producer's transactions since")]
+    /// The marker comes from a transaction coordinator that has been replaced.
+    #[error("the marker comes from a transaction coordinator that has been replaced")]
     DeposedCoordinator,
-    /// No answer in time. It may yet be done.
-    #[error("the coordinator did not answer within {} s", waited.as_secs())]
-    Slow {
-        /// How long was waited.
+    /// The coordinator did not respond in time. The request may still take effect.
+    #[error("the coordinator did not respond within {} s", waited.as_secs())]
+    TimedOut {
+        /// The timeout that expired.
         waited: Duration,
     },
-    /// The log refuses to be read or written.
+    /// Reading or writing the coordinator's log failed.
     #[error("the coordinator's log: {0}")]
     Log(PartitionError),
-    /// The log holds bytes that nobody can read.
+    /// The coordinator's log is corrupt.
     #[error("the coordinator's log is damaged: {cause}")]
     Damaged {
-        /// What is wrong.
+        /// The decoding error.
         cause: String,
     },
-    /// One change that does not fit into a batch.
-    #[error("the change has {bytes} bytes, more than a record batch may have")]
+    /// The records of one operation do not fit into a batch.
+    #[error("the change has {bytes} bytes, which exceeds the maximum size of a record batch")]
     TooLarge {
-        /// Its bytes.
+        /// The size in bytes.
         bytes: usize,
     },
-    /// No such HTTP consumer: it was never made, deleted, or not used for too long.
+    /// The HTTP consumer was never created, was deleted, or has expired.
     #[error(
         "Consumer instance not found: '{instance}' of group '{group}' was deleted, or not used for \
          so long that it expired; create it again"
@@ -56,7 +56,7 @@ pub enum CoordinationError {
         /// The instance.
         instance: String,
     },
-    /// The name is in use.
+    /// The group already has an HTTP consumer of this name.
     #[error(
         "Consumer with specified consumer ID already exists in the specified consumer group: \
          '{instance}' of group '{group}'"
@@ -67,22 +67,22 @@ pub enum CoordinationError {
         /// The instance.
         instance: String,
     },
-    /// More instances than one partition of the groups' log may hold.
-    #[error("this coordinator has {count} consumer instances, the most that it takes: delete some")]
+    /// The partition of `__consumer_offsets` has reached its limit of HTTP consumers.
+    #[error("this coordinator has {count} consumer instances, which is its limit: delete some")]
     TooManyInstances {
-        /// How many there are.
+        /// The number of existing consumers.
         count: usize,
     },
-    /// It has subscribed and is to be assigned partitions by hand, or the reverse.
+    /// The request would mix topic names, a pattern and manual assignment.
     #[error("Subscription to topics, partitions and pattern are mutually exclusive")]
-    Exclusive,
-    /// It reads nothing yet.
+    ConflictingSubscription,
+    /// The consumer has no subscription or assignment.
     #[error("the consumer reads nothing yet: subscribe it to topics, or assign partitions to it")]
-    NothingToRead,
-    /// A newer request or stream reads for the consumer.
+    NotSubscribed,
+    /// A newer poll or stream has taken over the consumer.
     #[error("another request reads for this consumer now; a consumer has one reader at a time")]
-    ReadElsewhere,
-    /// A partition that the instance does not have.
+    ReaderReplaced,
+    /// The partition is not assigned to the consumer.
     #[error(
         "No current assignment for partition {partition}: another member of the group has it, or it \
          was never assigned"
@@ -91,14 +91,14 @@ pub enum CoordinationError {
         /// The partition.
         partition: TopicPartition,
     },
-    /// An offset that was not taken.
+    /// The group rejected an offset.
     #[error("the offset of {partition} was not committed: {message}")]
-    OffsetRefused {
+    OffsetRejected {
         /// The partition.
         partition: TopicPartition,
-        /// Kafka's name of the reason.
+        /// The Kafka error.
         error: KafkaError,
-        /// The reason, for people.
+        /// A human-readable explanation.
         message: String,
     },
 }
@@ -110,27 +110,27 @@ impl CoordinationError {
         }
     }
 
-    /// The error under Kafka's name.
-    pub fn kafka(&self) -> KafkaError {
+    /// Returns the corresponding Kafka error.
+    pub fn kafka_error(&self) -> KafkaError {
         match self {
-            Self::Group(error) => error.kafka(),
-            Self::Transaction(error) => error.kafka(),
+            Self::Group(error) => error.kafka_error(),
+            Self::Transaction(error) => error.kafka_error(),
             Self::NotCoordinator => KafkaError::NotCoordinator,
             Self::StaleMarker => KafkaError::InvalidProducerEpoch,
             Self::DeposedCoordinator => KafkaError::TransactionCoordinatorFenced,
-            Self::Slow { .. } => KafkaError::RequestTimedOut,
-            // What Kafka's coordinator makes of an append that failed: worth another try.
+            Self::TimedOut { .. } => KafkaError::RequestTimedOut,
+            // Like Kafka's coordinator, report a failed append as a retriable error.
             Self::Log(_) => KafkaError::CoordinatorNotAvailable,
             Self::Damaged { .. } => KafkaError::UnknownServerError,
             Self::TooLarge { .. } => KafkaError::MessageTooLarge,
             Self::UnknownInstance { .. } => KafkaError::UnknownMemberId,
             Self::TooManyInstances { .. } => KafkaError::ThrottlingQuotaExceeded,
             Self::InstanceExists { .. }
-            | Self::Exclusive
-            | Self::NothingToRead
-            | Self::ReadElsewhere
+            | Self::ConflictingSubscription
+            | Self::NotSubscribed
+            | Self::ReaderReplaced
             | Self::NotAssigned { .. } => KafkaError::InvalidRequest,
-            Self::OffsetRefused { error, .. } => *error,
+            Self::OffsetRejected { error, .. } => *error,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! [`Handle`]: how everybody else deals with the coordinator of one partition.
+//! [`Handle`]: sends work to the coordinator of one partition.
 
 use std::time::Duration;
 
@@ -6,19 +6,19 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::error::CoordinationError;
 
-/// Work that waits for a coordinator; over it, callers wait themselves.
+/// Capacity of a coordinator's job queue. Callers wait while it is full.
 pub(super) const MAILBOX_JOBS_MAX: usize = 1_024;
 
-/// How long a coordinator may take for an answer, its start included.
+/// Timeout of a call to a coordinator, including the time that it needs to load.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Work on the state of a partition. What it leaves to be told is told once it is committed.
+/// Work on a partition's state. The returned reply is invoked once the job's records are committed.
 pub(super) type Job<S> = Box<dyn FnOnce(&mut S) -> Reply + Send>;
 
-/// Tells a caller, with the reason when what it asked for was not committed.
+/// Completes a call with the outcome of the commit.
 pub(super) type Reply = Box<dyn FnOnce(Result<(), CoordinationError>) + Send>;
 
-/// The coordinator of one partition, to everybody but its owner. Cheap to clone.
+/// A handle for sending work to the task that owns one partition's state. Cheap to clone.
 pub struct Handle<S> {
     jobs: mpsc::Sender<Job<S>>,
 }
@@ -41,11 +41,11 @@ impl<S: 'static> Handle<S> {
         Self { jobs }
     }
 
-    /// Does `work` on the state, and answers once everything that it and those before it have
-    /// written is committed.
+    /// Runs `work` on the state, and returns its result once all records written so far are
+    /// committed.
     ///
     /// # Errors
-    /// What `work` says; or that the leadership went before the work was committed.
+    /// Returns the error of `work`, or fails if the leadership is lost before the commit.
     pub async fn call<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut S) -> Result<T, CoordinationError> + Send + 'static,
@@ -53,11 +53,11 @@ impl<S: 'static> Handle<S> {
         self.send(work, false).await
     }
 
-    /// The same for work that is of no use without its answer: it is not done once the caller has given up.
+    /// Works like [`Self::call`], but skips `work` if the caller has given up before it runs.
     ///
     /// # Errors
-    /// As [`Self::call`].
-    pub async fn call_while_wanted<T: Send + 'static>(
+    /// See [`Self::call`].
+    pub async fn call_cancellable<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut S) -> Result<T, CoordinationError> + Send + 'static,
     ) -> Result<T, CoordinationError> {
@@ -67,29 +67,29 @@ impl<S: 'static> Handle<S> {
     async fn send<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut S) -> Result<T, CoordinationError> + Send + 'static,
-        while_wanted: bool,
+        cancellable: bool,
     ) -> Result<T, CoordinationError> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, receiver) = oneshot::channel();
         let job: Job<S> = Box::new(move |shard| {
-            if while_wanted && reply.is_closed() {
+            if cancellable && reply.is_closed() {
                 return Box::new(|_| ());
             }
             let result = work(shard);
             Box::new(move |committed| {
-                // A caller that went away wants no answer.
+                // Sending fails only if the caller has given up.
                 let _ = reply.send(committed.and(result));
             })
         });
-        let answered = async {
+        let response = async {
             let sent = self.jobs.send(job).await;
             sent.map_err(|_| CoordinationError::NotCoordinator)?;
-            answer
+            receiver
                 .await
                 .map_err(|_| CoordinationError::NotCoordinator)?
         };
-        match tokio::time::timeout(TIMEOUT, answered).await {
-            Ok(answer) => answer,
-            Err(_) => Err(CoordinationError::Slow { waited: TIMEOUT }),
+        match tokio::time::timeout(TIMEOUT, response).await {
+            Ok(result) => result,
+            Err(_) => Err(CoordinationError::TimedOut { waited: TIMEOUT }),
         }
     }
 }
@@ -101,19 +101,19 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn work_that_needs_its_answer_is_left_when_nobody_waits_any_more() {
+    async fn cancellable_job_is_skipped_when_its_caller_has_given_up() {
         let (sender, mut jobs) = mpsc::channel(2);
         let handle = Handle::<u32>::new(sender);
-        let add = |done: &mut u32| {
-            *done += 1;
+        let add = |runs: &mut u32| {
+            *runs += 1;
             Ok(())
         };
         assert_eq!(handle.call(add).now_or_never(), None);
-        assert_eq!(handle.call_while_wanted(add).now_or_never(), None);
-        let mut done = 0;
+        assert_eq!(handle.call_cancellable(add).now_or_never(), None);
+        let mut runs = 0;
         for expected in [1, 1] {
-            jobs.try_recv().unwrap()(&mut done)(Ok(()));
-            assert_eq!(done, expected);
+            jobs.try_recv().unwrap()(&mut runs)(Ok(()));
+            assert_eq!(runs, expected);
         }
     }
 }

@@ -1,5 +1,4 @@
-//! The internal topics: which partition something belongs to, and how a topic is made when the first one
-//! needs it.
+//! The internal topics: mapping keys to partitions, and creating a topic on first use.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,23 +11,25 @@ use trimaran_data_plane::partition;
 use trimaran_metadata::{MetadataImage, MetadataVersion, TopicImage};
 use trimaran_types::{KafkaError, PartitionIndex, TopicName};
 
-/// How an internal topic is made.
+/// The settings with which an internal topic is created.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InternalTopicConfig {
-    /// Its name.
+    /// The topic name.
     pub name: &'static str,
-    /// How many partitions it gets. Never changed afterwards, since it decides where something belongs.
+    /// The partition count. It never changes after creation, because it determines each key's
+    /// partition.
     pub partitions: u32,
     /// If absent, the topic is created on the brokers that exist and grows to the cluster's default.
     pub replication_factor: Option<i64>,
-    /// Small, so that a new coordinator has little to read.
+    /// The segment size. It is small, so that a new coordinator has little uncompacted data to
+    /// load.
     pub segment_bytes: u64,
-    /// How long its creation may take.
+    /// The timeout for creating the topic.
     pub creation_timeout: Duration,
 }
 
 impl InternalTopicConfig {
-    /// With Kafka's defaults.
+    /// Returns Kafka's default settings for the topic `name`.
     pub const fn new(name: &'static str) -> Self {
         Self {
             name,
@@ -40,40 +41,40 @@ impl InternalTopicConfig {
     }
 }
 
-/// The partition of a group or a transactional id among `count`: Java's `hashCode` of it, as every Kafka
-/// client's coordinator has been found since there are groups.
+/// Returns the partition of a group id or transactional id among `count` partitions. Like Kafka, it
+/// uses Java's `hashCode` of the key.
 pub fn partition_of_key(key: &str, count: usize) -> Option<PartitionIndex> {
     let hash = key.encode_utf16().fold(0_i32, |hash, unit| {
         hash.wrapping_mul(31).wrapping_add(i32::from(unit))
     });
-    // The one number without an absolute value counts as 0 (Kafka's `Utils.abs`).
+    // `i32::MIN` has no absolute value and maps to 0, as in Kafka's `Utils.abs`.
     let positive = hash.checked_abs().unwrap_or(0).unsigned_abs();
     let count = u32::try_from(count).unwrap_or(u32::MAX);
     positive.checked_rem(count).map(PartitionIndex)
 }
 
-/// The topic in an image.
-pub(super) fn topic_in<'a>(image: &'a MetadataImage, name: &str) -> Option<&'a TopicImage> {
-    let name = TopicName::new(name).expect("a legal name");
+/// Returns the topic `name` from `image`, if it exists.
+pub(super) fn find_topic<'a>(image: &'a MetadataImage, name: &str) -> Option<&'a TopicImage> {
+    let name = TopicName::new(name).expect("a valid name");
     image.topics.by_name(&name)
 }
 
-/// The largest batch that the topic takes.
+/// Returns the topic's maximum batch size.
 pub(super) fn batch_bytes_max(image: &MetadataImage, name: &str) -> usize {
-    let name = TopicName::new(name).expect("a legal name");
+    let name = TopicName::new(name).expect("a valid name");
     partition::batch_bytes_max(image, &name)
 }
 
-/// Whether all brokers know how to coordinate what a topic keeps.
+/// Checks that the metadata version guarantees that all brokers support the coordinator.
 ///
 /// # Errors
-/// `COORDINATOR_NOT_AVAILABLE`: some may be of the first release.
-pub(super) fn check_level(keeps: &str, level: MetadataVersion) -> Result<(), ApiError> {
+/// Returns `COORDINATOR_NOT_AVAILABLE` if some brokers may still run the first release.
+pub(super) fn check_metadata_version(state_name: &str, level: MetadataVersion) -> Result<(), ApiError> {
     if level >= MetadataVersion::V2 {
         return Ok(());
     }
     let message = format!(
-        "{keeps} need metadata.version 2, and the cluster is at {level}; once every node has the new \
+        "{state_name} need metadata.version 2, and the cluster is at {level}; once every node has the new \
          release: trimaran features upgrade"
     );
     Err(ApiError::kafka(
@@ -82,17 +83,17 @@ pub(super) fn check_level(keeps: &str, level: MetadataVersion) -> Result<(), Api
     ))
 }
 
-/// Makes the topic unless it is there, and waits until this broker knows its leaders.
+/// Creates the topic if it does not exist, and waits until this broker knows its leaders.
 ///
 /// # Errors
-/// The controllers refuse, or none of them answers; retriable.
-pub(super) async fn ensure(
+/// Returns a retriable error if the controllers reject the request or are unreachable.
+pub(super) async fn ensure_exists(
     config: &InternalTopicConfig,
     controllers: &Controllers,
     images: &watch::Receiver<Arc<MetadataImage>>,
 ) -> Result<(), ApiError> {
     let (topic, timeout) = (config.name, config.creation_timeout);
-    let set = |name: &str, value: String| ConfigEntry {
+    let config_entry = |name: &str, value: String| ConfigEntry {
         name: name.to_owned(),
         value: Some(value),
     };
@@ -102,9 +103,9 @@ pub(super) async fn ensure(
         replication_factor: config.replication_factor,
         assignments: None,
         configs: vec![
-            set("cleanup.policy", "compact".to_owned()),
-            set("compression.type", "producer".to_owned()),
-            set("segment.bytes", config.segment_bytes.to_string()),
+            config_entry("cleanup.policy", "compact".to_owned()),
+            config_entry("compression.type", "producer".to_owned()),
+            config_entry("segment.bytes", config.segment_bytes.to_string()),
         ],
         validate_only: false,
     };
@@ -114,10 +115,10 @@ pub(super) async fn ensure(
     });
     match created.await {
         Ok(_) => tracing::info!(topic, "created an internal topic"),
-        Err(CallError::Refused(refusal))
-            if refusal.body.kafka_error == Some(KafkaError::TopicAlreadyExists) => {}
+        Err(CallError::Refused(rejection))
+            if rejection.body.kafka_error == Some(KafkaError::TopicAlreadyExists) => {}
         Err(error) => {
-            let message = format!("the topic {topic} cannot be made: {error}");
+            let message = format!("the topic {topic} cannot be created: {error}");
             return Err(ApiError::kafka(
                 KafkaError::CoordinatorNotAvailable,
                 message,
@@ -125,11 +126,11 @@ pub(super) async fn ensure(
         }
     }
     let has_leaders = |image: &Arc<MetadataImage>| {
-        topic_in(image, topic)
+        find_topic(image, topic)
             .is_some_and(|topic| topic.partitions().all(|(_, state)| state.leader.is_some()))
     };
     let mut images = images.clone();
-    // Whoever comes next waits for the leader that it needs.
+    // A timeout is not an error, because the caller then waits for the one leader that it needs.
     let _ = tokio::time::timeout(timeout, images.wait_for(has_leaders)).await;
     Ok(())
 }
@@ -139,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn groups_belong_where_kafka_puts_them() {
+    fn key_partitioning_matches_kafka() {
         // Java: "abc".hashCode() = 96354, "hello" = 99162322, "polygenelubricants" = i32::MIN, and
         // "zzzzzz" = -685863680.
         for (group, count, expected) in [
@@ -151,7 +152,7 @@ mod tests {
             let partition = partition_of_key(group, count);
             assert_eq!(partition, Some(PartitionIndex(expected)), "{group}");
         }
-        // Beyond the first plane, Java counts surrogates.
+        // Outside the Basic Multilingual Plane, Java hashes the UTF-16 surrogates.
         let surrogates = 0xd83d_u32 * 31 + 0xde00;
         let expected = PartitionIndex(surrogates % 50);
         assert_eq!(partition_of_key("\u{1f600}", 50), Some(expected));

@@ -1,4 +1,4 @@
-//! [`Loading`]: how many coordinators read their logs, and serve nobody yet.
+//! [`LoadingGauge`]: the number of coordinators that are still loading their logs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,21 +6,21 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// A load that gets nowhere for longer is warned of, once.
-pub(super) const LOAD_PATIENCE: Duration = Duration::from_secs(10);
+/// A load that keeps failing for longer than this logs one warning.
+pub(super) const SLOW_LOAD_THRESHOLD: Duration = Duration::from_secs(10);
 
 /// The start times of the loads in progress. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Loading(Arc<Mutex<Vec<Instant>>>);
+pub struct LoadingGauge(Arc<Mutex<Vec<Instant>>>);
 
 /// One load, which counts until this guard is dropped.
 #[derive(Debug)]
 pub(super) struct LoadGuard {
-    loading: Loading,
+    loading: LoadingGauge,
     started: Instant,
 }
 
-impl Loading {
+impl LoadingGauge {
     pub(super) fn begin(&self) -> LoadGuard {
         let (loading, started) = (self.clone(), Instant::now());
         self.0.lock().push(started);
@@ -54,11 +54,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn each_load_counts_from_its_own_start_until_it_ends() {
-        let loading = Loading::default();
+        let loading = LoadingGauge::default();
         let slow = loading.begin();
-        tokio::time::advance(LOAD_PATIENCE * 2).await;
+        tokio::time::advance(SLOW_LOAD_THRESHOLD * 2).await;
         let _recent = loading.begin();
-        let counts = || (loading.count(), loading.count_longer_than(LOAD_PATIENCE));
+        let counts = || (loading.count(), loading.count_longer_than(SLOW_LOAD_THRESHOLD));
         assert_eq!(counts(), (2, 1));
         drop(slow);
         assert_eq!(counts(), (1, 0));

@@ -1,11 +1,11 @@
-//! Coordinators: what this broker keeps in the internal topics of which it leads partitions.
+//! The runtime shared by the group and transaction coordinators.
 //!
-//! Consumer groups live in `__consumer_offsets`, transactional ids in `__transaction_state`. Who coordinates
-//! one of them is whoever leads its partition; the state is a function of that partition's log alone. One task
-//! owns each, whatever it keeps.
+//! Groups are stored in `__consumer_offsets` and transactional ids in `__transaction_state`. The
+//! leader of a partition of these topics is the coordinator for its keys, and derives its state
+//! solely from that partition's log. One task owns the state of each partition.
 //!
-//! Reading order: `state` (what a coordinator is to be), `coordinators` (who coordinates what), `owner` (the
-//! task), `partition_log`.
+//! Reading order: `state` (the trait that a coordinator implements), `coordinators` (locating and
+//! starting coordinators), `owner` (the task), `partition_log`.
 
 mod coordinators;
 mod error;
@@ -17,20 +17,20 @@ mod partition_log;
 mod replica_growth;
 mod state;
 
-pub use coordinators::{Coordinator, Coordinators};
+pub use coordinators::{CoordinatorLocation, Coordinators};
 pub use error::CoordinationError;
 pub use handle::Handle;
 pub use internal_topic::{InternalTopicConfig, partition_of_key};
-pub use loading::Loading;
-pub use partition_log::{LogRecord, Written};
+pub use loading::LoadingGauge;
+pub use partition_log::{LogRecord, PendingWrite};
 pub use replica_growth::ReplicaGrowth;
-pub use state::{CoordinatedState, Place};
+pub use state::{CoordinatedState, ShardContext};
 
 use crate::groups::OFFSETS_TOPIC;
 use crate::transactions::TRANSACTIONS_TOPIC;
 
-/// What coordinators keep in the topic of this name; nothing in the others.
-pub fn kept_in(topic: &str) -> Option<&'static str> {
+/// Returns what an internal topic stores, for use in messages, or `None` for any other topic.
+pub fn internal_topic_kind(topic: &str) -> Option<&'static str> {
     match topic {
         OFFSETS_TOPIC => Some("consumer groups"),
         TRANSACTIONS_TOPIC => Some("transactions"),

@@ -1,9 +1,9 @@
-//! [`Owner`]: the one task that owns the state of a partition while this broker leads it.
+//! [`Owner`]: the task that owns a partition's state while this broker leads the partition.
 //!
-//! It loads it from the log, then serves in rounds: does the work that waits, appends all that it
-//! has written as one, and answers when that is committed. While one round is written, the next one
-//! gathers. When a write fails, nobody can say what the log holds: the state is thrown away and
-//! loaded again, so it always follows from the log alone.
+//! The task loads the state from the log and then works in rounds. Each round runs the queued jobs,
+//! appends all their records together, and replies once they are committed. New jobs queue up
+//! during the append. After a failed write the content of the log is unknown, so the task discards
+//! the state and reloads it. The state therefore always derives from the log alone.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,11 +17,11 @@ use trimaran_types::Backoff;
 use super::error::CoordinationError;
 use super::handle::{Handle, Job, MAILBOX_JOBS_MAX, Reply};
 use super::internal_topic::batch_bytes_max;
-use super::loading::{LOAD_PATIENCE, Loading};
-use super::partition_log::{PartitionLog, Written};
-use super::state::{CoordinatedState, Place};
+use super::loading::{SLOW_LOAD_THRESHOLD, LoadingGauge};
+use super::partition_log::{PartitionLog, PendingWrite};
+use super::state::{CoordinatedState, ShardContext};
 
-/// Work that is done in one round.
+/// Maximum number of jobs received at once to start a round.
 const ROUND_JOBS_MAX: usize = 512;
 /// Delays between loads that fail. The maximum is short, because a failover waits for the load.
 const LOAD_BACKOFF: Backoff = Backoff::from_millis(10, 250);
@@ -30,7 +30,7 @@ const LOAD_BACKOFF: Backoff = Backoff::from_millis(10, 250);
 const RELOAD_BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
 /// A coordinator that has served for this long starts again with the shortest delay.
 const RELOAD_BACKOFF_RESET: Duration = Duration::from_secs(5);
-/// What a coordinator could not do, of these two, and why.
+/// The operation that failed (`WRITE` or `CONFIRM`, for the log message) and its error.
 type Failure = (&'static str, CoordinationError);
 const WRITE: &str = "write to";
 const CONFIRM: &str = "make sure that this broker still leads its partition of";
@@ -42,12 +42,13 @@ pub(super) struct Owner<S: CoordinatedState> {
     pub(super) shared: S::Shared,
     pub(super) clock: Clock,
     pub(super) jobs: mpsc::Receiver<Job<S>>,
-    pub(super) own: Handle<S>,
-    pub(super) loading: Loading,
+    pub(super) handle: Handle<S>,
+    pub(super) loading: LoadingGauge,
 }
 
 impl<S: CoordinatedState> Owner<S> {
-    /// Serves until it is dropped, which happens when the leadership goes.
+    /// Serves requests until the task is aborted, which happens when the broker loses the
+    /// leadership.
     pub(super) async fn run(mut self) {
         let partition = self.log.id.partition;
         let mut backoff = RELOAD_BACKOFF;
@@ -62,7 +63,7 @@ impl<S: CoordinatedState> Owner<S> {
                 %error,
                 "cannot {failed} {}; loading its {} again",
                 S::topic(&self.shared).name,
-                S::KEEPS
+                S::STATE_NAME
             );
             if loaded_at.elapsed() >= RELOAD_BACKOFF_RESET {
                 backoff.reset();
@@ -73,37 +74,37 @@ impl<S: CoordinatedState> Owner<S> {
 
     async fn load(&mut self) -> S {
         let partition = self.log.id.partition;
-        let _one_loads = self.loading.begin();
-        let (began, mut is_told) = (Instant::now(), false);
+        let _loading_guard = self.loading.begin();
+        let (started_at, mut has_warned) = (Instant::now(), false);
         let mut backoff = LOAD_BACKOFF;
         loop {
             let image = Arc::clone(&self.images.borrow_and_update());
-            let mut shard = S::new(Place {
+            let mut shard = S::new(ShardContext {
                 shared: &self.shared,
                 image,
                 epoch: self.log.epoch,
-                own: &self.own,
+                handle: &self.handle,
             });
             let loaded = self.log.replay(&mut shard).await;
             match loaded {
                 Ok(records) => {
-                    tracing::debug!(%partition, records, "{} loaded", S::KEEPS);
+                    tracing::debug!(%partition, records, "{} loaded", S::STATE_NAME);
                     shard.set_time(self.clock.now(), Clock::wall());
                     shard.start();
                     return shard;
                 }
                 Err(error) => {
-                    if !is_told && is_worth_a_warning(&error, began.elapsed()) {
-                        is_told = true;
+                    if !has_warned && should_warn(&error, started_at.elapsed()) {
+                        has_warned = true;
                         tracing::warn!(
                             %partition,
                             %error,
-                            "cannot load the {} of {}, so nobody can use them; trying again",
-                            S::KEEPS,
+                            "cannot load the {} of {}, so they are unavailable; retrying",
+                            S::STATE_NAME,
                             S::topic(&self.shared).name
                         );
                     } else {
-                        tracing::debug!(%partition, %error, "cannot load {} yet; trying again", S::KEEPS);
+                        tracing::debug!(%partition, %error, "cannot load {} yet; trying again", S::STATE_NAME);
                     }
                     tokio::time::sleep(backoff.next_delay()).await;
                 }
@@ -111,7 +112,7 @@ impl<S: CoordinatedState> Owner<S> {
         }
     }
 
-    /// Serves round after round; tells why it cannot go on.
+    /// Runs rounds until one fails, and returns the failure.
     async fn serve(&mut self, shard: &mut S) -> Failure {
         let mut jobs = Vec::new();
         loop {
@@ -119,76 +120,78 @@ impl<S: CoordinatedState> Owner<S> {
             if let Err(failure) = committed {
                 return failure;
             }
-            let due = shard.next_deadline().map(|at| self.clock.instant(at));
-            let due = async move {
-                match due {
-                    Some(at) => tokio::time::sleep_until(at).await,
+            let deadline = shard.next_deadline().map(|instant| self.clock.instant(instant));
+            let timer = async move {
+                match deadline {
+                    Some(instant) => tokio::time::sleep_until(instant).await,
                     None => std::future::pending().await,
                 }
             };
             tokio::select! {
                 count = self.jobs.recv_many(&mut jobs, ROUND_JOBS_MAX) => if count == 0 {
-                    // Nobody can ask any more: the task is about to be dropped.
+                    // All handles are dropped, so the task is about to be aborted.
                     std::future::pending::<()>().await;
                 },
                 changed = self.images.changed() => if changed.is_err() {
                     std::future::pending::<()>().await;
                 },
-                () = due => {}
+                () = timer => {}
             }
         }
     }
 
-    /// Does the work that waits and what is due, and answers once it is committed.
+    /// Runs the queued jobs and expired timers, and replies once their records are committed.
     async fn round(&mut self, shard: &mut S, jobs: &mut Vec<Job<S>>) -> Result<(), Failure> {
         shard.set_time(self.clock.now(), Clock::wall());
         let image = Arc::clone(&self.images.borrow_and_update());
         let bytes_max = batch_bytes_max(&image, S::topic(&self.shared).name);
-        shard.follow(&image);
-        // Whoever asked while the last round was written is heard before anybody is taken for dead.
+        shard.apply_image(&image);
+        // Run the requests that arrived during the last append before any session can expire.
         while jobs.len() < MAILBOX_JOBS_MAX
             && let Ok(job) = self.jobs.try_recv()
         {
             jobs.push(job);
         }
-        let mut written = shard.take_written();
+        let mut writes = shard.take_pending_writes();
         let mut replies: Vec<Reply> = Vec::with_capacity(jobs.len());
         for job in jobs.drain(..) {
             let reply = job(shard);
-            let more = shard.take_written();
-            let bytes = more.iter().map(Written::batch_bytes).max();
+            let job_writes = shard.take_pending_writes();
+            let bytes = job_writes.iter().map(PendingWrite::batch_bytes).max();
             if let Some(bytes) = bytes.filter(|bytes| *bytes > bytes_max) {
-                // The state has taken it up and cannot go back, so it ends. All others ask again.
+                // The state already includes the change and cannot roll it back, so it has to be
+                // reloaded. The other callers retry.
                 reply(Err(CoordinationError::TooLarge { bytes }));
                 return Err((WRITE, CoordinationError::TooLarge { bytes }));
             }
-            written.extend(more);
+            writes.extend(job_writes);
             replies.push(reply);
         }
         shard.tick();
-        written.extend(shard.take_written());
-        let began = Instant::now();
-        let committed = if !written.is_empty() {
-            self.log.append(&written, bytes_max, Clock::wall()).await
-        } else if !replies.is_empty() || shard.has_answers() {
-            // Another broker may have written since, if this one does not lead any more.
+        writes.extend(shard.take_pending_writes());
+        let started_at = Instant::now();
+        let committed = if !writes.is_empty() {
+            self.log.append(&writes, bytes_max, Clock::wall()).await
+        } else if !replies.is_empty() || shard.has_pending_responses() {
+            // Confirm the leadership before replying, because a new leader may have written since.
             self.log.confirm().await
         } else {
             Ok(())
         };
         shard.set_time(self.clock.now(), Clock::wall());
-        shard.settled(&committed, (!written.is_empty()).then(|| began.elapsed()));
+        shard.on_round_finished(&committed, (!writes.is_empty()).then(|| started_at.elapsed()));
         for reply in replies {
             reply(committed.clone());
         }
-        let tried = if written.is_empty() { CONFIRM } else { WRITE };
-        committed.map_err(|error| (tried, error))
+        let operation = if writes.is_empty() { CONFIRM } else { WRITE };
+        committed.map_err(|error| (operation, error))
     }
 }
 
-/// Most loads that fail do so for a moment, while the partition's leader begins. Damage stays.
-fn is_worth_a_warning(error: &CoordinationError, waited: Duration) -> bool {
-    matches!(error, CoordinationError::Damaged { .. }) || waited >= LOAD_PATIENCE
+/// Returns whether a failed load deserves a warning. Most failures are transient, while the
+/// partition's leader starts up, but corruption is permanent.
+fn should_warn(error: &CoordinationError, waited: Duration) -> bool {
+    matches!(error, CoordinationError::Damaged { .. }) || waited >= SLOW_LOAD_THRESHOLD
 }
 
 #[cfg(test)]
@@ -204,14 +207,14 @@ mod tests {
     use crate::http::test_client::TestBroker;
 
     #[test]
-    fn a_load_is_warned_of_when_it_will_not_pass_by_itself() {
+    fn load_failure_warns_only_if_corrupt_or_persistent() {
         let damaged = CoordinationError::Damaged {
             cause: "checksum".to_owned(),
         };
-        let (passing, short) = (CoordinationError::NotCoordinator, Duration::from_secs(9));
-        assert!(is_worth_a_warning(&damaged, Duration::ZERO));
-        assert!(!is_worth_a_warning(&passing, short));
-        assert!(is_worth_a_warning(&passing, LOAD_PATIENCE));
+        let (transient, short) = (CoordinationError::NotCoordinator, Duration::from_secs(9));
+        assert!(should_warn(&damaged, Duration::ZERO));
+        assert!(!should_warn(&transient, short));
+        assert!(should_warn(&transient, SLOW_LOAD_THRESHOLD));
     }
 
     async fn join(
@@ -236,35 +239,35 @@ mod tests {
             assignor: None,
         };
         let change = SubscriptionChange::default();
-        let joined = groups.call(move |shard| shard.member_beats(heartbeat, change));
+        let joined = groups.call(move |shard| shard.consumer_heartbeat(heartbeat, change));
         joined.await.map(drop)
     }
 
     #[tokio::test]
-    async fn who_writes_more_than_a_batch_may_have_is_refused_alone() {
+    async fn oversized_write_fails_only_its_own_request_permanently() {
         let broker = TestBroker::coordinating();
-        let groups = broker.app.service().unwrap().groups().here("g").unwrap();
+        let groups = broker.app.service().unwrap().groups().local_for_key("g").unwrap();
         let large = "x".repeat(BATCH_BYTES_DEFAULT);
         let (large, small) =
             tokio::join!(join(&groups, "a", large), join(&groups, "b", String::new()));
-        assert_eq!(large.unwrap_err().kafka(), KafkaError::MessageTooLarge);
-        // It asks again, and is heard.
-        assert_eq!(small.unwrap_err().kafka(), KafkaError::NotCoordinator);
+        assert_eq!(large.unwrap_err().kafka_error(), KafkaError::MessageTooLarge);
+        // The other request fails with a retriable error, and its retry succeeds.
+        assert_eq!(small.unwrap_err().kafka_error(), KafkaError::NotCoordinator);
         assert_eq!(join(&groups, "b", String::new()).await, Ok(()));
     }
 
     #[tokio::test]
     async fn groups_are_served_and_loaded_without_the_controllers() {
         let broker = TestBroker::coordinating();
-        let groups = broker.app.service().unwrap().groups().here("g").unwrap();
+        let groups = broker.app.service().unwrap().groups().local_for_key("g").unwrap();
         assert_eq!(join(&groups, "a", String::new()).await, Ok(()));
-        let are_silent = &broker.partitions.controllers_are_silent;
+        let are_silent = &broker.partitions.controllers_unreachable;
         are_silent.store(true, Ordering::Relaxed);
         let count = || groups.call(|shard| Ok(shard.all_groups().len()));
         assert_eq!(count().await, Ok(1));
-        // Whoever writes too much has the state loaded again.
+        // An oversized write forces a reload of the state.
         let large = join(&groups, "b", "x".repeat(BATCH_BYTES_DEFAULT)).await;
-        assert_eq!(large.unwrap_err().kafka(), KafkaError::MessageTooLarge);
+        assert_eq!(large.unwrap_err().kafka_error(), KafkaError::MessageTooLarge);
         assert_eq!(count().await, Ok(1));
     }
 }

@@ -1,5 +1,4 @@
-//! [`PartitionLog`]: one partition of an internal topic, as the coordinator that leads it reads and writes
-//! it.
+//! [`PartitionLog`]: a coordinator's access to its partition of an internal topic.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trimaran_api::replica::{Isolation, PartitionOffsets, ReadQuery, RequiredAcks};
 use trimaran_coordinator::{EncodedRecord, ProducerIdentity};
-use trimaran_data_plane::partition::{Author, Clock, PartitionError};
+use trimaran_data_plane::partition::{AppendOrigin, Clock, PartitionError};
 use trimaran_records::{
     BATCH_HEADER_BYTES, BatchBuilder, BatchProducer, DecompressLimits, EndMarker, RecordBatch,
     TimestampType, decompress, split,
@@ -15,67 +14,67 @@ use trimaran_records::{
 use trimaran_types::{Backoff, LeaderEpoch, Timestamp, TopicIdPartition};
 
 use super::error::CoordinationError;
-use super::loading::LOAD_PATIENCE;
+use super::loading::SLOW_LOAD_THRESHOLD;
 use super::state::CoordinatedState;
 use crate::routing::LocalPartitions;
 
-/// What is read at once.
+/// Maximum number of bytes per read.
 const READ_BYTES: usize = 1024 * 1024;
 /// How long a read waits for records that are not committed yet.
 const READ_WAIT_MS: u64 = 500;
 /// How long a write may take to be committed.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long the controllers may take to say who leads before a write is to prove it; more than they have for
-/// one question.
-const PATIENCE: Duration = Duration::from_millis(400);
+/// How long to wait for the controllers to confirm the leadership before proving it with a write.
+/// It exceeds the timeout of one request to them.
+const CONFIRM_TIMEOUT: Duration = Duration::from_millis(400);
 /// Delays between requests to the controllers to confirm the leadership.
 const CONFIRM_BACKOFF: Backoff = Backoff::from_millis(50, 500);
-/// The key of records that say nothing.
-const SAYS_NOTHING: &[u8] = b"TR";
-/// Over it, the next batch begins.
+/// The key of the no-op records that prove the leadership.
+const NO_OP_KEY: &[u8] = b"TR";
+/// The size at which a new batch is started.
 const BATCH_BYTES: usize = 512 * 1024;
-/// What a record takes beside its key and value, at most.
+/// Upper bound of a record's encoded size, excluding its key and value.
 const RECORD_OVERHEAD: usize = 32;
 
 /// A record of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogRecord<'a> {
-    /// When it was written.
+    /// The record's timestamp.
     pub timestamp: Timestamp,
-    /// What it is about.
+    /// The record's key.
     pub key: &'a [u8],
-    /// Absent: what the key names is gone.
+    /// The record's value, or `None` for a tombstone.
     pub value: Option<&'a [u8]>,
-    /// Whose transaction it is part of, if it is.
+    /// The producer, if the record is part of a transaction.
     pub writer: Option<ProducerIdentity>,
 }
 
-/// What goes into the log as one batch, or together with its neighbours.
+/// Data that is waiting to be appended, in its own batch or together with adjacent writes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Written {
+pub enum PendingWrite {
     /// The records of one decision.
     Records(Vec<EncodedRecord>),
-    /// The same, as part of a producer's transaction.
+    /// The records of one decision that is part of a producer's transaction.
     InTransaction(ProducerIdentity, Vec<EncodedRecord>),
-    /// The end of a producer's transaction.
-    End(ProducerIdentity, EndMarker),
+    /// The marker that ends a producer's transaction.
+    Marker(ProducerIdentity, EndMarker),
 }
 
-impl Written {
-    /// What has to stand in one batch, so that a log which ends early holds whole decisions. Records that only
-    /// forget something may come one by one.
-    fn parts(&self) -> std::slice::Chunks<'_, EncodedRecord> {
+impl PendingWrite {
+    /// Returns the groups of records that must share a batch, so that a truncated log contains only
+    /// whole decisions. A write that consists only of tombstones may be split anywhere.
+    fn atomic_chunks(&self) -> std::slice::Chunks<'_, EncodedRecord> {
         let records: &[EncodedRecord] = match self {
             Self::Records(records) | Self::InTransaction(_, records) => records,
-            Self::End(..) => &[],
+            Self::Marker(..) => &[],
         };
-        let only_forgets = records.iter().all(|record| record.value.is_none());
-        records.chunks(if only_forgets { 1 } else { records.len() })
+        let only_tombstones = records.iter().all(|record| record.value.is_none());
+        records.chunks(if only_tombstones { 1 } else { records.len() })
     }
 
-    /// Bytes of the largest batch that it needs, at most.
+    /// Returns an upper bound of the largest batch that this write needs, in bytes.
     pub(super) fn batch_bytes(&self) -> usize {
-        let largest = self.parts().map(record_bytes).max();
+        let largest = self.atomic_chunks().map(record_bytes).max();
         BATCH_HEADER_BYTES + largest.unwrap_or_default()
     }
 }
@@ -88,14 +87,15 @@ fn record_bytes(records: &[EncodedRecord]) -> usize {
     bytes.sum()
 }
 
-/// One partition, in the one epoch that this broker leads it in.
+/// One partition, for a single leader epoch of this broker.
 #[derive(Debug)]
 pub(super) struct PartitionLog {
     pub(super) id: TopicIdPartition,
     pub(super) epoch: LeaderEpoch,
     local: Arc<dyn LocalPartitions>,
-    /// The last proof was a write, so the next one need not wait for the controllers.
-    are_controllers_silent: bool,
+    /// Whether the last confirmation needed a write. The next one then does not wait for the
+    /// controllers.
+    controllers_unreachable: bool,
 }
 
 impl PartitionLog {
@@ -108,15 +108,16 @@ impl PartitionLog {
             id,
             epoch,
             local,
-            are_controllers_silent: false,
+            controllers_unreachable: false,
         }
     }
 
-    /// Hands on every record that was in the log when this was called, once all of them are committed:
-    /// also those that an earlier coordinator wrote and heard nothing of. Tells how many there were.
+    /// Replays into `state` every record that is in the log at the time of the call, waiting until
+    /// each is committed. That includes an earlier coordinator's unacknowledged writes. Returns the
+    /// number of records.
     ///
     /// # Errors
-    /// The log cannot be read to that end now.
+    /// Fails if the log cannot currently be read to its end.
     pub(super) async fn replay<S: CoordinatedState>(
         &mut self,
         state: &mut S,
@@ -124,7 +125,7 @@ impl PartitionLog {
         let bounds = self.bounds().await?;
         let (mut next, end) = (bounds.log_start, bounds.log_end);
         let mut count = 0;
-        let (mut read_at, mut is_told) = (Instant::now(), false);
+        let (mut read_at, mut has_warned) = (Instant::now(), false);
         while next < end {
             let query = ReadQuery {
                 offset: next,
@@ -136,74 +137,77 @@ impl PartitionLog {
             let read = self.local.read(self.id, query).await;
             let read = read.map_err(CoordinationError::Log)?;
             if read.bytes.is_empty() && read.high_watermark >= end {
-                // Compaction has left nothing up to the end.
+                // Compaction has removed all remaining records.
                 break;
             }
             if !read.bytes.is_empty() {
                 read_at = Instant::now();
-            } else if !is_told && read_at.elapsed() >= LOAD_PATIENCE {
-                is_told = true;
+            } else if !has_warned && read_at.elapsed() >= SLOW_LOAD_THRESHOLD {
+                has_warned = true;
                 tracing::warn!(
                     partition = %self.id.partition,
                     committed = %read.high_watermark,
                     %end,
                     "cannot load {} before all in-sync replicas have the end of their log",
-                    S::KEEPS
+                    S::STATE_NAME
                 );
             }
             for batch in split(read.bytes) {
                 let batch = batch.map_err(|error| CoordinationError::damaged(&error))?;
                 next = batch.header().next_offset();
-                count += each_record(&batch, state)?;
+                count += replay_batch(&batch, state)?;
             }
         }
         Ok(count)
     }
 
-    /// Appends the records in batches of at most `bytes_max`, and answers when all in-sync replicas have them.
+    /// Appends `writes` in batches of at most `bytes_max` bytes, and returns once all in-sync
+    /// replicas have them.
     ///
     /// # Errors
-    /// They may have been written or not.
+    /// After an error, the records may or may not have been written.
     pub(super) async fn append(
         &self,
-        written: &[Written],
+        writes: &[PendingWrite],
         bytes_max: usize,
         now: Timestamp,
     ) -> Result<(), CoordinationError> {
-        let batches = batches(written, bytes_max, now)?;
-        let (author, acks) = (Author::Coordinator(Some(self.epoch)), RequiredAcks::All);
+        let batches = batches(writes, bytes_max, now)?;
+        let (author, acks) = (AppendOrigin::Coordinator(Some(self.epoch)), RequiredAcks::All);
         let appended = self
             .local
             .append_from(author, self.id, batches, acks, WRITE_TIMEOUT);
         appended.await.map(drop).map_err(CoordinationError::Log)
     }
 
-    /// Makes sure that what is known here may be answered: no later coordinator had begun when this was called.
+    /// Confirms that the state is safe to serve, because no later coordinator had started at the
+    /// time of the call.
     ///
     /// # Errors
-    /// One may have, or this broker does not lead any more.
+    /// Fails if a later coordinator may have started, or if this broker is no longer the leader.
     pub(super) async fn confirm(&mut self) -> Result<(), CoordinationError> {
         self.bounds().await.map(drop)
     }
 
-    /// The log's bounds, with the same certainty.
+    /// Returns the log's offsets, with the same guarantee as `confirm`.
     ///
-    /// A lease gives it, or the controllers. Without a majority of them nobody knows who leads, and a write has to
-    /// prove it, as it does in every round that writes anyway: a record that is acknowledged with `acks=all` stands
-    /// in the log of every later leader when that one begins (P-ACKED). This one is written after the call, so a
-    /// later coordinator begins after it, and accepts whatever it does later still. A deposed leader waits in vain:
-    /// its followers fetch elsewhere.
+    /// Normally the lease or the controllers confirm the leadership. Without a controller majority,
+    /// a write has to prove it, as in every round that appends records. A record that is
+    /// acknowledged with `acks=all` is in the log of every later leader when that leader starts
+    /// (P-ACKED). The record is written after this call began, so any later coordinator also
+    /// starts, and accepts its first request, after that. On a deposed leader the write times out,
+    /// because its followers fetch from the new leader.
     async fn bounds(&mut self) -> Result<PartitionOffsets, CoordinationError> {
-        let patience = match self.are_controllers_silent {
+        let delay = match self.controllers_unreachable {
             true => Duration::ZERO,
-            false => PATIENCE,
+            false => CONFIRM_TIMEOUT,
         };
-        let (are_silent, bounds) = tokio::select! {
+        let (unreachable, bounds) = tokio::select! {
             biased;
-            told = self.ask() => (false, told),
-            proven = self.prove_after(patience) => (proven.is_ok(), proven),
+            result = self.confirmed_offsets() => (false, result),
+            proven = self.prove_leadership_after(delay) => (proven.is_ok(), proven),
         };
-        self.are_controllers_silent = are_silent;
+        self.controllers_unreachable = unreachable;
         let bounds = bounds?;
         if bounds.leader_epoch != self.epoch {
             return Err(CoordinationError::NotCoordinator);
@@ -211,31 +215,31 @@ impl PartitionLog {
         Ok(bounds)
     }
 
-    /// Asks until somebody can say who leads.
-    async fn ask(&self) -> Result<PartitionOffsets, CoordinationError> {
+    /// Requests the log's offsets, and retries while the leadership is unconfirmed.
+    async fn confirmed_offsets(&self) -> Result<PartitionOffsets, CoordinationError> {
         let mut backoff = CONFIRM_BACKOFF;
         loop {
             match self.local.offsets(self.id, None).await {
                 Err(PartitionError::Unconfirmed) => tokio::time::sleep(backoff.next_delay()).await,
-                told => return told.map_err(CoordinationError::Log),
+                result => return result.map_err(CoordinationError::Log),
             }
         }
     }
 
-    async fn prove_after(&self, wait: Duration) -> Result<PartitionOffsets, CoordinationError> {
+    async fn prove_leadership_after(&self, wait: Duration) -> Result<PartitionOffsets, CoordinationError> {
         tokio::time::sleep(wait).await;
-        let nothing = EncodedRecord {
-            key: SAYS_NOTHING.to_vec(),
+        let no_op = EncodedRecord {
+            key: NO_OP_KEY.to_vec(),
             value: None,
         };
-        let written = [Written::Records(vec![nothing])];
-        self.append(&written, BATCH_BYTES, Clock::wall()).await?;
-        let known = self.local.own_offsets(self.id);
-        known.map_err(CoordinationError::Log)
+        let writes = [PendingWrite::Records(vec![no_op])];
+        self.append(&writes, BATCH_BYTES, Clock::wall()).await?;
+        let offsets = self.local.unconfirmed_offsets(self.id);
+        offsets.map_err(CoordinationError::Log)
     }
 }
 
-fn each_record(
+fn replay_batch(
     batch: &RecordBatch,
     state: &mut impl CoordinatedState,
 ) -> Result<usize, CoordinationError> {
@@ -246,7 +250,7 @@ fn each_record(
     });
     if header.attributes.is_control() {
         if let (Some(writer), Some(marker)) = (writer, EndMarker::read(batch)) {
-            state.replay_end(writer.producer, marker.end);
+            state.replay_marker(writer.producer, marker.end);
         }
         return Ok(0);
     }
@@ -256,7 +260,7 @@ fn each_record(
     let mut count = 0;
     for view in plain.views() {
         let view = view.map_err(|error| CoordinationError::damaged(&error))?;
-        if let Some(key) = view.key.filter(|key| *key != SAYS_NOTHING) {
+        if let Some(key) = view.key.filter(|key| *key != NO_OP_KEY) {
             state.replay(&LogRecord {
                 timestamp: view.timestamp,
                 key,
@@ -269,39 +273,39 @@ fn each_record(
     Ok(count)
 }
 
-/// The records in few batches.
+/// Packs the writes into as few batches as their order and the size limit allow.
 fn batches(
-    written: &[Written],
+    writes: &[PendingWrite],
     bytes_max: usize,
     now: Timestamp,
 ) -> Result<Vec<RecordBatch>, CoordinationError> {
     let new_batch = || BatchBuilder::with_bytes_max(TimestampType::CreateTime, bytes_max);
-    let end = |open: &mut BatchBuilder| std::mem::replace(open, new_batch()).build();
+    let finish_batch = |open: &mut BatchBuilder| std::mem::replace(open, new_batch()).build();
     let (mut batches, mut open) = (Vec::new(), new_batch());
-    for each in written {
-        match each {
-            Written::Records(_) => {
-                for part in each.parts() {
+    for write in writes {
+        match write {
+            PendingWrite::Records(_) => {
+                for part in write.atomic_chunks() {
                     if open.bytes() + record_bytes(part) > bytes_max.min(BATCH_BYTES) {
-                        batches.extend(end(&mut open));
+                        batches.extend(finish_batch(&mut open));
                     }
                     push(&mut open, part, now)?;
                 }
             }
-            Written::InTransaction(writer, records) => {
+            PendingWrite::InTransaction(writer, records) => {
                 let producer = BatchProducer {
                     id: writer.producer,
                     epoch: writer.epoch,
-                    // Nobody sends them twice.
+                    // These batches are never retried, so they need no sequence number.
                     base_sequence: -1,
                 };
-                let mut own = new_batch().producer(producer).transactional();
-                push(&mut own, records, now)?;
-                batches.extend(end(&mut open).into_iter().chain(own.build()));
+                let mut transactional_batch = new_batch().producer(producer).transactional();
+                push(&mut transactional_batch, records, now)?;
+                batches.extend(finish_batch(&mut open).into_iter().chain(transactional_batch.build()));
             }
-            Written::End(writer, marker) => {
+            PendingWrite::Marker(writer, marker) => {
                 let marker = marker.to_batch(writer.producer, writer.epoch);
-                batches.extend(end(&mut open).into_iter().chain([marker]));
+                batches.extend(finish_batch(&mut open).into_iter().chain([marker]));
             }
         }
     }
@@ -337,50 +341,51 @@ mod tests {
     }
 
     #[test]
-    fn decisions_stay_whole_in_batches_that_the_topic_takes() {
-        let decision = |count| Written::Records(vec![record(1_000, true); count]);
-        let forgotten = Written::Records(vec![record(1_000, false); 5]);
-        for (written, expected) in [
+    fn decisions_are_not_split_and_batches_respect_the_size_limit() {
+        let decision = |count| PendingWrite::Records(vec![record(1_000, true); count]);
+        let tombstones = PendingWrite::Records(vec![record(1_000, false); 5]);
+        for (writes, expected) in [
             (vec![decision(1), decision(1), decision(2)], vec![2, 2]),
             (vec![decision(2), decision(1), decision(1)], vec![3, 1]),
-            (vec![decision(1), forgotten], vec![3, 3]),
+            (vec![decision(1), tombstones], vec![3, 3]),
         ] {
-            let batches = batches(&written, 3_500, Timestamp(1)).unwrap();
+            let batches = batches(&writes, 3_500, Timestamp(1)).unwrap();
             let counts = batches.iter().map(|it| it.header().record_count);
             assert_eq!(counts.collect::<Vec<_>>(), expected);
             assert!(batches.iter().all(|batch| batch.bytes().len() <= 3_500));
         }
-        let refused = batches(&[decision(4)], 3_500, Timestamp(1));
-        assert!(matches!(refused, Err(CoordinationError::TooLarge { .. })));
+        let rejected = batches(&[decision(4)], 3_500, Timestamp(1));
+        assert!(matches!(rejected, Err(CoordinationError::TooLarge { .. })));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_record_that_all_replicas_take_proves_the_leadership_where_nobody_can_tell() {
+    async fn acknowledged_write_proves_leadership_without_controllers() {
         let (ok, other) = (Ok(()), Err(CoordinationError::NotCoordinator));
         let id = partition(1, 0);
-        let refusal = PartitionError::NoReplica { partition: id };
-        let refused = Err(CoordinationError::Log(refusal.clone()));
-        // Whether the controllers are silent, and the replicas refuse, and the epoch; the records that it took.
-        for (are_silent, refuse, epoch, expected, records) in [
+        let append_error = PartitionError::NoReplica { partition: id };
+        let rejected = Err(CoordinationError::Log(append_error.clone()));
+        // Columns: controllers unreachable, append fails, leader epoch, expected result, records
+        // written.
+        for (unreachable, fail_append, epoch, expected, records) in [
             (false, true, 0, &ok, 0),
             (false, false, 1, &other, 0),
             (true, false, 0, &ok, 1),
             (true, false, 1, &other, 1),
-            (true, true, 0, &refused, 0),
+            (true, true, 0, &rejected, 0),
         ] {
             let partitions = Arc::new(FakePartitions::default());
-            let silent = &partitions.controllers_are_silent;
-            silent.store(are_silent, Ordering::Relaxed);
-            if refuse {
-                partitions.refuse(id, refusal.clone());
+            let silent = &partitions.controllers_unreachable;
+            silent.store(unreachable, Ordering::Relaxed);
+            if fail_append {
+                partitions.fail_appends(id, append_error.clone());
             }
             let mut log = PartitionLog::new(id, LeaderEpoch(epoch), Arc::clone(&partitions) as _);
             assert_eq!(log.confirm().await, *expected);
             assert_eq!(partitions.stored(id).len(), records);
-            // Who had to prove it does not wait for the controllers again.
-            let began = Instant::now();
+            // After a proof by writing, the next confirmation does not wait for the controllers.
+            let started_at = Instant::now();
             assert_eq!(log.confirm().await, *expected);
-            assert_eq!(began.elapsed() >= PATIENCE, are_silent && refuse);
+            assert_eq!(started_at.elapsed() >= CONFIRM_TIMEOUT, unreachable && fail_append);
         }
     }
 }

@@ -16,7 +16,7 @@ use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_metadata::{BrokerRegistration, MetadataImage, MetadataVersion, TopicImage};
 use trimaran_types::BrokerId;
 
-use super::internal_topic::{InternalTopicConfig, topic_in};
+use super::internal_topic::{InternalTopicConfig, find_topic};
 
 /// The replication factor where no setting names one; the controllers use the same for new topics.
 const REPLICATION_FACTOR_DEFAULT: usize = 3;
@@ -111,7 +111,7 @@ impl ReplicaGrowth {
 
     /// The topic, if it exists and the metadata version allows reassignments.
     fn topic<'a>(&self, image: &'a MetadataImage) -> Option<&'a TopicImage> {
-        topic_in(image, self.config.name)
+        find_topic(image, self.config.name)
             .filter(|_| image.metadata_version() >= MetadataVersion::V2)
     }
 
@@ -294,7 +294,7 @@ mod tests {
         records.push(Topic { name, topic_id }.into());
         records.extend((0..6).map(|index| MetadataRecord::from(partition(index))));
         let image = MetadataImage::default().replay_pending(&records).unwrap();
-        let planned = plan(&image, topic_in(&image, "t").unwrap(), factor);
+        let planned = plan(&image, find_topic(&image, "t").unwrap(), factor);
         let ids = |it: Reassignment| it.to.unwrap().iter().map(|broker| broker.0).collect();
         planned.into_iter().map(ids).collect()
     }

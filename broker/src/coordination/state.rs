@@ -1,4 +1,4 @@
-//! [`CoordinatedState`]: what a coordinator keeps in one partition of its topic.
+//! [`CoordinatedState`]: the state that a coordinator stores in one partition of its topic.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -11,64 +11,64 @@ use trimaran_types::{LeaderEpoch, MonotonicTime, ProducerId, Timestamp};
 use super::error::CoordinationError;
 use super::handle::Handle;
 use super::internal_topic::InternalTopicConfig;
-use super::partition_log::{LogRecord, Written};
+use super::partition_log::{LogRecord, PendingWrite};
 
-/// What a coordinator keeps in one partition of its topic. Its owner replays the log into it, starts it, and
-/// has it do what is asked and what is due, round after round.
+/// The state that a coordinator stores in one partition of its topic. Its owner replays the log
+/// into it, starts it, and then runs requests and timers on it in rounds.
 pub trait CoordinatedState: Sized + Send + 'static {
-    /// What all partitions have in common: settings, counts.
+    /// The settings and counters that all partitions share.
     type Shared: Clone + Debug + Send + Sync + 'static;
 
-    /// What it keeps, for people.
-    const KEEPS: &'static str;
+    /// What the state holds, as a plural noun for log and error messages.
+    const STATE_NAME: &'static str;
 
-    /// How its topic is made.
+    /// Returns the settings with which the internal topic is created.
     fn topic(shared: &Self::Shared) -> &InternalTopicConfig;
 
-    /// Empty, before the first record of the log.
-    fn new(place: Place<'_, Self>) -> Self;
+    /// Creates an empty state, ready for replay.
+    fn new(context: ShardContext<'_, Self>) -> Self;
 
-    /// Takes a record of the log.
+    /// Applies a record from the log.
     fn replay(&mut self, record: &LogRecord<'_>);
 
-    /// Takes the end of a producer's transaction in the log.
-    fn replay_end(&mut self, _producer: ProducerId, _end: TransactionEnd) {}
+    /// Applies a transaction marker from the log.
+    fn replay_marker(&mut self, _producer: ProducerId, _end: TransactionEnd) {}
 
-    /// Begins after the last record.
+    /// Starts serving after the last record is replayed.
     fn start(&mut self);
 
-    /// What time it is until the next call.
-    fn set_time(&mut self, now: MonotonicTime, wall: Timestamp);
+    /// Sets the time that operations use until the next call.
+    fn set_time(&mut self, now: MonotonicTime, wall_time: Timestamp);
 
-    /// Takes up a newer image.
-    fn follow(&mut self, image: &Arc<MetadataImage>);
+    /// Applies the latest metadata image.
+    fn apply_image(&mut self, image: &Arc<MetadataImage>);
 
-    /// Does what is due.
+    /// Handles expired timers.
     fn tick(&mut self);
 
-    /// When [`Self::tick`] has something to do next.
+    /// Returns when [`Self::tick`] must next be called.
     fn next_deadline(&self) -> Option<MonotonicTime>;
 
-    /// What was decided since the last time, in order.
-    fn take_written(&mut self) -> Vec<Written>;
+    /// Removes and returns the writes queued since the last call, in order.
+    fn take_pending_writes(&mut self) -> Vec<PendingWrite>;
 
-    /// Whether somebody is to hear of what was decided, beside those who asked for it just now.
-    fn has_answers(&self) -> bool;
+    /// Returns whether requests from earlier rounds have responses ready to send.
+    fn has_pending_responses(&self) -> bool;
 
-    /// All that was decided is committed, after so long a write if there was one; or it is not known to be,
-    /// and this state ends.
-    fn settled(&mut self, outcome: &Result<(), CoordinationError>, wrote: Option<Duration>);
+    /// Reports the outcome of a round, with the duration of its append if it had one. `Ok` means
+    /// that all its writes are committed. After an error the owner discards this state.
+    fn on_round_finished(&mut self, outcome: &Result<(), CoordinationError>, write_duration: Option<Duration>);
 }
 
-/// Where a state lives.
+/// What a partition's state needs at its creation.
 #[derive(Debug)]
-pub struct Place<'a, S: CoordinatedState> {
-    /// What all partitions have in common.
+pub struct ShardContext<'a, S: CoordinatedState> {
+    /// The settings and counters that all partitions share.
     pub shared: &'a S::Shared,
-    /// The newest image.
+    /// The latest metadata image.
     pub image: Arc<MetadataImage>,
-    /// The epoch that this broker leads the partition in.
+    /// This broker's leader epoch for the partition.
     pub epoch: LeaderEpoch,
-    /// How work that it begins comes back to it.
-    pub own: &'a Handle<S>,
+    /// A handle to the state's own owner, through which background tasks report back.
+    pub handle: &'a Handle<S>,
 }

@@ -1,65 +1,69 @@
-//! Groups whose leader computes who reads what: requests that may have to wait for other members.
+//! Broker-side handling of the classic group protocol, whose requests may have to wait for other
+//! members.
 
 use std::collections::HashMap;
 
 use tokio::sync::oneshot;
 use trimaran_coordinator::{
-    ClassicAnswer, ClassicJoin, ClassicLeave, ClassicSender, ClassicSync, CommitOptions,
-    GroupError, GroupId, Joined, OffsetCommit, RefusedOffset, Synced, WaiterId, Woken,
+    ClassicResponse, ClassicJoin, ClassicLeave, ClassicSender, ClassicSync, CommitOptions,
+    GroupError, GroupId, Join, OffsetCommit, RejectedOffset, Sync, WaiterId, Completion,
 };
 
 use super::CoordinatorHandle;
 use super::shard::Shard;
 use crate::coordination::CoordinationError;
 
-type Answer = Result<ClassicAnswer, CoordinationError>;
+type WaiterResult = Result<ClassicResponse, CoordinationError>;
 
-/// The requests that wait, and those that have their answer and wait for it to be committed. Who is still
-/// here when the groups are loaded anew hears that the coordinator is gone, and comes again.
+/// The pending JoinGroup and SyncGroup requests, and their responses until those are committed. If
+/// the partition is reloaded, the remaining requests fail with `NotCoordinator` and the clients
+/// retry.
 #[derive(Debug, Default)]
 pub(super) struct Waiters {
-    last: u64,
-    waiting: HashMap<WaiterId, oneshot::Sender<Answer>>,
-    woken: Vec<Woken>,
+    last_id: u64,
+    waiting: HashMap<WaiterId, oneshot::Sender<WaiterResult>>,
+    completions: Vec<Completion>,
 }
 
 impl Waiters {
-    fn begin(&mut self) -> (WaiterId, oneshot::Receiver<Answer>) {
-        self.last += 1;
-        let (waiter, (sender, answer)) = (WaiterId(self.last), oneshot::channel());
+    fn register(&mut self) -> (WaiterId, oneshot::Receiver<WaiterResult>) {
+        self.last_id += 1;
+        let (waiter, (sender, receiver)) = (WaiterId(self.last_id), oneshot::channel());
         self.waiting.insert(waiter, sender);
-        (waiter, answer)
+        (waiter, receiver)
     }
 
-    pub(super) fn wake(&mut self, woken: Vec<Woken>) {
-        self.woken.extend(woken);
+    pub(super) fn add_completions(&mut self, completions: Vec<Completion>) {
+        self.completions.extend(completions);
     }
 
-    /// Whether somebody gets an answer when what was decided so far is committed.
-    pub(super) const fn has_woken(&self) -> bool {
-        !self.woken.is_empty()
+    /// Returns whether any response is waiting for the current records to be committed.
+    pub(super) const fn has_completions(&self) -> bool {
+        !self.completions.is_empty()
     }
 
-    /// Those who do.
-    pub(super) fn take_woken(&mut self) -> Vec<(oneshot::Sender<Answer>, Answer)> {
-        let woken = std::mem::take(&mut self.woken);
-        let found = woken.into_iter().filter_map(|it| {
+    /// Removes and returns the completed requests, each with its result.
+    pub(super) fn take_completions(&mut self) -> Vec<(oneshot::Sender<WaiterResult>, WaiterResult)> {
+        let completions = std::mem::take(&mut self.completions);
+        let responses = completions.into_iter().filter_map(|it| {
             let sender = self.waiting.remove(&it.waiter)?;
-            Some((sender, it.answer.map_err(CoordinationError::from)))
+            Some((sender, it.result.map_err(CoordinationError::from)))
         });
-        found.collect()
+        responses.collect()
     }
 }
 
 impl CoordinatorHandle {
-    /// A member joins, or joins again; answered when all have come, or their time is over.
+    /// Handles a JoinGroup request. Returns once all members have joined or the rebalance has timed
+    /// out.
     ///
     /// # Errors
-    /// The group's refusal, or that the coordinator went meanwhile.
-    pub async fn join(&self, request: ClassicJoin) -> Result<Joined, CoordinationError> {
-        // Each try of a new member has an id of its own, which would be waited for.
-        let answer = self.call_while_wanted(|shard| {
-            shard.wait(request, |shard, waiter, request| {
+    /// Fails if the group rejects the request or the coordinator moves in the meantime.
+    pub async fn join(&self, request: ClassicJoin) -> Result<Join, CoordinationError> {
+        // Skip a request whose client has given up: each attempt of a new member gets its own id,
+        // and the group would wait for it.
+        let receiver = self.call_cancellable(|shard| {
+            shard.register_waiter(request, |shard, waiter, request| {
                 let request = ClassicJoin { waiter, ..request };
                 let joined = shard.try_decide(|groups, context| groups.join(context, &request));
                 if let Err(
@@ -69,55 +73,56 @@ impl CoordinatorHandle {
                     shard.create_group(&request.group);
                 }
                 joined?;
-                shard.settle(&request.group);
+                shard.reconcile_http_consumers(&request.group);
                 Ok(())
             })
         });
-        match answered(answer.await?).await? {
-            ClassicAnswer::Joined(joined) => Ok(joined),
-            ClassicAnswer::Synced(_) => Err(CoordinationError::NotCoordinator),
+        match await_response(receiver.await?).await? {
+            ClassicResponse::Join(joined) => Ok(joined),
+            ClassicResponse::Sync(_) => Err(CoordinationError::NotCoordinator),
         }
     }
 
-    /// A member asks what it is to read; answered when the leader has said it.
-    pub async fn sync(&self, request: ClassicSync) -> Result<Synced, CoordinationError> {
-        let answer = self.call(|shard| {
-            shard.wait(request, |shard, waiter, request| {
+    /// Handles a SyncGroup request. Returns once the leader has submitted the assignment.
+    pub async fn sync(&self, request: ClassicSync) -> Result<Sync, CoordinationError> {
+        let receiver = self.call(|shard| {
+            shard.register_waiter(request, |shard, waiter, request| {
                 let request = ClassicSync { waiter, ..request };
                 shard.try_decide(|groups, context| groups.sync(context, &request))
             })
         });
-        match answered(answer.await?).await? {
-            ClassicAnswer::Synced(synced) => Ok(synced),
-            ClassicAnswer::Joined(_) => Err(CoordinationError::NotCoordinator),
+        match await_response(receiver.await?).await? {
+            ClassicResponse::Sync(synced) => Ok(synced),
+            ClassicResponse::Join(_) => Err(CoordinationError::NotCoordinator),
         }
     }
 }
 
-async fn answered(answer: oneshot::Receiver<Answer>) -> Answer {
-    let answer = answer.await;
-    answer.map_err(|_| CoordinationError::NotCoordinator)?
+async fn await_response(result: oneshot::Receiver<WaiterResult>) -> WaiterResult {
+    let result = result.await;
+    result.map_err(|_| CoordinationError::NotCoordinator)?
 }
 
 impl Shard {
-    /// Has a request wait for its answer, unless it is refused at once.
-    fn wait<R>(
+    /// Registers a waiter for the request and runs `handle`. The waiter is removed if the request
+    /// is rejected immediately.
+    fn register_waiter<R>(
         &mut self,
         request: R,
-        ask: impl FnOnce(&mut Self, WaiterId, R) -> Result<(), GroupError>,
-    ) -> Result<oneshot::Receiver<Answer>, CoordinationError> {
-        let (waiter, answer) = self.waiters.begin();
-        if let Err(refusal) = ask(self, waiter, request) {
+        handle: impl FnOnce(&mut Self, WaiterId, R) -> Result<(), GroupError>,
+    ) -> Result<oneshot::Receiver<WaiterResult>, CoordinationError> {
+        let (waiter, receiver) = self.waiters.register();
+        if let Err(error) = handle(self, waiter, request) {
             self.waiters.waiting.remove(&waiter);
-            return Err(refusal.into());
+            return Err(error.into());
         }
-        Ok(answer)
+        Ok(receiver)
     }
 
-    /// A member of a classic group is alive.
+    /// Handles the heartbeat of a classic member.
     ///
     /// # Errors
-    /// The group's refusal; that it shares out anew is one.
+    /// Returns the group's error, which includes a rebalance in progress.
     pub fn classic_heartbeat(&mut self, sender: &ClassicSender) -> Result<(), CoordinationError> {
         Ok(self.try_decide(|groups, context| groups.classic_heartbeat(context, sender))?)
     }
@@ -129,7 +134,7 @@ impl Shard {
         members: &[ClassicLeave],
     ) -> Vec<Result<(), GroupError>> {
         let results = self.decide(|groups, context| groups.classic_leave(context, group, members));
-        self.settle(group);
+        self.reconcile_http_consumers(group);
         results
     }
 
@@ -141,7 +146,7 @@ impl Shard {
         &mut self,
         request: &OffsetCommit,
         options: CommitOptions,
-    ) -> Result<Vec<RefusedOffset>, CoordinationError> {
+    ) -> Result<Vec<RejectedOffset>, CoordinationError> {
         let rejected =
             self.try_decide(|groups, context| groups.commit_with(context, request, options))?;
         self.create_group(&request.group);

@@ -1,4 +1,4 @@
-//! [`GroupsConfig`]: how consumer groups are kept.
+//! [`GroupsConfig`]: the configuration of the group coordinator.
 
 use std::time::Duration;
 
@@ -7,16 +7,16 @@ use trimaran_coordinator::CoordinatorSettings;
 use super::OFFSETS_TOPIC;
 use crate::coordination::InternalTopicConfig;
 
-/// How consumer groups are kept.
+/// The configuration of the group coordinator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupsConfig {
-    /// The topic that holds them: `offsets.topic.num.partitions`, `offsets.topic.replication.factor`,
-    /// `offsets.topic.segment.bytes`.
+    /// The settings of `__consumer_offsets`: `offsets.topic.num.partitions`,
+    /// `offsets.topic.replication.factor` and `offsets.topic.segment.bytes`.
     pub topic: InternalTopicConfig,
-    /// The bounds of groups.
+    /// The timeouts and limits of groups.
     pub groups: CoordinatorSettings,
-    /// `consumer.instance.timeout.ms`: an HTTP consumer that is not used for so long is deleted,
-    /// unless it asked for a time of its own; default 300,000.
+    /// `consumer.instance.timeout.ms`: an HTTP consumer that is idle for this long is deleted,
+    /// unless it requested its own timeout. The default is 300,000.
     pub instance_timeout: Duration,
 }
 

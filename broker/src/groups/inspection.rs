@@ -1,27 +1,27 @@
-//! What operators ask of groups, and do to them.
+//! Administrative operations: listing, describing and deleting groups, and managing their offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use trimaran_coordinator::{
     CommittedOffset, Committer, GroupDescription, GroupError, GroupId, MemberEpoch, MemberId,
-    OffsetCommit, OffsetToCommit, RefusedOffset,
+    OffsetCommit, OffsetToCommit, RejectedOffset,
 };
 use trimaran_types::TopicPartition;
 
 use super::shard::Shard;
 use crate::coordination::CoordinationError;
 
-/// A group, and how far it has come.
+/// A group's description and committed offsets.
 #[derive(Debug, Clone)]
-pub struct GroupFacts {
-    /// Its members and its state.
+pub struct GroupSnapshot {
+    /// The group's state and members.
     pub description: GroupDescription,
     /// Its committed positions; negative offsets are left out.
     pub offsets: BTreeMap<TopicPartition, CommittedOffset>,
 }
 
 impl Shard {
-    /// Every group, for lists.
+    /// Describes every group of this partition.
     pub fn all_groups(&self) -> Vec<GroupDescription> {
         let groups = self.groups.groups();
         groups
@@ -29,22 +29,22 @@ impl Shard {
             .collect()
     }
 
-    /// Every group, and how far each has come.
-    pub fn all_facts(&self) -> Vec<GroupFacts> {
-        let facts = |description: GroupDescription| GroupFacts {
-            offsets: self.offsets_of(&description.group),
+    /// Returns every group of this partition with its committed offsets.
+    pub fn all_snapshots(&self) -> Vec<GroupSnapshot> {
+        let snapshot = |description: GroupDescription| GroupSnapshot {
+            offsets: self.offsets_of(&description.group_id),
             description,
         };
-        self.all_groups().into_iter().map(facts).collect()
+        self.all_groups().into_iter().map(snapshot).collect()
     }
 
-    /// A group.
-    pub fn group(&self, group: &GroupId) -> Result<GroupFacts, CoordinationError> {
+    /// Returns a group with its committed offsets.
+    pub fn group(&self, group: &GroupId) -> Result<GroupSnapshot, CoordinationError> {
         let description = self.groups.describe(group);
         let description = description.ok_or_else(|| GroupError::UnknownGroup {
             group: group.clone(),
         })?;
-        Ok(GroupFacts {
+        Ok(GroupSnapshot {
             description,
             offsets: self.offsets_of(group),
         })
@@ -62,19 +62,19 @@ impl Shard {
     pub fn committed(
         &self,
         group: &GroupId,
-        wanted: Option<&BTreeSet<TopicPartition>>,
+        requested: Option<&BTreeSet<TopicPartition>>,
     ) -> BTreeMap<TopicPartition, CommittedOffset> {
         let offsets = self.groups.stored_offsets(&self.image, group);
         offsets
-            .filter(|(partition, _)| wanted.is_none_or(|wanted| wanted.contains(partition)))
+            .filter(|(partition, _)| requested.is_none_or(|requested| requested.contains(partition)))
             .map(|(partition, offset)| (partition.clone(), offset.clone()))
             .collect()
     }
 
-    /// Whether a member may read offsets under its epoch.
+    /// Checks that a member may fetch offsets at `epoch`.
     ///
     /// # Errors
-    /// It is no member, or at another epoch.
+    /// Fails if the member is unknown or has a different epoch.
     pub fn check_member(
         &self,
         group: &GroupId,
@@ -84,10 +84,11 @@ impl Shard {
         Ok(self.groups.check_member(group, member, epoch)?)
     }
 
-    /// Sets offsets of a group without members, which need not exist yet. All of them, or none.
+    /// Sets the offsets of a group without members, and creates the group if necessary.
     ///
     /// # Errors
-    /// The group has members, or an offset cannot be.
+    /// Fails if the group has members or an offset is invalid. Valid offsets in the same request
+    /// are still committed.
     pub fn set_offsets(
         &mut self,
         group: &GroupId,
@@ -98,14 +99,14 @@ impl Shard {
             committer: Committer::Standalone,
             offsets,
         };
-        let refused = self.try_decide(|groups, context| groups.commit(context, &request))?;
-        none_refused(refused)
+        let rejected = self.try_decide(|groups, context| groups.commit(context, &request))?;
+        ensure_none_rejected(rejected)
     }
 
-    /// Forgets offsets of a group.
+    /// Deletes the group's offsets for `partitions`, or all its offsets if that is `None`.
     ///
     /// # Errors
-    /// There is no such group, or it reads one of the topics.
+    /// Fails if the group does not exist or subscribes to one of the topics.
     pub fn delete_offsets(
         &mut self,
         group: &GroupId,
@@ -113,38 +114,39 @@ impl Shard {
     ) -> Result<(), CoordinationError> {
         let all = || self.committed(group, None).into_keys().collect();
         let partitions = partitions.unwrap_or_else(all);
-        none_refused(self.delete_some_offsets(group, &partitions)?)
+        ensure_none_rejected(self.delete_partition_offsets(group, &partitions)?)
     }
 
-    /// The same; tells those that stay because the group reads their topics.
+    /// Deletes the group's offsets for `partitions`. Returns those that are retained because the
+    /// group subscribes to their topics.
     ///
     /// # Errors
-    /// There is no such group.
-    pub fn delete_some_offsets(
+    /// Fails if the group does not exist.
+    pub fn delete_partition_offsets(
         &mut self,
         group: &GroupId,
         partitions: &[TopicPartition],
-    ) -> Result<Vec<RefusedOffset>, CoordinationError> {
+    ) -> Result<Vec<RejectedOffset>, CoordinationError> {
         Ok(self.try_decide(|groups, _| groups.delete_offsets(group, partitions))?)
     }
 
-    /// Forgets a group without members, and its offsets.
+    /// Deletes an empty group and its offsets.
     ///
     /// # Errors
-    /// There is no such group, or it has members.
+    /// Fails if the group does not exist or has members.
     pub fn delete_group(&mut self, group: &GroupId) -> Result<(), CoordinationError> {
         Ok(self.try_decide(|groups, _| groups.delete_group(group))?)
     }
 }
 
-/// That every offset was taken, or the first one that was not.
-pub(super) fn none_refused(refused: Vec<RefusedOffset>) -> Result<(), CoordinationError> {
-    match refused.into_iter().next() {
+/// Returns the first rejected offset as an error, if there is one.
+pub(super) fn ensure_none_rejected(rejected: Vec<RejectedOffset>) -> Result<(), CoordinationError> {
+    match rejected.into_iter().next() {
         None => Ok(()),
-        Some(refused) => Err(CoordinationError::OffsetRefused {
-            partition: refused.partition,
-            error: refused.error,
-            message: refused.message,
+        Some(rejected) => Err(CoordinationError::OffsetRejected {
+            partition: rejected.partition,
+            error: rejected.error,
+            message: rejected.message,
         }),
     }
 }

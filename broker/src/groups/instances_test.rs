@@ -1,4 +1,4 @@
-//! Very many HTTP consumers: each has its place, and beyond the bound there is a clear refusal.
+//! Tests of the limits on the number of HTTP consumers and on the size of their names.
 
 use std::sync::Arc;
 
@@ -36,37 +36,37 @@ fn create(shard: &mut Shard, group: &str, instance: &str) -> Result<(), Coordina
         instance: instance.to_owned(),
     };
     let created = shard.create_consumer(&name, settings);
-    drop(shard.take_written());
+    drop(shard.take_pending_writes());
     created
 }
 
-fn is_refusal(created: &Result<(), CoordinationError>) -> bool {
+fn is_quota_error(created: &Result<(), CoordinationError>) -> bool {
     created
         .as_ref()
-        .is_err_and(|error| error.kafka() == KafkaError::ThrottlingQuotaExceeded)
+        .is_err_and(|error| error.kafka_error() == KafkaError::ThrottlingQuotaExceeded)
 }
 
 #[test]
-fn consumers_beyond_the_bound_are_refused_until_others_go() {
+fn consumers_over_the_limit_are_rejected_until_others_expire() {
     let mut shard = shard();
     for number in 0..CONSUMERS_MAX {
         let group = format!("g{}", number % 1_000);
         create(&mut shard, &group, &format!("i{number}")).unwrap();
     }
-    let refused = create(&mut shard, "g", "late");
-    assert!(is_refusal(&refused), "{refused:?}");
+    let result = create(&mut shard, "g", "late");
+    assert!(is_quota_error(&result), "{result:?}");
     shard.set_time(MonotonicTime(300_002), Timestamp(2));
     shard.tick();
     assert_eq!(create(&mut shard, "g", "late"), Ok(()));
 }
 
 #[test]
-fn long_names_take_the_place_of_many_short_ones() {
+fn total_name_size_limits_the_number_of_consumers() {
     let mut shard = shard();
     let long = "x".repeat(16 * 1_000);
     let created = |number: &usize| create(&mut shard, "g", &format!("{long}{number}")).is_ok();
     let count = (0..CONSUMERS_MAX).take_while(created).count();
     assert!((2_000..2_200).contains(&count), "{count}");
-    let refused = create(&mut shard, "g", &long);
-    assert!(is_refusal(&refused), "{refused:?}");
+    let result = create(&mut shard, "g", &long);
+    assert!(is_quota_error(&result), "{result:?}");
 }

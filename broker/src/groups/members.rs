@@ -1,4 +1,4 @@
-//! Members that send heartbeats of their own, in groups whose assignment is computed here.
+//! Broker-side handling of KIP-848 members, which send their own heartbeats.
 
 use std::collections::BTreeSet;
 
@@ -8,56 +8,56 @@ use trimaran_types::TopicName;
 use super::shard::Shard;
 use crate::coordination::CoordinationError;
 
-/// What a member says of its subscription. What it leaves out stays as it was.
+/// The subscription fields of a heartbeat. A field that is `None` keeps its previous value.
 #[derive(Debug, Clone, Default)]
 pub struct SubscriptionChange {
-    /// The topics by name.
+    /// The subscribed topic names.
     pub names: Option<BTreeSet<TopicName>>,
-    /// A pattern, or that there is none any more.
+    /// The subscribed pattern. `Some(None)` removes it.
     pub pattern: Option<Option<TopicPattern>>,
 }
 
 impl Shard {
-    /// Takes a member's heartbeat. HTTP consumers of the same group follow at once, so that nobody waits for
-    /// their partitions.
-    pub fn member_beats(
+    /// Handles a member's heartbeat. The group's HTTP consumers are reconciled immediately, so that
+    /// no member waits for their partitions.
+    pub fn consumer_heartbeat(
         &mut self,
         mut request: Heartbeat,
         change: SubscriptionChange,
     ) -> Result<HeartbeatReply, CoordinationError> {
         if change.names.is_some() || change.pattern.is_some() {
-            let before = self.groups.subscription(&request.group, &request.member);
-            let before = before.cloned().unwrap_or_default();
+            let previous = self.groups.subscription(&request.group, &request.member);
+            let previous = previous.cloned().unwrap_or_default();
             request.subscription = Some(Subscription {
-                names: change.names.unwrap_or(before.names),
-                pattern: change.pattern.unwrap_or(before.pattern),
+                names: change.names.unwrap_or(previous.names),
+                pattern: change.pattern.unwrap_or(previous.pattern),
             });
         }
         let mut reply = self.try_decide(|groups, context| groups.heartbeat(context, &request))?;
-        let written = self.written.len();
-        self.settle(&request.group);
+        let written = self.pending_writes.len();
+        self.reconcile_http_consumers(&request.group);
         // HTTP consumers may just have released the partitions that this member waits for.
-        if !reply.settled && self.written.len() > written {
-            let again = Heartbeat {
+        if !reply.settled && self.pending_writes.len() > written {
+            let follow_up = Heartbeat {
                 epoch: reply.epoch,
                 subscription: None,
                 owned: None,
                 ..request
             };
-            let later = self.try_decide(|groups, context| groups.heartbeat(context, &again))?;
-            let assignment_changed = reply.assignment_changed || later.assignment_changed;
+            let second_reply = self.try_decide(|groups, context| groups.heartbeat(context, &follow_up))?;
+            let assignment_changed = reply.assignment_changed || second_reply.assignment_changed;
             reply = HeartbeatReply {
                 assignment_changed,
-                ..later
+                ..second_reply
             };
         }
         Ok(reply)
     }
 
-    /// Takes a member's leave.
-    pub fn member_leaves(&mut self, request: &Leave) -> Result<(), CoordinationError> {
+    /// Removes a member that leaves the group.
+    pub fn consumer_leave(&mut self, request: &Leave) -> Result<(), CoordinationError> {
         self.try_decide(|groups, context| groups.leave(context, request))?;
-        self.settle(&request.group);
+        self.reconcile_http_consumers(&request.group);
         Ok(())
     }
 }

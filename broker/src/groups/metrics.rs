@@ -1,5 +1,4 @@
-//! [`GroupCounts`] and [`GroupMetrics`]: what the metrics page shows of consumer groups. What
-//! kafka_exporter shows too has its names, so that its dashboards work.
+//! [`GroupCounts`] and [`GroupMetrics`]: the consumer group metrics. Metrics that kafka_exporter also provides use its names, so that its dashboards work.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
@@ -14,14 +13,15 @@ use prometheus_client::registry::{Registry, Unit};
 use trimaran_coordinator::GroupState;
 use trimaran_types::{Offset, TopicName, TopicPartition};
 
-use super::inspection::GroupFacts;
+use super::inspection::GroupSnapshot;
 
-/// Upper bounds in seconds: from brokers side by side to the time that a write may take.
-const SECONDS: [f64; 12] = [
+/// Histogram bucket bounds in seconds, from replication between nearby brokers up to the write
+/// timeout.
+const LATENCY_BUCKETS: [f64; 12] = [
     0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0,
 ];
 
-/// The states that a group can be seen in.
+/// The states that an existing group can be in.
 const STATES: [GroupState; 6] = [
     GroupState::Empty,
     GroupState::Assigning,
@@ -31,7 +31,7 @@ const STATES: [GroupState; 6] = [
     GroupState::CompletingRebalance,
 ];
 
-/// What coordinators have done. Cheap to clone; clones count together.
+/// Counters of the group coordinators. Clones are cheap and share the same counters.
 #[derive(Debug, Clone)]
 pub struct GroupCounts {
     rebalances: Counter,
@@ -42,69 +42,69 @@ impl Default for GroupCounts {
     fn default() -> Self {
         Self {
             rebalances: Counter::default(),
-            commits: Histogram::new(SECONDS),
+            commits: Histogram::new(LATENCY_BUCKETS),
         }
     }
 }
 
 impl GroupCounts {
-    /// Groups have shared out anew.
-    pub(super) fn rebalanced(&self, times: u64) {
+    /// Counts `times` rebalances.
+    pub(super) fn add_rebalances(&self, times: u64) {
         self.rebalances.inc_by(times);
     }
 
-    /// Offsets, or changes of groups, were written to all in-sync replicas.
-    pub(super) fn committed(&self, took: Duration) {
-        self.commits.observe(took.as_secs_f64());
+    /// Records how long it took to write offsets or group changes to all in-sync replicas.
+    pub(super) fn observe_commit(&self, duration: Duration) {
+        self.commits.observe(duration.as_secs_f64());
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct InState {
+struct StateLabels {
     state: &'static str,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct OfGroup {
+struct GroupLabels {
     consumergroup: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct OfTopic {
+struct TopicLabels {
     consumergroup: String,
     topic: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct OfPartition {
+struct PartitionLabels {
     consumergroup: String,
     topic: String,
     partition: u32,
 }
 
-/// How far a group is behind in a partition.
+/// A group's lag in one partition.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Behind {
-    /// Records that it has still to read.
+pub struct ConsumerLag {
+    /// The number of unconsumed records.
     pub records: i64,
-    /// The age of the next one; `None` where nobody has said it.
+    /// The age of the next unconsumed record, if known.
     pub seconds: Option<f64>,
 }
 
-/// The groups of this moment, and what was counted.
+/// The group metrics of one scrape: the current groups and the counters.
 #[derive(Debug)]
 pub struct GroupMetrics {
     counts: GroupCounts,
-    states: Family<InState, Gauge>,
-    members: Family<OfGroup, Gauge>,
-    offsets: Family<OfPartition, Gauge>,
-    lags: Family<OfPartition, Gauge>,
-    ages: Family<OfPartition, Gauge<f64, AtomicU64>>,
-    lag_sums: Family<OfTopic, Gauge>,
+    states: Family<StateLabels, Gauge>,
+    members: Family<GroupLabels, Gauge>,
+    offsets: Family<PartitionLabels, Gauge>,
+    lags: Family<PartitionLabels, Gauge>,
+    ages: Family<PartitionLabels, Gauge<f64, AtomicU64>>,
+    lag_sums: Family<TopicLabels, Gauge>,
 }
 
 impl GroupMetrics {
-    /// Without groups yet.
+    /// Creates metrics without any group.
     pub fn new(counts: GroupCounts) -> Self {
         Self {
             counts,
@@ -117,33 +117,34 @@ impl GroupMetrics {
         }
     }
 
-    /// Counts all groups by their states.
-    pub fn count(&self, groups: &[GroupFacts]) {
+    /// Sets the number of groups in each state.
+    pub fn count_by_state(&self, groups: &[GroupSnapshot]) {
         for state in STATES {
             let in_state = groups.iter().filter(|it| it.description.state == state);
-            let labels = InState {
+            let labels = StateLabels {
                 state: state.as_str(),
             };
-            set(&self.states, &labels, whole(in_state.count()));
+            set(&self.states, &labels, to_gauge_value(in_state.count()));
         }
     }
 
-    /// Shows a group. Where `lag` knows nothing, nothing is shown, nor is a sum that would lack it.
-    pub fn show(
+    /// Adds the metrics of a group. If `lag` returns `None` for a partition, that partition's lag
+    /// and its topic's sum are omitted.
+    pub fn add_group(
         &self,
-        group: &GroupFacts,
-        lag: impl Fn(&TopicPartition, Offset) -> Option<Behind>,
+        group: &GroupSnapshot,
+        lag: impl Fn(&TopicPartition, Offset) -> Option<ConsumerLag>,
     ) {
-        let consumergroup = group.description.group.to_string();
+        let consumergroup = group.description.group_id.to_string();
         let mut sums: BTreeMap<&TopicName, Option<i64>> = BTreeMap::new();
         for (partition, committed) in &group.offsets {
-            let labels = OfPartition {
+            let labels = PartitionLabels {
                 consumergroup: consumergroup.clone(),
                 topic: partition.topic.to_string(),
                 partition: partition.partition.0,
             };
-            set(&self.offsets, &labels, committed.next.0);
-            let lag = lag(partition, committed.next);
+            set(&self.offsets, &labels, committed.next_offset.0);
+            let lag = lag(partition, committed.next_offset);
             if let Some(lag) = lag {
                 set(&self.lags, &labels, lag.records);
             }
@@ -157,39 +158,38 @@ impl GroupMetrics {
         }
         for (topic, sum) in sums {
             if let Some(sum) = sum {
-                let labels = OfTopic {
+                let labels = TopicLabels {
                     consumergroup: consumergroup.clone(),
                     topic: topic.to_string(),
                 };
                 set(&self.lag_sums, &labels, sum);
             }
         }
-        let members = whole(group.description.members.len());
-        set(&self.members, &OfGroup { consumergroup }, members);
+        let members = to_gauge_value(group.description.members.len());
+        set(&self.members, &GroupLabels { consumergroup }, members);
     }
 
-    /// Puts all of it on a page, under its full names.
-    pub fn register(self, page: &mut Registry) {
+    /// Registers all metrics under their full names.
+    pub fn register(self, registry: &mut Registry) {
         let help = "Members of the group";
-        page.register("kafka_consumergroup_members", help, self.members);
-        let help = "The next offset that the group reads, as committed";
-        page.register("kafka_consumergroup_current_offset", help, self.offsets);
-        let help = "Records that the group has still to read; left out where the leader does not \
-         answer within a second";
-        page.register("kafka_consumergroup_lag", help, self.lags);
-        let help = "Seconds since the next record was written that the group has still to read; 0 where it has \
-         read all";
-        page.register("kafka_consumergroup_lag_seconds", help, self.ages);
-        let help = "Records that the group has still to read in all partitions of the topic";
-        page.register("kafka_consumergroup_lag_sum", help, self.lag_sums);
-        let own = page.sub_registry_with_prefix("trimaran_broker");
+        registry.register("kafka_consumergroup_members", help, self.members);
+        let help = "The group's committed offset, which is the next offset to consume";
+        registry.register("kafka_consumergroup_current_offset", help, self.offsets);
+        let help = "Records that the group has not consumed yet; omitted if the leader does not respond \
+             within a second";
+        registry.register("kafka_consumergroup_lag", help, self.lags);
+        let help = "Age in seconds of the next record that the group has to consume; 0 if it has no lag";
+        registry.register("kafka_consumergroup_lag_seconds", help, self.ages);
+        let help = "Records that the group has not consumed yet, summed over the topic's partitions";
+        registry.register("kafka_consumergroup_lag_sum", help, self.lag_sums);
+        let broker_registry = registry.sub_registry_with_prefix("trimaran_broker");
         let help = "Groups that this broker coordinates, by state";
-        own.register("consumer_groups", help, self.states);
-        let help = "How often groups that this broker coordinates have rebalanced";
-        own.register("consumer_group_rebalances", help, self.counts.rebalances);
-        let help = "How long it took to commit offsets and changes of groups";
+        broker_registry.register("consumer_groups", help, self.states);
+        let help = "Rebalances of the groups that this broker coordinates";
+        broker_registry.register("consumer_group_rebalances", help, self.counts.rebalances);
+        let help = "Time taken to commit offsets and group changes";
         let commits = self.counts.commits;
-        own.register_with_unit("consumer_group_commit", help, Unit::Seconds, commits);
+        broker_registry.register_with_unit("consumer_group_commit", help, Unit::Seconds, commits);
     }
 }
 
@@ -197,6 +197,6 @@ fn set<L: Clone + std::hash::Hash + Eq>(family: &Family<L, Gauge>, labels: &L, v
     family.get_or_create(labels).set(value);
 }
 
-fn whole(count: usize) -> i64 {
+fn to_gauge_value(count: usize) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }

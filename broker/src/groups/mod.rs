@@ -1,10 +1,11 @@
-//! Consumer groups: their coordinators on this broker, and the log that they live in.
+//! The group coordinators of this broker, and the `__consumer_offsets` topic that stores their
+//! state.
 //!
-//! The groups' rules are in the crate `coordinator`. Here is what carries them out: the topic
-//! `__consumer_offsets`, and the consumers that clients reach over HTTP. The tasks that own its partitions are
-//! those of `coordination`.
+//! The group protocols are implemented in the `coordinator` crate. This module connects them to the
+//! log and adds the consumers that clients use over HTTP. The tasks that own the topic's partitions
+//! are in `coordination`.
 //!
-//! Reading order: `shard` (the groups of a partition), `transactional` (their part in transactions),
+//! Reading order: `shard` (the groups of one partition), `transactional` (offsets in transactions),
 //! `http_consumers`.
 
 mod classic;
@@ -28,41 +29,41 @@ pub use config::GroupsConfig;
 pub use coordination::{CoordinationError, partition_of_key as partition_of_group};
 pub(crate) use http_consumers::HTTP_HOST;
 pub use http_consumers::{
-    CommittedPosition, ConsumerName, ConsumerSettings, Interest, Moved, OffsetReset,
-    PositionToCommit, ReadPlan, ReadPosition, ReaderId, RecordFormat, Settled,
+    CommittedPosition, ConsumerName, ConsumerSettings, ConsumerSubscription, PositionAdvance, OffsetReset,
+    PositionToCommit, ReadPlan, ReadPosition, ReaderId, RecordFormat, AssignmentStatus,
 };
-pub use inspection::GroupFacts;
+pub use inspection::GroupSnapshot;
 pub use members::SubscriptionChange;
-pub use metrics::{Behind, GroupCounts, GroupMetrics};
-pub use shard::{Shard, SharedByGroups};
-pub use transactional::CommitInTransaction;
+pub use metrics::{ConsumerLag, GroupCounts, GroupMetrics};
+pub use shard::{Shard, GroupsContext};
+pub use transactional::TransactionalCommit;
 
-/// Kafka's name of the topic that holds the groups.
+/// The name of the internal topic that stores groups and committed offsets.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// The coordinators of consumer groups on this broker.
 pub type Coordinators = coordination::Coordinators<Shard>;
 
-/// Where the coordinator of a group is.
-pub type Coordinator = coordination::Coordinator<Shard>;
+/// The location of a group's coordinator.
+pub type Coordinator = coordination::CoordinatorLocation<Shard>;
 
-/// The coordinator of one partition's groups, to everybody but its owner.
+/// A handle for sending requests to the task that owns one partition's groups.
 pub type CoordinatorHandle = coordination::Handle<Shard>;
 
 impl Coordinators {
-    /// How groups are kept.
+    /// Returns the group configuration.
     pub const fn config(&self) -> &GroupsConfig {
         &self.shared().config
     }
 
-    /// What has happened here.
+    /// Returns this broker's group counters.
     pub const fn counts(&self) -> &GroupCounts {
         &self.shared().counts
     }
 }
 
-/// The groups' topic in an image.
+/// Returns `__consumer_offsets` from `image`, if the topic exists.
 pub fn offsets_topic(image: &MetadataImage) -> Option<&TopicImage> {
-    let name = TopicName::new(OFFSETS_TOPIC).expect("a legal name");
+    let name = TopicName::new(OFFSETS_TOPIC).expect("a valid name");
     image.topics.by_name(&name)
 }

@@ -1,5 +1,4 @@
-//! [`Shard`]: the groups of one partition with the HTTP consumers among their members, and what was
-//! decided and is not written yet.
+//! [`Shard`]: the groups and HTTP consumers of one partition, and the records that are waiting to be appended.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,58 +12,58 @@ use super::classic::Waiters;
 use super::config::GroupsConfig;
 use super::http_consumers::{HttpConsumers, stored};
 use super::metrics::GroupCounts;
-use super::transactional::Ends;
+use super::transactional::EndCounters;
 use crate::coordination::{
-    CoordinatedState, CoordinationError, InternalTopicConfig, LogRecord, Place, Written,
+    CoordinatedState, CoordinationError, InternalTopicConfig, LogRecord, ShardContext, PendingWrite,
 };
 
-/// What the groups of all partitions have in common.
+/// The configuration and counters that the shards of all partitions share.
 #[derive(Debug, Clone)]
-pub struct SharedByGroups {
-    /// How they are kept.
+pub struct GroupsContext {
+    /// The group configuration.
     pub config: GroupsConfig,
-    /// What has happened here.
+    /// This broker's group counters.
     pub counts: GroupCounts,
 }
 
-impl From<GroupsConfig> for SharedByGroups {
+impl From<GroupsConfig> for GroupsContext {
     fn from(config: GroupsConfig) -> Self {
         let counts = GroupCounts::default();
         Self { config, counts }
     }
 }
 
-/// The groups of one partition.
+/// The groups of one partition of `__consumer_offsets`.
 #[derive(Debug)]
 pub struct Shard {
     pub(super) groups: Coordinator,
     pub(super) consumers: HttpConsumers,
     pub(super) image: Arc<MetadataImage>,
     pub(super) now: MonotonicTime,
-    wall: Timestamp,
-    pub(super) written: Vec<Written>,
+    wall_time: Timestamp,
+    pub(super) pending_writes: Vec<PendingWrite>,
     rebalances: u64,
     pub(super) waiters: Waiters,
-    /// Transactions that have ended here.
-    pub(super) ends: Ends,
+    /// Counters of the transactions that have ended in this partition.
+    pub(super) end_counters: EndCounters,
     counts: GroupCounts,
 }
 
 impl CoordinatedState for Shard {
-    type Shared = SharedByGroups;
+    type Shared = GroupsContext;
 
-    const KEEPS: &'static str = "consumer groups";
+    const STATE_NAME: &'static str = "consumer groups";
 
-    fn topic(shared: &SharedByGroups) -> &InternalTopicConfig {
+    fn topic(shared: &GroupsContext) -> &InternalTopicConfig {
         &shared.config.topic
     }
 
-    fn new(place: Place<'_, Self>) -> Self {
+    fn new(place: ShardContext<'_, Self>) -> Self {
         Self::empty(place.shared, place.image)
     }
 
     fn replay(&mut self, record: &LogRecord<'_>) {
-        if let Some(key) = stored::Key::read(record.key) {
+        if let Some(key) = stored::Key::parse(record.key) {
             self.consumers.replay(key, record);
             return;
         }
@@ -77,12 +76,12 @@ impl CoordinatedState for Shard {
         if let Err(skipped) = replayed {
             tracing::warn!(
                 %skipped,
-                "a record of __consumer_offsets cannot be read and is left out"
+                "skipped an unreadable record of __consumer_offsets"
             );
         }
     }
 
-    fn replay_end(&mut self, producer: ProducerId, end: TransactionEnd) {
+    fn replay_marker(&mut self, producer: ProducerId, end: TransactionEnd) {
         self.groups.end_transaction(producer, end);
     }
 
@@ -91,12 +90,12 @@ impl CoordinatedState for Shard {
         self.start_consumers();
     }
 
-    fn set_time(&mut self, now: MonotonicTime, wall: Timestamp) {
+    fn set_time(&mut self, now: MonotonicTime, wall_time: Timestamp) {
         self.now = now;
-        self.wall = wall;
+        self.wall_time = wall_time;
     }
 
-    fn follow(&mut self, image: &Arc<MetadataImage>) {
+    fn apply_image(&mut self, image: &Arc<MetadataImage>) {
         if Arc::ptr_eq(&self.image, image) {
             return;
         }
@@ -105,126 +104,126 @@ impl CoordinatedState for Shard {
             return;
         }
         let delta = ImageDelta::between(&old, image);
-        let before = self.written.len();
+        let writes_before = self.pending_writes.len();
         self.decide(|groups, context| groups.topics_changed(context, &delta));
-        if self.written.len() == before {
+        if self.pending_writes.len() == writes_before {
             return;
         }
-        self.settle_all();
+        self.reconcile_all();
     }
 
     fn tick(&mut self) {
         while self
             .groups
             .next_deadline()
-            .is_some_and(|due| due <= self.now)
+            .is_some_and(|deadline| deadline <= self.now)
         {
-            let before = self.written.len();
+            let writes_before = self.pending_writes.len();
             self.decide(|groups, context| groups.tick(context));
-            if self.written.len() > before {
-                self.settle_all();
+            if self.pending_writes.len() > writes_before {
+                self.reconcile_all();
             }
         }
         self.expire_consumers();
     }
 
     fn next_deadline(&self) -> Option<MonotonicTime> {
-        let dues = [self.groups.next_deadline(), self.consumers.next_expiry()];
-        dues.into_iter().flatten().min()
+        let deadlines = [self.groups.next_deadline(), self.consumers.next_expiry()];
+        deadlines.into_iter().flatten().min()
     }
 
-    fn take_written(&mut self) -> Vec<Written> {
-        std::mem::take(&mut self.written)
+    fn take_pending_writes(&mut self) -> Vec<PendingWrite> {
+        std::mem::take(&mut self.pending_writes)
     }
 
-    fn has_answers(&self) -> bool {
-        self.waiters.has_woken()
+    fn has_pending_responses(&self) -> bool {
+        self.waiters.has_completions()
     }
 
-    fn settled(&mut self, outcome: &Result<(), CoordinationError>, wrote: Option<Duration>) {
+    fn on_round_finished(&mut self, outcome: &Result<(), CoordinationError>, write_duration: Option<Duration>) {
         if outcome.is_ok() {
             let rebalances = std::mem::take(&mut self.rebalances);
-            self.counts.rebalanced(rebalances);
-            if let Some(took) = wrote {
-                self.counts.committed(took);
+            self.counts.add_rebalances(rebalances);
+            if let Some(duration) = write_duration {
+                self.counts.observe_commit(duration);
             }
         }
-        for (waiter, answer) in self.waiters.take_woken() {
-            // Who went away wants no answer.
-            let _ = waiter.send(outcome.clone().and(answer));
+        for (waiter, result) in self.waiters.take_completions() {
+            // Sending fails only if the client has disconnected.
+            let _ = waiter.send(outcome.clone().and(result));
         }
-        self.consumers.answered(self.now);
+        self.consumers.restart_idle_timers(self.now);
     }
 }
 
 impl Shard {
-    pub(super) fn empty(shared: &SharedByGroups, image: Arc<MetadataImage>) -> Self {
-        let SharedByGroups { config, counts } = shared;
+    pub(super) fn empty(shared: &GroupsContext, image: Arc<MetadataImage>) -> Self {
+        let GroupsContext { config, counts } = shared;
         Self {
             groups: Coordinator::new(config.groups.clone()),
             consumers: HttpConsumers::default(),
             image,
             now: MonotonicTime(0),
-            wall: Timestamp(0),
-            written: Vec::new(),
+            wall_time: Timestamp(0),
+            pending_writes: Vec::new(),
             rebalances: 0,
             waiters: Waiters::default(),
-            ends: Ends::default(),
+            end_counters: EndCounters::default(),
             counts: counts.clone(),
         }
     }
 
-    /// Lets the groups decide, and keeps what has to be written.
+    /// Runs a coordinator operation, queues its records and returns its reply.
     pub(super) fn decide<T>(
         &mut self,
         decide: impl FnOnce(&mut Coordinator, Context<'_>) -> Decision<T>,
     ) -> T {
-        let decided = self.try_decide(|groups, context| {
+        let result = self.try_decide(|groups, context| {
             Ok::<_, std::convert::Infallible>(decide(groups, context))
         });
-        match decided {
+        match result {
             Ok(reply) => reply,
             Err(never) => match never {},
         }
     }
 
-    /// The same where the groups may refuse.
+    /// Runs a fallible coordinator operation, queues its records and returns its reply.
     pub(super) fn try_decide<T, E>(
         &mut self,
         decide: impl FnOnce(&mut Coordinator, Context<'_>) -> Result<Decision<T>, E>,
     ) -> Result<T, E> {
         let context = Context {
             now: self.now,
-            wall: self.wall,
+            wall_time: self.wall_time,
             image: &self.image,
         };
         let decision = decide(&mut self.groups, context)?;
         self.write(decision.records);
-        self.waiters.wake(decision.woken);
+        self.waiters.add_completions(decision.completions);
         self.rebalances += decision.rebalances;
         Ok(decision.reply)
     }
 
-    /// What a decision may know now.
+    /// Returns the context for a coordinator operation at the current time.
     pub(super) const fn context<'a>(&self, image: &'a MetadataImage) -> Context<'a> {
         Context {
             now: self.now,
-            wall: self.wall,
+            wall_time: self.wall_time,
             image,
         }
     }
 
     pub(super) fn write(&mut self, records: Vec<EncodedRecord>) {
         if !records.is_empty() {
-            self.written.push(Written::Records(records));
+            self.pending_writes.push(PendingWrite::Records(records));
         }
     }
 
-    /// Every group with HTTP consumers: their partitions may have to move.
-    fn settle_all(&mut self) {
+    /// Reconciles the HTTP consumers of every group, because their assignments may have changed.
+    fn reconcile_all(&mut self) {
         let groups: Vec<GroupId> = self.consumers.groups().cloned().collect();
         for group in groups {
-            self.settle(&group);
+            self.reconcile_http_consumers(&group);
         }
     }
 }

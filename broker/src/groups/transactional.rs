@@ -1,8 +1,9 @@
-//! The groups' part in transactions: offsets that count when the transaction of their writer does.
+//! Transactional offset commits, which take effect when the producer's transaction commits.
 //!
-//! A transaction may end while a commit of its producer is on the way, and nobody would ever decide on
-//! offsets that were written after its marker. So the first commit of a transaction is checked with its
-//! coordinator, and is written only if nothing has ended meanwhile.
+//! A transaction can end while one of its offset commits is in flight, and offsets written after
+//! the marker would stay pending forever. The first commit of a transaction is therefore verified
+//! with the transaction coordinator, and is written only if no transaction of the producer has
+//! ended in the meantime.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,64 +11,65 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use trimaran_api::replica::AppendResponse;
-use trimaran_coordinator::{GroupId, OffsetCommit, ProducerIdentity, RefusedOffset};
+use trimaran_coordinator::{GroupId, OffsetCommit, ProducerIdentity, RejectedOffset};
 use trimaran_data_plane::partition::PartitionError;
-use trimaran_data_plane::replicas::MarkerKeeper;
+use trimaran_data_plane::replicas::MarkerWriter;
 use trimaran_records::{BatchProducer, EndMarker};
 use trimaran_replication::leader::Outcome;
 use trimaran_types::{KafkaError, LeaderEpoch, ProducerId, TopicIdPartition, TopicPartition};
 
 use super::{Coordinators, Shard};
-use crate::coordination::{CoordinationError, Written};
+use crate::coordination::{CoordinationError, PendingWrite};
 
-/// Producers share so many counters: one that ends a transaction lets a few others check again.
+/// The number of counters that producers are hashed to. Ending a transaction makes the few
+/// producers that share its counter verify again.
 const COUNTERS: usize = 64;
 
-/// Counts the transactions that have ended here. Not in the log: each coordinator begins somewhere else, so that
-/// who was checked by the one before is checked again.
+/// Counts the transactions that have ended in this partition. The counters are not persisted and
+/// start at a random value, so a verification is invalid after a coordinator change.
 #[derive(Debug)]
-pub(super) struct Ends([u64; COUNTERS]);
+pub(super) struct EndCounters([u64; COUNTERS]);
 
-impl Default for Ends {
+impl Default for EndCounters {
     fn default() -> Self {
-        let (somewhere, _) = uuid::Uuid::new_v4().as_u64_pair();
-        Self([somewhere; COUNTERS])
+        let (random_start, _) = uuid::Uuid::new_v4().as_u64_pair();
+        Self([random_start; COUNTERS])
     }
 }
 
-impl Ends {
-    const fn of(&mut self, producer: ProducerId) -> &mut u64 {
-        let place = producer.0.unsigned_abs() % COUNTERS as u64;
-        &mut self.0[place as usize]
+impl EndCounters {
+    const fn counter_mut(&mut self, producer: ProducerId) -> &mut u64 {
+        let index = producer.0.unsigned_abs() % COUNTERS as u64;
+        &mut self.0[index as usize]
     }
 }
 
-/// What has become of offsets in a transaction.
+/// The result of a transactional offset commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum CommitInTransaction {
-    /// They are written, but for these.
-    Written(Vec<RefusedOffset>),
-    /// They are not: the transaction's coordinator is to be asked whether the group is part of it. The number
-    /// is to be brought along then.
-    Unchecked(u64),
+pub enum TransactionalCommit {
+    /// The offsets were written, except for these rejected ones.
+    Written(Vec<RejectedOffset>),
+    /// Nothing was written. The caller must verify with the transaction coordinator that the group
+    /// is part of the transaction, and then retry with this counter value.
+    NeedsVerification(u64),
 }
 
 impl Shard {
-    /// Remembers offsets for when the writer's transaction is committed. `checked` is what the last try has
-    /// answered.
+    /// Writes offsets that take effect when the transaction of `writer` commits. `verified_at` is
+    /// the counter value that the previous attempt returned.
     ///
     /// # Errors
-    /// The group's refusal of all; or a later holder has taken over the writer's id.
+    /// Fails if the group rejects the whole request.
     pub fn commit_in_transaction(
         &mut self,
         writer: ProducerIdentity,
         request: &OffsetCommit,
-        checked: Option<u64>,
-    ) -> Result<CommitInTransaction, CoordinationError> {
+        verified_at: Option<u64>,
+    ) -> Result<TransactionalCommit, CoordinationError> {
         let is_open = self.groups.open_transaction(writer.producer) == Some(writer);
-        let ended = *self.ends.of(writer.producer);
-        if !is_open && checked != Some(ended) {
-            return Ok(CommitInTransaction::Unchecked(ended));
+        let end_count = *self.end_counters.counter_mut(writer.producer);
+        if !is_open && verified_at != Some(end_count) {
+            return Ok(TransactionalCommit::NeedsVerification(end_count));
         }
         let image = Arc::clone(&self.image);
         let context = self.context(&image);
@@ -76,34 +78,36 @@ impl Shard {
             .commit_in_transaction(context, writer, request)?;
         self.create_group(&request.group);
         if !decision.records.is_empty() {
-            self.written
-                .push(Written::InTransaction(writer, decision.records));
+            self.pending_writes
+                .push(PendingWrite::InTransaction(writer, decision.records));
         }
-        Ok(CommitInTransaction::Written(decision.reply))
+        Ok(TransactionalCommit::Written(decision.reply))
     }
 
-    /// The partitions of a group for which a transaction may yet bring another offset.
+    /// Returns the group's partitions that have an offset pending in an open transaction.
     pub fn pending_offsets_of(&self, group: &GroupId) -> BTreeSet<TopicPartition> {
         self.groups.pending_offsets_of(group)
     }
 
-    /// Ends a producer's transaction: its marker goes into the log, and its offsets count or are gone.
+    /// Ends a producer's transaction by queueing its marker and committing or discarding its
+    /// offsets.
     ///
     /// # Errors
-    /// The marker is of an earlier transaction.
+    /// Fails if the marker has an older epoch than the open transaction.
     pub fn end_transaction(
         &mut self,
         writer: ProducerIdentity,
         marker: EndMarker,
     ) -> Result<(), CoordinationError> {
-        let ended = self.ends.of(writer.producer);
-        *ended = ended.wrapping_add(1);
+        let end_count = self.end_counters.counter_mut(writer.producer);
+        *end_count = end_count.wrapping_add(1);
         match self.groups.open_transaction(writer.producer) {
-            // It has written nothing here, or was ended before.
+            // The producer has written nothing to this partition, or the transaction has already
+            // ended.
             None => Ok(()),
             Some(open) if writer.epoch < open.epoch => Err(CoordinationError::StaleMarker),
             Some(_) => {
-                self.written.push(Written::End(writer, marker));
+                self.pending_writes.push(PendingWrite::Marker(writer, marker));
                 self.groups.end_transaction(writer.producer, marker.end);
                 Ok(())
             }
@@ -111,9 +115,9 @@ impl Shard {
     }
 }
 
-impl MarkerKeeper for Coordinators {
-    fn keeps(&self, partition: TopicIdPartition) -> bool {
-        self.keep_in(partition)
+impl MarkerWriter for Coordinators {
+    fn handles(&self, partition: TopicIdPartition) -> bool {
+        self.is_state_partition(partition)
     }
 
     fn write(
@@ -127,34 +131,36 @@ impl MarkerKeeper for Coordinators {
             epoch: writer.epoch,
         };
         async move {
-            let handle = self.keeper_of(partition);
+            let handle = self.local_for_partition(partition);
             let handle = handle.ok_or(PartitionError::NoReplica { partition })?;
-            // The log would refuse it, and the groups would have to be loaded again.
+            // Check the coordinator epoch first. If the log rejected the marker, the groups would
+            // have to be reloaded.
             let producers = self.local().producers(partition).await?;
-            let mut ends = producers.iter().filter(|it| it.producer == writer.producer);
-            if ends.any(|last| last.coordinator_epoch > Some(marker.coordinator_epoch)) {
-                return Err(not_marked(
+            let mut producer_states = producers.iter().filter(|it| it.producer == writer.producer);
+            if producer_states.any(|last| last.coordinator_epoch > Some(marker.coordinator_epoch)) {
+                return Err(marker_error(
                     partition,
                     &CoordinationError::DeposedCoordinator,
                 ));
             }
-            let ended = handle.call(move |shard| shard.end_transaction(writer, marker));
-            match ended.await {
+            let result = handle.call(move |shard| shard.end_transaction(writer, marker));
+            match result.await {
                 Ok(()) => Ok(AppendResponse {
                     base_offset: None,
                     log_append_time: None,
                     leader_epoch: LeaderEpoch(0),
-                    is_repetition: false,
+                    is_duplicate: false,
                 }),
-                Err(error) => Err(not_marked(partition, &error)),
+                Err(error) => Err(marker_error(partition, &error)),
             }
         }
         .boxed()
     }
 }
 
-/// A marker may be written twice without harm.
-fn not_marked(partition: TopicIdPartition, error: &CoordinationError) -> PartitionError {
+/// Converts a failure to write a marker into a partition error. Retrying is safe, because duplicate
+/// markers are harmless.
+fn marker_error(partition: TopicIdPartition, error: &CoordinationError) -> PartitionError {
     let (error, outcome) = match error {
         CoordinationError::StaleMarker => {
             (KafkaError::InvalidProducerEpoch, Outcome::NothingWritten)
@@ -168,7 +174,7 @@ fn not_marked(partition: TopicIdPartition, error: &CoordinationError) -> Partiti
         }
         _ => (KafkaError::RequestTimedOut, Outcome::Unknown),
     };
-    PartitionError::Refused {
+    PartitionError::Rejected {
         partition: format!("{}-{}", super::OFFSETS_TOPIC, partition.partition).into(),
         error,
         outcome,
@@ -180,7 +186,7 @@ mod tests {
     use std::time::Duration;
 
     use trimaran_coordinator::Committer;
-    use trimaran_data_plane::partition::Author;
+    use trimaran_data_plane::partition::AppendOrigin;
     use trimaran_records::TransactionEnd;
     use trimaran_types::replica::RequiredAcks;
     use trimaran_types::{ProducerEpoch, Timestamp};
@@ -191,7 +197,7 @@ mod tests {
     use crate::routing::LocalPartitions;
 
     #[tokio::test]
-    async fn the_marker_of_a_deposed_coordinator_is_refused_before_it_is_written() {
+    async fn marker_of_a_deposed_coordinator_is_rejected_before_the_append() {
         let broker = TestBroker::coordinating();
         let image = Arc::clone(&broker.images.borrow());
         let groups = broker.app.service().unwrap().groups();
@@ -205,20 +211,20 @@ mod tests {
             vec![marker.to_batch(ProducerId(1), ProducerEpoch(0))]
         };
         let (acks, timeout) = (RequiredAcks::All, Duration::from_secs(5));
-        let (local, author) = (&broker.partitions, Author::Coordinator(None));
+        let (local, author) = (&broker.partitions, AppendOrigin::Coordinator(None));
         let later = local.append_from(author, partition, marker(6), acks, timeout);
         later.await.unwrap();
         let append = |epoch| local.append(partition, marker(epoch), acks, timeout);
-        let refused = append(5).await.unwrap_err();
+        let error = append(5).await.unwrap_err();
         assert_eq!(
-            refused.kafka_error(),
+            error.kafka_error(),
             KafkaError::TransactionCoordinatorFenced
         );
         assert!(append(6).await.is_ok());
     }
 
     #[test]
-    fn who_was_checked_by_the_coordinator_before_is_checked_again() {
+    fn verification_is_repeated_after_a_coordinator_change() {
         let writer = ProducerIdentity {
             producer: ProducerId(1),
             epoch: ProducerEpoch(0),
@@ -228,17 +234,17 @@ mod tests {
             committer: Committer::Standalone,
             offsets: Vec::new(),
         };
-        let commit = |shard: &mut Shard, checked| {
-            let committed = shard.commit_in_transaction(writer, &request, checked);
+        let commit = |shard: &mut Shard, verified_at| {
+            let committed = shard.commit_in_transaction(writer, &request, verified_at);
             match committed.unwrap() {
-                CommitInTransaction::Written(_) => None,
-                CommitInTransaction::Unchecked(ended) => Some(ended),
+                TransactionalCommit::Written(_) => None,
+                TransactionalCommit::NeedsVerification(end_count) => Some(end_count),
             }
         };
         let (mut before, mut after) = (shard(), shard());
-        let checked = commit(&mut before, None);
-        assert_ne!(checked, None);
-        assert_eq!(commit(&mut before, checked), None);
-        assert_ne!(commit(&mut after, checked), None);
+        let verified_at = commit(&mut before, None);
+        assert_ne!(verified_at, None);
+        assert_eq!(commit(&mut before, verified_at), None);
+        assert_ne!(commit(&mut after, verified_at), None);
     }
 }

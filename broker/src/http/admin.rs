@@ -1,7 +1,8 @@
-//! Changes that only the controllers decide: sent to them, and answered as they answer.
+//! Forwards metadata changes to the controllers and relays their response.
 //!
-//! A change that surely was not made is tried again for a while, since a new active controller may
-//! be on its way. One that may have been made is answered as unknown.
+//! A change that definitely was not applied is retried for a while, because a new active controller
+//! may be about to be elected. A change that may have been applied is reported with an unknown
+//! outcome.
 
 use std::time::Duration;
 
@@ -16,124 +17,127 @@ use trimaran_types::{Backoff, KafkaError};
 
 use super::Service;
 
-/// How long a change waits for somebody who can make it.
+/// How long a change is retried while no active controller is available.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Delays after each round in which no controller accepted the change.
 const ROUND_BACKOFF: Backoff = Backoff::from_millis(20, 200);
 
-/// Least share of the request's time that a try needs: with less, a controller's word that nothing
-/// was done might come too late, and nobody would know.
-const TRY_SHARE: u32 = 4;
+/// An attempt needs at least `1 / ATTEMPT_TIME_DIVISOR` of the request timeout. With less, the
+/// controller's response that nothing was applied might arrive too late, leaving the outcome
+/// unknown.
+const ATTEMPT_TIME_DIVISOR: u32 = 4;
 
-/// Sends a change to the controllers. `request` gets the client and the base URL.
+/// Sends a change to the controllers. `request` builds the request from the HTTP client and a
+/// controller's base URL.
 ///
 /// # Errors
-/// Their refusal; 50302 when none of them can decide; 50003 when nobody knows.
-pub(super) async fn change<T: DeserializeOwned>(
+/// Returns the controllers' error, 50302 if no controller is active, or 50003 if the outcome is
+/// unknown.
+pub(super) async fn send_change<T: DeserializeOwned>(
     service: &Service,
     request: impl Fn(&Client, &str) -> RequestBuilder,
 ) -> Result<T, ApiError> {
     let started = Instant::now();
     let timeout = TIMEOUT.min(service.request_timeout());
-    let give_up = started + service.request_timeout();
-    let mut tries = 0_usize;
+    let deadline = started + service.request_timeout();
+    let mut attempts = 0_usize;
     let mut backoff = ROUND_BACKOFF;
     loop {
-        let left = give_up.saturating_duration_since(Instant::now());
-        let told = answer_within(left);
-        let tried = service.controllers().try_once(|http, base| {
+        let remaining = deadline.saturating_duration_since(Instant::now());
+        let controller_timeout = controller_timeout_ms(remaining);
+        let attempt = service.controllers().try_once(|http, base| {
             request(http, base)
-                .timeout(left)
-                .header(headers::TIMEOUT_MS, told)
+                .timeout(remaining)
+                .header(headers::TIMEOUT_MS, controller_timeout)
         });
-        let error = match tried.await {
-            Ok(answer) => return Ok(answer),
+        let error = match attempt.await {
+            Ok(response) => return Ok(response),
             Err(error) => error,
         };
         let may_retry = match &error {
             CallError::Unreachable { .. } => true,
-            CallError::Refused(refusal) => {
-                refusal.body.kafka_error == Some(KafkaError::NotController)
+            CallError::Refused(api_error) => {
+                api_error.body.kafka_error == Some(KafkaError::NotController)
             }
             _ => false,
         };
-        let left = give_up.saturating_duration_since(Instant::now());
-        let is_too_late = left < service.request_timeout() / TRY_SHARE;
+        let remaining = deadline.saturating_duration_since(Instant::now());
+        let is_too_late = remaining < service.request_timeout() / ATTEMPT_TIME_DIVISOR;
         if !may_retry || is_too_late || started.elapsed() >= timeout {
-            return Err(as_refusal(error));
+            return Err(call_error_to_api_error(error));
         }
-        tries += 1;
-        if tries.is_multiple_of(service.controllers().addresses().len().max(1)) {
+        attempts += 1;
+        if attempts.is_multiple_of(service.controllers().addresses().len().max(1)) {
             tokio::time::sleep(backoff.next_delay()).await;
         }
     }
 }
 
-/// The same, for a change that is posted to `path`.
+/// Posts a change as JSON to `path` on the controllers, with the retries of `send_change`.
 pub(super) async fn post<T: DeserializeOwned>(
     service: &Service,
     path: &str,
     request: &impl Serialize,
 ) -> Result<T, ApiError> {
     let post = |http: &Client, base: &str| http.post(format!("{base}{path}")).json(request);
-    change(service, post).await
+    send_change(service, post).await
 }
 
-/// What a controller is told to answer within, in milliseconds, when the caller waits for `left`:
-/// less, so that its word arrives.
-fn answer_within(left: Duration) -> u64 {
-    let told = left - left / TRY_SHARE;
-    u64::try_from(told.as_millis()).unwrap_or(u64::MAX)
+/// Returns the timeout to send to a controller, in milliseconds. It is shorter than the caller's
+/// `remaining` time, so that the controller's response arrives before the caller gives up.
+fn controller_timeout_ms(remaining: Duration) -> u64 {
+    let timeout = remaining - remaining / ATTEMPT_TIME_DIVISOR;
+    u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// What a client is told of a call to the controllers that failed.
-fn as_refusal(error: CallError) -> ApiError {
+/// Converts a failed call to the controllers into the error for the client.
+fn call_error_to_api_error(error: CallError) -> ApiError {
     match error {
-        CallError::Refused(refusal) => for_clients(refusal),
+        CallError::Refused(api_error) => to_client_error(api_error),
         CallError::Unreachable { .. } => {
             let message = format!("no controller can be reached: {error}");
-            let refusal = ApiError::kafka(KafkaError::BrokerNotAvailable, message);
-            with_outcome(refusal, WriteOutcome::NothingWritten)
+            let api_error = ApiError::kafka(KafkaError::BrokerNotAvailable, message);
+            with_outcome(api_error, WriteOutcome::NothingWritten)
         }
         CallError::TimedOut { .. } => {
-            let cause = format!("the controllers did not answer in time: {error}");
-            unknown_change(KafkaError::RequestTimedOut, cause)
+            let cause = format!("the controllers did not respond in time: {error}");
+            unknown_outcome_error(KafkaError::RequestTimedOut, cause)
         }
         CallError::Broken { .. } | CallError::Unreadable { .. } => {
-            unknown_change(KafkaError::NetworkException, error.to_string())
+            unknown_outcome_error(KafkaError::NetworkException, error.to_string())
         }
     }
 }
 
-fn unknown_change(error: KafkaError, cause: String) -> ApiError {
-    let mut refusal = unknown_outcome(error, "");
-    refusal.body.message = format!("{cause}; the change may have been made");
-    refusal
+fn unknown_outcome_error(error: KafkaError, cause: String) -> ApiError {
+    let mut api_error = unknown_outcome(error, "");
+    api_error.body.message = format!("{cause}; the change may have been made");
+    api_error
 }
 
-/// A controller's refusal in the words of the client listener.
-pub(super) fn for_clients(mut refusal: ApiError) -> ApiError {
-    match refusal.body.kafka_error {
+/// Translates a controller's error into the error codes of the client listener.
+pub(super) fn to_client_error(mut api_error: ApiError) -> ApiError {
+    match api_error.body.kafka_error {
         Some(KafkaError::NotController) => {
-            // Nobody has decided, so nothing was done.
-            refusal = with_outcome(
-                refusal.with_code(50302).retriable(),
+            // No controller was active, so nothing was applied.
+            api_error = with_outcome(
+                api_error.with_code(50302).retriable(),
                 WriteOutcome::NothingWritten,
             );
         }
-        // Nothing but a creation makes it better.
-        Some(KafkaError::UnknownTopicOrPartition) => refusal.body.retriable = false,
+        // A retry cannot succeed unless the topic is created first.
+        Some(KafkaError::UnknownTopicOrPartition) => api_error.body.retriable = false,
         _ => {}
     }
-    refusal
+    api_error
 }
 
-/// A success that is JSON.
+/// Serialises a successful response as JSON.
 pub(super) fn json_bytes<T: Serialize>(value: &T) -> Result<Vec<u8>, ApiError> {
     serde_json::to_vec(value).map_err(|error| ApiError::new(500, error.to_string()))
 }
 
-/// A message between nodes.
+/// Serialises an inter-node message as MessagePack.
 pub(super) fn msgpack_bytes<T: Serialize>(value: &T) -> Result<Vec<u8>, ApiError> {
     body::to_msgpack(value).map_err(|error| ApiError::new(500, error.to_string()))
 }
@@ -143,32 +147,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_controller_answers_before_its_caller_gives_up() {
-        assert_eq!(answer_within(Duration::from_millis(1_000)), 750);
-        assert_eq!(answer_within(Duration::ZERO), 0);
-        assert_eq!(answer_within(Duration::from_millis(3)), 2);
+    fn controller_timeout_is_shorter_than_the_caller_timeout() {
+        assert_eq!(controller_timeout_ms(Duration::from_millis(1_000)), 750);
+        assert_eq!(controller_timeout_ms(Duration::ZERO), 0);
+        assert_eq!(controller_timeout_ms(Duration::from_millis(3)), 2);
     }
 
     #[test]
-    fn a_quorum_that_is_gone_and_an_unknown_outcome_have_their_codes() {
-        let gone =
+    fn lost_quorum_and_unknown_outcome_map_to_their_error_codes() {
+        let no_quorum =
             ApiError::kafka(KafkaError::NotController, "no active controller").with_code(503);
-        let told = as_refusal(CallError::Refused(gone));
-        assert_eq!((told.status.as_u16(), told.body.error_code), (503, 50302));
-        assert!(told.body.retriable);
-        let outcome = |told: &ApiError| trimaran_api::outcome_of(told);
-        assert_eq!(outcome(&told), WriteOutcome::NothingWritten);
+        let error = call_error_to_api_error(CallError::Refused(no_quorum));
+        assert_eq!((error.status.as_u16(), error.body.error_code), (503, 50302));
+        assert!(error.body.retriable);
+        let outcome = |error: &ApiError| trimaran_api::write_outcome(error);
+        assert_eq!(outcome(&error), WriteOutcome::NothingWritten);
         let address = || "127.0.0.1:1".to_owned();
-        let told = as_refusal(CallError::Unreachable {
+        let error = call_error_to_api_error(CallError::Unreachable {
             address: address(),
             cause: "refused".to_owned(),
         });
-        assert_eq!(told.body.error_code, 50302);
-        assert!(told.body.message.contains("controller"));
-        let told = as_refusal(CallError::TimedOut { address: address() });
-        assert_eq!(told.body.error_code, 50003);
-        assert!(told.body.message.contains("may have been made"));
+        assert_eq!(error.body.error_code, 50302);
+        assert!(error.body.message.contains("controller"));
+        let error = call_error_to_api_error(CallError::TimedOut { address: address() });
+        assert_eq!(error.body.error_code, 50003);
+        assert!(error.body.message.contains("may have been made"));
         let unknown = ApiError::kafka(KafkaError::UnknownTopicOrPartition, "no topic");
-        assert!(!as_refusal(CallError::Refused(unknown)).body.retriable);
+        assert!(!call_error_to_api_error(CallError::Refused(unknown)).body.retriable);
     }
 }

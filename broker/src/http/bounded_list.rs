@@ -1,4 +1,4 @@
-//! [`BoundedList`]: a JSON array of which only so many items are kept, and all are counted.
+//! [`BoundedList`]: a JSON array that stores a limited number of items but counts all of them.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -6,18 +6,18 @@ use std::marker::PhantomData;
 use serde::Deserialize;
 use serde::de::{Deserializer, IgnoredAny, SeqAccess, Visitor};
 
-/// The first `MAX` items, and how many there are in all. What comes after them is only skipped, so
-/// that a long array costs no memory before it is refused.
+/// The first `MAX` items of an array, and its total length. Later items are skipped, so that an
+/// oversized array uses no extra memory before it is rejected.
 #[derive(Debug)]
 pub(super) struct BoundedList<T, const MAX: usize> {
-    pub(super) kept: Vec<T>,
+    pub(super) items: Vec<T>,
     pub(super) count: usize,
 }
 
 impl<T, const MAX: usize> Default for BoundedList<T, MAX> {
     fn default() -> Self {
         Self {
-            kept: Vec::new(),
+            items: Vec::new(),
             count: 0,
         }
     }
@@ -44,7 +44,7 @@ impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for ListVisitor<T,
             let Some(item) = seq.next_element()? else {
                 return Ok(list);
             };
-            list.kept.push(item);
+            list.items.push(item);
             list.count += 1;
         }
         while seq.next_element::<IgnoredAny>()?.is_some() {

@@ -1,4 +1,4 @@
-//! The client listener's routes. Nothing that only nodes may do is among them.
+//! The routes of the client listener. They include no inter-node operations.
 
 use std::sync::Arc;
 
@@ -6,50 +6,51 @@ use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::{delete, get, post};
 use trimaran_api::paths;
 
-use super::both_listeners::{self, completed};
+use super::common_routes::{self, with_common_routes};
 use super::client_routes::{ClientRoutes, TOPIC};
-use super::compat::with_default;
-use super::content_type::{by_v2_rules, demand_known_accept};
-use super::coordinated::{self, GroupRoutes};
+use super::compat::with_default_compat;
+use super::content_type::{with_v2_middleware, require_supported_accept};
+use super::group_forwarding::{self, GroupRoutesState};
 use super::openapi::{self, Routes};
-use super::trailing_slash::tolerated;
+use super::trailing_slash::allow_trailing_slash;
 use super::{App, cluster_changes, health, rebalance, route_errors, v2, v3, views};
 
-/// Every route of the client listener. Each is described in `openapi/describe`.
+/// Builds the router of the client listener. Every route is documented in `openapi/describe`.
 pub fn client_router(app: Arc<App>) -> ClientRoutes {
-    let at_coordinator = |routes: Routes, prefix| {
-        let state = GroupRoutes {
+    let forward_to_coordinator = |routes: Routes, prefix| {
+        let state = GroupRoutesState {
             app: Arc::clone(&app),
             prefix,
         };
-        let layer = from_fn_with_state(state, coordinated::at_coordinator);
-        routes.adapt(|router| router.route_layer(layer))
+        let layer = from_fn_with_state(state, group_forwarding::route_to_coordinator);
+        routes.map_router(|router| router.route_layer(layer))
     };
-    let all = routes(&at_coordinator).into_router();
-    let all = tolerated(completed(all, Arc::clone(&app)));
-    let all = with_default(all, app.rest_compat);
-    ClientRoutes { all, app }
+    let router = routes(&forward_to_coordinator).into_router();
+    let router = allow_trailing_slash(with_common_routes(router, Arc::clone(&app)));
+    let router = with_default_compat(router, app.rest_compat);
+    ClientRoutes { router, app }
 }
 
-/// Their paths.
-pub(super) fn paths_of_routes() -> Vec<String> {
+/// Returns the paths of all routes of the client listener.
+pub(super) fn route_paths() -> Vec<String> {
     let routes = routes(&|routes, _| routes);
-    routes.merge(both_listeners::routes()).into_paths()
+    routes.merge(common_routes::routes()).into_paths()
 }
 
-/// The routes about one group, as the brokers reach them at its coordinator.
+/// Returns the routes for a single consumer group, as served by its coordinator to other brokers.
 pub(super) fn coordinated_routes() -> Routes {
     with_v2_conventions(coordinated_v2_routes()).nest("/v3", coordinated_v3_routes())
 }
 
-/// All routes; `at_coordinator` has those about one group done where it is coordinated, and is told
-/// what the router takes off their paths.
-fn routes(at_coordinator: &dyn Fn(Routes, &'static str) -> Routes) -> Routes {
+/// Returns all routes. `forward_to_coordinator` wraps the routes for a single group so that they
+/// run at the group's coordinator; its second argument is the prefix that the router strips from
+/// their paths.
+fn routes(forward_to_coordinator: &dyn Fn(Routes, &'static str) -> Routes) -> Routes {
     let v3 = || {
-        let routes = v3_routes().merge(at_coordinator(coordinated_v3_routes(), "/v3"));
-        routes.adapt(|router| router.layer(from_fn(demand_known_accept)))
+        let routes = v3_routes().merge(forward_to_coordinator(coordinated_v3_routes(), "/v3"));
+        routes.map_router(|router| router.layer(from_fn(require_supported_accept)))
     };
-    let v2 = v2_routes().merge(at_coordinator(coordinated_v2_routes(), ""));
+    let v2 = v2_routes().merge(forward_to_coordinator(coordinated_v2_routes(), ""));
     Routes::new()
         .merge(with_v2_conventions(v2))
         .nest("/v3", v3())
@@ -58,44 +59,44 @@ fn routes(at_coordinator: &dyn Fn(Routes, &'static str) -> Routes) -> Routes {
         .route("/", get(health::root))
         .route("/openapi.json", get(openapi::description))
         .route("/docs", get(openapi::page))
-        .adapt(|router| router.fallback(route_errors::unknown_path))
+        .map_router(|router| router.fallback(route_errors::unknown_path))
 }
 
 fn with_v2_conventions(routes: Routes) -> Routes {
-    routes.adapt(|router| {
-        by_v2_rules(router.method_not_allowed_fallback(route_errors::unknown_method))
+    routes.map_router(|router| {
+        with_v2_middleware(router.method_not_allowed_fallback(route_errors::unknown_method))
     })
 }
 
-/// Consumers.
+/// Returns the v2 routes for consumer instances.
 fn coordinated_v2_routes() -> Routes {
     use v2::consumers;
-    let below = |path: &str| format!("/consumers/{{group}}/instances/{{instance}}{path}");
+    let subpath = |path: &str| format!("/consumers/{{group}}/instances/{{instance}}{path}");
     Routes::new()
         .route("/consumers/{group}", post(consumers::create))
-        .route(&below(""), delete(consumers::delete))
+        .route(&subpath(""), delete(consumers::delete))
         .route(
-            &below("/subscription"),
+            &subpath("/subscription"),
             get(consumers::subscription)
                 .post(consumers::subscribe)
                 .delete(consumers::unsubscribe),
         )
         .route(
-            &below("/assignments"),
+            &subpath("/assignments"),
             get(consumers::assignments).post(consumers::assign),
         )
-        .route(&below("/records"), get(consumers::records))
-        .route(&below("/topics/{topic}"), get(consumers::records_of_topic))
+        .route(&subpath("/records"), get(consumers::records))
+        .route(&subpath("/topics/{topic}"), get(consumers::records_of_topic))
         .route(
-            &below("/offsets"),
+            &subpath("/offsets"),
             get(consumers::committed).post(consumers::commit),
         )
-        .route(&below("/positions"), post(consumers::seek))
+        .route(&subpath("/positions"), post(consumers::seek))
         .route(
-            &below("/positions/beginning"),
+            &subpath("/positions/beginning"),
             post(consumers::seek_to_beginning),
         )
-        .route(&below("/positions/end"), post(consumers::seek_to_end))
+        .route(&subpath("/positions/end"), post(consumers::seek_to_end))
 }
 
 fn v2_routes() -> Routes {
@@ -155,111 +156,111 @@ fn v3_routes() -> Routes {
         .merge(v3_topic_routes("/clusters/{cluster}/topics/{topic}"))
 }
 
-/// What lies below one consumer group.
+/// Returns the v3 routes under a single consumer group.
 fn coordinated_v3_routes() -> Routes {
     use v3::consumer_groups as groups;
-    let below = |path: &str| format!("/clusters/{{cluster}}/consumer-groups/{{group}}{path}");
+    let subpath = |path: &str| format!("/clusters/{{cluster}}/consumer-groups/{{group}}{path}");
     Routes::new()
-        .route(&below(""), get(groups::group).delete(groups::delete))
-        .route(&below("/consumers"), get(groups::members))
-        .route(&below("/consumers/{consumer}"), get(groups::member))
+        .route(&subpath(""), get(groups::group).delete(groups::delete))
+        .route(&subpath("/consumers"), get(groups::members))
+        .route(&subpath("/consumers/{consumer}"), get(groups::member))
         .route(
-            &below("/consumers/{consumer}/assignments"),
+            &subpath("/consumers/{consumer}/assignments"),
             get(groups::assignments),
         )
         .route(
-            &below("/consumers/{consumer}/assignments/{topic}/partitions/{partition}"),
+            &subpath("/consumers/{consumer}/assignments/{topic}/partitions/{partition}"),
             get(groups::assignment),
         )
-        .route(&below("/lag-summary"), get(groups::lag_summary))
-        .route(&below("/lags"), get(groups::lags))
+        .route(&subpath("/lag-summary"), get(groups::lag_summary))
+        .route(&subpath("/lags"), get(groups::lags))
         .route(
-            &below("/lags/{topic}/partitions/{partition}"),
+            &subpath("/lags/{topic}/partitions/{partition}"),
             get(groups::lag),
         )
         .route(
-            &below("/offsets"),
+            &subpath("/offsets"),
             get(groups::offsets)
                 .put(groups::set_offsets)
                 .delete(groups::delete_offsets),
         )
 }
 
-/// Brokers, and what lies below one.
+/// Returns the v3 routes for brokers and their subresources.
 fn v3_broker_routes(cluster: &str) -> Routes {
-    let below = |path: &str| format!("{cluster}{path}");
+    let subpath = |path: &str| format!("{cluster}{path}");
     Routes::new()
-        .route(&below("/brokers"), get(v3::brokers))
-        .route(&below("/brokers/{broker}"), get(v3::broker))
-        .route(&below("/brokers/{broker}/configs"), get(v3::broker_configs))
+        .route(&subpath("/brokers"), get(v3::brokers))
+        .route(&subpath("/brokers/{broker}"), get(v3::broker))
+        .route(&subpath("/brokers/{broker}/configs"), get(v3::broker_configs))
         .route(
-            &below("/brokers/{broker}/configs/{name}"),
+            &subpath("/brokers/{broker}/configs/{name}"),
             get(v3::broker_config)
-                .put(v3::set_of_broker)
-                .delete(v3::reset_of_broker),
+                .put(v3::set_broker_config)
+                .delete(v3::reset_broker_config),
         )
         .route(
-            &below("/brokers/{broker}/configs:alter"),
-            post(v3::alter_of_broker),
+            &subpath("/brokers/{broker}/configs:alter"),
+            post(v3::batch_alter_broker_configs),
         )
-        .route(&below("/brokers/-/configs"), get(v3::all_broker_configs))
+        .route(&subpath("/brokers/-/configs"), get(v3::all_broker_configs))
         .route(
-            &below("/brokers/{broker}/partition-replicas"),
+            &subpath("/brokers/{broker}/partition-replicas"),
             get(v3::broker_replicas),
         )
-        .route(&below("/broker-configs"), get(v3::cluster_configs))
+        .route(&subpath("/broker-configs"), get(v3::cluster_configs))
         .route(
-            &below("/broker-configs/{name}"),
+            &subpath("/broker-configs/{name}"),
             get(v3::cluster_config)
-                .put(v3::set_of_cluster)
-                .delete(v3::reset_of_cluster),
+                .put(v3::set_cluster_config)
+                .delete(v3::reset_cluster_config),
         )
-        .route(&below("/broker-configs:alter"), post(v3::alter_of_cluster))
+        .route(&subpath("/broker-configs:alter"), post(v3::batch_alter_cluster_configs))
 }
 
-/// What lies below one topic.
+/// Returns the v3 routes under a single topic.
 fn v3_topic_routes(topic: &str) -> Routes {
-    let below = |path: &str| format!("{topic}{path}");
+    let subpath = |path: &str| format!("{topic}{path}");
     Routes::new()
-        .route(&below("/partitions"), get(v3::partitions))
+        .route(&subpath("/partitions"), get(v3::partitions))
         .route(
-            &below("/partitions/{partition}"),
+            &subpath("/partitions/{partition}"),
             get(v3::partition).post(v3::truncate),
         )
         .route(
-            &below("/partitions/{partition}/replicas"),
+            &subpath("/partitions/{partition}/replicas"),
             get(v3::replicas),
         )
         .route(
-            &below("/partitions/{partition}/replicas/{broker}"),
+            &subpath("/partitions/{partition}/replicas/{broker}"),
             get(v3::replica),
         )
         .route(
-            &below("/partitions/{partition}/offset"),
+            &subpath("/partitions/{partition}/offset"),
             get(v3::partition_offset),
         )
         .route(
-            &below("/partitions/-/reassignment"),
+            &subpath("/partitions/-/reassignment"),
             get(v3::topic_reassignments),
         )
         .route(
-            &below("/partitions/{partition}/reassignment"),
+            &subpath("/partitions/{partition}/reassignment"),
             get(v3::reassignment)
                 .post(v3::begin_reassignment)
                 .delete(v3::cancel_reassignment),
         )
-        .route(&below("/partitions/{partition}/election"), post(v3::elect))
-        .route(&below("/configs"), get(v3::configs))
+        .route(&subpath("/partitions/{partition}/election"), post(v3::elect))
+        .route(&subpath("/configs"), get(v3::configs))
         .route(
-            &below("/configs/{name}"),
-            get(v3::config).put(v3::set).delete(v3::reset),
+            &subpath("/configs/{name}"),
+            get(v3::config).put(v3::set_topic_config).delete(v3::reset_topic_config),
         )
-        .route(&below("/configs:alter"), post(v3::alter))
-        .route(&below("/records"), post(v3::produce::open))
-        .route(&below("/records:batch"), post(v3::produce::batch))
+        .route(&subpath("/configs:alter"), post(v3::batch_alter_topic_configs))
+        .route(&subpath("/records"), post(v3::produce::open))
+        .route(&subpath("/records:batch"), post(v3::produce::batch))
 }
 
-/// The controllers' views, and changes of the cluster itself.
+/// Returns the routes for the controllers' views and for cluster-level changes.
 fn view_routes() -> Routes {
     Routes::new()
         .route(paths::CLUSTER, get(views::cluster))
@@ -275,7 +276,7 @@ fn view_routes() -> Routes {
         )
         .route(paths::BROKERS, get(views::view))
         .route(paths::BROKER_PROBLEMS, get(super::problems::of_all_brokers))
-        .route(paths::BROKER_REMOVE, post(cluster_changes::forget_broker))
+        .route(paths::BROKER_REMOVE, post(cluster_changes::handle_remove_broker))
         .route(
             paths::FEATURES,
             get(views::view).post(cluster_changes::update_features),

@@ -1,8 +1,8 @@
-//! [`ClientRoutes`]: the client listener's routes, with a short way for what is asked most.
+//! [`ClientRoutes`]: the client listener's routes, with a fast path for produce requests.
 //!
-//! The router hands a request through a layer for each rule, and takes memory for every one. For a
-//! small record that costs more than to write it, so records for a topic are taken out beforehand;
-//! whatever is special about such a request leaves it to the router.
+//! The router passes each request through several middleware layers, each of which allocates. For a
+//! small record that costs more than the write itself, so `POST /topics/{topic}` bypasses the
+//! router. A produce request that needs any special handling still goes through the router.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -17,33 +17,34 @@ use futures_util::future::{BoxFuture, Either};
 use tower::Service as TowerService;
 use trimaran_api::headers;
 
-use super::content_type::{EmbeddedFormat, as_v2};
+use super::content_type::{EmbeddedFormat, set_v2_error_content_type};
 use super::{App, RestCompat, Service, v2};
 
-/// The route of a topic, as metrics name it.
+/// The route pattern of a topic, as it appears in metric labels.
 pub(super) const TOPIC: &str = "/topics/{topic}";
 
-/// What the client listener serves. Cheap to clone.
+/// The service that the client listener runs. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct ClientRoutes {
-    pub(super) all: Router,
+    pub(super) router: Router,
     pub(super) app: Arc<App>,
 }
 
 impl ClientRoutes {
-    /// The service, if this is nothing but `POST /topics/{topic}` and would be taken.
-    fn produces(&self, request: &Request<Body>) -> Option<Arc<Service>> {
+    /// Returns the service if the request qualifies for the fast path: a plain
+    /// `POST /topics/{topic}` that the router would accept.
+    fn fast_path_service(&self, request: &Request<Body>) -> Option<Arc<Service>> {
         let is_plain = request.method() == Method::POST
             && plain_topic(request.uri().path()).is_some()
-            && self.app.readiness.takes_requests()
+            && self.app.readiness.accepts_requests()
             && self.app.rest_compat == RestCompat::default()
             && !request.headers().contains_key(headers::REST_COMPAT)
-            && EmbeddedFormat::of_accept(request.headers()).is_ok();
+            && EmbeddedFormat::from_accept(request.headers()).is_ok();
         self.app.service().filter(|_| is_plain).map(Arc::clone)
     }
 }
 
-/// The topic in a path to one, if it is written without escapes.
+/// Returns the topic name of a `/topics/{topic}` path, if it contains no escapes.
 fn plain_topic(path: &str) -> Option<&str> {
     let topic = path.strip_prefix("/topics/")?;
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
@@ -60,16 +61,16 @@ impl TowerService<Request<Body>> for ClientRoutes {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let Some(service) = self.produces(&request) else {
-            return Either::Right(self.all.call(request));
+        let Some(service) = self.fast_path_service(&request) else {
+            return Either::Right(self.router.call(request));
         };
         let app = Arc::clone(&self.app);
         Either::Left(Box::pin(async move {
             let (head, body) = request.into_parts();
             let topic = plain_topic(head.uri.path()).unwrap_or_default();
-            let produced = v2::produce(&app, &service, (topic, None), (head.headers, body)).await;
-            let response = as_v2(produced.into_response());
-            app.metrics.answered(TOPIC, response.status());
+            let result = v2::produce(&app, &service, (topic, None), (head.headers, body)).await;
+            let response = set_v2_error_content_type(result.into_response());
+            app.metrics.count_request(TOPIC, response.status());
             Ok(response)
         }))
     }

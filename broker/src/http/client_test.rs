@@ -1,4 +1,4 @@
-//! The client listener, over partitions in memory.
+//! Tests of the client listener with in-memory partitions.
 
 use std::sync::Arc;
 
@@ -10,44 +10,44 @@ use trimaran_data_plane::partition::{PartitionError, not_serving};
 use trimaran_replication::leader::Outcome;
 use trimaran_types::KafkaError;
 
-use super::Refusal;
+use super::HttpError;
 use super::test_client::{TestBroker, cluster_id};
 use crate::routing::fake::partition;
 
 const JSON: &str = "application/vnd.kafka.json.v2+json";
 
-fn records(broker_path: &str) -> String {
-    format!("{broker_path}/records?offset=0&timeout=0&max_bytes=100000")
+fn records_path(partition_path: &str) -> String {
+    format!("{partition_path}/records?offset=0&timeout=0&max_bytes=100000")
 }
 
 #[tokio::test]
-async fn what_is_produced_can_be_read_in_every_format() {
+async fn produced_records_can_be_read_in_every_format() {
     let broker = TestBroker::serving();
     let body = r#"{"records":[{"key":"k","value":{"a": 1.0},"partition":1,"timestamp":5},
         {"value":null,"partition":1}]}"#;
-    let answer = broker.post("/topics/t", JSON, body).await;
-    assert_eq!(answer.status, 200, "{answer:?}");
+    let response = broker.post("/topics/t", JSON, body).await;
+    assert_eq!(response.status, 200, "{response:?}");
     assert_eq!(
-        answer.json(),
+        response.json(),
         json!({"offsets":[
             {"partition":1,"offset":0,"error_code":null,"error":null},
             {"partition":1,"offset":1,"error_code":null,"error":null}],
             "key_schema_id":null,"value_schema_id":null})
     );
     assert_eq!(
-        answer.headers["content-type"],
+        response.headers["content-type"],
         "application/vnd.kafka.v2+json"
     );
-    let request = Request::get(records("/topics/t/partitions/1"))
+    let request = Request::get(records_path("/topics/t/partitions/1"))
         .header("accept", JSON)
         .body(Body::empty())
         .unwrap();
-    let read = broker.ask(request).await;
+    let read = broker.request(request).await;
     assert!(read.text.starts_with(
         r#"[{"topic":"t","key":"k","value":{"a": 1.0},"partition":1,"offset":0,"timestamp":5}"#
     ));
     assert_eq!(read.headers["content-type"], JSON);
-    let read = broker.get(&records("/topics/t/partitions/1")).await.json();
+    let read = broker.get(&records_path("/topics/t/partitions/1")).await.json();
     assert_eq!(read[0]["key"], "Imsi");
     assert_eq!(read[1]["value"], Value::Null);
     let offsets = broker.get("/topics/t/partitions/1/offsets").await.json();
@@ -59,43 +59,43 @@ async fn what_is_produced_can_be_read_in_every_format() {
 }
 
 #[tokio::test]
-async fn a_refused_write_says_in_its_status_that_nothing_was_written() {
+async fn rejected_produce_reports_nothing_written() {
     let broker = TestBroker::serving();
     let body = r#"{"records":[{"value":1}]}"#;
-    // Nobody leads partition 2.
-    let answer = broker.post("/topics/t/partitions/2", JSON, body).await;
-    assert_eq!((answer.status.as_u16(), answer.error_code()), (503, 50302));
-    assert_eq!(answer.json()["kafka_error"], "LEADER_NOT_AVAILABLE");
-    assert_eq!(answer.json()["details"]["outcome"], "nothing-written");
-    assert_eq!(answer.headers["retry-after"], "1");
-    let too_few = not_serving("t-0", KafkaError::NotEnoughReplicas);
-    broker.partitions.refuse(partition(1, 0), too_few);
-    let answer = broker.post("/topics/t/partitions/0", JSON, body).await;
-    assert_eq!((answer.status.as_u16(), answer.error_code()), (503, 50302));
-    // One partition took its record, so the request succeeded in part.
+    // Partition 2 has no leader.
+    let response = broker.post("/topics/t/partitions/2", JSON, body).await;
+    assert_eq!((response.status.as_u16(), response.error_code()), (503, 50302));
+    assert_eq!(response.json()["kafka_error"], "LEADER_NOT_AVAILABLE");
+    assert_eq!(response.json()["details"]["outcome"], "nothing-written");
+    assert_eq!(response.headers["retry-after"], "1");
+    let not_enough_replicas = not_serving("t-0", KafkaError::NotEnoughReplicas);
+    broker.partitions.fail_appends(partition(1, 0), not_enough_replicas);
+    let response = broker.post("/topics/t/partitions/0", JSON, body).await;
+    assert_eq!((response.status.as_u16(), response.error_code()), (503, 50302));
+    // One partition accepts its record, so the request partially succeeds.
     let body = r#"{"records":[{"value":1,"partition":0},{"value":1,"partition":1}]}"#;
-    let answer = broker.post("/topics/t", JSON, body).await;
-    assert_eq!(answer.status, 200);
-    let entries = &answer.json()["offsets"];
+    let response = broker.post("/topics/t", JSON, body).await;
+    assert_eq!(response.status, 200);
+    let entries = &response.json()["offsets"];
     assert_eq!(entries[0]["error_code"], 50003);
     assert_eq!(entries[0]["outcome"], "nothing-written");
     assert_eq!(entries[1]["offset"], 0);
 }
 
 #[tokio::test]
-async fn an_unknown_outcome_is_told_record_by_record() {
+async fn unknown_outcome_is_reported_per_record() {
     let broker = TestBroker::serving();
-    let unknown = |error| PartitionError::Refused {
+    let unknown = |error| PartitionError::Rejected {
         partition: Arc::from("t-0"),
         error,
         outcome: Outcome::Unknown,
     };
     let timed_out = unknown(KafkaError::RequestTimedOut);
-    broker.partitions.refuse(partition(1, 0), timed_out);
+    broker.partitions.fail_appends(partition(1, 0), timed_out);
     let body = r#"{"records":[{"value":1},{"value":2}]}"#;
-    let answer = broker.post("/topics/t/partitions/0", JSON, body).await;
-    assert_eq!(answer.status, 200);
-    for entry in answer.json()["offsets"].as_array().unwrap() {
+    let response = broker.post("/topics/t/partitions/0", JSON, body).await;
+    assert_eq!(response.status, 200);
+    for entry in response.json()["offsets"].as_array().unwrap() {
         assert_eq!(entry["error_code"], 50003);
         assert_eq!(entry["outcome"], "unknown");
         assert!(
@@ -106,13 +106,13 @@ async fn an_unknown_outcome_is_told_record_by_record() {
         );
     }
     let deposed = unknown(KafkaError::NotLeaderOrFollower);
-    broker.partitions.refuse(partition(1, 0), deposed);
-    let answer = broker.post("/topics/t/partitions/0", JSON, body).await;
-    assert_eq!(answer.json()["offsets"][0]["outcome"], "unknown");
+    broker.partitions.fail_appends(partition(1, 0), deposed);
+    let response = broker.post("/topics/t/partitions/0", JSON, body).await;
+    assert_eq!(response.json()["offsets"][0]["outcome"], "unknown");
 }
 
 #[tokio::test]
-async fn metadata_stands_in_the_field_s_own_shapes() {
+async fn metadata_responses_use_the_standard_rest_proxy_formats() {
     let broker = TestBroker::serving();
     assert_eq!(broker.get("/").await.json(), json!({}));
     assert_eq!(broker.get("/topics/").await.json(), json!(["t"]));
@@ -153,7 +153,7 @@ async fn metadata_stands_in_the_field_s_own_shapes() {
 }
 
 #[tokio::test]
-async fn what_a_v3_topic_links_to_is_there() {
+async fn v3_topic_links_resolve() {
     let broker = TestBroker::serving();
     let base = format!("/v3/clusters/{}/topics/t", cluster_id());
     let url = |path: &str| format!("http://127.0.0.1:8082{base}{path}");
@@ -212,39 +212,39 @@ async fn what_a_v3_topic_links_to_is_there() {
     );
 }
 
-/// Where a controller listens that has one answer to everything.
-async fn controller_that_refuses(refusal: ApiError) -> String {
+/// Starts a fake controller that responds to every request with `error`, and returns its address.
+async fn spawn_failing_controller(error: ApiError) -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let answer = move || std::future::ready(Refusal(refusal.clone()));
-    let app = axum::Router::new().fallback(answer);
+    let handler = move || std::future::ready(HttpError(error.clone()));
+    let app = axum::Router::new().fallback(handler);
     tokio::spawn(async move { axum::serve(listener, app).await.unwrap() });
     address
 }
 
 #[tokio::test]
-async fn that_a_topic_is_unknown_is_final_only_by_the_controllers_word() {
+async fn unknown_topic_is_retriable_until_the_controllers_confirm_it() {
     let broker = TestBroker::serving();
-    let answer = broker.get("/topics/nowhere").await;
-    assert_eq!((answer.status.as_u16(), answer.error_code()), (404, 40403));
-    assert_eq!(answer.json()["retriable"], true);
-    let told = ApiError::kafka(KafkaError::UnknownTopicOrPartition, "no such topic");
-    let broker = TestBroker::serving_by(controller_that_refuses(told).await);
-    let answer = broker.get("/topics/nowhere").await;
-    assert_eq!((answer.status.as_u16(), answer.error_code()), (404, 40403));
-    assert_eq!(answer.json()["retriable"], false);
+    let response = broker.get("/topics/nowhere").await;
+    assert_eq!((response.status.as_u16(), response.error_code()), (404, 40403));
+    assert_eq!(response.json()["retriable"], true);
+    let error = ApiError::kafka(KafkaError::UnknownTopicOrPartition, "no such topic");
+    let broker = TestBroker::serving_with_controller(spawn_failing_controller(error).await);
+    let response = broker.get("/topics/nowhere").await;
+    assert_eq!((response.status.as_u16(), response.error_code()), (404, 40403));
+    assert_eq!(response.json()["retriable"], false);
 }
 
 #[tokio::test]
-async fn before_it_serves_only_health_is_answered() {
+async fn only_health_checks_are_served_before_the_broker_is_ready() {
     let broker = TestBroker::starting();
     assert_eq!(broker.get("/healthz").await.status, 200);
     let ready = broker.get("/readyz").await;
     assert_eq!(ready.status, 503);
     assert_eq!(ready.json()["ready"], false);
-    let answer = broker.get("/topics").await;
-    assert_eq!(answer.error_code(), 50302);
-    assert_eq!(answer.json()["details"]["outcome"], "nothing-written");
+    let response = broker.get("/topics").await;
+    assert_eq!(response.error_code(), 50302);
+    assert_eq!(response.json()["details"]["outcome"], "nothing-written");
     let broker = TestBroker::serving();
     assert_eq!(
         broker.get("/readyz").await.json(),
@@ -259,7 +259,7 @@ async fn before_it_serves_only_health_is_answered() {
 }
 
 #[tokio::test]
-async fn a_topic_that_arrives_while_a_request_waits_is_found() {
+async fn waiting_produce_succeeds_once_a_leader_is_elected() {
     let broker = TestBroker::serving();
     let newer = crate::routing::fake::image("t", &[Some(1), Some(1), Some(1)]);
     let body = r#"{"records":[{"value":1}]}"#;
@@ -268,15 +268,15 @@ async fn a_topic_that_arrives_while_a_request_waits_is_found() {
         tokio::task::yield_now().await;
         broker.images.send_replace(std::sync::Arc::new(newer));
     };
-    let (answer, ()) = tokio::join!(produce, elect);
-    assert_eq!(answer.status, 200, "{answer:?}");
+    let (response, ()) = tokio::join!(produce, elect);
+    assert_eq!(response.status, 200, "{response:?}");
 }
 
 #[tokio::test]
-async fn the_inter_node_listener_knows_its_cluster_and_its_own_name() {
+async fn inter_node_listener_checks_cluster_id_and_target_node() {
     let broker = TestBroker::serving();
     let topic_id = partition(1, 0).topic_id;
-    let asked = |cluster: Option<String>, target: &str| {
+    let build_request = |cluster: Option<String>, target: &str| {
         let mut request = Request::get(format!("/v1/partitions/{topic_id}/0/offsets"))
             .header("trimaran-target-node", target);
         if let Some(cluster) = cluster {
@@ -284,55 +284,55 @@ async fn the_inter_node_listener_knows_its_cluster_and_its_own_name() {
         }
         request.body(Body::empty()).unwrap()
     };
-    let own = Some(cluster_id().to_string());
-    let answer = broker.ask_as_node(asked(own.clone(), "broker-2")).await;
-    assert_eq!(answer.error_code(), 409);
-    let answer = broker.ask_as_node(asked(None, "broker-1")).await;
-    assert_eq!(answer.error_code(), 409);
-    let answer = broker
-        .ask_as_node(asked(Some("other".to_owned()), "broker-1"))
+    let own_cluster_id = Some(cluster_id().to_string());
+    let response = broker.request_as_node(build_request(own_cluster_id.clone(), "broker-2")).await;
+    assert_eq!(response.error_code(), 409);
+    let response = broker.request_as_node(build_request(None, "broker-1")).await;
+    assert_eq!(response.error_code(), 409);
+    let response = broker
+        .request_as_node(build_request(Some("other".to_owned()), "broker-1"))
         .await;
-    assert_eq!(answer.json()["kafka_error"], "INCONSISTENT_CLUSTER_ID");
-    let request = asked(own, "broker-1");
-    let answer = tower::ServiceExt::oneshot(
+    assert_eq!(response.json()["kafka_error"], "INCONSISTENT_CLUSTER_ID");
+    let request = build_request(own_cluster_id, "broker-1");
+    let response = tower::ServiceExt::oneshot(
         super::inter_node_router(std::sync::Arc::clone(&broker.app)),
         request,
     )
     .await
     .unwrap();
-    assert_eq!(answer.status(), 200);
+    assert_eq!(response.status(), 200);
     let clients = broker.get("/v1/cluster").await.json();
     assert_eq!(clients["node"], "broker-1");
 }
 
 #[tokio::test]
-async fn a_client_on_the_port_for_brokers_is_told_which_one_is_its() {
+async fn client_request_on_the_inter_node_port_names_the_client_listener() {
     let broker = TestBroker::serving();
     for path in ["/topics", "/v3/clusters"] {
         let request = axum::http::Request::get(path);
         let request = request.body(axum::body::Body::empty()).unwrap();
-        let answer = broker.ask_as_node(request).await;
-        assert_eq!(answer.status, 404);
-        assert!(answer.text.contains("listeners.client"), "{}", answer.text);
+        let response = broker.request_as_node(request).await;
+        assert_eq!(response.status, 404);
+        assert!(response.text.contains("listeners.client"), "{}", response.text);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_long_poll_goes_on_at_the_next_leader() {
+async fn long_poll_continues_after_a_leader_change() {
     let broker = TestBroker::serving();
     let path = "/topics/t/partitions/0";
     let written = broker
         .post(path, JSON, r#"{"records":[{"value":1}]}"#)
         .await;
     assert_eq!(written.status, 200, "{written:?}");
-    let place = partition(1, 0);
-    broker.partitions.open(place, false);
-    let takes_over = async {
+    let partition_id = partition(1, 0);
+    broker.partitions.set_open(partition_id, false);
+    let become_leader = async {
         tokio::time::sleep(std::time::Duration::from_secs(20)).await;
-        broker.partitions.open(place, true);
+        broker.partitions.set_open(partition_id, true);
     };
     let poll = format!("{path}/records?offset=0&timeout=60000");
-    let (read, ()) = tokio::join!(broker.get(&poll), takes_over);
+    let (read, ()) = tokio::join!(broker.get(&poll), become_leader);
     assert_eq!(read.status, 200, "{read:?}");
     assert_eq!(read.json()[0]["offset"], 0);
 }

@@ -1,4 +1,5 @@
-//! Changes of the cluster itself, which the controllers make. They stand beside the views of the same things.
+//! Handlers for cluster-level changes, which are forwarded to the controllers. Their paths are next
+//! to those of the corresponding views.
 
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse as _;
@@ -12,19 +13,19 @@ use trimaran_api::controller::{
 use trimaran_api::{ApiError, paths};
 
 use super::admin::{self, json_bytes};
-use super::app::ForClients;
+use super::app::ClientService;
 use super::v3::strict_body::StrictBody;
-use super::{Answer, Service};
+use super::{HttpResult, Service};
 
-/// Switches the cluster to another `metadata.version`.
+/// Handles a request to switch the cluster to another `metadata.version`.
 pub(super) async fn update_features(
-    ForClients(service): ForClients,
+    ClientService(service): ClientService,
     StrictBody(request): StrictBody<UpdateFeaturesRequest>,
-) -> Answer {
-    shown(&change_features(&service, &request).await?)
+) -> HttpResult {
+    json_response(&change_features(&service, &request).await?)
 }
 
-/// The same for Kafka's protocol.
+/// Forwards a feature update to the controllers. Also used by the Kafka protocol handlers.
 pub(crate) async fn change_features(
     service: &Service,
     request: &UpdateFeaturesRequest,
@@ -32,39 +33,39 @@ pub(crate) async fn change_features(
     admin::post(service, paths::FEATURES, request).await
 }
 
-/// Has another controller lead.
+/// Transfers the quorum leadership to another controller.
 pub(super) async fn transfer_leadership(
-    ForClients(service): ForClients,
+    ClientService(service): ClientService,
     StrictBody(request): StrictBody<TransferLeadershipRequest>,
-) -> Answer {
-    made::<_, QuorumChange>(&service, paths::QUORUM_TRANSFER, &request).await
+) -> HttpResult {
+    forward_change::<_, QuorumChange>(&service, paths::QUORUM_TRANSFER, &request).await
 }
 
-/// Makes a controller a voter.
+/// Adds a controller to the quorum as a voter.
 pub(super) async fn add_controller(
-    ForClients(service): ForClients,
+    ClientService(service): ClientService,
     StrictBody(request): StrictBody<AddControllerRequest>,
-) -> Answer {
-    made::<_, QuorumChange>(&service, paths::QUORUM_ADD, &request).await
+) -> HttpResult {
+    forward_change::<_, QuorumChange>(&service, paths::QUORUM_ADD, &request).await
 }
 
-/// Takes a controller out of the quorum.
+/// Removes a controller from the quorum.
 pub(super) async fn remove_controller(
-    ForClients(service): ForClients,
+    ClientService(service): ClientService,
     StrictBody(request): StrictBody<RemoveControllerRequest>,
-) -> Answer {
-    made::<_, QuorumChange>(&service, paths::QUORUM_REMOVE, &request).await
+) -> HttpResult {
+    forward_change::<_, QuorumChange>(&service, paths::QUORUM_REMOVE, &request).await
 }
 
-/// Has the cluster forget a broker.
-pub(super) async fn forget_broker(
-    ForClients(service): ForClients,
+/// Handles a request to unregister a broker.
+pub(super) async fn handle_remove_broker(
+    ClientService(service): ClientService,
     StrictBody(request): StrictBody<RemoveBrokerRequest>,
-) -> Answer {
-    shown(&remove_broker(&service, &request).await?)
+) -> HttpResult {
+    json_response(&remove_broker(&service, &request).await?)
 }
 
-/// The same for Kafka's protocol.
+/// Forwards a broker's removal to the controllers. Also used by the Kafka protocol handlers.
 pub(crate) async fn remove_broker(
     service: &Service,
     request: &RemoveBrokerRequest,
@@ -72,16 +73,16 @@ pub(crate) async fn remove_broker(
     admin::post(service, paths::BROKER_REMOVE, request).await
 }
 
-/// Has the controllers make a change, and passes on what they say of it.
-pub(super) async fn made<B: Serialize, T: Serialize + DeserializeOwned>(
+/// Forwards a change to the controllers and returns their response as JSON.
+pub(super) async fn forward_change<B: Serialize, T: Serialize + DeserializeOwned>(
     service: &Service,
     path: &str,
     request: &B,
-) -> Answer {
-    shown(&admin::post::<T>(service, path, request).await?)
+) -> HttpResult {
+    json_response(&admin::post::<T>(service, path, request).await?)
 }
 
-fn shown<T: Serialize>(made: &T) -> Answer {
-    let kind = [(CONTENT_TYPE, "application/json")];
-    Ok((kind, json_bytes(made)?).into_response())
+fn json_response<T: Serialize>(value: &T) -> HttpResult {
+    let content_type = [(CONTENT_TYPE, "application/json")];
+    Ok((content_type, json_bytes(value)?).into_response())
 }

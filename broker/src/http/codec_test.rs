@@ -1,4 +1,4 @@
-//! Compressed topics through the client listener, over partitions in memory.
+//! Tests of compressed topics through the client listener, with in-memory partitions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,7 @@ const CODECS: [Compression; 4] = [
     Compression::Zstd,
 ];
 
-fn serving(configs: &[(&str, &str)]) -> TestBroker {
+fn broker_with_configs(configs: &[(&str, &str)]) -> TestBroker {
     let broker = TestBroker::serving();
     let image = image_with("t", &[Some(1), Some(1), None], configs);
     broker.images.send_replace(Arc::new(image));
@@ -36,11 +36,12 @@ async fn read(broker: &TestBroker, offset: i64) -> (u16, Value) {
         .header("accept", JSON)
         .body(Body::empty())
         .unwrap();
-    let answer = broker.ask(request).await;
-    (answer.status.as_u16(), answer.json())
+    let response = broker.request(request).await;
+    (response.status.as_u16(), response.json())
 }
 
-/// Small ones are compressed where the request is, large ones elsewhere.
+/// Returns a small list of records, which is compressed on the request's thread, and a large one,
+/// which is offloaded.
 fn bodies() -> [Vec<Value>; 2] {
     [3, 2_000].map(|count| {
         let record = |n| json!({"key": n, "value": {"n": n, "text": "and again ".repeat(20)}});
@@ -49,29 +50,29 @@ fn bodies() -> [Vec<Value>; 2] {
 }
 
 #[tokio::test]
-async fn what_is_produced_is_stored_compressed_and_read_back() {
+async fn produced_records_are_stored_compressed_and_read_back() {
     for codec in CODECS {
         for records in bodies() {
-            let broker = serving(&[("compression.type", codec.name())]);
+            let broker = broker_with_configs(&[("compression.type", codec.name())]);
             let body = json!({ "records": records }).to_string();
-            let answer = broker.post("/topics/t/partitions/0", JSON, &body).await;
-            assert_eq!(answer.status, 200, "{answer:?}");
+            let response = broker.post("/topics/t/partitions/0", JSON, &body).await;
+            assert_eq!(response.status, 200, "{response:?}");
             let stored = broker.partitions.stored(partition(1, 0));
             assert!(!stored.is_empty());
             for batch in &stored {
                 assert_eq!(batch.header().attributes.compression(), codec);
                 assert!(batch.bytes().len() < body.len());
             }
-            let (status, shown) = read(&broker, 0).await;
-            assert_eq!(status, 200, "{shown}");
-            let shown = shown.as_array().unwrap();
-            assert_eq!(shown.len(), records.len());
-            for (number, (shown, sent)) in shown.iter().zip(&records).enumerate() {
-                assert_eq!(shown["offset"], number);
-                assert_eq!(shown["key"], sent["key"]);
-                assert_eq!(shown["value"], sent["value"]);
+            let (status, fetched) = read(&broker, 0).await;
+            assert_eq!(status, 200, "{fetched}");
+            let fetched = fetched.as_array().unwrap();
+            assert_eq!(fetched.len(), records.len());
+            for (number, (fetched, sent)) in fetched.iter().zip(&records).enumerate() {
+                assert_eq!(fetched["offset"], number);
+                assert_eq!(fetched["key"], sent["key"]);
+                assert_eq!(fetched["value"], sent["value"]);
             }
-            // From the middle of the batch.
+            // Read from the middle of the batch.
             let (_, rest) = read(&broker, 2).await;
             assert_eq!(rest[0]["offset"], 2);
         }
@@ -79,15 +80,15 @@ async fn what_is_produced_is_stored_compressed_and_read_back() {
 }
 
 #[tokio::test]
-async fn a_stream_s_records_are_compressed_too() {
-    let broker = serving(&[("compression.type", "zstd")]);
+async fn streamed_records_are_compressed() {
+    let broker = broker_with_configs(&[("compression.type", "zstd")]);
     let cluster = super::test_client::cluster_id();
     let record = json!({"partition_id": 0, "value": {"type": "JSON", "data": "x".repeat(500)}});
     let path = format!("/v3/clusters/{cluster}/topics/t/records");
-    let answer = broker
+    let response = broker
         .post(&path, "application/json", &record.to_string())
         .await;
-    assert_eq!(answer.status, 200, "{answer:?}");
+    assert_eq!(response.status, 200, "{response:?}");
     let stored = broker.partitions.stored(partition(1, 0));
     assert_eq!(stored.len(), 1);
     let compression = stored[0].header().attributes.compression();
@@ -95,13 +96,13 @@ async fn a_stream_s_records_are_compressed_too() {
 }
 
 #[tokio::test]
-async fn without_a_codec_of_the_topic_records_are_stored_as_they_were_built() {
+async fn records_are_stored_uncompressed_without_a_topic_codec() {
     for configs in [
         &[][..],
         &[("compression.type", "producer")],
         &[("compression.type", "uncompressed")],
     ] {
-        let broker = serving(configs);
+        let broker = broker_with_configs(configs);
         let body = json!({"records": [{"value": "x".repeat(500)}]}).to_string();
         broker.post("/topics/t/partitions/0", JSON, &body).await;
         let stored = broker.partitions.stored(partition(1, 0));
@@ -112,21 +113,21 @@ async fn without_a_codec_of_the_topic_records_are_stored_as_they_were_built() {
     }
 }
 
-fn plain(value: &[u8]) -> RecordBatch {
+fn uncompressed_batch(value: &[u8]) -> RecordBatch {
     let mut builder = BatchBuilder::new(TimestampType::CreateTime);
     builder.push(Timestamp(1), None, Some(value), &[]).unwrap();
     builder.build().unwrap()
 }
 
-/// A batch whose header says gzip over this block.
-fn forged(block: &[u8]) -> RecordBatch {
-    let mut header: BatchHeader = *plain(b"1").header();
+/// Builds a batch with `block` as its payload and a header that claims gzip compression.
+fn forged_gzip_batch(block: &[u8]) -> RecordBatch {
+    let mut header: BatchHeader = *uncompressed_batch(b"1").header();
     header.attributes = header.attributes.with_compression(Compression::Gzip);
     RecordBatch::assemble(&header, block).unwrap()
 }
 
-async fn holding(batches: Vec<RecordBatch>) -> TestBroker {
-    let broker = serving(&[]);
+async fn broker_with_batches(batches: Vec<RecordBatch>) -> TestBroker {
+    let broker = broker_with_configs(&[]);
     let appended = broker.partitions.append(
         partition(1, 0),
         batches,
@@ -138,31 +139,31 @@ async fn holding(batches: Vec<RecordBatch>) -> TestBroker {
 }
 
 #[tokio::test]
-async fn a_bomb_in_the_log_is_named_and_can_be_passed() {
+async fn decompression_bomb_is_reported_and_can_be_skipped() {
     let zeros = vec![0; 12 * 1024 * 1024];
     let bomb = Codec::Gzip { level: 6 }.compress_bytes(&zeros).unwrap();
-    let broker = holding(vec![plain(b"1"), forged(&bomb), plain(b"3")]).await;
+    let broker = broker_with_batches(vec![uncompressed_batch(b"1"), forged_gzip_batch(&bomb), uncompressed_batch(b"3")]).await;
     let (status, before) = read(&broker, 0).await;
     assert_eq!((status, before.as_array().unwrap().len()), (200, 1));
-    let (status, refusal) = read(&broker, 1).await;
+    let (status, error) = read(&broker, 1).await;
     assert_eq!(status, 422);
-    assert_eq!(refusal["error_code"], 42203);
-    assert_eq!(refusal["kafka_error"], "MESSAGE_TOO_LARGE");
-    assert_eq!(refusal["details"], json!({"offset": 1, "next_offset": 2}));
+    assert_eq!(error["error_code"], 42203);
+    assert_eq!(error["kafka_error"], "MESSAGE_TOO_LARGE");
+    assert_eq!(error["details"], json!({"offset": 1, "next_offset": 2}));
     let (status, after) = read(&broker, 2).await;
     assert_eq!((status, &after[0]["value"]), (200, &json!(3)));
 }
 
 #[tokio::test]
-async fn a_block_that_nobody_can_open_is_named_and_can_be_passed() {
-    let poison = forged(b"this was never gzip");
-    let broker = holding(vec![plain(b"1"), poison, plain(b"3")]).await;
+async fn undecodable_batch_is_reported_and_can_be_skipped() {
+    let poison = forged_gzip_batch(b"this was never gzip");
+    let broker = broker_with_batches(vec![uncompressed_batch(b"1"), poison, uncompressed_batch(b"3")]).await;
     let (status, before) = read(&broker, 0).await;
     assert_eq!((status, before.as_array().unwrap().len()), (200, 1));
-    let (status, refusal) = read(&broker, 1).await;
-    assert_eq!((status, &refusal["retriable"]), (422, &json!(false)));
-    assert_eq!(refusal["kafka_error"], "CORRUPT_MESSAGE");
-    assert_eq!(refusal["details"], json!({"offset": 1, "next_offset": 2}));
+    let (status, error) = read(&broker, 1).await;
+    assert_eq!((status, &error["retriable"]), (422, &json!(false)));
+    assert_eq!(error["kafka_error"], "CORRUPT_MESSAGE");
+    assert_eq!(error["details"], json!({"offset": 1, "next_offset": 2}));
     let (status, after) = read(&broker, 2).await;
     assert_eq!((status, &after[0]["value"]), (200, &json!(3)));
 }

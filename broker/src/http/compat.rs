@@ -1,7 +1,8 @@
-//! [`RestCompat`]: the REST proxies whose clients the v2 API serves, and in what these proxies differ.
+//! [`RestCompat`]: the REST proxies that the v2 API can emulate, and how they differ.
 //!
-//! Only what a client notices is here. Where one proxy refuses what another takes, it is taken; where they give one
-//! mistake different codes under the same status, Confluent's is given.
+//! Only differences that a client can observe are modelled. If one proxy accepts a request that
+//! another rejects, the broker accepts it. If they use different error codes with the same HTTP
+//! status for one mistake, the broker uses Confluent's.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,13 +15,14 @@ use axum::response::Response;
 use tower::ServiceExt as _;
 use trimaran_api::{ApiError, ErrorBody, headers};
 
-use super::query::bad;
+use super::query::bad_request;
 use crate::groups::OffsetReset;
 
-/// Longest refusal whose code is changed; all of ours are shorter.
-const REFUSAL_BYTES_MAX: usize = 1024 * 1024;
+/// Maximum size of an error body whose code is rewritten. All of the broker's error bodies are
+/// smaller.
+const ERROR_BODY_BYTES_MAX: usize = 1024 * 1024;
 
-/// A REST proxy whose clients exist. As text: its name in small letters.
+/// A REST proxy that the v2 API can emulate. Its string form is the name in lower case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum RestCompat {
     /// Confluent's REST Proxy.
@@ -34,22 +36,25 @@ pub enum RestCompat {
     Strimzi,
 }
 
-/// What the clients of a proxy expect.
+/// The behaviour that the clients of a proxy expect.
 #[derive(Debug)]
-pub(super) struct Expected {
-    /// From the `offsets` of a commit to the next record: 1 where they name the last one that was dealt with.
-    pub(super) commit_step: i64,
-    /// Whether a commit of `offsets`, or of everything, is answered with 204, not with the list of what failed.
-    pub(super) commit_is_silent: bool,
-    /// Where a consumer begins that does not say.
+pub(super) struct ProxyBehaviour {
+    /// Added to a committed offset to get the next offset to read. It is 1 if clients commit the
+    /// offset of the last processed record.
+    pub(super) commit_offset_delta: i64,
+    /// Whether a commit, with or without explicit `offsets`, returns 204 instead of a list of
+    /// failures.
+    pub(super) commit_returns_no_content: bool,
+    /// The default offset reset policy of a consumer.
     pub(super) offset_reset: OffsetReset,
-    /// How long a consumer's read waits where nobody says, in milliseconds.
+    /// The default timeout of a consumer's read, in milliseconds.
     pub(super) read_timeout_ms: u64,
-    /// The status of an answer that tells of records that were not written, and of others that were.
-    pub(super) some_failed: StatusCode,
-    /// Whether the `error_code` of a refusal is its status.
-    pub(super) status_is_code: bool,
-    /// Whether a consumer's subscription is told with the partitions that it reads.
+    /// The HTTP status of a produce response in which some records were written and others were
+    /// not.
+    pub(super) partial_failure_status: StatusCode,
+    /// Whether the `error_code` of an error response equals its HTTP status.
+    pub(super) error_code_is_status: bool,
+    /// Whether the subscription response includes the consumer's assigned partitions.
     pub(super) subscription_has_partitions: bool,
     /// Whether a commit with an empty `offsets` list commits all delivered records.
     pub(super) empty_commit_means_all: bool,
@@ -75,38 +80,39 @@ impl RestCompat {
     }
 
     #[rustfmt::skip]
-    pub(super) const fn expected(self) -> Expected {
+    pub(super) const fn behaviour(self) -> ProxyBehaviour {
         use OffsetReset::{Earliest, Latest};
         const OK: StatusCode = StatusCode::OK;
-        const UNFIT: StatusCode = StatusCode::UNPROCESSABLE_ENTITY;
-        let (commit_step, commit_is_silent, offset_reset, read_timeout_ms, some_failed) = match self {
+        const UNPROCESSABLE: StatusCode = StatusCode::UNPROCESSABLE_ENTITY;
+        let (commit_offset_delta, commit_returns_no_content, offset_reset, read_timeout_ms, partial_failure_status) = match self {
             Self::Confluent => (1, false, Latest,    1_000, OK),
             Self::Redpanda  => (0, true,  Earliest,    100, OK),
-            Self::Karapace  => (1, true,  Earliest, 11_000, UNFIT),
+            Self::Karapace  => (1, true,  Earliest, 11_000, UNPROCESSABLE),
             Self::Strimzi   => (0, true,  Latest,      100, OK),
         };
         let is_strimzi = matches!(self, Self::Strimzi);
         let is_karapace = matches!(self, Self::Karapace);
-        Expected {
-            commit_step, commit_is_silent, offset_reset, read_timeout_ms, some_failed,
-            status_is_code: is_strimzi, subscription_has_partitions: is_strimzi,
+        ProxyBehaviour {
+            commit_offset_delta, commit_returns_no_content, offset_reset, read_timeout_ms, partial_failure_status,
+            error_code_is_status: is_strimzi, subscription_has_partitions: is_strimzi,
             empty_commit_means_all: is_karapace, accepts_extra_consumer_settings: is_karapace,
         }
     }
 
-    /// Whose client sent a request.
+    /// Returns the proxy named in the `Kafka-Rest-Compat` header, or the default if the header is
+    /// absent.
     ///
     /// # Errors
-    /// 400: a proxy that is not known.
-    pub(super) fn of(headers: &HeaderMap) -> Result<Self, ApiError> {
+    /// Returns 400 for an unknown proxy name.
+    pub(super) fn from_headers(headers: &HeaderMap) -> Result<Self, ApiError> {
         let Some(value) = headers.get(headers::REST_COMPAT) else {
             return Ok(Self::default());
         };
         let text = value.to_str().unwrap_or("unreadable").trim();
         text.to_ascii_lowercase().parse().map_err(|cause| {
-            let shown: String = text.chars().take(64).collect();
-            bad(format!(
-                "the header Kafka-Rest-Compat '{shown}' is not usable: {cause}"
+            let truncated: String = text.chars().take(64).collect();
+            bad_request(format!(
+                "invalid Kafka-Rest-Compat header '{truncated}': {cause}"
             ))
         })
     }
@@ -122,17 +128,17 @@ impl FromStr for RestCompat {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let found = Self::ALL.into_iter().find(|it| it.as_str() == text);
-        found.ok_or_else(|| "expected confluent, redpanda, karapace or strimzi".to_owned())
+        let matching = Self::ALL.into_iter().find(|proxy| proxy.as_str() == text);
+        matching.ok_or_else(|| "expected confluent, redpanda, karapace or strimzi".to_owned())
     }
 }
 
-/// The same routes, where requests that name no proxy are taken for those of clients of `default`.
-pub(super) fn with_default(router: Router, default: RestCompat) -> Router {
+/// Wraps `router` so that requests without a `Kafka-Rest-Compat` header use `default`.
+pub(super) fn with_default_compat(router: Router, default: RestCompat) -> Router {
     if default == RestCompat::default() {
         return router;
     }
-    let named = router.map_request(move |mut request: Request| {
+    let with_header = router.map_request(move |mut request: Request| {
         let headers = request.headers_mut();
         if !headers.contains_key(headers::REST_COMPAT) {
             let name = HeaderValue::from_static(default.as_str());
@@ -140,19 +146,19 @@ pub(super) fn with_default(router: Router, default: RestCompat) -> Router {
         }
         request
     });
-    Router::new().fallback_service(named)
+    Router::new().fallback_service(with_header)
 }
 
-/// Has a refusal say its status as `error_code`.
-pub(super) async fn with_status_as_code(refusal: Response) -> Response {
-    let (mut parts, body) = refusal.into_parts();
-    let bytes = to_bytes(body, REFUSAL_BYTES_MAX).await.unwrap_or_default();
-    let Ok(mut told) = serde_json::from_slice::<ErrorBody>(&bytes) else {
+/// Replaces the `error_code` of an error response with its HTTP status.
+pub(super) async fn with_status_as_code(response: Response) -> Response {
+    let (mut parts, body) = response.into_parts();
+    let bytes = to_bytes(body, ERROR_BODY_BYTES_MAX).await.unwrap_or_default();
+    let Ok(mut error_body) = serde_json::from_slice::<ErrorBody>(&bytes) else {
         return Response::from_parts(parts, Body::from(bytes));
     };
-    told.error_code = parts.status.as_u16().into();
+    error_body.error_code = parts.status.as_u16().into();
     parts.headers.remove(header::CONTENT_LENGTH);
-    let bytes = serde_json::to_vec(&told).unwrap_or_default();
+    let bytes = serde_json::to_vec(&error_body).unwrap_or_default();
     Response::from_parts(parts, Body::from(bytes))
 }
 
@@ -161,23 +167,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_names_its_proxy_or_means_confluent_s() {
-        assert_eq!(RestCompat::of(&HeaderMap::new()), Ok(RestCompat::Confluent));
+    fn compat_header_selects_the_proxy_and_defaults_to_confluent() {
+        assert_eq!(RestCompat::from_headers(&HeaderMap::new()), Ok(RestCompat::Confluent));
         for proxy in RestCompat::ALL {
             assert_eq!(proxy.to_string().parse(), Ok(proxy));
         }
-        let named = |name| {
+        let parse_header = |name| {
             let headers = [(
                 headers::REST_COMPAT.parse().unwrap(),
                 HeaderValue::from_static(name),
             )];
-            RestCompat::of(&HeaderMap::from_iter(headers))
+            RestCompat::from_headers(&HeaderMap::from_iter(headers))
         };
-        assert_eq!(named("Strimzi"), Ok(RestCompat::Strimzi));
+        assert_eq!(parse_header("Strimzi"), Ok(RestCompat::Strimzi));
         for name in ["", "kafka"] {
-            let refusal = named(name).unwrap_err();
-            assert_eq!(refusal.status, 400);
-            assert!(refusal.body.message.contains("karapace"), "{refusal}");
+            let error = parse_header(name).unwrap_err();
+            assert_eq!(error.status, 400);
+            assert!(error.body.message.contains("karapace"), "{error}");
         }
     }
 }

@@ -1,5 +1,4 @@
-//! [`EmbeddedFormat`]: how keys and values stand in the JSON of v2, by the media types of the field
-//! (Confluent's REST Proxy API v2), and what of these a client accepts.
+//! [`EmbeddedFormat`]: how keys and values are encoded in v2 JSON, as selected by the media types of Confluent's REST Proxy API v2, and content negotiation for those types.
 
 use std::borrow::Cow;
 use std::convert::Infallible;
@@ -12,55 +11,57 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::Route;
 use tower::layer::layer_fn;
 use tower::{Service as _, service_fn};
-use trimaran_api::{ApiError, accepted};
+use trimaran_api::{ApiError, accepted_media_types};
 
 use super::compat::with_status_as_code;
 use super::record_stream::StreamFormat;
-use super::{Refusal, RestCompat, request_body};
+use super::{HttpError, RestCompat, request_body};
 
-/// How a key or value stands in JSON.
+/// How a key or value is encoded in JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum EmbeddedFormat {
     /// Any JSON value; its bytes are stored as they were sent.
     Json,
-    /// Bytes, as base64.
+    /// Bytes encoded as base64.
     Binary,
     /// A JSON string; its UTF-8 bytes are stored.
     Text,
 }
 
-/// Refuses a request whose `Accept` names nothing that could answer it, before anything is done.
-pub(super) async fn demand_known_accept(request: Request, next: Next) -> Response {
-    match EmbeddedFormat::of_accept(request.headers()) {
+/// Middleware that rejects a request, before its handler runs, if `Accept` lists no supported media
+/// type.
+pub(super) async fn require_supported_accept(request: Request, next: Next) -> Response {
+    match EmbeddedFormat::from_accept(request.headers()) {
         Ok(_) => next.run(request).await,
-        Err(refusal) => {
+        Err(error) => {
             request_body::discard(request.into_body());
-            Refusal(refusal).into_response()
+            HttpError(error).into_response()
         }
     }
 }
 
-/// The same for v2, whose refusals have its own media type. As in `measure`, nothing is copied for it.
-pub(super) fn by_v2_rules<S: Clone + Send + Sync + 'static>(router: Router<S>) -> Router<S> {
+/// Adds the v2 middleware: it checks `Accept` and gives error responses the v2 media type. Like the
+/// layer in `measure`, it avoids cloning the route for each request.
+pub(super) fn with_v2_middleware<S: Clone + Send + Sync + 'static>(router: Router<S>) -> Router<S> {
     router.layer(layer_fn(|mut route: Route| {
         service_fn(move |request: Request| {
-            let compat = RestCompat::of(request.headers()).unwrap_or_default();
-            let answering = match EmbeddedFormat::of_accept(request.headers()) {
+            let compat = RestCompat::from_headers(request.headers()).unwrap_or_default();
+            let pending = match EmbeddedFormat::from_accept(request.headers()) {
                 Ok(_) => Ok(route.call(request)),
-                Err(_) if StreamFormat::of(&request).is_some() => Ok(route.call(request)),
-                Err(refusal) => {
+                Err(_) if StreamFormat::from_request(&request).is_some() => Ok(route.call(request)),
+                Err(error) => {
                     request_body::discard(request.into_body());
-                    Err(Refusal(refusal))
+                    Err(HttpError(error))
                 }
             };
             async move {
-                let response = match answering {
-                    Ok(answering) => answering.await?,
-                    Err(refusal) => refusal.into_response(),
+                let response = match pending {
+                    Ok(pending) => pending.await?,
+                    Err(error) => error.into_response(),
                 };
-                let response = as_v2(response);
-                let is_refusal = !response.status().is_success();
-                Ok::<_, Infallible>(if is_refusal && compat.expected().status_is_code {
+                let response = set_v2_error_content_type(response);
+                let is_error = !response.status().is_success();
+                Ok::<_, Infallible>(if is_error && compat.behaviour().error_code_is_status {
                     with_status_as_code(response).await
                 } else {
                     response
@@ -70,99 +71,101 @@ pub(super) fn by_v2_rules<S: Clone + Send + Sync + 'static>(router: Router<S>) -
     }))
 }
 
-/// Gives v2's refusals v2's media type.
-pub(super) fn as_v2(mut response: Response) -> Response {
+/// Sets the v2 media type on error responses.
+pub(super) fn set_v2_error_content_type(mut response: Response) -> Response {
     let status = response.status();
     if status.is_client_error() || status.is_server_error() {
-        let kind = HeaderValue::from_static(V2);
-        response.headers_mut().insert(header::CONTENT_TYPE, kind);
+        let content_type = HeaderValue::from_static(V2);
+        response.headers_mut().insert(header::CONTENT_TYPE, content_type);
     }
     response
 }
 
-/// What a media type says about the format.
-enum Named {
+/// The embedded format that a media type selects.
+enum MediaTypeClass {
     Format(EmbeddedFormat),
-    /// Needs a schema registry.
+    /// A format that needs a schema registry.
     Schema,
     Unknown,
 }
 
 impl EmbeddedFormat {
-    /// The format of a request's body. Without a type, or with a general one, it is binary.
+    /// Returns the format of a request body. A missing or generic media type means binary.
     ///
     /// # Errors
-    /// 415: a type that is not known, or that needs a schema registry.
-    pub(super) fn of_content_type(headers: &HeaderMap) -> Result<Self, ApiError> {
-        let sent = headers
+    /// Returns 415 if the media type is unknown or needs a schema registry.
+    pub(super) fn from_content_type(headers: &HeaderMap) -> Result<Self, ApiError> {
+        let media_type = headers
             .get(header::CONTENT_TYPE)
             .map(|value| value.to_str().unwrap_or("unreadable"));
-        let Some(sent) = sent.filter(|text| !text.trim().is_empty()) else {
+        let Some(media_type) = media_type.filter(|text| !text.trim().is_empty()) else {
             return Ok(Self::Binary);
         };
-        let shown = || sent.chars().take(100).collect::<String>();
-        match named(sent) {
-            Named::Format(format) => Ok(format),
-            Named::Schema => Err(ApiError::new(
+        let truncated = || media_type.chars().take(100).collect::<String>();
+        match classify_media_type(media_type) {
+            MediaTypeClass::Format(format) => Ok(format),
+            MediaTypeClass::Schema => Err(ApiError::new(
                 415,
                 format!(
-                    "content type '{}' needs a schema registry; there is none",
-                    shown()
+                    "content type '{}' needs a schema registry, which is not supported",
+                    truncated()
                 ),
             )),
-            Named::Unknown => Err(ApiError::new(
+            MediaTypeClass::Unknown => Err(ApiError::new(
                 415,
                 format!(
-                    "content type '{}' is not known here; send \
+                    "content type '{}' is not supported; send \
                      application/vnd.kafka.json.v2+json, application/vnd.kafka.binary.v2+json or \
                      application/vnd.kafka.text.v2+json",
-                    shown()
+                    truncated()
                 ),
             )),
         }
     }
 
-    /// The format that the caller accepts: the most wanted that is known, binary if nothing is said.
+    /// Returns the client's most preferred supported format, or binary if there is no `Accept`
+    /// header.
     ///
     /// # Errors
-    /// 406: nothing that is known, or only types that need a schema registry.
-    pub(super) fn of_accept(headers: &HeaderMap) -> Result<Self, ApiError> {
-        let Some(accepted) = accepted(headers) else {
+    /// Returns 406 if every accepted type is unknown or needs a schema registry.
+    pub(super) fn from_accept(headers: &HeaderMap) -> Result<Self, ApiError> {
+        let Some(accepted) = accepted_media_types(headers) else {
             return Ok(Self::Binary);
         };
         let mut has_schema = false;
         for range in &accepted {
-            match named(range) {
-                Named::Format(format) => return Ok(format),
-                Named::Schema => has_schema = true,
-                Named::Unknown => {}
+            match classify_media_type(range) {
+                MediaTypeClass::Format(format) => return Ok(format),
+                MediaTypeClass::Schema => has_schema = true,
+                MediaTypeClass::Unknown => {}
             }
         }
         let message = if has_schema {
-            "schema formats need a schema registry; there is none".to_owned()
+            "schema formats need a schema registry, which is not supported".to_owned()
         } else {
-            let shown: String = accepted.join(", ").chars().take(100).collect();
+            let truncated: String = accepted.join(", ").chars().take(100).collect();
             format!(
-                "Accept names '{shown}', and answers are application/json, {V2}, or with records \
-                 application/vnd.kafka.json.v2+json, application/vnd.kafka.binary.v2+json or \
-                 application/vnd.kafka.text.v2+json"
+                "no supported media type in Accept '{truncated}'; accept application/json or \
+                 {V2}, or for records application/vnd.kafka.json.v2+json, \
+                 application/vnd.kafka.binary.v2+json or application/vnd.kafka.text.v2+json"
             )
         };
         Err(ApiError::new(406, message))
     }
 
-    /// Whether a caller takes records in this format: it names the format, or none.
+    /// Returns whether the client accepts records in this format, either by naming it or by naming
+    /// no specific format.
     pub(super) fn is_accepted(self, headers: &HeaderMap) -> bool {
-        let Some(accepted) = accepted(headers) else {
+        let Some(accepted) = accepted_media_types(headers) else {
             return true;
         };
-        accepted.iter().any(|range| match named(range) {
-            Named::Format(format) => format == self || names_no_format(range),
-            Named::Schema | Named::Unknown => false,
+        accepted.iter().any(|range| match classify_media_type(range) {
+            MediaTypeClass::Format(format) => format == self || is_generic_media_type(range),
+            MediaTypeClass::Schema | MediaTypeClass::Unknown => false,
         })
     }
 
-    /// The type of an answer whose records are in this format.
+    /// Returns the v2 media type of a response with records in this format.
     pub(super) const fn content_type(self) -> &'static str {
         match self {
             Self::Json => "application/vnd.kafka.json.v2+json",
@@ -171,7 +174,7 @@ impl EmbeddedFormat {
         }
     }
 
-    /// The same of an answer in v1's form.
+    /// Returns the v1 media type of a response with records in this format.
     pub(super) const fn content_type_v1(self) -> &'static str {
         match self {
             Self::Json => "application/vnd.kafka.json.v1+json",
@@ -181,16 +184,17 @@ impl EmbeddedFormat {
     }
 }
 
-/// The type of answers that hold no records.
+/// The media type of v2 responses that contain no records.
 pub(super) const V2: &str = "application/vnd.kafka.v2+json";
 
-/// Types that stand for whatever a consumer was made for.
-fn names_no_format(essence: &str) -> bool {
+/// Returns whether the media type is generic, and so matches whichever format the consumer was
+/// created with.
+fn is_generic_media_type(essence: &str) -> bool {
     let kafka = essence.strip_prefix("application/vnd.kafka");
     kafka.is_none_or(|rest| matches!(rest, "+json" | ".v1+json" | ".v2+json"))
 }
 
-fn named(media_type: &str) -> Named {
+fn classify_media_type(media_type: &str) -> MediaTypeClass {
     let essence = media_type.split(';').next().unwrap_or_default().trim();
     let essence = match essence.bytes().any(|byte| byte.is_ascii_uppercase()) {
         true => Cow::Owned(essence.to_ascii_lowercase()),
@@ -200,21 +204,21 @@ fn named(media_type: &str) -> Named {
         &*essence,
         "application/json" | "application/octet-stream" | "*/*" | "application/*" | "*/json" | ""
     ) {
-        return Named::Format(EmbeddedFormat::Binary);
+        return MediaTypeClass::Format(EmbeddedFormat::Binary);
     }
     let Some(kafka) = essence
         .strip_prefix("application/vnd.kafka")
         .and_then(|rest| rest.strip_suffix("+json"))
     else {
-        return Named::Unknown;
+        return MediaTypeClass::Unknown;
     };
     let format = kafka.trim_end_matches(".v2").trim_end_matches(".v1");
     match format {
-        "" | ".binary" => Named::Format(EmbeddedFormat::Binary),
-        ".json" => Named::Format(EmbeddedFormat::Json),
-        ".text" => Named::Format(EmbeddedFormat::Text),
-        ".avro" | ".jsonschema" | ".protobuf" => Named::Schema,
-        _ => Named::Unknown,
+        "" | ".binary" => MediaTypeClass::Format(EmbeddedFormat::Binary),
+        ".json" => MediaTypeClass::Format(EmbeddedFormat::Json),
+        ".text" => MediaTypeClass::Format(EmbeddedFormat::Text),
+        ".avro" | ".jsonschema" | ".protobuf" => MediaTypeClass::Schema,
+        _ => MediaTypeClass::Unknown,
     }
 }
 
@@ -223,12 +227,12 @@ mod tests {
     use super::*;
     use axum::http::HeaderValue;
 
-    fn with(name: header::HeaderName, value: &'static str) -> HeaderMap {
+    fn single_header(name: header::HeaderName, value: &'static str) -> HeaderMap {
         HeaderMap::from_iter([(name, HeaderValue::from_static(value))])
     }
 
     #[test]
-    fn content_types_of_the_field() {
+    fn content_type_selects_the_embedded_format() {
         use EmbeddedFormat::{Binary, Json, Text};
         for (value, format) in [
             ("application/vnd.kafka.json.v2+json", Json),
@@ -240,9 +244,9 @@ mod tests {
             ("application/json", Binary),
             ("", Binary),
         ] {
-            let headers = with(header::CONTENT_TYPE, value);
+            let headers = single_header(header::CONTENT_TYPE, value);
             assert_eq!(
-                EmbeddedFormat::of_content_type(&headers).unwrap(),
+                EmbeddedFormat::from_content_type(&headers).unwrap(),
                 format,
                 "{value}"
             );
@@ -252,17 +256,17 @@ mod tests {
             "application/vnd.kafka.avro.v2+json",
             "application/vnd.kafka.x+json",
         ] {
-            let headers = with(header::CONTENT_TYPE, value);
-            let refusal = EmbeddedFormat::of_content_type(&headers).unwrap_err();
-            assert_eq!(refusal.body.error_code, 415);
-            assert!(refusal.body.message.contains(value), "{refusal}");
+            let headers = single_header(header::CONTENT_TYPE, value);
+            let error = EmbeddedFormat::from_content_type(&headers).unwrap_err();
+            assert_eq!(error.body.error_code, 415);
+            assert!(error.body.message.contains(value), "{error}");
         }
     }
 
     #[test]
-    fn a_consumer_s_format_is_taken_by_who_names_it_or_none() {
+    fn format_is_accepted_by_its_own_or_a_generic_media_type() {
         use EmbeddedFormat::Json;
-        for (value, is_taken) in [
+        for (value, expected) in [
             ("application/vnd.kafka.json.v2+json", true),
             ("application/vnd.kafka.v2+json", true),
             ("application/json", true),
@@ -272,8 +276,8 @@ mod tests {
             ("application/vnd.kafka.avro.v2+json", false),
         ] {
             assert_eq!(
-                Json.is_accepted(&with(header::ACCEPT, value)),
-                is_taken,
+                Json.is_accepted(&single_header(header::ACCEPT, value)),
+                expected,
                 "{value}"
             );
         }
@@ -281,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_known_type_of_a_list_is_taken() {
+    fn accept_selects_the_most_preferred_supported_type() {
         use EmbeddedFormat::{Binary, Json};
         for (value, format) in [
             (
@@ -296,9 +300,9 @@ mod tests {
             ("text/html, */*", Binary),
             ("", Binary),
         ] {
-            let headers = with(header::ACCEPT, value);
+            let headers = single_header(header::ACCEPT, value);
             assert_eq!(
-                EmbeddedFormat::of_accept(&headers).unwrap(),
+                EmbeddedFormat::from_accept(&headers).unwrap(),
                 format,
                 "{value}"
             );
@@ -308,8 +312,8 @@ mod tests {
             "text/html, application/xml;q=0.9",
             "application/json;q=0",
         ] {
-            let refusal = EmbeddedFormat::of_accept(&with(header::ACCEPT, value));
-            assert_eq!(refusal.unwrap_err().body.error_code, 406, "{value}");
+            let error = EmbeddedFormat::from_accept(&single_header(header::ACCEPT, value));
+            assert_eq!(error.unwrap_err().body.error_code, 406, "{value}");
         }
     }
 }

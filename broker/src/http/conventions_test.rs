@@ -1,58 +1,58 @@
-//! What the clients of the field take for granted of HTTP, whichever resource they ask for.
+//! Tests of the HTTP conventions that REST proxy clients rely on for every resource.
 
 use axum::body::Body;
 use axum::http::Request;
 use serde_json::{Value, json};
 
-use super::test_client::{Answer, TestBroker, cluster_id};
+use super::test_client::{TestResponse, TestBroker, cluster_id};
 
 const V2: &str = "application/vnd.kafka.v2+json";
 const JSON: &str = "application/vnd.kafka.json.v2+json";
 
-async fn get_as(broker: &TestBroker, path: &str, header: (&str, &str)) -> Answer {
+async fn get_with_header(broker: &TestBroker, path: &str, header: (&str, &str)) -> TestResponse {
     let request = Request::get(path).header(header.0, header.1);
-    broker.ask(request.body(Body::empty()).unwrap()).await
+    broker.request(request.body(Body::empty()).unwrap()).await
 }
 
-async fn post(broker: &TestBroker, path: &str, kind: &str, body: impl Into<Body>) -> Answer {
-    let request = Request::post(path).header("content-type", kind);
-    broker.ask(request.body(body.into()).unwrap()).await
+async fn post(broker: &TestBroker, path: &str, content_type: &str, body: impl Into<Body>) -> TestResponse {
+    let request = Request::post(path).header("content-type", content_type);
+    broker.request(request.body(body.into()).unwrap()).await
 }
 
 #[tokio::test]
-async fn refusals_carry_the_media_type_of_their_api() {
+async fn error_responses_use_the_media_type_of_their_api() {
     let broker = TestBroker::serving();
     for path in [
         "/topics/nowhere",
         "/topics/t/partitions/9",
         "/topics/t/partitions/0/records",
     ] {
-        let answer = broker.get(path).await;
-        assert!(answer.status.is_client_error());
-        assert_eq!(answer.headers["content-type"], V2, "{path}");
+        let response = broker.get(path).await;
+        assert!(response.status.is_client_error());
+        assert_eq!(response.headers["content-type"], V2, "{path}");
     }
     let wrong_type = broker.post("/topics/t", "text/html", "{}").await;
     let request = Request::delete("/topics/t").body(Body::empty()).unwrap();
-    let wrong_method = broker.ask(request).await;
+    let wrong_method = broker.request(request).await;
     assert_eq!(
         (wrong_type.status.as_u16(), wrong_method.status.as_u16()),
         (415, 405)
     );
-    for answer in [wrong_type, wrong_method] {
-        assert_eq!(answer.headers["content-type"], V2);
+    for response in [wrong_type, wrong_method] {
+        assert_eq!(response.headers["content-type"], V2);
     }
     let topics = format!("/v3/clusters/{}/topics", cluster_id());
-    for (answer, status) in [
+    for (response, status) in [
         (broker.get("/v3/clusters/nobody").await, 404),
         (broker.post(&topics, "text/xml", "{}").await, 415),
     ] {
-        assert_eq!(answer.status, status);
-        assert_eq!(answer.headers["content-type"], "application/json");
+        assert_eq!(response.status, status);
+        assert_eq!(response.headers["content-type"], "application/json");
     }
 }
 
 #[tokio::test]
-async fn an_accept_that_names_nothing_we_have_is_refused_before_anything_is_done() {
+async fn unsupported_accept_is_rejected_before_the_handler_runs() {
     let broker = TestBroker::serving();
     let topic = format!("/v3/clusters/{}/topics/t", cluster_id());
     for path in [
@@ -67,29 +67,29 @@ async fn an_accept_that_names_nothing_we_have_is_refused_before_anything_is_done
             "application/xml, image/*",
             "application/json;q=0",
         ] {
-            let answer = get_as(&broker, path, ("accept", accept)).await;
+            let response = get_with_header(&broker, path, ("accept", accept)).await;
             assert_eq!(
-                (answer.status.as_u16(), answer.error_code()),
+                (response.status.as_u16(), response.error_code()),
                 (406, 406),
                 "{path} {accept}"
             );
         }
         for accept in ["", "*/*", "application/json", V2, "text/html, */*;q=0.1"] {
-            let answer = get_as(&broker, path, ("accept", accept)).await;
-            assert_eq!(answer.status, 200, "{path} {accept}");
+            let response = get_with_header(&broker, path, ("accept", accept)).await;
+            assert_eq!(response.status, 200, "{path} {accept}");
         }
     }
     let request = Request::post("/topics/t/partitions/0")
         .header("content-type", JSON)
         .header("accept", "text/html")
         .body(Body::from(r#"{"records":[{"value":1}]}"#));
-    assert_eq!(broker.ask(request.unwrap()).await.status, 406);
+    assert_eq!(broker.request(request.unwrap()).await.status, 406);
     let offsets = broker.get("/topics/t/partitions/0/offsets").await.json();
     assert_eq!(offsets["end_offset"], 0);
 }
 
 #[tokio::test]
-async fn what_a_path_names_and_cannot_be_has_the_codes_of_the_field() {
+async fn invalid_path_parameters_get_rest_proxy_error_codes() {
     let broker = TestBroker::serving();
     let v3 = format!("/v3/clusters/{}", cluster_id());
     for (path, status, code) in [
@@ -109,9 +109,9 @@ async fn what_a_path_names_and_cannot_be_has_the_codes_of_the_field() {
         ("/v1/metadata/get/a/%2e%2e/b".to_owned(), 404, 404),
         (format!("{v3}/topics/t/configs/no.such"), 404, 404),
     ] {
-        let answer = broker.get(&path).await;
-        let told = (answer.status.as_u16(), answer.error_code());
-        assert_eq!(told, (status, code), "{path}: {}", answer.text);
+        let response = broker.get(&path).await;
+        let actual = (response.status.as_u16(), response.error_code());
+        assert_eq!(actual, (status, code), "{path}: {}", response.text);
     }
     let empty = broker.post("/topics/t", JSON, " ").await;
     assert_eq!((empty.status.as_u16(), empty.error_code()), (422, 422));
@@ -119,11 +119,11 @@ async fn what_a_path_names_and_cannot_be_has_the_codes_of_the_field() {
 }
 
 #[tokio::test]
-async fn bodies_as_people_save_them_give_the_same_records() {
+async fn bodies_in_common_encodings_produce_the_same_records() {
     let text = "{\r\n \"records\": [{\"value\": \"M\u{fc}ller\", \"partition\": 0}]\r\n}\r\n";
     let utf16 = |bytes: fn(u16) -> [u8; 2]| -> Vec<u8> {
-        let marked = std::iter::once(0xfeff).chain(text.encode_utf16());
-        marked.flat_map(bytes).collect()
+        let with_bom = std::iter::once(0xfeff).chain(text.encode_utf16());
+        with_bom.flat_map(bytes).collect()
     };
     let latin1 = text.chars().map(|letter| u8::try_from(letter).unwrap());
     let broker = TestBroker::serving();
@@ -134,11 +134,11 @@ async fn bodies_as_people_save_them_give_the_same_records() {
         (format!("{JSON}; charset=utf-16"), utf16(u16::to_be_bytes)),
         (format!("{JSON}; charset=ISO-8859-1"), latin1.collect()),
     ];
-    for (kind, body) in &bodies {
-        let answer = post(&broker, "/topics/t", kind, body.clone()).await;
-        assert_eq!(answer.status, 200, "{kind}: {}", answer.text);
+    for (content_type, body) in &bodies {
+        let response = post(&broker, "/topics/t", content_type, body.clone()).await;
+        assert_eq!(response.status, 200, "{content_type}: {}", response.text);
     }
-    let read = get_as(
+    let read = get_with_header(
         &broker,
         "/topics/t/partitions/0/records?offset=0&timeout=0",
         ("accept", JSON),
@@ -154,8 +154,8 @@ async fn bodies_as_people_save_them_give_the_same_records() {
 
     let records = format!("/v3/clusters/{}/topics/t/records", cluster_id());
     let record = b"{\"partition_id\":1,\"value\":{\"type\":\"STRING\",\"data\":\"M\xfcller\"}}";
-    let kind = "application/json; charset=latin1";
-    let receipt = post(&broker, &records, kind, record.to_vec()).await.json();
+    let content_type = "application/json; charset=latin1";
+    let receipt = post(&broker, &records, content_type, record.to_vec()).await.json();
     assert_eq!(receipt["value"]["size"], "M\u{fc}ller".len());
 
     for path in [
@@ -163,46 +163,46 @@ async fn bodies_as_people_save_them_give_the_same_records() {
         &records,
         &format!("/v3/clusters/{}/topics", cluster_id()),
     ] {
-        let kind = if path == "/topics/t" {
+        let content_type = if path == "/topics/t" {
             JSON
         } else {
             "application/json"
         };
-        let answer = post(&broker, path, &format!("{kind}; charset=utf-32"), "{}").await;
-        assert_eq!(answer.error_code(), 400, "{path}");
-        assert!(answer.text.contains("utf-32"), "{}", answer.text);
+        let response = post(&broker, path, &format!("{content_type}; charset=utf-32"), "{}").await;
+        assert_eq!(response.error_code(), 400, "{path}");
+        assert!(response.text.contains("utf-32"), "{}", response.text);
     }
 }
 
 #[tokio::test]
-async fn links_lead_where_the_client_came_from() {
+async fn links_use_the_host_that_the_client_requested() {
     let broker = TestBroker::serving();
     let path = format!("/v3/clusters/{}/topics/t", cluster_id());
-    let answer = get_as(&broker, &path, ("host", "kafka.example:18082"))
+    let response = get_with_header(&broker, &path, ("host", "kafka.example:18082"))
         .await
         .json();
-    let below = format!("http://kafka.example:18082{path}");
-    assert_eq!(answer["metadata"]["self"], below);
+    let topic_url = format!("http://kafka.example:18082{path}");
+    assert_eq!(response["metadata"]["self"], topic_url);
     assert_eq!(
-        answer["partitions"]["related"],
-        format!("{below}/partitions")
+        response["partitions"]["related"],
+        format!("{topic_url}/partitions")
     );
     let request = Request::get(&path)
         .header("host", "127.0.0.1:8082")
         .header("x-forwarded-host", "kafka.example")
         .header("x-forwarded-proto", "https");
-    let answer = broker
-        .ask(request.body(Body::empty()).unwrap())
+    let response = broker
+        .request(request.body(Body::empty()).unwrap())
         .await
         .json();
     assert_eq!(
-        answer["metadata"]["self"],
+        response["metadata"]["self"],
         format!("https://kafka.example{path}")
     );
 }
 
 #[tokio::test]
-async fn fields_without_a_value_are_there() {
+async fn fields_without_a_value_are_serialised_as_null() {
     let broker = TestBroker::serving();
     let v3 = format!("/v3/clusters/{}", cluster_id());
     for (path, field) in [
@@ -211,13 +211,13 @@ async fn fields_without_a_value_are_there() {
         ("/topics/t/partitions/2", "leader"),
         ("/topics/t/configs/flush.ms", "value"),
     ] {
-        let answer = broker.get(&format!("{v3}{path}")).await.json();
-        assert_eq!(answer.get(field), Some(&Value::Null), "{path}: {answer}");
+        let response = broker.get(&format!("{v3}{path}")).await.json();
+        assert_eq!(response.get(field), Some(&Value::Null), "{path}: {response}");
     }
 }
 
 #[tokio::test]
-async fn metrics_come_in_the_format_that_is_asked_for() {
+async fn metrics_format_follows_the_accept_header() {
     let broker = TestBroker::serving();
     let plain = broker.get("/metrics").await;
     assert_eq!(
@@ -234,20 +234,20 @@ async fn metrics_come_in_the_format_that_is_asked_for() {
         "accept",
         "application/openmetrics-text;version=1.0.0,text/plain;q=0.5",
     );
-    let open = get_as(&broker, "/metrics", accept).await;
-    let kind = open.headers["content-type"].to_str().unwrap();
-    assert!(kind.starts_with("application/openmetrics-text"), "{kind}");
-    assert!(open.text.ends_with("# EOF\n"));
+    let open_metrics = get_with_header(&broker, "/metrics", accept).await;
+    let content_type = open_metrics.headers["content-type"].to_str().unwrap();
+    assert!(content_type.starts_with("application/openmetrics-text"), "{content_type}");
+    assert!(open_metrics.text.ends_with("# EOF\n"));
 }
 
 #[tokio::test]
-async fn a_client_of_v1_reads_messages_by_offset_and_count() {
+async fn v1_client_reads_messages_by_offset_and_count() {
     let broker = TestBroker::serving();
-    let kind = "application/vnd.kafka.binary.v1+json";
+    let content_type = "application/vnd.kafka.binary.v1+json";
     for value in ["AA==", "AQ==", "Ag=="] {
         let body = format!(r#"{{"records":[{{"value":"{value}","key":null}}]}}"#);
-        let answer = broker.post("/topics/t/partitions/0", kind, &body).await;
-        assert_eq!(answer.status, 200, "{}", answer.text);
+        let response = broker.post("/topics/t/partitions/0", content_type, &body).await;
+        assert_eq!(response.status, 200, "{}", response.text);
     }
     let message = |offset: usize| {
         let value = ["AA==", "AQ==", "Ag=="][offset];
@@ -262,12 +262,12 @@ async fn a_client_of_v1_reads_messages_by_offset_and_count() {
         ("offset=0&count=2", json!([message(0), message(1)])),
         ("offset=3&count=2", json!([])),
     ] {
-        let answer = get_as(&broker, &format!("{messages}?{query}"), ("accept", accept)).await;
-        assert_eq!(answer.json(), expected, "{query}");
-        assert_eq!(answer.headers["content-type"], kind);
+        let response = get_with_header(&broker, &format!("{messages}?{query}"), ("accept", accept)).await;
+        assert_eq!(response.json(), expected, "{query}");
+        assert_eq!(response.headers["content-type"], content_type);
     }
     for query in ["", "?offset=x", "?offset=0&count=0", "?offset=9"] {
-        let answer = broker.get(&format!("{messages}{query}")).await;
-        assert_eq!(answer.error_code(), 40002, "{query}");
+        let response = broker.get(&format!("{messages}{query}")).await;
+        assert_eq!(response.error_code(), 40002, "{query}");
     }
 }

@@ -1,5 +1,5 @@
-//! What `/metrics` shows of the transactions that this broker coordinates, and of coordinators that still read
-//! their logs.
+//! Collects `/metrics` data on the transactions that this broker coordinates and on coordinators
+//! that are still loading their logs.
 
 use std::time::Duration;
 
@@ -14,38 +14,38 @@ use super::Service;
 use crate::groups::OFFSETS_TOPIC;
 use crate::transactions::{TRANSACTIONS_TOPIC, TransactionMetrics};
 
-/// How long the coordinators may take. Prometheus gives a page 10 s.
+/// Timeout for querying the coordinators. Prometheus allows 10 s for a scrape.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct OfTopic {
+struct TopicLabel {
     topic: &'static str,
 }
 
-/// The coordinators of this moment.
+/// A snapshot of the metrics of this broker's coordinators.
 #[derive(Debug)]
 pub(super) struct CoordinatorMetrics {
     transactions: TransactionMetrics,
-    loading: Family<OfTopic, Gauge>,
+    loading: Family<TopicLabel, Gauge>,
 }
 
-pub(super) async fn read(service: &Service) -> CoordinatorMetrics {
+pub(super) async fn collect(service: &Service) -> CoordinatorMetrics {
     let (groups, transactions) = (service.groups(), service.transactions());
-    let coordinators = transactions.all_here();
-    let asked = coordinators.iter().map(|it| {
-        let states = it.call(|shard| Ok(shard.all(|_, transaction| Some(transaction.state))));
+    let coordinators = transactions.all_local();
+    let queries = coordinators.iter().map(|coordinator| {
+        let states = coordinator.call(|shard| Ok(shard.filter_map(|_, transaction| Some(transaction.state))));
         timeout(TIMEOUT, states)
     });
-    let told = join_all(asked).await.into_iter();
-    let states: Option<Vec<_>> = told.map(|answer| answer.ok()?.ok()).collect();
+    let results = join_all(queries).await.into_iter();
+    let states: Option<Vec<_>> = results.map(|result| result.ok()?.ok()).collect();
     let states = states.map(|states| states.concat());
     let counts = transactions.shared().counts.clone();
-    let loading = Family::<OfTopic, Gauge>::default();
+    let loading = Family::<TopicLabel, Gauge>::default();
     for (topic, count) in [
         (OFFSETS_TOPIC, groups.loading().count()),
         (TRANSACTIONS_TOPIC, transactions.loading().count()),
     ] {
-        loading.get_or_create(&OfTopic { topic }).set(count);
+        loading.get_or_create(&TopicLabel { topic }).set(count);
     }
     CoordinatorMetrics {
         transactions: TransactionMetrics::new(counts, states.as_deref()),
@@ -54,12 +54,12 @@ pub(super) async fn read(service: &Service) -> CoordinatorMetrics {
 }
 
 impl CoordinatorMetrics {
-    /// Puts all of it on a page, under its full names.
-    pub(super) fn register(self, page: &mut Registry) {
-        self.transactions.register(page);
-        let own = page.sub_registry_with_prefix("trimaran_broker");
-        let help = "Partitions of the topic whose groups or transactions cannot be asked yet, because \
-         their new coordinator still reads the log";
-        own.register("coordinators_loading", help, self.loading);
+    /// Registers all metrics under their full names.
+    pub(super) fn register(self, registry: &mut Registry) {
+        self.transactions.register(registry);
+        let broker_registry = registry.sub_registry_with_prefix("trimaran_broker");
+        let help = "Partitions of the topic whose groups or transactions are unavailable because their \
+             new coordinator is still loading the log";
+        broker_registry.register("coordinators_loading", help, self.loading);
     }
 }

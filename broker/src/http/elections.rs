@@ -1,11 +1,12 @@
-//! Elections are held by the controllers; answered when this broker knows of the new leaders, too.
+//! Forwards leader elections to the controllers, and responds once this broker's metadata includes
+//! the new leaders.
 
 use trimaran_api::controller::{ElectLeadersRequest, ElectLeadersResponse};
 use trimaran_api::{ApiError, paths};
 
 use super::{Service, admin};
 
-/// Has leaders elected wherever the request asks for it and it can be.
+/// Elects a leader for each requested partition where an election is possible.
 pub(crate) async fn elect_leaders(
     service: &Service,
     request: &ElectLeadersRequest,
@@ -13,7 +14,7 @@ pub(crate) async fn elect_leaders(
     let elected: ElectLeadersResponse = admin::post(service, paths::LEADERS, request).await?;
     let end = elected.metadata_end;
     service
-        .until_known(|image| image.position.next_offset >= end)
+        .wait_for_metadata(|image| image.position.next_offset >= end)
         .await;
     Ok(elected)
 }

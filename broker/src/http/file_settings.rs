@@ -1,4 +1,5 @@
-//! What stands in a broker's own file, which nobody but that broker knows.
+//! Fetches a broker's static settings, which are not in the cluster metadata and only that broker
+//! can report.
 
 use std::collections::BTreeMap;
 
@@ -6,9 +7,10 @@ use trimaran_api::paths;
 use trimaran_metadata::BrokerRegistration;
 
 use super::Service;
-use super::ask_broker::ask_broker;
+use super::broker_query::query_broker;
 
-/// The settings in the file and on the command line of `broker`, by name; none where it does not answer.
+/// Returns the settings from the configuration file and command line of `broker`, by name. The map
+/// is empty if that broker does not respond.
 pub(crate) async fn file_settings(
     service: &Service,
     broker: &BrokerRegistration,
@@ -16,6 +18,6 @@ pub(crate) async fn file_settings(
     if broker.broker_id == service.broker_id() {
         return service.file_settings().clone();
     }
-    let told = ask_broker(service, broker, paths::FILE_SETTINGS).await;
-    told.unwrap_or_default()
+    let settings = query_broker(service, broker, paths::FILE_SETTINGS).await;
+    settings.unwrap_or_default()
 }

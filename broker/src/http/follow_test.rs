@@ -1,4 +1,4 @@
-//! Records of a consumer as a stream, over partitions in memory.
+//! Tests of streaming a consumer's records, with in-memory partitions.
 
 use std::time::Duration;
 
@@ -14,14 +14,14 @@ use super::test_client::TestBroker;
 const LINES: &str = "application/x-ndjson";
 const EVENTS: &str = "text/event-stream";
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Nobody is as slow between two requests, on a busy machine either.
+/// Longer than any gap between two requests, even on a busy machine.
 const SESSION_MS: u64 = 3_000;
 
-/// An open stream, and what came of it that nobody has looked at.
+/// An open record stream and the received text that the test has not consumed yet.
 struct Stream {
     body: BodyDataStream,
     text: String,
-    /// Signs of life come for ever.
+    /// A fixed deadline, because keep-alives would reset a per-read timeout forever.
     deadline: Instant,
 }
 
@@ -29,7 +29,7 @@ impl Stream {
     async fn open(broker: &TestBroker, consumer: &str, accept: &str) -> Self {
         let request = Request::get(format!("{consumer}/records")).header("accept", accept);
         let request = request.body(Body::empty()).unwrap();
-        let response = broker.clients().oneshot(request).await.unwrap();
+        let response = broker.client_routes().oneshot(request).await.unwrap();
         assert_eq!(response.status(), StatusCode::OK);
         assert_eq!(response.headers()["content-type"], accept);
         Self {
@@ -39,7 +39,8 @@ impl Stream {
         }
     }
 
-    /// The next item that is no sign of life; `None` when the stream has ended.
+    /// Returns the next non-empty line, skipping keep-alive blank lines, or `None` at the end of
+    /// the stream.
     async fn next(&mut self) -> Option<String> {
         loop {
             while let Some((item, rest)) = self.text.split_once('\n') {
@@ -49,14 +50,14 @@ impl Stream {
                     return Some(item);
                 }
             }
-            let piece = tokio::time::timeout_at(self.deadline, self.body.next());
-            let piece = piece.await.expect("in time")?.unwrap();
-            self.text.push_str(std::str::from_utf8(&piece).unwrap());
+            let chunk = tokio::time::timeout_at(self.deadline, self.body.next());
+            let chunk = chunk.await.expect("timed out reading the stream")?.unwrap();
+            self.text.push_str(std::str::from_utf8(&chunk).unwrap());
         }
     }
 
     async fn json(&mut self) -> Value {
-        let item = self.next().await.expect("the stream goes on");
+        let item = self.next().await.expect("the stream ended early");
         serde_json::from_str(&item).unwrap()
     }
 
@@ -69,7 +70,7 @@ impl Stream {
     }
 }
 
-async fn committed(broker: &TestBroker, consumer: &str) -> i64 {
+async fn committed_offset(broker: &TestBroker, consumer: &str) -> i64 {
     let path = format!("{consumer}/offsets?topic=t&partition=0");
     broker.get(&path).await.json()["offsets"][0]["offset"]
         .as_i64()
@@ -77,40 +78,40 @@ async fn committed(broker: &TestBroker, consumer: &str) -> i64 {
 }
 
 #[tokio::test]
-async fn records_come_as_they_are_written_and_are_committed_when_asked_to() {
+async fn streamed_records_arrive_live_and_are_committed_only_on_request() {
     let broker = TestBroker::coordinating();
-    broker.produced(0, 0..3).await;
-    let a = broker.joined("a", Value::Null).await;
+    broker.produce_values(0, 0..3).await;
+    let a = broker.create_consumer("a", Value::Null).await;
     let mut stream = Stream::open(&broker, &a, LINES).await;
     assert_eq!(stream.values(3).await, [0, 1, 2]);
-    broker.produced(0, 3..5).await;
+    broker.produce_values(0, 3..5).await;
     assert_eq!(stream.values(2).await, [3, 4]);
-    assert_eq!(committed(&broker, &a).await, -1);
+    assert_eq!(committed_offset(&broker, &a).await, -1);
     let offset = json!({ "offsets": [{ "topic": "t", "partition": 0, "offset": 2 }] });
     let path = format!("{a}/offsets");
     broker.send(Method::POST, &path, offset).await;
-    assert_eq!(committed(&broker, &a).await, 3);
-    // Whoever reads next gets what nobody has committed, and the stream before ends.
-    let mut next = Stream::open(&broker, &a, LINES).await;
-    assert_eq!(next.values(2).await, [3, 4]);
+    assert_eq!(committed_offset(&broker, &a).await, 3);
+    // A new stream starts at the first uncommitted record and ends the previous stream.
+    let mut second_stream = Stream::open(&broker, &a, LINES).await;
+    assert_eq!(second_stream.values(2).await, [3, 4]);
     assert_eq!(stream.json().await["error_code"], 40903);
     assert_eq!(stream.next().await, None);
     broker.send(Method::POST, &path, Value::Null).await;
-    assert_eq!(committed(&broker, &a).await, 5);
-    drop(next);
-    assert!(broker.next_values(&a).await.is_empty());
+    assert_eq!(committed_offset(&broker, &a).await, 5);
+    drop(second_stream);
+    assert!(broker.poll_values(&a).await.is_empty());
 }
 
 #[tokio::test]
-async fn a_stream_shows_that_it_lives_and_says_why_it_ends() {
+async fn event_stream_sends_pings_and_a_final_error() {
     let broker = TestBroker::coordinating();
     let a = broker
-        .joined("a", json!({ "consumer.instance.timeout.ms": SESSION_MS }))
+        .create_consumer("a", json!({ "consumer.instance.timeout.ms": SESSION_MS }))
         .await;
     let mut stream = Stream::open(&broker, &a, EVENTS).await;
     assert_eq!(stream.next().await.unwrap(), "event: ping");
     assert_eq!(stream.next().await.unwrap(), "data: {}");
-    broker.produced(1, 7..8).await;
+    broker.produce_values(1, 7..8).await;
     while stream.next().await.unwrap() != "event: record" {}
     let data = stream.next().await.unwrap();
     let record: Value = serde_json::from_str(data.strip_prefix("data: ").unwrap()).unwrap();
@@ -126,25 +127,25 @@ async fn a_stream_shows_that_it_lives_and_says_why_it_ends() {
 }
 
 #[tokio::test]
-async fn who_takes_nothing_from_a_stream_loses_the_partitions() {
+async fn consumer_that_stops_reading_its_stream_loses_its_partitions() {
     let broker = TestBroker::coordinating();
-    broker.produced(0, 0..3).await;
+    broker.produce_values(0, 0..3).await;
     let stuck = broker
-        .joined(
+        .create_consumer(
             "stuck",
             json!({ "consumer.instance.timeout.ms": SESSION_MS }),
         )
         .await;
     let mut stream = Stream::open(&broker, &stuck, LINES).await;
     assert_eq!(stream.values(3).await, [0, 1, 2]);
-    let other = broker.joined("other", Value::Null).await;
+    let other = broker.create_consumer("other", Value::Null).await;
     let taken_over = async {
-        while broker.partitions_of(&other).await < 3 {
+        while broker.assigned_partition_count(&other).await < 3 {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
     let waited = tokio::time::timeout(TIMEOUT, taken_over).await;
-    assert!(waited.is_ok(), "the partitions are still with the other");
-    assert_eq!(broker.next_values(&other).await, [0, 1, 2]);
+    assert!(waited.is_ok(), "the stuck consumer still owns the partitions");
+    assert_eq!(broker.poll_values(&other).await, [0, 1, 2]);
     assert_eq!(stream.json().await["error_code"], 40403);
 }

@@ -1,5 +1,5 @@
-//! What `/metrics` shows of the consumer groups that this broker coordinates: asked for when the page is
-//! read, and left out where no answer comes in time.
+//! Collects `/metrics` data on the consumer groups that this broker coordinates. The data is
+//! queried on each scrape, and omitted if it does not arrive in time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,115 +11,120 @@ use trimaran_api::replica::PartitionOffsets;
 use trimaran_types::{BrokerId, Offset, Timestamp, TopicIdPartition, TopicPartition};
 
 use super::Service;
-use super::v3::consumer_groups::{age, behind, led, written_at};
-use crate::groups::{Behind, GroupFacts, GroupMetrics};
+use super::v3::consumer_groups::{age_seconds, lag_in_records, leadership, record_timestamp};
+use crate::groups::{ConsumerLag, GroupSnapshot, GroupMetrics};
 
-/// How long the coordinators may take, and then the leaders. Prometheus gives a page 10 s.
+/// Timeout for each round of queries to the coordinators or the leaders. Prometheus allows 10 s for
+/// a scrape.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// Partitions that one leader is asked for at a time.
-const AT_ONCE: usize = 16;
-/// Most partitions of groups that are shown.
+/// Maximum number of concurrent queries to one leader.
+const CONCURRENCY_PER_LEADER: usize = 16;
+/// Maximum number of group partitions that are reported.
 const PARTITIONS_MAX: usize = 10_000;
-/// A name that is longer counts several times, since each line repeats it.
-const NAME_BYTES: usize = 256;
+/// A group's partitions count once more against the limit for every this many bytes of its name,
+/// because each line repeats the name.
+const NAME_BYTES_PER_WEIGHT: usize = 256;
 
-/// When records were written that groups read next, by partition and offset.
-pub(super) type NextRecords = BTreeMap<(TopicPartition, Offset), Timestamp>;
+/// The timestamps of the records that groups will read next, by partition and offset.
+pub(super) type NextRecordTimestamps = BTreeMap<(TopicPartition, Offset), Timestamp>;
 
-/// The groups of this moment.
-pub(super) async fn read(service: &Service) -> GroupMetrics {
+/// Collects the current metrics of the groups.
+pub(super) async fn collect(service: &Service) -> GroupMetrics {
     let metrics = GroupMetrics::new(service.groups().counts().clone());
-    let coordinators = service.groups().all_here();
-    let asked = coordinators
+    let coordinators = service.groups().all_local();
+    let queries = coordinators
         .iter()
-        .map(|it| timeout(TIMEOUT, it.call(|shard| Ok(shard.all_facts()))));
-    let answers = join_all(asked).await;
-    let are_all_here = answers.iter().all(|answer| matches!(answer, Ok(Ok(_))));
-    let known = answers.into_iter().filter_map(|answer| answer.ok()?.ok());
-    let mut groups: Vec<GroupFacts> = known.flatten().collect();
-    if are_all_here {
-        // A part of them would look as if the others had gone.
-        metrics.count(&groups);
+        .map(|coordinator| timeout(TIMEOUT, coordinator.call(|shard| Ok(shard.all_snapshots()))));
+    let results = join_all(queries).await;
+    let all_responded = results.iter().all(|result| matches!(result, Ok(Ok(_))));
+    let successful = results.into_iter().filter_map(|result| result.ok()?.ok());
+    let mut groups: Vec<GroupSnapshot> = successful.flatten().collect();
+    if all_responded {
+        // A partial count would look as if the other groups had been deleted.
+        metrics.count_by_state(&groups);
     }
-    keep_what_fits(&mut groups);
+    limit_reported_groups(&mut groups);
     let bounds = log_bounds(service, &groups).await;
-    let written = written(service, &groups, &bounds).await;
+    let timestamps = next_record_timestamps(service, &groups, &bounds).await;
     for group in &groups {
-        metrics.show(group, |partition, next| {
+        metrics.add_group(group, |partition, next| {
             let bounds = bounds.get(partition)?;
-            let records = behind(bounds.high_watermark, next);
-            let seconds = match first_left(bounds, next) {
+            let records = lag_in_records(bounds.high_watermark, next);
+            let seconds = match first_unconsumed_offset(bounds, next) {
                 None => Some(0.0),
-                Some(offset) => written.get(&(partition.clone(), offset)).map(|at| age(*at)),
+                Some(offset) => timestamps.get(&(partition.clone(), offset)).map(|at| age_seconds(*at)),
             };
-            Some(Behind { records, seconds })
+            Some(ConsumerLag { records, seconds })
         });
     }
     metrics
 }
 
-/// The first groups by name, so that the same ones are shown each time.
-fn keep_what_fits(groups: &mut Vec<GroupFacts>) {
-    groups.sort_by(|a, b| a.description.group.cmp(&b.description.group));
-    let mut room = PARTITIONS_MAX;
+/// Keeps the groups that fit into `PARTITIONS_MAX`, in name order, so that each scrape reports the
+/// same ones.
+fn limit_reported_groups(groups: &mut Vec<GroupSnapshot>) {
+    groups.sort_by(|a, b| a.description.group_id.cmp(&b.description.group_id));
+    let mut capacity = PARTITIONS_MAX;
     groups.retain(|group| {
-        let weight = 1 + group.description.group.as_str().len() / NAME_BYTES;
-        let left = room.checked_sub(weight * group.offsets.len().max(1));
-        room = left.unwrap_or(room);
-        left.is_some()
+        let weight = 1 + group.description.group_id.as_str().len() / NAME_BYTES_PER_WEIGHT;
+        let remaining = capacity.checked_sub(weight * group.offsets.len().max(1));
+        capacity = remaining.unwrap_or(capacity);
+        remaining.is_some()
     });
 }
 
-/// The first record of a partition that a group has still to read; `None` where it has read all.
-fn first_left(bounds: &PartitionOffsets, next: Offset) -> Option<Offset> {
+/// Returns the offset of the first record that the group has not consumed, or `None` if it has
+/// consumed all.
+fn first_unconsumed_offset(bounds: &PartitionOffsets, next: Offset) -> Option<Offset> {
     (next < bounds.high_watermark).then(|| next.max(bounds.log_start))
 }
 
-/// Where the partitions begin and end that these groups read, as far as their leaders say so in time.
+/// Returns the offset bounds of the partitions that these groups consume, omitting those whose
+/// leader does not respond in time.
 async fn log_bounds(
     service: &Service,
-    groups: &[GroupFacts],
+    groups: &[GroupSnapshot],
 ) -> BTreeMap<TopicPartition, PartitionOffsets> {
-    let partitions: BTreeSet<_> = groups.iter().flat_map(|it| it.offsets.keys()).collect();
-    let questions = partitions
+    let partitions: BTreeSet<_> = groups.iter().flat_map(|group| group.offsets.keys()).collect();
+    let requests = partitions
         .into_iter()
         .cloned()
         .map(|partition| (partition, ()));
-    let ask = |id, ()| async move { service.router().offsets(id, None).await.ok() };
-    let told = ask_leaders(service, questions, ask).await;
-    told.into_iter()
+    let query = |id, ()| async move { service.router().offsets(id, None).await.ok() };
+    let responses = query_leaders(service, requests, query).await;
+    responses.into_iter()
         .map(|((partition, ()), bounds)| (partition, bounds))
         .collect()
 }
 
-/// When the records were written that come next for these groups. What an earlier page has found out is not asked
-/// again: a group that stands still costs nothing.
-async fn written(
+/// Returns the timestamps of the records that these groups will read next. Results are cached
+/// between scrapes, so an idle group causes no reads.
+async fn next_record_timestamps(
     service: &Service,
-    groups: &[GroupFacts],
+    groups: &[GroupSnapshot],
     bounds: &BTreeMap<TopicPartition, PartitionOffsets>,
-) -> NextRecords {
+) -> NextRecordTimestamps {
     let offsets = groups.iter().flat_map(|group| &group.offsets);
-    let wanted = offsets.filter_map(|(partition, committed)| {
-        let first = first_left(bounds.get(partition)?, committed.next)?;
+    let required = offsets.filter_map(|(partition, committed)| {
+        let first = first_unconsumed_offset(bounds.get(partition)?, committed.next_offset)?;
         Some((partition.clone(), first))
     });
-    let wanted: BTreeSet<_> = wanted.collect();
-    let mut known = service.next_records.lock().clone();
-    known.retain(|place, _| wanted.contains(place));
-    let unknown = wanted.into_iter().filter(|it| !known.contains_key(it));
-    let ask = |id, offset| async move { written_at(service, id, offset).await.ok().flatten() };
-    let told = ask_leaders(service, unknown.collect::<Vec<_>>(), ask).await;
-    known.extend(told);
-    service.next_records.lock().clone_from(&known);
-    known
+    let required: BTreeSet<_> = required.collect();
+    let mut cached = service.next_record_timestamps.lock().clone();
+    cached.retain(|key, _| required.contains(key));
+    let missing = required.into_iter().filter(|key| !cached.contains_key(key));
+    let query = |id, offset| async move { record_timestamp(service, id, offset).await.ok().flatten() };
+    let responses = query_leaders(service, missing.collect::<Vec<_>>(), query).await;
+    cached.extend(responses);
+    service.next_record_timestamps.lock().clone_from(&cached);
+    cached
 }
 
-/// Puts one question for each partition to its leader. Who does not answer in time is left out.
-async fn ask_leaders<Q, A, F>(
+/// Sends one query per partition to its leader. Responses that do not arrive in time are omitted.
+async fn query_leaders<Q, A, F>(
     service: &Service,
-    questions: impl IntoIterator<Item = (TopicPartition, Q)>,
-    ask: impl Fn(TopicIdPartition, Q) -> F + Sync,
+    requests: impl IntoIterator<Item = (TopicPartition, Q)>,
+    query: impl Fn(TopicIdPartition, Q) -> F + Sync,
 ) -> Vec<((TopicPartition, Q), A)>
 where
     Q: Copy + Send,
@@ -128,22 +133,22 @@ where
 {
     let image = service.image();
     let mut by_leader: BTreeMap<BrokerId, Vec<_>> = BTreeMap::new();
-    for (partition, question) in questions {
-        if let Some((id, leader)) = led(&image, &partition) {
-            let of_leader = by_leader.entry(leader).or_default();
-            of_leader.push((partition, id, question));
+    for (partition, request) in requests {
+        if let Some((id, leader)) = leadership(&image, &partition) {
+            let leader_queue = by_leader.entry(leader).or_default();
+            leader_queue.push((partition, id, request));
         }
     }
-    let ask = &ask;
-    // One queue for each leader: a silent one holds up only its own.
-    let queues = by_leader.into_values().map(|questions| {
-        let asked = questions
+    let query = &query;
+    // One queue per leader, so that an unresponsive leader delays only its own partitions.
+    let queues = by_leader.into_values().map(|requests| {
+        let queries = requests
             .into_iter()
-            .map(|(partition, id, question)| async move {
-                Some(((partition, question), ask(id, question).await?))
+            .map(|(partition, id, request)| async move {
+                Some(((partition, request), query(id, request).await?))
             });
-        stream::iter(asked).buffer_unordered(AT_ONCE).boxed()
+        stream::iter(queries).buffer_unordered(CONCURRENCY_PER_LEADER).boxed()
     });
-    let answers = stream::select_all(queues).take_until(sleep(TIMEOUT));
-    answers.filter_map(std::future::ready).collect().await
+    let results = stream::select_all(queues).take_until(sleep(TIMEOUT));
+    results.filter_map(std::future::ready).collect().await
 }

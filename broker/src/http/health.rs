@@ -1,4 +1,4 @@
-//! `/healthz` and `/readyz`, on both listeners, from the first moment on.
+//! `/healthz` and `/readyz`, which both listeners serve as soon as they are open.
 
 use std::sync::Arc;
 
@@ -11,12 +11,12 @@ use trimaran_data_plane::replicas::DataDirStatus;
 
 use super::App;
 
-/// The process lives and answers.
+/// Reports that the process is alive.
 pub(super) async fn healthz() -> Response {
     Json(json!({ "status": "ok" })).into_response()
 }
 
-/// Whether new requests should come here, or every reason why not.
+/// Reports whether the broker is ready for requests and, if it is not, all the reasons.
 pub(super) async fn readyz(State(app): State<Arc<App>>) -> Response {
     let reasons = app.readiness.reasons();
     let status = if reasons.is_empty() {
@@ -24,23 +24,23 @@ pub(super) async fn readyz(State(app): State<Arc<App>>) -> Response {
     } else {
         StatusCode::SERVICE_UNAVAILABLE
     };
-    let out = app.readiness.out_of_service();
+    let out_of_service = app.readiness.out_of_service();
     let dirs = app.readiness.log_dirs();
     let warnings: Vec<String> = dirs.iter().filter_map(DataDirStatus::warning).collect();
     let body = json!({
         "ready": reasons.is_empty(),
         "reasons": reasons,
         "warnings": warnings,
-        "replicas_out_of_service": out.names,
-        "replicas_out_of_service_reasons": out.reasons,
-        "replicas_lacking_room": out.lacking_space,
-        "stray_logs_kept": out.strays_kept,
-        "log_dirs": dirs.iter().map(log_dir).collect::<Vec<_>>(),
+        "replicas_out_of_service": out_of_service.names,
+        "replicas_out_of_service_reasons": out_of_service.reasons,
+        "replicas_lacking_room": out_of_service.lacking_space,
+        "stray_logs_kept": out_of_service.strays_kept,
+        "log_dirs": dirs.iter().map(log_dir_json).collect::<Vec<_>>(),
     });
     (status, Json(body)).into_response()
 }
 
-fn log_dir(dir: &DataDirStatus) -> serde_json::Value {
+fn log_dir_json(dir: &DataDirStatus) -> serde_json::Value {
     json!({
         "path": dir.path.display().to_string(),
         "directory_id": dir.id,
@@ -48,11 +48,11 @@ fn log_dir(dir: &DataDirStatus) -> serde_json::Value {
         "failure": dir.failure,
         "replicas": dir.replicas,
         "replicas_lacking_room": dir.lacking_space,
-        "replicas_not_made": dir.not_made,
+        "replicas_not_made": dir.unopened,
     })
 }
 
-/// What `GET /` says: nothing, as Confluent's does.
+/// Handles `GET /` with an empty object, as Confluent's REST Proxy does.
 pub(super) async fn root() -> Response {
     Json(json!({})).into_response()
 }

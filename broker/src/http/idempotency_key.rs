@@ -1,16 +1,16 @@
-//! `Idempotency-Key`: the header that makes a produce request safe to send again.
+//! `Idempotency-Key`: the header that makes a produce request safe to retry.
 
 use axum::http::{HeaderMap, HeaderValue};
 use trimaran_api::ApiError;
 use trimaran_api::headers::{IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED};
 
-/// Bytes of a key.
+/// Maximum length of a key, in bytes.
 const KEY_BYTES_MAX: usize = 255;
 
-/// The key of a request; the quotes of a structured field do not count.
+/// Returns the request's idempotency key, without the quotes of a structured field.
 ///
 /// # Errors
-/// 400: it is empty or too long, or there are several.
+/// Returns 400 if the key is empty or too long, or if the header is repeated.
 pub(super) fn idempotency_key(headers: &HeaderMap) -> Result<Option<&[u8]>, ApiError> {
     let mut values = headers.get_all(IDEMPOTENCY_KEY).iter();
     let Some(value) = values.next() else {
@@ -23,8 +23,8 @@ pub(super) fn idempotency_key(headers: &HeaderMap) -> Result<Option<&[u8]>, ApiE
     let key = unquoted.unwrap_or(key);
     if key.is_empty() || key.len() > KEY_BYTES_MAX || values.next().is_some() {
         let message = format!(
-            "the header Idempotency-Key must come once and have 1 to {KEY_BYTES_MAX} bytes; this one \
-             has {}",
+            "the Idempotency-Key header must appear once and have 1 to {KEY_BYTES_MAX} bytes; \
+             this one has {}",
             key.len()
         );
         return Err(ApiError::new(400, message));
@@ -32,8 +32,8 @@ pub(super) fn idempotency_key(headers: &HeaderMap) -> Result<Option<&[u8]>, ApiE
     Ok(Some(key))
 }
 
-/// What the answer says beside its body.
-pub(super) fn replayed(is_replayed: bool) -> Option<[(&'static str, HeaderValue); 1]> {
+/// Returns the header that marks a response as replayed, if it is.
+pub(super) fn replayed_header(is_replayed: bool) -> Option<[(&'static str, HeaderValue); 1]> {
     is_replayed.then_some([(IDEMPOTENT_REPLAYED, HeaderValue::from_static("true"))])
 }
 
@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_what_stands_between_the_quotes() {
+    fn key_is_unquoted_and_validated() {
         let read = |values: &[&str]| {
             let mut headers = HeaderMap::new();
             for value in values {

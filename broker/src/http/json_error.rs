@@ -1,21 +1,22 @@
-//! What is said about a body that is not the JSON wanted, without the parser's own vocabulary.
+//! Error responses for invalid JSON bodies, worded without the parser's internal terms.
 
 use serde_json::error::Category;
-use trimaran_api::{ApiError, json_words};
+use trimaran_api::{ApiError, describe_json_error};
 
-/// 400: malformed, or JSON of the wrong shape.
-pub(super) fn refused(error: &serde_json::Error) -> ApiError {
-    let cause = json_words(error);
+/// Converts a parse error into a 400 response: the body is malformed or does not match the expected
+/// schema.
+pub(super) fn invalid_json(error: &serde_json::Error) -> ApiError {
+    let cause = describe_json_error(error);
     let message = match error.classify() {
         Category::Syntax | Category::Io => format!("the body is not valid JSON: {cause}"),
         Category::Eof => format!("the body is not valid JSON, it ends early: {cause}"),
-        Category::Data => format!("the body is JSON of the wrong shape: {cause}"),
+        Category::Data => format!("invalid request body: {cause}"),
     };
     ApiError::new(400, message)
 }
 
-/// Refuses a body that says nothing: a blank one, or JSON's null. 422.
-pub(super) fn demand(body: &[u8]) -> Result<(), ApiError> {
+/// Rejects a blank body or JSON `null` with 422.
+pub(super) fn require_non_empty(body: &[u8]) -> Result<(), ApiError> {
     if !matches!(body.trim_ascii(), b"" | b"null") {
         return Ok(());
     }
@@ -23,7 +24,7 @@ pub(super) fn demand(body: &[u8]) -> Result<(), ApiError> {
     Err(ApiError::new(422, message))
 }
 
-/// The name in an "unknown field" complaint, where the error is one.
+/// Returns the field name if `error` is serde's "unknown field" error.
 pub(super) fn unknown_field(error: &serde_json::Error) -> Option<String> {
     let text = error.to_string();
     let rest = text.strip_prefix("unknown field `")?;
@@ -46,16 +47,16 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_of_mistake_is_named() {
-        for (text, part) in [
+    fn each_kind_of_parse_error_has_its_own_message() {
+        for (text, fragment) in [
             ("{", "ends early"),
             ("{]", "not valid JSON"),
-            (r#"{"one":"x"}"#, "wrong shape"),
+            (r#"{"one":"x"}"#, "invalid request body"),
             ("1", "expected an object"),
         ] {
-            let refusal = refused(&error(text));
-            assert_eq!(refusal.body.error_code, 400);
-            assert!(refusal.body.message.contains(part), "{refusal}");
+            let api_error = invalid_json(&error(text));
+            assert_eq!(api_error.body.error_code, 400);
+            assert!(api_error.body.message.contains(fragment), "{api_error}");
         }
         assert_eq!(
             unknown_field(&error(r#"{"two":1}"#)).as_deref(),
@@ -65,14 +66,14 @@ mod tests {
     }
 
     #[test]
-    fn a_body_that_says_nothing_is_told_apart_from_a_broken_one() {
+    fn empty_body_is_distinguished_from_a_malformed_body() {
         for body in ["", " \r\n", "null"] {
-            let refusal = demand(body.as_bytes()).unwrap_err();
-            assert_eq!(refusal.status.as_u16(), 422);
-            assert!(refusal.body.message.contains("empty"), "{refusal}");
+            let api_error = require_non_empty(body.as_bytes()).unwrap_err();
+            assert_eq!(api_error.status.as_u16(), 422);
+            assert!(api_error.body.message.contains("empty"), "{api_error}");
         }
         for body in ["{", "{}", "0"] {
-            assert!(demand(body.as_bytes()).is_ok(), "{body}");
+            assert!(require_non_empty(body.as_bytes()).is_ok(), "{body}");
         }
     }
 }

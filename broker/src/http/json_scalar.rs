@@ -1,4 +1,4 @@
-//! Text and numbers in a record's JSON, as clients write them.
+//! Parses the strings and numbers in a record's JSON, in the forms that clients send.
 
 use std::borrow::Cow;
 
@@ -8,7 +8,7 @@ use trimaran_types::{PartitionIndex, Timestamp};
 
 use crate::produce::RecordError;
 
-/// A part of a record that is not what it should be.
+/// Creates the error for a malformed field of a record.
 pub(super) fn malformed(what: &'static str, cause: impl Into<String>) -> RecordError {
     RecordError::Malformed {
         what,
@@ -16,7 +16,8 @@ pub(super) fn malformed(what: &'static str, cause: impl Into<String>) -> RecordE
     }
 }
 
-/// The text of a JSON string; `None` for any other value. Without escapes it is not copied.
+/// Returns the contents of a JSON string, or `None` for any other value. Borrows the text if it has
+/// no escapes.
 pub(super) fn string(raw: &RawValue) -> Option<Cow<'_, str>> {
     let inner = raw.get().strip_prefix('"')?.strip_suffix('"')?;
     if inner.as_bytes().contains(&b'\\') {
@@ -25,7 +26,7 @@ pub(super) fn string(raw: &RawValue) -> Option<Cow<'_, str>> {
     Some(Cow::Borrowed(inner))
 }
 
-/// The bytes of a JSON string.
+/// Returns the UTF-8 bytes of a JSON string.
 pub(super) fn string_bytes(raw: &RawValue) -> Option<Cow<'_, [u8]>> {
     Some(match string(raw)? {
         Cow::Borrowed(text) => Cow::Borrowed(text.as_bytes()),
@@ -33,22 +34,23 @@ pub(super) fn string_bytes(raw: &RawValue) -> Option<Cow<'_, [u8]>> {
     })
 }
 
-/// A number, also as text: some clients write all numbers so (seen of `kafka-bridge` clients).
+/// Returns the text of a number, which may be quoted: some clients, such as those of
+/// `kafka-bridge`, send all numbers as strings.
 fn lenient_text(raw: &RawValue) -> Cow<'_, str> {
     string(raw).unwrap_or(Cow::Borrowed(raw.get()))
 }
 
-/// A partition's number; `what` is the name of the field.
+/// Parses a partition index. `what` is the field name for error messages.
 pub(super) fn partition(what: &'static str, raw: &RawValue) -> Result<PartitionIndex, RecordError> {
     let number: i64 = lenient_text(raw)
         .parse()
-        .map_err(|_| malformed(what, "expected a number from 0 up"))?;
+        .map_err(|_| malformed(what, "expected a non-negative integer"))?;
     u32::try_from(number)
         .map(PartitionIndex)
-        .map_err(|_| RecordError::ImpossiblePartition { number })
+        .map_err(|_| RecordError::InvalidPartitionIndex { number })
 }
 
-/// A record's timestamp.
+/// Parses a record timestamp.
 pub(super) fn timestamp(raw: &RawValue) -> Result<Timestamp, RecordError> {
     time_text::parse(&lenient_text(raw)).map_err(|error| malformed("timestamp", error.to_string()))
 }

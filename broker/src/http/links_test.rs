@@ -1,4 +1,4 @@
-//! Every link of a v3 answer leads to an answer.
+//! Tests that every link in a v3 response resolves.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -15,27 +15,27 @@ use crate::routing::fake::partition;
 
 const HOST: &str = "http://127.0.0.1:8082";
 
-/// The links in a value: `related` ones, and what a resource calls itself.
-fn links(value: &Value, found: &mut VecDeque<String>) {
+/// Collects the `related` and `self` links in a JSON value.
+fn collect_links(value: &Value, pending_paths: &mut VecDeque<String>) {
     match value {
         Value::Object(fields) => {
             for (name, field) in fields {
                 match field {
                     Value::String(url) if name == "related" || name == "self" => {
-                        found.push_back(url.strip_prefix(HOST).expect(url).to_owned());
+                        pending_paths.push_back(url.strip_prefix(HOST).expect(url).to_owned());
                     }
-                    field => links(field, found),
+                    field => collect_links(field, pending_paths),
                 }
             }
         }
-        Value::Array(items) => items.iter().for_each(|item| links(item, found)),
+        Value::Array(items) => items.iter().for_each(|item| collect_links(item, pending_paths)),
         _ => {}
     }
 }
 
-/// A cluster with a partition on the move, a fenced broker, a topic without a leader and a setting
-/// for every broker.
-fn busy() -> TestBroker {
+/// Creates a broker whose metadata has a reassignment in progress, a fenced broker, a leaderless
+/// partition and a cluster-wide broker setting.
+fn broker_with_varied_metadata() -> TestBroker {
     let broker = TestBroker::serving();
     let id = partition(1, 1);
     let mut change = PartitionChange::new(id.topic_id, id.partition, ChangeReason::Elected);
@@ -63,24 +63,24 @@ fn busy() -> TestBroker {
 }
 
 #[tokio::test]
-async fn every_link_of_every_answer_leads_somewhere() {
-    let broker = busy();
-    let mut found = VecDeque::from(["/v3/clusters".to_owned()]);
+async fn every_link_in_every_response_resolves() {
+    let broker = broker_with_varied_metadata();
+    let mut pending_paths = VecDeque::from(["/v3/clusters".to_owned()]);
     let mut kinds: BTreeMap<String, usize> = BTreeMap::new();
     let mut visited = std::collections::BTreeSet::new();
-    while let Some(path) = found.pop_front() {
+    while let Some(path) = pending_paths.pop_front() {
         if !visited.insert(path.clone()) {
             continue;
         }
-        let answer = broker.get(&path).await;
-        assert_eq!(answer.status, 200, "{path}: {}", answer.text);
-        let answer = answer.json();
-        assert_eq!(answer["metadata"]["self"], format!("{HOST}{path}"));
-        let kind = answer["kind"].as_str().expect("a kind").to_owned();
+        let response = broker.get(&path).await;
+        assert_eq!(response.status, 200, "{path}: {}", response.text);
+        let response = response.json();
+        assert_eq!(response["metadata"]["self"], format!("{HOST}{path}"));
+        let kind = response["kind"].as_str().expect("a kind").to_owned();
         *kinds.entry(kind).or_default() += 1;
-        links(&answer, &mut found);
+        collect_links(&response, &mut pending_paths);
     }
-    // The walk has seen the whole house.
+    // The crawl must have visited every kind of resource.
     for (kind, count) in [
         ("KafkaClusterList", 1),
         ("KafkaCluster", 1),
@@ -104,25 +104,25 @@ async fn every_link_of_every_answer_leads_somewhere() {
 }
 
 #[tokio::test]
-async fn the_linked_resources_say_what_the_metadata_says() {
-    let broker = busy();
+async fn linked_resources_match_the_metadata() {
+    let broker = broker_with_varied_metadata();
     let base = format!("/v3/clusters/{}", cluster_id());
     let get = |path: &str| {
         let path = format!("{base}{path}");
         let broker = &broker;
         async move { broker.get(&path).await.json() }
     };
-    let moving = get("/topics/-/partitions/-/reassignment").await;
-    assert_eq!(moving["data"].as_array().unwrap().len(), 1);
-    assert_eq!(moving["data"][0]["partition_id"], json!(PartitionIndex(1)));
-    assert_eq!(moving["data"][0]["adding_replicas"], json!([3]));
+    let reassignments = get("/topics/-/partitions/-/reassignment").await;
+    assert_eq!(reassignments["data"].as_array().unwrap().len(), 1);
+    assert_eq!(reassignments["data"][0]["partition_id"], json!(PartitionIndex(1)));
+    assert_eq!(reassignments["data"][0]["adding_replicas"], json!([3]));
     assert_eq!(
-        moving["data"],
+        reassignments["data"],
         get("/topics/t/partitions/-/reassignment").await["data"]
     );
-    let still = get("/topics/t/partitions/0/reassignment").await;
+    let not_reassigned = get("/topics/t/partitions/0/reassignment").await;
     assert_eq!(
-        (&still["adding_replicas"], &still["removing_replicas"]),
+        (&not_reassigned["adding_replicas"], &not_reassigned["removing_replicas"]),
         (&json!([]), &json!([]))
     );
     let hosted = get("/brokers/2/partition-replicas").await;
@@ -138,20 +138,20 @@ async fn the_linked_resources_say_what_the_metadata_says() {
     assert_eq!(retention["value"], "1000");
     assert_eq!(retention["source"], "DYNAMIC_DEFAULT_BROKER_CONFIG");
     assert_eq!(retention["synonyms"][1]["source"], "DEFAULT_CONFIG");
-    let of_all = get("/broker-configs/log.retention.ms").await;
+    let cluster_config = get("/broker-configs/log.retention.ms").await;
     assert_eq!(
-        (&of_all["value"], &of_all["config_type"]),
+        (&cluster_config["value"], &cluster_config["config_type"]),
         (&json!("1000"), &json!("BROKER"))
     );
-    for (path, part) in [
+    for (path, fragment) in [
         ("/brokers/2/configs/none", "cannot be found for BROKER 2"),
         ("/broker-configs/none", "cannot be found for CLUSTER BROKER"),
         ("/brokers/9/configs", "Broker 9 cannot be found"),
         ("/brokers/9/partition-replicas", "Broker 9 cannot be found"),
         ("/topics/t/partitions/9/reassignment", "9"),
     ] {
-        let refused = get(path).await;
-        let message = refused["message"].as_str().unwrap();
-        assert!(message.contains(part), "{path}: {message}");
+        let error = get(path).await;
+        let message = error["message"].as_str().unwrap();
+        assert!(message.contains(fragment), "{path}: {message}");
     }
 }

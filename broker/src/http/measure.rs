@@ -1,4 +1,4 @@
-//! Counts every answer by route and status.
+//! Counts responses by route and status.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -11,9 +11,9 @@ use tower::{Service as _, service_fn};
 
 use super::App;
 
-/// The same router with every answer of its handlers counted. axum's `from_fn` would copy all that lies
-/// below it for each request.
-pub(super) fn counted<S: Clone + Send + Sync + 'static>(
+/// Wraps `router` so that every response of its handlers is counted. axum's `from_fn` is avoided
+/// because it clones the inner service for each request.
+pub(super) fn with_response_metrics<S: Clone + Send + Sync + 'static>(
     router: Router<S>,
     app: Arc<App>,
 ) -> Router<S> {
@@ -21,12 +21,13 @@ pub(super) fn counted<S: Clone + Send + Sync + 'static>(
         let app = Arc::clone(&app);
         service_fn(move |request: Request| {
             let path = request.extensions().get::<MatchedPath>().cloned();
-            let (answering, app) = (route.call(request), Arc::clone(&app));
+            let (pending, app) = (route.call(request), Arc::clone(&app));
             async move {
-                let response = answering.await?;
-                // Paths without a route share one name: a metric's labels must not grow with what is asked.
+                let response = pending.await?;
+                // Unmatched paths share one label, so that clients cannot increase the metric's
+                // cardinality.
                 let path = path.as_ref().map_or("unknown", MatchedPath::as_str);
-                app.metrics.answered(path, response.status());
+                app.metrics.count_request(path, response.status());
                 Ok::<_, Infallible>(response)
             }
         })

@@ -1,4 +1,5 @@
-//! What requests and answers hold of the memory set aside for them, and until when (P-BOUND).
+//! Tests of how much of their memory budgets requests and responses use, and for how long
+//! (P-BOUND).
 
 use futures_util::poll;
 use serde_json::Value;
@@ -9,10 +10,10 @@ const JSON: &str = "application/vnd.kafka.json.v2+json";
 const RECORDS: &str = r#"{"records": [{"value": "a"}, {"value": "b"}]}"#;
 
 #[tokio::test]
-async fn a_request_counts_until_its_records_are_acknowledged() {
+async fn request_body_is_charged_until_its_records_are_acknowledged() {
     let broker = TestBroker::serving();
     let used = || broker.app.body_budget.used_bytes();
-    // Nobody leads partition 2, so the append waits until its deadline.
+    // Partition 2 has no leader, so the append waits until its deadline.
     let mut waiting = Box::pin(broker.post("/topics/t/partitions/2", JSON, RECORDS));
     assert!(poll!(&mut waiting).is_pending());
     assert_eq!(used(), RECORDS.len());
@@ -21,7 +22,7 @@ async fn a_request_counts_until_its_records_are_acknowledged() {
 }
 
 #[tokio::test]
-async fn records_that_nobody_takes_leave_no_room_for_others() {
+async fn reads_are_throttled_while_the_response_budget_is_exhausted() {
     let broker = TestBroker::serving();
     let written = broker.post("/topics/t/partitions/0", JSON, RECORDS).await;
     assert_eq!(written.status, 200);
@@ -31,27 +32,27 @@ async fn records_that_nobody_takes_leave_no_room_for_others() {
             .await
     };
     assert_eq!(read().await.status, 200);
-    assert_eq!(broker.app.answer_budget.used_bytes(), 0);
+    assert_eq!(broker.app.response_budget.used_bytes(), 0);
 
-    let mut others = broker.app.answer_budget.share();
-    assert!(others.grow(64 * 1024 * 1024));
-    let refused = read().await;
-    assert_eq!(refused.status, 429, "{}", refused.text);
-    assert_eq!(refused.json()["retriable"], true);
-    drop(others);
+    let mut other_responses = broker.app.response_budget.share();
+    assert!(other_responses.grow(64 * 1024 * 1024));
+    let throttled = read().await;
+    assert_eq!(throttled.status, 429, "{}", throttled.text);
+    assert_eq!(throttled.json()["retriable"], true);
+    drop(other_responses);
     assert_eq!(read().await.status, 200);
 }
 
 #[tokio::test]
-async fn a_consumer_whose_answer_finds_no_room_gets_the_same_records_later() {
+async fn throttled_consumer_gets_the_same_records_on_its_next_poll() {
     let broker = TestBroker::coordinating();
-    broker.produced(0, 0..100).await;
-    let consumer = broker.joined("a", Value::Null).await;
-    let mut others = broker.app.answer_budget.share();
-    // Enough to read a hundred numbers, and not for the JSON that tells them.
-    assert!(others.grow(broker.app.answer_budget.free_bytes() - 3_000));
-    let refused = broker.get(&format!("{consumer}/records?timeout=0")).await;
-    assert_eq!(refused.status, 429, "{}", refused.text);
-    drop(others);
-    assert_eq!(broker.next_values(&consumer).await.len(), 100);
+    broker.produce_values(0, 0..100).await;
+    let consumer = broker.create_consumer("a", Value::Null).await;
+    let mut other_responses = broker.app.response_budget.share();
+    // Leave enough budget to read a hundred numbers, but not enough for their JSON response.
+    assert!(other_responses.grow(broker.app.response_budget.free_bytes() - 3_000));
+    let throttled = broker.get(&format!("{consumer}/records?timeout=0")).await;
+    assert_eq!(throttled.status, 429, "{}", throttled.text);
+    drop(other_responses);
+    assert_eq!(broker.poll_values(&consumer).await.len(), 100);
 }

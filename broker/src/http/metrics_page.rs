@@ -1,4 +1,4 @@
-//! `/metrics`, on both listeners.
+//! The `/metrics` handler of both listeners.
 
 use std::sync::Arc;
 
@@ -10,21 +10,21 @@ use trimaran_api::exposition;
 
 use super::{App, coordinator_metrics, group_metrics};
 
-/// The metrics of this moment, in the format that is asked for.
+/// Returns the current metrics in the format that the `Accept` header requests.
 pub(super) async fn metrics(State(app): State<Arc<App>>, headers: HeaderMap) -> Response {
-    let kept = match app.service() {
+    let collected = match app.service() {
         Some(service) => {
-            let coordinators = coordinator_metrics::read(service);
-            Some(tokio::join!(group_metrics::read(service), coordinators))
+            let coordinators = coordinator_metrics::collect(service);
+            Some(tokio::join!(group_metrics::collect(service), coordinators))
         }
         None => None,
     };
-    let text = app.metrics.text(|page| {
-        if let Some((groups, coordinators)) = kept {
-            groups.register(page);
-            coordinators.register(page);
+    let text = app.metrics.text(|registry| {
+        if let Some((groups, coordinators)) = collected {
+            groups.register(registry);
+            coordinators.register(registry);
         }
     });
-    let (kind, text) = exposition(&headers, text);
-    ([(CONTENT_TYPE, kind)], text).into_response()
+    let (content_type, text) = exposition(&headers, text);
+    ([(CONTENT_TYPE, content_type)], text).into_response()
 }

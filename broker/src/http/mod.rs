@@ -1,13 +1,14 @@
-//! The two listeners: what clients may ask, and what other brokers may.
+//! The broker's HTTP front end: the client listener and the inter-node listener.
 //!
-//! They share nothing but their state: a path of the inter-node router cannot be reached through
-//! the client's. One file a resource; `v2` and `v3` after the REST APIs that they speak.
+//! The two listeners share only their state, `App`; no inter-node route is reachable through the
+//! client listener. Each resource has its own file, and `v2` and `v3` are named after the REST API
+//! versions that they implement. Start reading at `client_router`.
 
 mod admin;
-mod answer_body;
+mod response_body;
 mod app;
-mod ask_broker;
-mod both_listeners;
+mod broker_query;
+mod common_routes;
 mod bounded_list;
 mod charset;
 mod client_router;
@@ -15,12 +16,12 @@ mod client_routes;
 mod cluster_changes;
 mod compat;
 mod content_type;
-mod coordinated;
+mod group_forwarding;
 mod coordinator_metrics;
 mod elections;
 mod file_settings;
 mod group_metrics;
-mod group_search;
+mod coordinator_retry;
 mod health;
 mod idempotency_key;
 mod inter_node;
@@ -30,15 +31,15 @@ mod measure;
 mod metrics_page;
 mod openapi;
 mod origin;
-mod partition_refusal;
-mod path_names;
+mod partition_errors;
+mod path_params;
 mod problems;
 mod query;
 mod rebalance;
-mod record_refusal;
+mod record_errors;
 mod record_stream;
-mod refusal;
-mod replica_moves;
+mod error;
+mod reassignment_changes;
 mod request_body;
 mod route_errors;
 mod service;
@@ -60,12 +61,12 @@ pub use compat::RestCompat;
 pub(crate) use elections::elect_leaders;
 pub(crate) use file_settings::file_settings;
 pub use inter_node::inter_node_router;
-pub use refusal::{Answer, Refusal};
-pub(crate) use replica_moves::reassign;
+pub use error::{HttpResult, HttpError};
+pub(crate) use reassignment_changes::reassign;
 pub use service::{Service, ServiceParts};
 pub(crate) use setting_changes::{alter_broker_configs, alter_topic_configs};
 pub(crate) use topic_changes::{add_partitions, create_topic, delete_topic};
-pub(crate) use topic_lookup::is_topic;
+pub(crate) use topic_lookup::topic_exists;
 pub(crate) use views::{broker_statuses, quorum_status};
 
 #[cfg(test)]

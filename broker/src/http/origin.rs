@@ -1,24 +1,24 @@
-//! [`origin`]: the scheme and the host by which a client came, for the links that it is given.
+//! [`origin`]: the scheme and host that a client used, for building the links in its response.
 //!
-//! A client may come through a forwarded port, a name of its own network or a proxy; an address that
-//! the broker knows of itself would lead it nowhere. What a proxy says in `Forwarded` (RFC 7239) or
-//! `X-Forwarded-*` counts before `Host`, as with Confluent's REST proxy. It is repeated to the client
-//! that sent it and used for nothing else.
+//! A client may connect through a forwarded port, a name local to its network or a proxy, so the
+//! broker's own address may be unreachable for it. A proxy's `Forwarded` (RFC 7239) or
+//! `X-Forwarded-*` headers take precedence over `Host`, as in Confluent's REST Proxy. The value is
+//! only echoed to the client that sent it and is used for nothing else.
 
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, header};
 
-/// `scheme://host:port`; `None` where the request names no host.
+/// Returns `scheme://host:port`, or `None` if the request names no host.
 pub(super) fn origin(request: &Parts) -> Option<String> {
     let headers = &request.headers;
-    let host = forwarded(headers, "host")
-        .or_else(|| first(headers, "x-forwarded-host"))
+    let host = forwarded_param(headers, "host")
+        .or_else(|| first_header_item(headers, "x-forwarded-host"))
         .filter(|host| is_host(host))
         .or_else(|| request.uri.authority().map(Authority::as_str))
         .or_else(|| headers.get(header::HOST)?.to_str().ok())
         .filter(|host| is_host(host))?;
-    let scheme = forwarded(headers, "proto").or_else(|| first(headers, "x-forwarded-proto"));
+    let scheme = forwarded_param(headers, "proto").or_else(|| first_header_item(headers, "x-forwarded-proto"));
     let is_secure = scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case("https"));
     let scheme = if is_secure { "https" } else { "http" };
     Some(format!("{scheme}://{host}"))
@@ -28,18 +28,18 @@ fn is_host(text: &str) -> bool {
     !text.contains('@') && text.parse::<Authority>().is_ok()
 }
 
-/// A parameter of the first hop, the one that the client spoke to.
-fn forwarded<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
-    let hop = first(headers, header::FORWARDED.as_str())?;
+/// Returns a `Forwarded` parameter of the first hop, which is the one the client connected to.
+fn forwarded_param<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    let hop = first_header_item(headers, header::FORWARDED.as_str())?;
     hop.split(';').find_map(|pair| {
         let (key, value) = pair.split_once('=')?;
-        let is_asked_for = key.trim().eq_ignore_ascii_case(name);
-        is_asked_for.then_some(value.trim().trim_matches('"'))
+        let is_match = key.trim().eq_ignore_ascii_case(name);
+        is_match.then_some(value.trim().trim_matches('"'))
     })
 }
 
-/// The first item of a list.
-fn first<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+/// Returns the first item of a comma-separated header.
+fn first_header_item<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let list = headers.get(name)?.to_str().ok()?;
     let item = list.split(',').next()?.trim();
     (!item.is_empty()).then_some(item)
@@ -51,7 +51,7 @@ mod tests {
 
     use super::*;
 
-    fn of(uri: &str, headers: &[(&str, &str)]) -> Option<String> {
+    fn origin_of(uri: &str, headers: &[(&str, &str)]) -> Option<String> {
         let mut request = Request::get(uri);
         for (name, value) in headers {
             request = request.header(*name, *value);
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn links_begin_as_the_client_came() {
+    fn origin_prefers_forwarded_headers_over_host() {
         let host = ("host", "a.example:8082");
         for (headers, expected) in [
             (&[host][..], "http://a.example:8082"),
@@ -97,10 +97,10 @@ mod tests {
                 "http://a.example:8082",
             ),
         ] {
-            assert_eq!(of("/", headers).as_deref(), Some(expected), "{headers:?}");
+            assert_eq!(origin_of("/", headers).as_deref(), Some(expected), "{headers:?}");
         }
-        assert_eq!(of("http://f:1/", &[host]).as_deref(), Some("http://f:1"));
-        assert_eq!(of("/", &[]), None);
-        assert_eq!(of("/", &[("host", "")]), None);
+        assert_eq!(origin_of("http://f:1/", &[host]).as_deref(), Some("http://f:1"));
+        assert_eq!(origin_of("/", &[]), None);
+        assert_eq!(origin_of("/", &[("host", "")]), None);
     }
 }

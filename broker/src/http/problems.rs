@@ -14,7 +14,7 @@ use trimaran_api::problems::{
 };
 use trimaran_metadata::BrokerRegistration;
 
-use super::app::ForClients;
+use super::app::ClientService;
 use super::{App, Service};
 
 /// How long another broker may take to report its problems.
@@ -30,7 +30,7 @@ pub(super) async fn of_this_broker(State(app): State<Arc<App>>) -> Json<Problems
 /// Responds with the problems of every broker in service. It needs no controller.
 pub(super) async fn of_all_brokers(
     State(app): State<Arc<App>>,
-    ForClients(service): ForClients,
+    ClientService(service): ClientService,
 ) -> Json<ClusterProblemsResponse> {
     let image = service.image();
     let in_service = image.brokers.iter().filter(|broker| broker.is_active());

@@ -1,4 +1,4 @@
-//! What is stored of a produced record, and what is not, over partitions in memory.
+//! Tests of what a produce request stores, with in-memory partitions.
 
 use axum::body::Body;
 use axum::http::Request;
@@ -21,10 +21,10 @@ async fn end_offsets(broker: &TestBroker) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn one_key_goes_to_one_partition_however_it_is_written() {
+async fn equivalent_json_keys_map_to_the_same_partition() {
     let broker = TestBroker::serving();
-    let mut placed = 0;
-    for (one, other) in [
+    let mut successes = 0;
+    for (first_key, second_key) in [
         (r#""Müller""#, r#""M\u00fcller""#),
         (r#""Jürgen""#, r#""J\u00FCrgen""#),
         (r#""😀""#, r#""\ud83d\ude00""#),
@@ -32,27 +32,27 @@ async fn one_key_goes_to_one_partition_however_it_is_written() {
         (r#"{"id":2}"#, "{\n  \"id\": 2\n}"),
         (r#"{"id":[3,4.5]}"#, r#"{"\u0069d":[3, 4.50]}"#),
     ] {
-        let mut answers = Vec::new();
-        for key in [one, other] {
+        let mut results = Vec::new();
+        for key in [first_key, second_key] {
             let body = format!(r#"{{"records":[{{"key":{key},"value":1}}]}}"#);
-            let answer = broker.post("/topics/t", JSON, &body).await;
+            let response = broker.post("/topics/t", JSON, &body).await;
             // One of the three partitions has no leader.
-            answers.push((
-                answer.status,
-                answer.json()["offsets"][0]["partition"].clone(),
+            results.push((
+                response.status,
+                response.json()["offsets"][0]["partition"].clone(),
             ));
         }
-        assert_eq!(answers[0], answers[1], "{one} {other}");
-        placed += usize::from(answers[0].0 == 200);
+        assert_eq!(results[0], results[1], "{first_key} {second_key}");
+        successes += usize::from(results[0].0 == 200);
     }
-    assert!(placed > 0);
+    assert!(successes > 0);
 }
 
 #[tokio::test]
-async fn nothing_is_written_of_a_body_with_a_field_that_is_not_known() {
+async fn body_with_an_unknown_field_writes_nothing() {
     let broker = TestBroker::serving();
     let v3 = format!("/v3/clusters/{}/topics/t/records:batch", cluster_id());
-    for (path, kind, body) in [
+    for (path, content_type, body) in [
         (
             "/topics/t/partitions/0",
             JSON,
@@ -69,22 +69,22 @@ async fn nothing_is_written_of_a_body_with_a_field_that_is_not_known() {
             r#"{"entries":[{"id":"1","partition_id":0},{"id":"2","partition_id":0,"Value":1}]}"#,
         ),
     ] {
-        let answer = broker.post(path, kind, body).await;
+        let response = broker.post(path, content_type, body).await;
         assert_eq!(
-            (answer.status.as_u16(), answer.error_code()),
+            (response.status.as_u16(), response.error_code()),
             (422, 422),
             "{body}"
         );
         assert!(
-            answer.text.contains("Unrecognized field: Value"),
-            "{answer:?}"
+            response.text.contains("Unrecognized field: Value"),
+            "{response:?}"
         );
     }
     assert_eq!(end_offsets(&broker).await, [json!(0), json!(0)]);
 }
 
 #[tokio::test]
-async fn a_batch_tells_what_became_of_each_entry_by_its_id() {
+async fn batch_response_reports_each_entry_by_id() {
     let broker = TestBroker::serving();
     let body = r#"{"entries":[
         {"id":"a","partition_id":1,"key":{"type":"JSON","data":{"id": 1}},
@@ -95,9 +95,9 @@ async fn a_batch_tells_what_became_of_each_entry_by_its_id() {
         {"id":"e","partition_id":1}]}"#;
     for base in ["", "/kafka"] {
         let path = format!("{base}/v3/clusters/{}/topics/t/records:batch", cluster_id());
-        let answer = broker.post(&path, "application/json", body).await;
-        assert_eq!(answer.status, 207, "{answer:?}");
-        let results = answer.json();
+        let response = broker.post(&path, "application/json", body).await;
+        assert_eq!(response.status, 207, "{response:?}");
+        let results = response.json();
         let offset = u64::from(!base.is_empty()) * 2;
         assert_eq!(
             results["successes"][0],
@@ -126,12 +126,12 @@ async fn a_batch_tells_what_became_of_each_entry_by_its_id() {
 }
 
 #[tokio::test]
-async fn a_request_with_a_key_makes_the_same_batches_each_time() {
+async fn same_idempotency_key_gives_the_same_producer_fields() {
     let broker = TestBroker::serving();
     let v3 = format!("/v3/clusters/{}/topics/t/records", cluster_id());
     let record = r#"{"partition_id":1,"value":{"type":"STRING","data":"x"}}"#;
     let entry = r#"{"entries":[{"id":"1","partition_id":1}]}"#;
-    for (path, kind, body, status) in [
+    for (path, content_type, body, status) in [
         (
             "/topics/t/partitions/1",
             JSON,
@@ -143,16 +143,16 @@ async fn a_request_with_a_key_makes_the_same_batches_each_time() {
     ] {
         let send = |key: &'static str| {
             let request = Request::post(path)
-                .header("content-type", kind)
+                .header("content-type", content_type)
                 .header(IDEMPOTENCY_KEY, key)
                 .body(Body::from(body.to_owned()))
                 .unwrap();
-            broker.ask(request)
+            broker.request(request)
         };
         let before = broker.partitions.stored(partition(1, 1)).len();
         for key in ["a", "\"a\"", "b"] {
-            let answer = send(key).await;
-            assert_eq!(answer.status, status, "{answer:?}");
+            let response = send(key).await;
+            assert_eq!(response.status, status, "{response:?}");
         }
         let stored = &broker.partitions.stored(partition(1, 1))[before..];
         let producers: Vec<_> = stored.iter().map(|it| it.header().producer).collect();
@@ -166,12 +166,12 @@ async fn a_request_with_a_key_makes_the_same_batches_each_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_sends_slowly_has_as_much_time_as_others() {
+async fn slow_upload_does_not_consume_the_produce_timeout() {
     let broker = TestBroker::serving();
-    let refuses_late = &broker.partitions.refuses_late;
-    refuses_late.store(true, std::sync::atomic::Ordering::Relaxed);
+    let rejects_expired = &broker.partitions.rejects_expired;
+    rejects_expired.store(true, std::sync::atomic::Ordering::Relaxed);
     let v3 = format!("/v3/clusters/{}/topics/t/records:batch", cluster_id());
-    for (path, kind, pieces) in [
+    for (path, content_type, chunks) in [
         (
             "/topics/t/partitions/0",
             JSON,
@@ -183,13 +183,13 @@ async fn who_sends_slowly_has_as_much_time_as_others() {
             [r#"{"entries":["#, r#"{"id":"1","partition_id":0}]}"#],
         ),
     ] {
-        let slowly = futures_util::stream::iter(pieces).then(|piece| async move {
+        let slow_body = futures_util::stream::iter(chunks).then(|chunk| async move {
             tokio::time::sleep(std::time::Duration::from_secs(20)).await;
-            Ok::<_, std::convert::Infallible>(piece)
+            Ok::<_, std::convert::Infallible>(chunk)
         });
-        let request = Request::post(path).header("content-type", kind);
-        let request = request.body(Body::from_stream(slowly)).unwrap();
-        let answer = broker.ask(request).await;
-        assert!(answer.text.contains(r#""offset":"#), "{answer:?}");
+        let request = Request::post(path).header("content-type", content_type);
+        let request = request.body(Body::from_stream(slow_body)).unwrap();
+        let response = broker.request(request).await;
+        assert!(response.text.contains(r#""offset":"#), "{response:?}");
     }
 }

@@ -1,4 +1,5 @@
-//! `GET /v1/rebalance`: the controllers plan, and the brokers tell how large the partitions are.
+//! `GET /v1/rebalance`: collects partition sizes from the brokers and has the controllers compute a
+//! plan.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -9,22 +10,23 @@ use trimaran_api::controller::{PartitionSize, RebalancePlan, RebalanceRequest};
 use trimaran_api::paths;
 use trimaran_types::{BrokerId, TopicIdPartition};
 
-use super::app::{ForBrokers, ForClients};
-use super::ask_broker::ask_broker;
-use super::cluster_changes::made;
-use super::query::{QueryArgs, bad};
-use super::{Answer, Service};
+use super::app::{InterNodeService, ClientService};
+use super::broker_query::query_broker;
+use super::cluster_changes::forward_change;
+use super::query::{QueryArgs, bad_request};
+use super::{HttpResult, Service};
 
-/// How many replicas a broker tells of: what it has beside its thousand largest is little.
-const TOLD_MAX: usize = 1_000;
+/// Maximum number of replicas that a broker reports. Those beyond its thousand largest hold little
+/// data.
+const REPORTED_REPLICAS_MAX: usize = 1_000;
 
-/// How partitions would best be shared out over the brokers.
-pub(super) async fn plan(ForClients(service): ForClients, query: QueryArgs) -> Answer {
+/// Returns a plan for balancing partitions across the brokers.
+pub(super) async fn plan(ClientService(service): ClientService, query: QueryArgs) -> HttpResult {
     let without = match query.number("without")? {
         None => None,
         Some(id) => {
             Some(BrokerId(u32::try_from(id).map_err(|_| {
-                bad(format!("'without' = '{id}' is not a broker id"))
+                bad_request(format!("'without' = '{id}' is not a broker id"))
             })?))
         }
     };
@@ -32,27 +34,27 @@ pub(super) async fn plan(ForClients(service): ForClients, query: QueryArgs) -> A
         without,
         sizes: large_partitions(&service).await,
     };
-    made::<_, RebalancePlan>(&service, paths::REBALANCE, &request).await
+    forward_change::<_, RebalancePlan>(&service, paths::REBALANCE, &request).await
 }
 
-/// The largest replicas of this broker.
-pub(super) async fn large_replicas(ForBrokers(service): ForBrokers) -> Json<Vec<PartitionSize>> {
-    Json(largest_here(&service))
+/// Returns this broker's largest replicas to another broker.
+pub(super) async fn large_replicas(InterNodeService(service): InterNodeService) -> Json<Vec<PartitionSize>> {
+    Json(largest_local_replicas(&service))
 }
 
-/// The largest partitions of the cluster, as far as brokers answer. Replicas differ while one is copied: the
-/// largest counts.
+/// Returns the largest partitions of the cluster, from the brokers that respond. Replicas differ in
+/// size while one is catching up, so the largest one is used.
 async fn large_partitions(service: &Service) -> Vec<PartitionSize> {
     let image = service.image();
     let others = image
         .brokers
         .iter()
-        .filter(|it| it.is_active() && it.broker_id != service.broker_id());
-    let asked =
-        others.map(|it| ask_broker::<Vec<PartitionSize>>(service, it, paths::LARGE_REPLICAS));
-    let told = join_all(asked).await.into_iter().flatten().flatten();
+        .filter(|broker| broker.is_active() && broker.broker_id != service.broker_id());
+    let queries =
+        others.map(|broker| query_broker::<Vec<PartitionSize>>(service, broker, paths::LARGE_REPLICAS));
+    let remote_replicas = join_all(queries).await.into_iter().flatten().flatten();
     let mut sizes: BTreeMap<TopicIdPartition, u64> = BTreeMap::new();
-    for replica in told.chain(largest_here(service)) {
+    for replica in remote_replicas.chain(largest_local_replicas(service)) {
         let size = sizes.entry(replica.partition).or_default();
         *size = replica.bytes.max(*size);
     }
@@ -62,16 +64,16 @@ async fn large_partitions(service: &Service) -> Vec<PartitionSize> {
         .collect()
 }
 
-fn largest_here(service: &Service) -> Vec<PartitionSize> {
+fn largest_local_replicas(service: &Service) -> Vec<PartitionSize> {
     let dirs = service.router().local().log_dirs();
     let replicas = dirs.iter().flat_map(|dir| &dir.replicas);
     let mut sizes: Vec<PartitionSize> = replicas
-        .map(|it| PartitionSize {
-            partition: it.partition,
-            bytes: it.bytes,
+        .map(|replica| PartitionSize {
+            partition: replica.partition,
+            bytes: replica.bytes,
         })
         .collect();
-    sizes.sort_unstable_by_key(|it| Reverse(it.bytes));
-    sizes.truncate(TOLD_MAX);
+    sizes.sort_unstable_by_key(|replica| Reverse(replica.bytes));
+    sizes.truncate(REPORTED_REPLICAS_MAX);
     sizes
 }

@@ -1,37 +1,37 @@
-//! [`StreamFormat`]: records as they come, one after the other, in an answer that does not end by itself.
+//! [`StreamFormat`]: the framing of an open-ended response that delivers records as they arrive.
 
 use axum::extract::Request;
 use axum::http::{HeaderMap, Uri};
 use serde_json::value::RawValue;
-use trimaran_api::{ApiError, accepted};
+use trimaran_api::{ApiError, accepted_media_types};
 
-/// How the items of a stream are told apart.
+/// How the items of a record stream are delimited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum StreamFormat {
-    /// One JSON value a line; an empty line says that the stream is alive.
+    /// One JSON value per line. An empty line is a keep-alive.
     Lines,
     /// Server-sent events, named `record`, `ping` and `error`.
     Events,
 }
 
 impl StreamFormat {
-    /// The format of the stream that a request asks for, if it asks for one where there is one.
-    pub(super) fn of(request: &Request) -> Option<Self> {
-        has_stream(request.uri())
-            .then(|| Self::of_accept(request.headers()))
+    /// Returns the stream format that the request prefers, if its path supports streaming.
+    pub(super) fn from_request(request: &Request) -> Option<Self> {
+        is_streamable(request.uri())
+            .then(|| Self::from_accept(request.headers()))
             .flatten()
     }
 
-    /// What a client wants most, if that is a stream.
-    pub(super) fn of_accept(headers: &HeaderMap) -> Option<Self> {
-        accepted(headers)?.first().and_then(|wanted| {
+    /// Returns the client's most preferred media type, if that is a stream format.
+    pub(super) fn from_accept(headers: &HeaderMap) -> Option<Self> {
+        accepted_media_types(headers)?.first().and_then(|preferred| {
             [Self::Lines, Self::Events]
                 .into_iter()
-                .find(|format| format.content_type() == wanted)
+                .find(|format| format.content_type() == preferred)
         })
     }
 
-    /// The media type.
+    /// Returns the media type of this format.
     pub(super) const fn content_type(self) -> &'static str {
         match self {
             Self::Lines => "application/x-ndjson",
@@ -39,10 +39,10 @@ impl StreamFormat {
         }
     }
 
-    /// The items of a JSON array, each on its own.
-    pub(super) fn records(self, array: &[u8]) -> Result<Vec<u8>, ApiError> {
+    /// Encodes each element of a JSON array as a separate stream item.
+    pub(super) fn encode_records(self, array: &[u8]) -> Result<Vec<u8>, ApiError> {
         let records: Vec<&RawValue> = serde_json::from_slice(array)
-            .map_err(|error| ApiError::new(500, format!("records that are no JSON: {error}")))?;
+            .map_err(|error| ApiError::new(500, format!("the encoded records are not valid JSON: {error}")))?;
         let mut out = Vec::with_capacity(array.len() + records.len() * 24);
         for record in records {
             self.push(&mut out, "record", record.get());
@@ -50,7 +50,7 @@ impl StreamFormat {
         Ok(out)
     }
 
-    /// That there is nothing to say.
+    /// Returns the bytes of a keep-alive.
     pub(super) const fn ping(self) -> &'static [u8] {
         match self {
             Self::Lines => b"\n",
@@ -58,16 +58,16 @@ impl StreamFormat {
         }
     }
 
-    /// Why the stream ends.
-    pub(super) fn end(self, refusal: &ApiError) -> Vec<u8> {
-        let text = serde_json::to_string(&refusal.body).unwrap_or_default();
+    /// Encodes the error that ends the stream.
+    pub(super) fn encode_error(self, error: &ApiError) -> Vec<u8> {
+        let text = serde_json::to_string(&error.body).unwrap_or_default();
         let mut out = Vec::new();
         self.push(&mut out, "error", &text);
         out
     }
 
-    /// An item on one line. Between the tokens of JSON, a line break means as much as a space; within
-    /// them there is none.
+    /// Appends an item on a single line. Replacing line breaks with spaces is safe, because JSON
+    /// allows them only between tokens.
     fn push(self, out: &mut Vec<u8>, event: &str, json: &str) {
         if self == Self::Events {
             out.extend_from_slice(b"event: ");
@@ -86,8 +86,9 @@ impl StreamFormat {
     }
 }
 
-/// `…/instances/{instance}/records`.
-fn has_stream(uri: &Uri) -> bool {
+/// Returns whether the path is `…/instances/{instance}/records`, the only resource that can be
+/// streamed.
+fn is_streamable(uri: &Uri) -> bool {
     let mut parts = uri.path().trim_end_matches('/').rsplit('/');
     parts.next() == Some("records") && parts.nth(1) == Some("instances")
 }
@@ -98,13 +99,13 @@ mod tests {
 
     use super::*;
 
-    fn wanted(path: &str, accept: &str) -> Option<StreamFormat> {
+    fn requested_format(path: &str, accept: &str) -> Option<StreamFormat> {
         let request = Request::get(path).header("accept", accept);
-        StreamFormat::of(&request.body(Body::empty()).unwrap())
+        StreamFormat::from_request(&request.body(Body::empty()).unwrap())
     }
 
     #[test]
-    fn a_stream_is_what_is_wanted_most_where_there_is_one() {
+    fn stream_is_selected_when_preferred_and_the_path_supports_it() {
         let records = "/consumers/g/instances/i/records";
         let json = "application/vnd.kafka.json.v2+json";
         for (path, accept, expected) in [
@@ -127,19 +128,19 @@ mod tests {
             ),
             ("/topics", "text/event-stream", None),
         ] {
-            assert_eq!(wanted(path, accept), expected, "{path} {accept}");
+            assert_eq!(requested_format(path, accept), expected, "{path} {accept}");
         }
     }
 
     #[test]
-    fn every_item_is_on_a_line_of_its_own() {
+    fn each_item_is_encoded_on_one_line() {
         let array = b"[{\"value\":{\"a\":\r\n1}}, {\"value\":\"x\\ny\"}]";
-        let lines = StreamFormat::Lines.records(array).unwrap();
+        let lines = StreamFormat::Lines.encode_records(array).unwrap();
         let expected = "{\"value\":{\"a\":  1}}\n{\"value\":\"x\\ny\"}\n";
         assert_eq!(std::str::from_utf8(&lines), Ok(expected));
-        let events = StreamFormat::Events.records(b"[1]").unwrap();
+        let events = StreamFormat::Events.encode_records(b"[1]").unwrap();
         assert_eq!(events, b"event: record\ndata: 1\n\n");
-        let end = StreamFormat::Events.end(&ApiError::new(40403, "gone"));
+        let end = StreamFormat::Events.encode_error(&ApiError::new(40403, "gone"));
         let end = String::from_utf8(end).unwrap();
         assert!(
             end.starts_with("event: error\ndata: {\"error_code\":40403,"),

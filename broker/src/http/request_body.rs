@@ -20,19 +20,20 @@ use crate::produce::produce_body_bytes_max;
 /// How long a body may take to arrive.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How much of a refused body is still taken off the connection, and for how long.
+/// Limits on how much of a rejected body is still drained from the connection, and for how long.
 const DISCARDED_BYTES_MAX: usize = 4 * REQUEST_BODY_BYTES_MAX;
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A whole body. Its share of the memory budget is held as long as this is.
+/// A fully buffered body. It counts against the memory budget until it is dropped.
 #[derive(Debug)]
-pub(super) struct WholeBody {
+pub(super) struct BufferedBody {
     pub(super) bytes: Bytes,
     share: ByteShare,
 }
 
-impl WholeBody {
-    /// The bytes, and the share, which may stand for what is made of them.
+impl BufferedBody {
+    /// Splits the body into its bytes and its budget share, so that the share can cover data
+    /// derived from the bytes.
     pub(super) fn into_parts(self) -> (Bytes, ByteShare) {
         (self.bytes, self.share)
     }
@@ -43,7 +44,7 @@ pub(super) async fn read(
     budget: &Arc<ByteBudget>,
     headers: &HeaderMap,
     body: Body,
-) -> Result<WholeBody, ApiError> {
+) -> Result<BufferedBody, ApiError> {
     read_up_to(REQUEST_BODY_BYTES_MAX, budget, headers, body).await
 }
 
@@ -53,12 +54,12 @@ pub(super) async fn read_up_to(
     budget: &Arc<ByteBudget>,
     headers: &HeaderMap,
     body: Body,
-) -> Result<WholeBody, ApiError> {
+) -> Result<BufferedBody, ApiError> {
     // A retry could never succeed for a body that exceeds the whole budget.
     let bytes_max = bytes_max.min(budget.bytes_max().max(REQUEST_BODY_BYTES_MAX));
-    if let Err(refusal) = check_coding(headers) {
+    if let Err(error) = check_content_encoding(headers) {
         discard(body);
-        return Err(refusal);
+        return Err(error);
     }
     if declared_bytes(headers).is_some_and(|bytes| bytes > bytes_max as u64) {
         discard(body);
@@ -68,10 +69,10 @@ pub(super) async fn read_up_to(
     let mut text = TextBody::new(headers, body)?;
     let reading = collect(&mut share, &mut text, bytes_max);
     match tokio::time::timeout(READ_TIMEOUT, reading).await {
-        Ok(Ok(bytes)) => Ok(WholeBody { bytes, share }),
-        Ok(Err(refusal)) => {
+        Ok(Ok(bytes)) => Ok(BufferedBody { bytes, share }),
+        Ok(Err(error)) => {
             discard(text.into_inner());
-            Err(refusal)
+            Err(error)
         }
         Err(_) => {
             let seconds = READ_TIMEOUT.as_secs();
@@ -86,42 +87,43 @@ async fn collect(
     text: &mut TextBody,
     bytes_max: usize,
 ) -> Result<Bytes, ApiError> {
-    // Room for the declared length is taken as it arrives, not before: a length is only a claim.
-    let Some(first) = next_piece(text).await? else {
+    // Charge the budget as bytes arrive, not up front, because the declared length cannot be
+    // trusted.
+    let Some(first) = next_chunk(text).await? else {
         return Ok(Bytes::new());
     };
-    account(share, 0, first.len(), bytes_max)?;
+    charge_budget(share, 0, first.len(), bytes_max)?;
     if text.is_end_stream() {
         return Ok(first);
     }
-    let mut whole = BytesMut::with_capacity(first.len().saturating_mul(2));
-    whole.extend_from_slice(&first);
+    let mut buffer = BytesMut::with_capacity(first.len().saturating_mul(2));
+    buffer.extend_from_slice(&first);
     drop(first);
-    while let Some(piece) = next_piece(text).await? {
-        account(share, whole.len(), piece.len(), bytes_max)?;
-        whole.extend_from_slice(&piece);
+    while let Some(chunk) = next_chunk(text).await? {
+        charge_budget(share, buffer.len(), chunk.len(), bytes_max)?;
+        buffer.extend_from_slice(&chunk);
     }
-    Ok(whole.freeze())
+    Ok(buffer.freeze())
 }
 
-async fn next_piece(text: &mut TextBody) -> Result<Option<Bytes>, ApiError> {
+async fn next_chunk(text: &mut TextBody) -> Result<Option<Bytes>, ApiError> {
     let frame = text.frame().await.transpose()?;
     Ok(frame.and_then(|frame| frame.into_data().ok()))
 }
 
-/// Takes a body that was refused off its connection, within bounds, while the refusal goes out.
+/// Drains a rejected body in the background, within limits, while the error response is sent.
 ///
-/// A client that is still sending when the connection closes may never see the answer: the system
-/// throws it away together with what was not read.
+/// If the connection closes while the client is still sending, the client may never see the
+/// response, because the operating system discards it together with the unread data.
 pub(super) fn discard(body: Body) {
     if body.is_end_stream() {
         return;
     }
     let reading = async move {
-        let (mut body, mut taken) = (body, 0_usize);
+        let (mut body, mut drained_bytes) = (body, 0_usize);
         while let Some(Ok(frame)) = body.frame().await {
-            taken = taken.saturating_add(frame.data_ref().map_or(0, Bytes::len));
-            if taken > DISCARDED_BYTES_MAX {
+            drained_bytes = drained_bytes.saturating_add(frame.data_ref().map_or(0, Bytes::len));
+            if drained_bytes > DISCARDED_BYTES_MAX {
                 return;
             }
         }
@@ -129,16 +131,16 @@ pub(super) fn discard(body: Body) {
     tokio::spawn(tokio::time::timeout(DISCARD_TIMEOUT, reading));
 }
 
-fn account(
+fn charge_budget(
     share: &mut ByteShare,
-    have: usize,
-    more: usize,
+    buffered: usize,
+    additional: usize,
     bytes_max: usize,
 ) -> Result<(), ApiError> {
-    if have.saturating_add(more) > bytes_max {
+    if buffered.saturating_add(additional) > bytes_max {
         return Err(too_large(bytes_max));
     }
-    if share.grow(more) {
+    if share.grow(additional) {
         return Ok(());
     }
     Err(ApiError::throttled(
@@ -146,22 +148,23 @@ fn account(
     ))
 }
 
-/// Bodies are taken as they are: one that says it is compressed would be read as what it is not.
+/// Rejects any `Content-Encoding` other than `identity`, because a compressed body would be misread
+/// as plain text.
 ///
 /// # Errors
-/// 415.
-pub(super) fn check_coding(headers: &HeaderMap) -> Result<(), ApiError> {
+/// Returns 415 for such an encoding.
+pub(super) fn check_content_encoding(headers: &HeaderMap) -> Result<(), ApiError> {
     let codings = headers.get_all(header::CONTENT_ENCODING);
     let is_identity = |coding: &HeaderValue| coding.as_bytes().eq_ignore_ascii_case(b"identity");
     match codings.iter().find(|coding| !is_identity(coding)) {
         None => Ok(()),
         Some(coding) => {
-            let shown: String = String::from_utf8_lossy(coding.as_bytes())
+            let truncated: String = String::from_utf8_lossy(coding.as_bytes())
                 .chars()
                 .take(64)
                 .collect();
             let message = format!(
-                "Content-Encoding '{shown}' is not supported: send the body without it (the topic's \
+                "Content-Encoding '{truncated}' is not supported: send the body without it (the topic's \
                  compression.type compresses what is stored)"
             );
             Err(ApiError::new(415, message))
@@ -169,7 +172,7 @@ pub(super) fn check_coding(headers: &HeaderMap) -> Result<(), ApiError> {
     }
 }
 
-/// The length in the head, where it is a number.
+/// Returns the `Content-Length` header, if it is a number.
 pub(super) fn declared_bytes(headers: &HeaderMap) -> Option<u64> {
     headers
         .get(header::CONTENT_LENGTH)?
@@ -196,7 +199,7 @@ pub(super) async fn produce_limit(
     headers: &HeaderMap,
 ) -> usize {
     if declared_bytes(headers).is_none_or(|bytes| bytes > REQUEST_BODY_BYTES_MAX as u64) {
-        topic_lookup::is_topic(service, topic).await;
+        topic_lookup::topic_exists(service, topic).await;
     }
     produce_body_bytes_max(&service.image(), topic)
 }
@@ -206,23 +209,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_body_that_says_it_is_compressed_is_not_taken_for_plain() {
-        let coded = |coding: &[u8]| {
+    fn compressed_content_encoding_is_rejected() {
+        let with_encoding = |coding: &[u8]| {
             let mut headers = HeaderMap::new();
             let coding = HeaderValue::from_bytes(coding).unwrap();
             headers.append(header::CONTENT_ENCODING, coding);
             headers
         };
-        assert!(check_coding(&HeaderMap::new()).is_ok());
-        assert!(check_coding(&coded(b"Identity")).is_ok());
+        assert!(check_content_encoding(&HeaderMap::new()).is_ok());
+        assert!(check_content_encoding(&with_encoding(b"Identity")).is_ok());
         for coding in [&b"gzip"[..], b"br", b"identity, gzip", b"\xff", b""] {
             assert_eq!(
-                check_coding(&coded(coding)).unwrap_err().body.error_code,
+                check_content_encoding(&with_encoding(coding)).unwrap_err().body.error_code,
                 415
             );
         }
-        let mut two = coded(b"identity");
+        let mut two = with_encoding(b"identity");
         two.append(header::CONTENT_ENCODING, HeaderValue::from_static("zstd"));
-        assert!(check_coding(&two).is_err());
+        assert!(check_content_encoding(&two).is_err());
     }
 }

@@ -1,32 +1,32 @@
-//! Answers to paths that do not exist and methods that a path does not know.
+//! Fallback handlers for unknown paths and unsupported methods.
 
 use axum::extract::Request;
 use trimaran_api::ApiError;
 
-use super::Refusal;
+use super::HttpError;
 
-/// 404.
-pub(super) async fn unknown_path(request: Request) -> Refusal {
+/// Responds with 404 on the client listener.
+pub(super) async fn unknown_path(request: Request) -> HttpError {
     let path: String = request.uri().path().chars().take(256).collect();
     ApiError::new(404, format!("there is nothing at {path}")).into()
 }
 
-/// 404, on the listener that is not for clients.
-pub(super) async fn path_for_clients(request: Request) -> Refusal {
+/// Responds with 404 on the inter-node listener, and points the caller to the client listener.
+pub(super) async fn unknown_inter_node_path(request: Request) -> HttpError {
     let path: String = request.uri().path().chars().take(256).collect();
     let message = format!(
-        "there is nothing at {path}: this port is for other brokers, clients use that of \
-         listeners.client"
+        "there is nothing at {path}: this port is for other brokers; clients must use the port \
+         of listeners.client"
     );
     ApiError::new(404, message).into()
 }
 
-/// 405.
-pub(super) async fn unknown_method(request: Request) -> Refusal {
+/// Responds with 405.
+pub(super) async fn unknown_method(request: Request) -> HttpError {
     let path: String = request.uri().path().chars().take(256).collect();
     ApiError::new(
         405,
-        format!("{} is not possible on {path}", request.method()),
+        format!("{} is not allowed on {path}", request.method()),
     )
     .into()
 }

@@ -1,4 +1,4 @@
-//! [`Service`]: what a broker that serves works with.
+//! [`Service`]: the components that request handlers use once the broker is running.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,79 +14,81 @@ use trimaran_types::{
     BrokerEpoch, BrokerId, ClusterId, PartitionIndex, ProducerId, TopicIdPartition,
 };
 
-use super::group_metrics::NextRecords;
+use super::group_metrics::NextRecordTimestamps;
 use crate::config::{RequestsConfig, TopicDefaults};
 use crate::groups::Coordinators;
-use crate::produce::{Own, Sticky};
+use crate::produce::{LocalBroker, Sticky};
 use crate::producer_ids::ProducerIds;
 use crate::routing::PartitionRouter;
 use crate::transactions::TransactionCoordinators;
 
-/// Streams of produced records at one time; each may hold a few MiB.
+/// Maximum number of concurrent produce streams. Each may buffer a few MiB.
 const STREAMS_MAX: usize = 512;
-/// How long an answer waits until this broker knows of a change, too.
-const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(2);
-/// Questions to the controllers about topics that this broker does not know, at one time.
+/// How long a response waits for a committed change to reach this broker's metadata.
+const METADATA_WAIT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum number of concurrent controller lookups for topics that are not in this broker's
+/// metadata.
 const LOOKUPS_MAX: usize = 16;
 
-/// The parts that a service is made of.
+/// The components from which a `Service` is built.
 #[derive(Debug)]
 pub struct ServiceParts {
-    /// This broker.
+    /// This broker's id.
     pub broker_id: BrokerId,
-    /// Its cluster.
+    /// The id of this broker's cluster.
     pub cluster_id: ClusterId,
-    /// What the cluster knows, as far as this broker has heard.
+    /// The latest cluster metadata that this broker has received.
     pub image: watch::Receiver<Arc<MetadataImage>>,
-    /// Appends, reads and offsets, wherever they are done.
+    /// Routes appends, reads and offset queries to the partition's leader, local or remote.
     pub router: PartitionRouter,
-    /// The coordinators of consumer groups, here and elsewhere.
+    /// The consumer group coordinators, local and remote.
     pub groups: Arc<Coordinators>,
-    /// The coordinators of transactions, likewise.
+    /// The transaction coordinators, local and remote.
     pub transactions: Arc<TransactionCoordinators>,
-    /// The quorum, for admin requests and views.
+    /// The client of the controller quorum, for admin requests and views.
     pub controllers: Arc<Controllers>,
-    /// Bounds of requests.
+    /// Request limits and timeouts.
     pub requests: RequestsConfig,
-    /// What a new topic gets.
+    /// Defaults for new topics.
     pub topic_defaults: TopicDefaults,
-    /// What stands in this broker's file, by name.
+    /// The settings in this broker's configuration file, by name.
     pub file_settings: BTreeMap<String, String>,
-    /// What would hold without that, by name.
+    /// The values that apply if the configuration file does not set them, by name.
     pub default_settings: BTreeMap<String, String>,
-    /// Where clients reach this broker, `host:port`; links begin with it where a request names no host.
+    /// This broker's client address as `host:port`. Links use it if a request names no host.
     pub client_address: String,
 }
 
-/// Partitions and replicas of a topic; what is absent the controllers choose.
+/// The partition count and replication factor of a new topic. The controllers choose any value that
+/// is `None`.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Counts {
+pub(crate) struct NewTopicCounts {
     pub(crate) partitions: Option<i64>,
     pub(crate) replication_factor: Option<i64>,
 }
 
-/// What a broker that serves works with. Clones share all of it.
+/// The components that request handlers use. Clones share all of them.
 #[derive(Debug, Clone)]
 pub struct Service {
     parts: Arc<ServiceParts>,
-    /// `scheme://host:port`, what links begin with.
+    /// The base URL of links, as `scheme://host:port`.
     origin: String,
-    /// One permit for each stream of produced records.
+    /// One permit for each open produce stream.
     pub(super) streams: Arc<Semaphore>,
-    /// One permit for each question about an unknown topic.
+    /// One permit for each controller lookup of an unknown topic.
     pub(super) lookups: Arc<Semaphore>,
-    /// Where records are compressed and decompressed.
+    /// Runs record compression and decompression.
     pub(super) codecs: CodecWork,
-    /// Where records without a key go now.
+    /// Tracks the current partition for records without a key.
     sticky: Arc<Sticky>,
-    /// What the metrics page has found out about the groups' next records.
-    pub(super) next_records: Arc<Mutex<NextRecords>>,
-    /// Ids for idempotent producers.
+    /// The metrics page's cache of the timestamps of the records that groups will read next.
+    pub(super) next_record_timestamps: Arc<Mutex<NextRecordTimestamps>>,
+    /// Allocates ids for idempotent producers.
     producer_ids: Arc<ProducerIds>,
 }
 
 impl Service {
-    /// Ready to serve.
+    /// Creates the service from its components.
     pub fn new(parts: ServiceParts) -> Self {
         Self {
             origin: format!("http://{}", parts.client_address),
@@ -95,7 +97,7 @@ impl Service {
             lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)),
             codecs: CodecWork::default(),
             sticky: Arc::default(),
-            next_records: Arc::default(),
+            next_record_timestamps: Arc::default(),
             producer_ids: Arc::default(),
         }
     }
@@ -108,32 +110,33 @@ impl Service {
         self.parts.cluster_id
     }
 
-    /// The newest image.
+    /// Returns the latest metadata image.
     pub(crate) fn image(&self) -> Arc<MetadataImage> {
         Arc::clone(&self.parts.image.borrow())
     }
 
-    /// To wait for a newer image.
+    /// Returns a receiver for waiting on newer metadata images.
     pub(crate) fn images(&self) -> watch::Receiver<Arc<MetadataImage>> {
         self.parts.image.clone()
     }
 
-    /// Waits a while until this broker knows of a change that the controllers have made. That is committed
-    /// whether or not this broker has heard of it by now.
-    pub(super) async fn until_known(&self, is_known: impl Fn(&MetadataImage) -> bool) {
+    /// Waits, up to a timeout, until a change made by the controllers appears in this broker's
+    /// metadata. The change is committed even if the wait times out.
+    pub(super) async fn wait_for_metadata(&self, is_applied: impl Fn(&MetadataImage) -> bool) {
         let mut images = self.images();
-        let arrival = images.wait_for(|image| is_known(image));
-        let _ = tokio::time::timeout(ARRIVAL_TIMEOUT, arrival).await;
+        let applied = images.wait_for(|image| is_applied(image));
+        let _ = tokio::time::timeout(METADATA_WAIT_TIMEOUT, applied).await;
     }
 
     pub(crate) fn router(&self) -> &PartitionRouter {
         &self.parts.router
     }
 
-    /// Where records without a key go now, those of this request among them, which has so many bytes.
+    /// Returns the current partition for records without a key, and accounts for a request of
+    /// `bytes` bytes.
     pub(super) fn sticky_partition(&self, topic: &TopicImage, bytes: usize) -> PartitionIndex {
         let (topic_id, local) = (topic.topic_id, self.router().local());
-        let own = Own {
+        let local_broker = LocalBroker {
             broker_id: self.broker_id(),
             log_end: &|partition| {
                 local.log_end(TopicIdPartition {
@@ -142,7 +145,7 @@ impl Service {
                 })
             },
         };
-        self.sticky.partition(topic, bytes, &own)
+        self.sticky.partition(topic, bytes, &local_broker)
     }
 
     pub(crate) fn codecs(&self) -> &CodecWork {
@@ -161,14 +164,14 @@ impl Service {
         &self.parts.controllers
     }
 
-    /// An id that no other producer has.
+    /// Allocates a cluster-wide unique producer id.
     ///
     /// # Errors
-    /// The controllers have none for this broker now.
-    pub(crate) async fn draw_producer_id(&self) -> Result<ProducerId, CallError> {
+    /// Fails if the controllers cannot currently allocate ids to this broker.
+    pub(crate) async fn allocate_producer_id(&self) -> Result<ProducerId, CallError> {
         let broker_id = self.broker_id();
         let epoch = |broker: &BrokerRegistration| broker.broker_epoch;
-        let me = ProducerIdsRequest {
+        let request = ProducerIdsRequest {
             broker_id,
             broker_epoch: self
                 .image()
@@ -177,7 +180,7 @@ impl Service {
                 .map_or(BrokerEpoch(0), epoch),
         };
         let ids = &self.producer_ids;
-        ids.next(self.controllers(), self.cluster_id(), &me).await
+        ids.next(self.controllers(), self.cluster_id(), &request).await
     }
 
     #[cfg(test)]
@@ -185,7 +188,7 @@ impl Service {
         &self.producer_ids
     }
 
-    /// How long a produce or admin request may take.
+    /// Returns the timeout of produce and admin requests.
     pub(crate) fn request_timeout(&self) -> Duration {
         self.parts.requests.timeout
     }
@@ -194,12 +197,12 @@ impl Service {
         &self.parts.topic_defaults
     }
 
-    /// What a new topic gets where its creator says nothing. What is set for the cluster, which the
-    /// controllers know, counts before this broker's file.
-    pub(crate) fn counts_of_new_topic(&self) -> Counts {
+    /// Returns the counts for a new topic whose request specifies none. Cluster-wide settings,
+    /// which the controllers apply, take precedence over this broker's configuration file.
+    pub(crate) fn default_topic_counts(&self) -> NewTopicCounts {
         let (image, defaults) = (self.image(), self.topic_defaults());
         let is_set = |key| image.configs.cluster().any(|(name, _)| name == key);
-        Counts {
+        NewTopicCounts {
             partitions: (!is_set("num.partitions")).then_some(defaults.partitions),
             replication_factor: defaults
                 .replication_factor
@@ -207,8 +210,8 @@ impl Service {
         }
     }
 
-    /// What a broker's settings are where nothing is set. Few differ from machine to machine, such as the
-    /// number of threads.
+    /// Returns the default values of the broker settings. A few, such as thread counts, depend on
+    /// the machine.
     pub(crate) fn default_settings(&self) -> &BTreeMap<String, String> {
         &self.parts.default_settings
     }
@@ -217,8 +220,9 @@ impl Service {
         &self.parts.file_settings
     }
 
-    /// The same for a client that came by another name of this broker.
-    pub(super) fn reached_by(self: &Arc<Self>, origin: Option<String>) -> Arc<Self> {
+    /// Returns a service whose links use `origin`, for a client that reached this broker under
+    /// another name.
+    pub(super) fn with_origin(self: &Arc<Self>, origin: Option<String>) -> Arc<Self> {
         match origin {
             Some(origin) if origin != self.origin => Arc::new(Self {
                 origin,
@@ -228,7 +232,7 @@ impl Service {
         }
     }
 
-    /// The absolute URL of a path on this broker.
+    /// Returns the absolute URL of a path on this broker.
     pub(super) fn url(&self, path: &str) -> String {
         format!("{}{path}", self.origin)
     }

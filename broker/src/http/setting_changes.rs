@@ -1,5 +1,5 @@
-//! Settings of topics and brokers are changed by the controllers; done for a client when this broker knows
-//! of it, too.
+//! Forwards changes of topic and broker settings to the controllers, and responds once this
+//! broker's metadata includes them.
 
 use std::collections::BTreeMap;
 
@@ -12,24 +12,25 @@ use trimaran_types::{BrokerId, TopicName};
 
 use super::{Service, admin};
 
-/// Changes settings of a topic, all or none; answered when that is committed.
+/// Changes settings of a topic atomically, and returns once the change is committed.
 pub(crate) async fn alter_topic_configs(
     service: &Service,
     topic: &TopicName,
     request: &AlterTopicConfigsRequest,
 ) -> Result<(), ApiError> {
-    let below = paths::fill(paths::TOPIC_CONFIGS, &[topic]);
-    let changed: TopicStatus = admin::post(service, &below, request).await?;
+    let path = paths::fill(paths::TOPIC_CONFIGS, &[topic]);
+    let changed: TopicStatus = admin::post(service, &path, request).await?;
     if !request.validate_only {
-        let of_topic = |image: &MetadataImage| owned(image.configs.topic(topic));
+        let topic_configs = |image: &MetadataImage| to_owned_map(image.configs.topic(topic));
         service
-            .until_known(|image| of_topic(image) == changed.configs)
+            .wait_for_metadata(|image| topic_configs(image) == changed.configs)
             .await;
     }
     Ok(())
 }
 
-/// Changes settings of one broker or of all, all or none; answered when that is committed.
+/// Changes settings of one broker or of all brokers atomically, and returns once the change is
+/// committed.
 pub(crate) async fn alter_broker_configs(
     service: &Service,
     request: &AlterBrokerConfigsRequest,
@@ -38,20 +39,20 @@ pub(crate) async fn alter_broker_configs(
     if !request.validate_only {
         let broker = request.broker_id;
         service
-            .until_known(|image| set_in(image, broker) == changed.configs)
+            .wait_for_metadata(|image| dynamic_broker_configs(image, broker) == changed.configs)
             .await;
     }
     Ok(())
 }
 
-fn set_in(image: &MetadataImage, broker: Option<BrokerId>) -> BTreeMap<String, String> {
+fn dynamic_broker_configs(image: &MetadataImage, broker: Option<BrokerId>) -> BTreeMap<String, String> {
     match broker {
-        Some(id) => owned(image.configs.broker(id)),
-        None => owned(image.configs.cluster()),
+        Some(id) => to_owned_map(image.configs.broker(id)),
+        None => to_owned_map(image.configs.cluster()),
     }
 }
 
-fn owned<'a>(set: impl Iterator<Item = (&'a str, &'a str)>) -> BTreeMap<String, String> {
-    set.map(|(name, value)| (name.to_owned(), value.to_owned()))
+fn to_owned_map<'a>(configs: impl Iterator<Item = (&'a str, &'a str)>) -> BTreeMap<String, String> {
+    configs.map(|(name, value)| (name.to_owned(), value.to_owned()))
         .collect()
 }

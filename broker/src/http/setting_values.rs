@@ -25,7 +25,7 @@ pub(crate) struct TopicInheritance<'a> {
 }
 
 /// Every setting of a topic, sorted by name, without the dynamic defaults of single brokers.
-pub(crate) fn of_topic(
+pub(crate) fn describe_topic(
     service: &Service,
     image: &MetadataImage,
     topic: &TopicName,
@@ -44,7 +44,7 @@ impl TopicInheritance<'_> {
         &self,
         overrides: impl Iterator<Item = (&'a str, &'a str)>,
     ) -> Vec<SettingData> {
-        let mut values = Values::default();
+        let mut values = BrokerSettingValues::default();
         for (name, value) in overrides {
             values.add(name, Some(value), ConfigSource::DynamicTopicConfig);
         }
@@ -66,14 +66,14 @@ impl TopicInheritance<'_> {
     /// The values that a topic inherits for `setting`, in order of precedence.
     fn inherited(&self, setting: &TopicSetting) -> impl Iterator<Item = ConfigSynonym> {
         let name = setting.cluster_name.unwrap_or(setting.name);
-        let of_broker = self.broker.and_then(|broker| {
+        let describe_broker = self.broker.and_then(|broker| {
             let mut configs = self.image.configs.broker(broker);
             configs.find_map(|(key, value)| (key == name).then_some(value))
         });
         let of_cluster = self.image.cluster_default(setting.name).1;
         let of_file = self.file.get(name).map(String::as_str);
         let configured = [
-            (of_broker, ConfigSource::DynamicBrokerConfig),
+            (describe_broker, ConfigSource::DynamicBrokerConfig),
             (of_cluster, ConfigSource::DynamicDefaultBrokerConfig),
             (of_file, ConfigSource::StaticBrokerConfig),
         ];
@@ -94,14 +94,15 @@ fn synonym(name: &str, value: Option<&str>, source: ConfigSource) -> ConfigSynon
     }
 }
 
-/// Every setting of a broker in whose file `file` stands, by name; `defaults` are those of its own settings.
-pub(crate) fn of_broker(
+/// Describes every setting of a broker, sorted by name. `file` holds the values from its
+/// configuration file and `defaults` the defaults of broker-only settings.
+pub(crate) fn describe_broker(
     image: &MetadataImage,
     broker: BrokerId,
     file: &BTreeMap<String, String>,
     defaults: &BTreeMap<String, String>,
 ) -> Vec<SettingData> {
-    let mut values = Values::default();
+    let mut values = BrokerSettingValues::default();
     for (name, value) in image.configs.broker(broker) {
         values.add(name, Some(value), ConfigSource::DynamicBrokerConfig);
     }
@@ -110,8 +111,8 @@ pub(crate) fn of_broker(
         values.add(name, Some(value), ConfigSource::StaticBrokerConfig);
     }
     for setting in broker_settings() {
-        if let Some(of_topics) = setting.topic_setting {
-            values.add(setting.name, of_topics.default, ConfigSource::DefaultConfig);
+        if let Some(topic_level) = setting.topic_setting {
+            values.add(setting.name, topic_level.default, ConfigSource::DefaultConfig);
         }
     }
     for (name, value) in defaults {
@@ -122,7 +123,7 @@ pub(crate) fn of_broker(
     }
     values.add_computed_defaults(image, broker);
     values.add_kafka_names();
-    values.described()
+    values.into_setting_data()
 }
 
 /// Defaults that reading the configuration file does not record. As in Kafka, the times in hours and
@@ -141,18 +142,18 @@ const FIXED_DEFAULTS: &[(&str, Option<&str>)] = &[
 /// Kafka's spelling of an unlimited `long`.
 pub(crate) const UNLIMITED: &str = "9223372036854775807";
 
-/// What is set for all brokers, by name.
-pub(crate) fn of_cluster(image: &MetadataImage) -> Vec<SettingData> {
-    let mut values = Values::default();
+/// Describes the settings that are set for all brokers, sorted by name.
+pub(crate) fn describe_cluster(image: &MetadataImage) -> Vec<SettingData> {
+    let mut values = BrokerSettingValues::default();
     values.add_cluster(image);
-    values.described()
+    values.into_setting_data()
 }
 
-/// The values of each setting of brokers, the one in force first.
+/// The values of each broker setting, highest precedence first.
 #[derive(Default)]
-struct Values(BTreeMap<String, Vec<ConfigSynonym>>);
+struct BrokerSettingValues(BTreeMap<String, Vec<ConfigSynonym>>);
 
-impl Values {
+impl BrokerSettingValues {
     fn add(&mut self, name: &str, value: Option<&str>, source: ConfigSource) {
         let values = self.0.entry(name.to_owned()).or_default();
         values.push(synonym(name, value, source));
@@ -215,21 +216,21 @@ impl Values {
         }
     }
 
-    fn described(self) -> Vec<SettingData> {
-        let described = |(name, synonyms): (String, Vec<ConfigSynonym>)| {
-            let in_force = synonyms.first().and_then(|nearest| nearest.value.clone());
-            let known = broker_setting(&name);
-            let of_topics = known.and_then(|known| known.topic_setting);
-            let honoured = of_topics.and_then(|of_topics| {
-                let set = |key: &str| in_force.as_deref().filter(|_| key == of_topics.name);
-                honoured_value(set, of_topics.name)
+    fn into_setting_data(self) -> Vec<SettingData> {
+        let describe = |(name, synonyms): (String, Vec<ConfigSynonym>)| {
+            let effective_value = synonyms.first().and_then(|first| first.value.clone());
+            let definition = broker_setting(&name);
+            let topic_level = definition.and_then(|definition| definition.topic_setting);
+            let honoured = topic_level.and_then(|topic_level| {
+                let lookup = |key: &str| effective_value.as_deref().filter(|_| key == topic_level.name);
+                honoured_value(lookup, topic_level.name)
             });
             SettingData {
                 honoured_value: honoured.map(|value| value.to_string()),
-                ..SettingData::new(name, in_force, known.is_none(), synonyms)
+                ..SettingData::new(name, effective_value, definition.is_none(), synonyms)
             }
         };
-        self.0.into_iter().map(described).collect()
+        self.0.into_iter().map(describe).collect()
     }
 }
 

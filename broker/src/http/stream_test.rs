@@ -1,4 +1,4 @@
-//! The streamed produce of v3, over a real connection: both halves at once.
+//! Tests of v3 streaming produce, including full-duplex operation over a real connection.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use trimaran_listener::{Limits, bind, serve};
 
 use super::test_client::{TestBroker, cluster_id};
 
-const GOOD: &str = r#"{"partition_id":0,"value":{"type":"JSON","data":{"a":1}}}"#;
+const VALID_RECORD: &str = r#"{"partition_id":0,"value":{"type":"JSON","data":{"a":1}}}"#;
 
 struct Connection {
     stream: TcpStream,
@@ -28,7 +28,7 @@ impl Connection {
         let listener = bind("127.0.0.1:0", false).await.unwrap();
         let address = listener.local_addr().unwrap();
         let stop = CancellationToken::new();
-        tokio::spawn(serve(listener, broker.clients(), Limits::default(), stop));
+        tokio::spawn(serve(listener, broker.client_routes(), Limits::default(), stop));
         let mut stream = TcpStream::connect(address).await.unwrap();
         let head = format!(
             "POST /v3/clusters/{}/topics/t/records HTTP/1.1\r\nhost: x\r\n\
@@ -47,22 +47,22 @@ impl Connection {
         self.stream.write_all(chunk.as_bytes()).await.unwrap();
     }
 
-    async fn receive_until(&mut self, wanted: impl Fn(&str) -> bool) {
+    async fn receive_until(&mut self, is_complete: impl Fn(&str) -> bool) {
         let reading = async {
-            while !wanted(&self.received) {
-                let mut piece = [0; 4096];
-                let read = self.stream.read(&mut piece).await.unwrap();
+            while !is_complete(&self.received) {
+                let mut chunk = [0; 4096];
+                let read = self.stream.read(&mut chunk).await.unwrap();
                 assert!(read > 0, "closed after {}", self.received);
                 self.received
-                    .push_str(std::str::from_utf8(&piece[..read]).unwrap());
+                    .push_str(std::str::from_utf8(&chunk[..read]).unwrap());
             }
         };
         let waited = tokio::time::timeout(Duration::from_secs(20), reading).await;
-        assert!(waited.is_ok(), "only {}", self.received);
+        assert!(waited.is_ok(), "timed out after receiving {}", self.received);
     }
 }
 
-fn codes(text: &str) -> Vec<u64> {
+fn error_codes(text: &str) -> Vec<u64> {
     let objects = serde_json::Deserializer::from_str(text).into_iter::<Value>();
     objects
         .map(|object| object.unwrap()["error_code"].as_u64().unwrap())
@@ -70,14 +70,14 @@ fn codes(text: &str) -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn receipts_come_while_the_request_is_still_being_sent() {
+async fn receipts_arrive_while_the_request_is_still_being_sent() {
     let broker = TestBroker::serving();
     let mut connection = Connection::open(&broker).await;
     connection
         .receive_until(|text| text.contains("HTTP/1.1 200") && text.contains("\r\n\r\n"))
         .await;
     for offset in 0..3 {
-        let (first, second) = GOOD.split_at(10 + offset);
+        let (first, second) = VALID_RECORD.split_at(10 + offset);
         connection.send(first).await;
         connection.send(second).await;
         let receipt = format!(r#""offset":{offset},"#);
@@ -96,18 +96,19 @@ async fn receipts_come_while_the_request_is_still_being_sent() {
     );
 }
 
-/// Status and text of the answer, and how many records partition 0 has then.
-async fn streamed(body: &str) -> (u16, String, u64) {
+/// Streams `body`, and returns the response's status and text and the resulting end offset of
+/// partition 0.
+async fn produce_stream(body: &str) -> (u16, String, u64) {
     let broker = TestBroker::serving();
     let path = format!("/v3/clusters/{}/topics/t/records", cluster_id());
-    let answer = broker.post(&path, "application/json", body).await;
+    let response = broker.post(&path, "application/json", body).await;
     let offsets = broker.get("/topics/t/partitions/0/offsets").await.json();
     let end = offsets["end_offset"].as_u64().unwrap();
-    (answer.status.as_u16(), answer.text, end)
+    (response.status.as_u16(), response.text, end)
 }
 
 #[tokio::test]
-async fn a_bad_record_costs_itself_and_a_bad_stream_ends() {
+async fn invalid_record_fails_alone_and_malformed_json_ends_the_stream() {
     let bad_base64 = r#"{"partition_id":0,"value":{"type":"BINARY","data":"!!"}}"#;
     let bad_partition = r#"{"partition_id":7,"value":{"type":"JSON","data":1}}"#;
     let too_large = format!(
@@ -115,36 +116,36 @@ async fn a_bad_record_costs_itself_and_a_bad_stream_ends() {
         "x".repeat(trimaran_types::limits::BATCH_BYTES_DEFAULT)
     );
     for (body, expected) in [
-        (format!("{GOOD}\n{GOOD}"), vec![200, 200]),
-        (format!("{GOOD}{bad_base64} {GOOD}"), vec![200, 400, 200]),
-        (format!("{bad_partition}{GOOD}"), vec![40402, 200]),
+        (format!("{VALID_RECORD}\n{VALID_RECORD}"), vec![200, 200]),
+        (format!("{VALID_RECORD}{bad_base64} {VALID_RECORD}"), vec![200, 400, 200]),
+        (format!("{bad_partition}{VALID_RECORD}"), vec![40402, 200]),
         (
-            format!(r#"{GOOD}{{"partition_id":0,"Value":{{}}}}{GOOD}"#),
+            format!(r#"{VALID_RECORD}{{"partition_id":0,"Value":{{}}}}{VALID_RECORD}"#),
             vec![200, 400, 200],
         ),
-        (format!("{GOOD} no JSON {GOOD}"), vec![200, 400]),
-        (format!("{GOOD}{}", &GOOD[..20]), vec![200, 400]),
-        (format!("{GOOD}{{\"a\":]}}{GOOD}"), vec![200, 400]),
-        (format!("{GOOD}{too_large}{GOOD}"), vec![200, 413, 200]),
+        (format!("{VALID_RECORD} no JSON {VALID_RECORD}"), vec![200, 400]),
+        (format!("{VALID_RECORD}{}", &VALID_RECORD[..20]), vec![200, 400]),
+        (format!("{VALID_RECORD}{{\"a\":]}}{VALID_RECORD}"), vec![200, 400]),
+        (format!("{VALID_RECORD}{too_large}{VALID_RECORD}"), vec![200, 413, 200]),
         ("  ".to_owned(), vec![42206]),
     ] {
-        let (status, text, end) = streamed(&body).await;
-        let shown: String = body.chars().take(100).collect();
+        let (status, text, end) = produce_stream(&body).await;
+        let truncated: String = body.chars().take(100).collect();
         let stored = expected.iter().filter(|code| **code == 200).count();
-        assert_eq!(end, stored as u64, "{shown}");
-        assert_eq!((status, codes(&text)), (200, expected), "{shown}");
+        assert_eq!(end, stored as u64, "{truncated}");
+        assert_eq!((status, error_codes(&text)), (200, expected), "{truncated}");
     }
-    let (status, text, _) = streamed("").await;
-    assert_eq!((status, codes(&text)), (422, vec![42206]));
+    let (status, text, _) = produce_stream("").await;
+    assert_eq!((status, error_codes(&text)), (422, vec![42206]));
 }
 
 #[tokio::test]
-async fn a_long_stream_keeps_its_order_and_every_receipt() {
+async fn long_stream_returns_every_receipt_in_order() {
     let broker = TestBroker::serving();
     let path = format!("/v3/clusters/{}/topics/t/records", cluster_id());
-    let body = GOOD.repeat(5_000);
-    let answer = broker.post(&path, "application/json", &body).await;
-    let offsets: Vec<u64> = serde_json::Deserializer::from_str(&answer.text)
+    let body = VALID_RECORD.repeat(5_000);
+    let response = broker.post(&path, "application/json", &body).await;
+    let offsets: Vec<u64> = serde_json::Deserializer::from_str(&response.text)
         .into_iter::<Value>()
         .map(|receipt| receipt.unwrap()["offset"].as_u64().unwrap())
         .collect();
@@ -153,24 +154,24 @@ async fn a_long_stream_keeps_its_order_and_every_receipt() {
 }
 
 #[tokio::test]
-async fn who_is_refused_while_it_sends_is_heard_out() {
+async fn body_of_a_rejected_stream_is_drained() {
     let broker = TestBroker::serving();
     let cluster = cluster_id().to_string();
-    for (cluster, topic, kind) in [
+    for (cluster, topic, content_type) in [
         (&*cluster, "u", "application/json"),
         (&cluster, "t", "text/plain"),
         ("another", "t", "application/json"),
     ] {
-        let (pieces, sent) = mpsc::channel(1);
-        let sent = ReceiverStream::new(sent).map(Ok::<_, std::convert::Infallible>);
+        let (sender, chunks) = mpsc::channel(1);
+        let chunks = ReceiverStream::new(chunks).map(Ok::<_, std::convert::Infallible>);
         let request = Request::post(format!("/v3/clusters/{cluster}/topics/{topic}/records"))
-            .header("content-type", kind)
-            .body(Body::from_stream(sent));
-        let answer = broker.ask(request.unwrap()).await;
-        assert!(answer.status.is_client_error(), "{answer:?}");
+            .header("content-type", content_type)
+            .body(Body::from_stream(chunks));
+        let response = broker.request(request.unwrap()).await;
+        assert!(response.status.is_client_error(), "{response:?}");
         for _ in 0..10 {
-            let piece = pieces.send(GOOD);
-            assert!(piece.await.is_ok(), "the connection ends: {answer:?}");
+            let chunk = sender.send(VALID_RECORD);
+            assert!(chunk.await.is_ok(), "the body was not drained: {response:?}");
         }
     }
 }

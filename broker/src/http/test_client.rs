@@ -1,4 +1,5 @@
-//! What the listeners' tests ask with: a router over partitions in memory, without a socket.
+//! Test harness that sends requests directly to the listeners' routers, with in-memory partitions
+//! and no socket.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -27,7 +28,7 @@ use crate::readiness::{Phase, Readiness};
 use crate::routing::fake::{FakePartitions, image, uuid, with_topic};
 use crate::routing::{PartitionRouter, Remote};
 use crate::transactions::{
-    MarkerWriter, SharedByTransactions, TRANSACTIONS_TOPIC, TransactionCoordinators,
+    MarkerWriter, TransactionsContext, TRANSACTIONS_TOPIC, TransactionCoordinators,
     TransactionsConfig,
 };
 
@@ -63,25 +64,25 @@ fn transactions_config() -> TransactionsConfig {
     }
 }
 
-/// A broker's listeners over a topic `t` of three partitions, of which 0 and 1 are led here and 2
-/// has no leader.
+/// A broker's two listeners with a topic `t` of three partitions. This broker leads partitions 0
+/// and 1; partition 2 has no leader.
 pub(crate) struct TestBroker {
     pub(crate) app: Arc<App>,
     pub(crate) partitions: Arc<FakePartitions>,
     pub(crate) images: watch::Sender<Arc<MetadataImage>>,
-    clients: ClientRoutes,
-    nodes: Router,
+    client_routes: ClientRoutes,
+    inter_node_routes: Router,
 }
 
-/// What came back.
+/// A fully buffered HTTP response.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct TestResponse {
     pub(super) status: StatusCode,
     pub(super) headers: HeaderMap,
     pub(crate) text: String,
 }
 
-impl Answer {
+impl TestResponse {
     pub(super) fn json(&self) -> Value {
         serde_json::from_str(&self.text).unwrap_or_else(|error| panic!("{error}: {}", self.text))
     }
@@ -97,49 +98,50 @@ pub(super) fn cluster_id() -> ClusterId {
 
 impl TestBroker {
     pub(crate) fn serving() -> Self {
-        // Nobody listens on port 1: every question to the controllers is refused at once.
-        Self::serving_by("127.0.0.1:1".to_owned())
+        // Nothing listens on port 1, so every connection to the controllers fails immediately.
+        Self::serving_with_controller("127.0.0.1:1".to_owned())
     }
 
-    /// With a controller at this address.
-    pub(super) fn serving_by(controller: String) -> Self {
-        let broker = Self::starting_by(controller);
-        broker.app.readiness.reached(Phase::Serving);
-        broker.app.readiness.fenced(false);
+    /// Creates a serving broker that uses the controller at this address.
+    pub(super) fn serving_with_controller(controller: String) -> Self {
+        let broker = Self::starting_with_controller(controller);
+        broker.app.readiness.set_phase(Phase::Serving);
+        broker.app.readiness.set_fenced(false);
         broker
     }
 
-    /// The same where groups and transactions can be coordinated: this broker leads all of their topics.
+    /// Creates a serving broker that coordinates all groups and transactions, because it leads
+    /// every partition of their internal topics.
     pub(crate) fn coordinating() -> Self {
         let broker = Self::serving();
         let image = with_topic(&broker.images.borrow(), OFFSETS_TOPIC, 2, 3);
         let image = with_topic(&image, TRANSACTIONS_TOPIC, 3, 3);
         broker.images.send_replace(Arc::new(image));
-        let service = broker.app.service().expect("it serves");
+        let service = broker.app.service().expect("the service is set");
         service.producer_ids().fill(1..1_000);
         broker
     }
 
     pub(crate) fn starting() -> Self {
-        Self::starting_by("127.0.0.1:1".to_owned())
+        Self::starting_with_controller("127.0.0.1:1".to_owned())
     }
 
-    fn starting_by(controller: String) -> Self {
+    fn starting_with_controller(controller: String) -> Self {
         let readiness = Arc::new(Readiness::default());
         let metrics = Arc::new(Metrics::default());
         let requests = RequestsConfig {
             timeout: Duration::from_millis(200),
             body_bytes_max: 64 * 1024 * 1024,
-            answer_bytes_max: 64 * 1024 * 1024,
+            response_bytes_max: 64 * 1024 * 1024,
             rest_compat: RestCompat::default(),
         };
         let app = Arc::new(App::new(readiness, metrics, &requests));
-        let (images, received) = watch::channel(Arc::new(image("t", &[Some(1), Some(1), None])));
+        let (images, image_receiver) = watch::channel(Arc::new(image("t", &[Some(1), Some(1), None])));
         let partitions = Arc::new(FakePartitions::default());
         let http = reqwest::Client::builder().no_proxy().build().unwrap();
         let router = PartitionRouter::new(
             BrokerId(1),
-            received.clone(),
+            image_receiver.clone(),
             Arc::clone(&partitions) as _,
             Remote::new(http.clone(), cluster_id()),
         );
@@ -147,29 +149,29 @@ impl TestBroker {
         let controllers = Arc::new(controllers);
         let groups = Coordinators::new(
             BrokerId(1),
-            received.clone(),
+            image_receiver.clone(),
             Arc::clone(&partitions) as _,
             Arc::clone(&controllers),
             groups_config(),
         );
         let transactions = TransactionCoordinators::new(
             BrokerId(1),
-            received.clone(),
+            image_receiver.clone(),
             Arc::clone(&partitions) as _,
             Arc::clone(&controllers),
-            SharedByTransactions::new(
+            TransactionsContext::new(
                 transactions_config(),
-                MarkerWriter::new(received.clone(), router.clone()),
+                MarkerWriter::new(image_receiver.clone(), router.clone()),
             ),
         );
         let groups = Arc::new(groups);
         let _ = partitions.marker_keeper.set(Arc::clone(&groups) as _);
-        app.serve(Service::new(ServiceParts {
+        app.set_service(Service::new(ServiceParts {
             transactions: Arc::new(transactions),
             groups,
             broker_id: BrokerId(1),
             cluster_id: cluster_id(),
-            image: received,
+            image: image_receiver,
             router,
             controllers,
             requests,
@@ -185,57 +187,57 @@ impl TestBroker {
             )]),
         }));
         Self {
-            clients: client_router(Arc::clone(&app)),
-            nodes: inter_node_router(Arc::clone(&app)),
+            client_routes: client_router(Arc::clone(&app)),
+            inter_node_routes: inter_node_router(Arc::clone(&app)),
             app,
             partitions,
             images,
         }
     }
 
-    pub(super) fn clients(&self) -> ClientRoutes {
-        self.clients.clone()
+    pub(super) fn client_routes(&self) -> ClientRoutes {
+        self.client_routes.clone()
     }
 
-    pub(super) fn nodes(&self) -> Router {
-        self.nodes.clone()
+    pub(super) fn inter_node_routes(&self) -> Router {
+        self.inter_node_routes.clone()
     }
 
-    pub(super) async fn ask(&self, request: Request<Body>) -> Answer {
-        answered(self.clients.clone(), request).await
+    pub(super) async fn request(&self, request: Request<Body>) -> TestResponse {
+        call_routes(self.client_routes.clone(), request).await
     }
 
-    /// The same by a router made of this one's.
-    pub(super) async fn answered_by(router: Router, request: Request<Body>) -> Answer {
-        answered(router, request).await
+    /// Sends a request to a router derived from this broker's.
+    pub(super) async fn request_via(router: Router, request: Request<Body>) -> TestResponse {
+        call_routes(router, request).await
     }
 
-    pub(super) async fn ask_as_node(&self, request: Request<Body>) -> Answer {
-        answered(self.nodes.clone(), request).await
+    pub(super) async fn request_as_node(&self, request: Request<Body>) -> TestResponse {
+        call_routes(self.inter_node_routes.clone(), request).await
     }
 
-    pub(crate) async fn get(&self, path: &str) -> Answer {
-        self.ask(Request::get(path).body(Body::empty()).unwrap())
+    pub(crate) async fn get(&self, path: &str) -> TestResponse {
+        self.request(Request::get(path).body(Body::empty()).unwrap())
             .await
     }
 
-    pub(super) async fn post(&self, path: &str, content_type: &str, body: &str) -> Answer {
+    pub(super) async fn post(&self, path: &str, content_type: &str, body: &str) -> TestResponse {
         let request = Request::post(path)
             .header("content-type", content_type)
             .body(Body::from(body.to_owned()))
             .unwrap();
-        self.ask(request).await
+        self.request(request).await
     }
 }
 
-async fn answered(
+async fn call_routes(
     routes: impl tower::Service<Request<Body>, Response = Response, Error = Infallible>,
     request: Request<Body>,
-) -> Answer {
+) -> TestResponse {
     let response = routes.oneshot(request).await.unwrap();
     let (parts, body) = response.into_parts();
     let bytes = axum::body::to_bytes(body, usize::MAX).await.unwrap();
-    Answer {
+    TestResponse {
         status: parts.status,
         headers: parts.headers,
         text: String::from_utf8(bytes.to_vec()).unwrap(),

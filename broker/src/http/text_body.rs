@@ -1,4 +1,4 @@
-//! [`TextBody`]: a request's body as UTF-8 without a mark, whatever it was sent in.
+//! [`TextBody`]: a request body converted from its character set to UTF-8 without a byte-order mark.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -12,43 +12,43 @@ use trimaran_api::ApiError;
 use super::charset::TextDecoder;
 use super::request_body::discard;
 
-/// A body and what makes text of it.
+/// A body and the decoder that converts it to UTF-8.
 pub(super) struct TextBody {
     body: Body,
     decoder: TextDecoder,
-    is_over: bool,
+    is_finished: bool,
 }
 
 impl TextBody {
-    /// The text of a body with these headers.
+    /// Wraps a body, using the character set declared in `headers`.
     ///
     /// # Errors
-    /// 400: its character set is not known here.
+    /// Returns 400 if the character set is not supported.
     pub(super) fn new(headers: &HeaderMap, body: Body) -> Result<Self, ApiError> {
-        match TextDecoder::of(headers) {
+        match TextDecoder::from_headers(headers) {
             Ok(decoder) => Ok(Self {
                 body,
                 decoder,
-                is_over: false,
+                is_finished: false,
             }),
-            Err(refusal) => {
+            Err(api_error) => {
                 discard(body);
-                Err(refusal)
+                Err(api_error)
             }
         }
     }
 
-    /// What is left of the body as it was sent.
+    /// Returns the unread remainder of the original body.
     pub(super) fn into_inner(self) -> Body {
         self.body
     }
 }
 
-/// The refusal in the error of a [`TextBody`] that became a [`Body`].
-pub(super) fn refusal(error: axum::Error) -> ApiError {
+/// Recovers the API error from the error of a [`TextBody`] that was wrapped in a [`Body`].
+pub(super) fn into_api_error(error: axum::Error) -> ApiError {
     match error.into_inner().downcast::<ApiError>() {
-        Ok(refusal) => *refusal,
-        Err(error) => ApiError::new(400, format!("the body broke off: {error}")),
+        Ok(api_error) => *api_error,
+        Err(error) => ApiError::new(400, format!("failed to read the request body: {error}")),
     }
 }
 
@@ -61,27 +61,27 @@ impl HttpBody for TextBody {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, ApiError>>> {
         let text = self.get_mut();
-        while !text.is_over {
-            let piece = match ready!(Pin::new(&mut text.body).poll_frame(cx)) {
+        while !text.is_finished {
+            let chunk = match ready!(Pin::new(&mut text.body).poll_frame(cx)) {
                 Some(Ok(frame)) => match frame.into_data() {
-                    Ok(piece) => text.decoder.push(piece),
-                    // Trailers say nothing here.
+                    Ok(chunk) => text.decoder.push(chunk),
+                    // Ignore trailers.
                     Err(_) => continue,
                 },
-                Some(Err(error)) => Err(ApiError::new(400, format!("the body broke off: {error}"))),
+                Some(Err(error)) => Err(ApiError::new(400, format!("failed to read the request body: {error}"))),
                 None => {
-                    text.is_over = true;
+                    text.is_finished = true;
                     text.decoder.finish()
                 }
             };
-            if !piece.as_ref().is_ok_and(Bytes::is_empty) {
-                return Poll::Ready(Some(piece.map(Frame::data)));
+            if !chunk.as_ref().is_ok_and(Bytes::is_empty) {
+                return Poll::Ready(Some(chunk.map(Frame::data)));
             }
         }
         Poll::Ready(None)
     }
 
     fn is_end_stream(&self) -> bool {
-        self.is_over || (self.body.is_end_stream() && self.decoder.is_whole())
+        self.is_finished || (self.body.is_end_stream() && self.decoder.is_drained())
     }
 }

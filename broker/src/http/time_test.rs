@@ -1,4 +1,4 @@
-//! `timestamp=` in the queries of clients, over partitions in memory.
+//! Tests of the `timestamp` query parameter, with in-memory partitions.
 
 use serde_json::{Value, json};
 
@@ -8,12 +8,12 @@ const JSON: &str = "application/vnd.kafka.json.v2+json";
 const PARTITION: &str = "/topics/t/partitions/0";
 
 #[tokio::test]
-async fn a_time_is_found_and_read_from() {
+async fn timestamp_selects_the_offset_for_lookups_and_reads() {
     let broker = TestBroker::serving();
     let body = r#"{"records":[{"value":1,"timestamp":1700000000000},
         {"value":2,"timestamp":"2023-11-14T22:13:30.000Z"},{"value":3,"timestamp":1700000005000}]}"#;
-    let answer = broker.post(PARTITION, JSON, body).await;
-    assert_eq!(answer.status, 200, "{answer:?}");
+    let response = broker.post(PARTITION, JSON, body).await;
+    assert_eq!(response.status, 200, "{response:?}");
     for (time, offset, timestamp) in [
         ("0", json!(0), json!(1_700_000_000_000_i64)),
         ("1700000000001", json!(1), json!(1_700_000_010_000_i64)),
@@ -28,7 +28,7 @@ async fn a_time_is_found_and_read_from() {
             json!(1),
             json!(1_700_000_010_000_i64),
         ),
-        // An unescaped plus arrives as a blank.
+        // An unescaped plus sign is decoded as a space.
         (
             "2023-11-15T00:13:30.0+02:00",
             json!(1),
@@ -37,11 +37,11 @@ async fn a_time_is_found_and_read_from() {
         ("2023-11-14T22:13:30.001Z", Value::Null, Value::Null),
         ("2023-11-14T21:13:30.001-01", Value::Null, Value::Null),
     ] {
-        let answer = broker
+        let response = broker
             .get(&format!("{PARTITION}/offsets?timestamp={time}"))
             .await;
         assert_eq!(
-            answer.json(),
+            response.json(),
             json!({"beginning_offset":0,"end_offset":3,"offset":offset,"timestamp":timestamp}),
             "{time}"
         );
@@ -54,15 +54,15 @@ async fn a_time_is_found_and_read_from() {
         broker.get(empty).await.json(),
         json!({"beginning_offset":0,"end_offset":0,"offset":null,"timestamp":null})
     );
-    // An argument without a value says nothing, here as elsewhere.
+    // A parameter without a value is treated as absent, like any other parameter.
     let bounds = broker.get(&format!("{PARTITION}/offsets?timestamp=")).await;
     assert_eq!(bounds.json(), json!({"beginning_offset":0,"end_offset":3}));
 }
 
 #[tokio::test]
-async fn what_is_no_time_is_refused() {
+async fn invalid_timestamp_is_rejected() {
     let broker = TestBroker::serving();
-    for (query, says) in [
+    for (query, fragment) in [
         ("records?offset=0&timestamp=5", "'offset' and 'timestamp'"),
         (
             "records?offset=latest&timestamp=max",
@@ -80,15 +80,15 @@ async fn what_is_no_time_is_refused() {
             "9223372036854775808",
         ),
     ] {
-        let answer = broker.get(&format!("{PARTITION}/{query}")).await;
-        assert_eq!(answer.status, 400, "{query}: {answer:?}");
-        assert_eq!(answer.error_code(), 40002, "{query}");
-        assert_eq!(answer.json()["retriable"], false, "{query}");
-        let message = answer.json()["message"].to_string();
-        assert!(message.contains(says), "{query}: {message}");
+        let response = broker.get(&format!("{PARTITION}/{query}")).await;
+        assert_eq!(response.status, 400, "{query}: {response:?}");
+        assert_eq!(response.error_code(), 40002, "{query}");
+        assert_eq!(response.json()["retriable"], false, "{query}");
+        let message = response.json()["message"].to_string();
+        assert!(message.contains(fragment), "{query}: {message}");
     }
     let long = format!("{PARTITION}/offsets?timestamp={}", "9".repeat(2_000));
-    let refusal = broker.get(&long).await;
-    assert_eq!(refusal.error_code(), 40002);
-    assert!(refusal.text.len() < 400, "{}", refusal.text);
+    let rejected = broker.get(&long).await;
+    assert_eq!(rejected.error_code(), 40002);
+    assert!(rejected.text.len() < 400, "{}", rejected.text);
 }

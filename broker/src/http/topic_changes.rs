@@ -1,4 +1,5 @@
-//! Topics are made, grown and deleted by the controllers; done for a client when this broker knows of it, too.
+//! Forwards topic creation, deletion and partition increases to the controllers, and responds once
+//! this broker's metadata includes the change.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -13,12 +14,13 @@ use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_types::{KafkaError, TopicId, TopicName};
 
 use super::{Service, admin};
-use crate::coordination::kept_in;
+use crate::coordination::internal_topic_kind;
 
-/// How long a creation waits until this broker knows the topic's leaders.
+/// How long a request waits for the leaders of new partitions to appear in this broker's metadata.
 const LEADERS_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Creates a topic; answered when that is committed and the topic can be used through this broker.
+/// Creates a topic, and returns once the change is committed and the topic is usable through this
+/// broker.
 pub(crate) async fn create_topic(
     service: &Service,
     request: &CreateTopicRequest,
@@ -31,34 +33,35 @@ pub(crate) async fn create_topic(
     Ok(topic)
 }
 
-/// Adds partitions; answered when that is committed and they can be used through this broker.
+/// Adds partitions, and returns once the change is committed and they are usable through this
+/// broker.
 pub(crate) async fn add_partitions(
     service: &Service,
     name: &TopicName,
     request: &AddPartitionsRequest,
 ) -> Result<TopicStatus, ApiError> {
-    if let Some(content) = kept_in(name.as_str()) {
+    if let Some(content) = internal_topic_kind(name.as_str()) {
         let message = format!(
-            "{name} keeps the partitions that it was made with: their number says where each of the \
-             {content} is kept"
+            "cannot add partitions to {name}: its partition count determines which partition \
+             stores each of the {content}"
         );
         return Err(ApiError::kafka(KafkaError::InvalidPartitions, message));
     }
     let image = service.image();
-    let known = image.topics.by_name(name);
-    let known = known.map_or(0, TopicImage::partition_count);
-    let below = paths::fill(paths::TOPIC_PARTITIONS, &[name]);
-    let topic: TopicStatus = admin::post(service, &below, request).await?;
+    let current_count = image.topics.by_name(name);
+    let current_count = current_count.map_or(0, TopicImage::partition_count);
+    let path = paths::fill(paths::TOPIC_PARTITIONS, &[name]);
+    let topic: TopicStatus = admin::post(service, &path, request).await?;
     if !request.validate_only {
-        let new = known..topic.partitions.len();
-        wait_for_leaders(service, topic.topic_id, new).await;
+        let new_partitions = current_count..topic.partitions.len();
+        wait_for_leaders(service, topic.topic_id, new_partitions).await;
     }
     Ok(topic)
 }
 
-/// What a controller says of a deletion.
+/// The controller's response to a topic deletion.
 #[derive(Debug, Deserialize)]
-struct Deleted {
+struct DeleteTopicResponse {
     topic_id: TopicId,
 }
 
@@ -83,21 +86,21 @@ pub(crate) async fn delete_topic(
 ) -> Result<TopicId, ApiError> {
     check_deletion_enabled(service)?;
     let query = expected_id.map(|id| format!("?topic_id={id}"));
-    let below = paths::fill(paths::TOPIC, &[name]) + &query.unwrap_or_default();
-    let deleted: Deleted =
-        admin::change(service, |http, base| http.delete(format!("{base}{below}"))).await?;
-    let is_gone = |image: &MetadataImage| image.topics.get(deleted.topic_id).is_none();
-    service.until_known(is_gone).await;
+    let path = paths::fill(paths::TOPIC, &[name]) + &query.unwrap_or_default();
+    let deleted: DeleteTopicResponse =
+        admin::send_change(service, |http, base| http.delete(format!("{base}{path}"))).await?;
+    let is_deleted = |image: &MetadataImage| image.topics.get(deleted.topic_id).is_none();
+    service.wait_for_metadata(is_deleted).await;
     Ok(deleted.topic_id)
 }
 
-/// The topic has these `new` partitions from here on; that this broker can serve them is only waited for
-/// a while.
-async fn wait_for_leaders(service: &Service, topic_id: TopicId, new: Range<usize>) {
+/// Waits, up to a timeout, until `new_partitions` have leaders in this broker's metadata. The
+/// partitions exist even if the wait times out.
+async fn wait_for_leaders(service: &Service, topic_id: TopicId, new_partitions: Range<usize>) {
     let has_leaders = |image: &Arc<MetadataImage>| {
         image.topics.get(topic_id).is_some_and(|topic| {
-            let mut states = topic.partitions().skip(new.start);
-            topic.partition_count() >= new.end && states.all(|(_, state)| state.leader.is_some())
+            let mut states = topic.partitions().skip(new_partitions.start);
+            topic.partition_count() >= new_partitions.end && states.all(|(_, state)| state.leader.is_some())
         })
     };
     let mut images = service.images();
@@ -107,7 +110,7 @@ async fn wait_for_leaders(service: &Service, topic_id: TopicId, new: Range<usize
     {
         tracing::warn!(
             %topic_id,
-            "new partitions have no leader yet: trimaran topic describe says why"
+            "new partitions have no leader yet; run trimaran topic describe to see why"
         );
     }
 }

@@ -1,9 +1,10 @@
-//! Finds a topic by name, and asks the controllers about one that this broker has not heard of.
+//! Resolves a topic name, and queries the controllers if the topic is not in this broker's
+//! metadata.
 //!
-//! A client may create a topic through one broker and use it through another a moment later. So an
-//! unknown name costs one short question; if the topic exists, the metadata that tells of it is
-//! waited for. An unknown topic is answered at once, also while no controller answers; then the
-//! answer says that it may be another one a moment later.
+//! A client may create a topic through one broker and use it through another a moment later. An
+//! unknown name therefore triggers one short controller query and, if the topic exists, a wait for
+//! the metadata that contains it. An unknown topic is reported promptly even if no controller
+//! responds; in that case the error is marked as retriable.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,24 +16,25 @@ use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicIdPartition, TopicName};
 
 use super::Service;
-use crate::coordination::kept_in;
+use crate::coordination::internal_topic_kind;
 
-/// For the question; a controller that does not answer by then is not waited for.
-const QUESTION_TIMEOUT: Duration = Duration::from_millis(300);
+/// Timeout of the controller query.
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// What is said of a topic that does not exist, which differs by resource (Confluent's behaviour).
+/// Error codes for a topic that does not exist. As in Confluent's REST Proxy, the code depends on
+/// the resource.
 pub(super) const UNKNOWN_TOPIC: u32 = 40403;
 pub(super) const UNKNOWN_TOPIC_ON_PRODUCE: u32 = 40401;
 
-/// A topic, in the image that it was found in.
+/// A topic and the metadata image in which it was resolved.
 #[derive(Debug, Clone)]
-pub(super) struct FoundTopic {
+pub(super) struct ResolvedTopic {
     image: Arc<MetadataImage>,
     topic_id: TopicId,
 }
 
-impl FoundTopic {
-    fn in_image(image: Arc<MetadataImage>, name: &TopicName) -> Option<Self> {
+impl ResolvedTopic {
+    fn from_image(image: Arc<MetadataImage>, name: &TopicName) -> Option<Self> {
         let topic_id = image.topics.by_name(name)?.topic_id;
         Some(Self { image, topic_id })
     }
@@ -45,10 +47,10 @@ impl FoundTopic {
         self.image
             .topics
             .get(self.topic_id)
-            .expect("an image does not change, and this one holds the topic")
+            .expect("the image is immutable and contains the topic")
     }
 
-    /// The partition's identity, if the topic has it.
+    /// Returns the partition's id, or 40402 if the topic has no such partition.
     pub(super) fn partition(
         &self,
         partition: PartitionIndex,
@@ -61,81 +63,84 @@ impl FoundTopic {
             });
         }
         let message = format!("topic {} has no partition {partition}", topic.name);
-        Err(unknown(40402, message))
+        Err(not_found(40402, message))
     }
 }
 
-/// The topic of this name.
+/// Resolves a topic by name.
 ///
 /// # Errors
-/// 40002: records for a topic that only coordinators write to.
-/// There is none: `error_code`, with status 404. Marked as worth a retry where no controller says so.
-pub(super) async fn topic(
+/// Returns 40002 for a produce request to an internal topic, which only coordinators may write to.
+/// Returns `error_code` with status 404 if the topic is unknown; that error is retriable unless a
+/// controller confirmed it.
+pub(super) async fn resolve_topic(
     service: &Service,
     name: &TopicName,
     error_code: u32,
-) -> Result<FoundTopic, ApiError> {
+) -> Result<ResolvedTopic, ApiError> {
     if error_code == UNKNOWN_TOPIC_ON_PRODUCE
-        && let Some(content) = kept_in(name.as_str())
+        && let Some(content) = internal_topic_kind(name.as_str())
     {
         let message = format!("{name} holds the {content}: only their coordinators write to it");
         return Err(ApiError::kafka(KafkaError::InvalidTopicException, message));
     }
-    if let Some(found) = FoundTopic::in_image(service.image(), name) {
-        return Ok(found);
+    if let Some(resolved) = ResolvedTopic::from_image(service.image(), name) {
+        return Ok(resolved);
     }
-    let elsewhere = known_elsewhere(service, name).await;
-    if let Elsewhere::Known(topic_id) = elsewhere {
-        let is_here = |image: &MetadataImage| image.topics.get(topic_id).is_some();
-        service.until_known(is_here).await;
+    let lookup = query_controllers(service, name).await;
+    if let ControllerLookup::Exists(topic_id) = lookup {
+        let is_in_metadata = |image: &MetadataImage| image.topics.get(topic_id).is_some();
+        service.wait_for_metadata(is_in_metadata).await;
     }
-    FoundTopic::in_image(service.image(), name).ok_or_else(|| match elsewhere {
-        Elsewhere::Unknown => unknown(error_code, format!("topic {name} does not exist")),
-        Elsewhere::Known(_) | Elsewhere::Unsaid => {
-            let message = format!("this broker has not heard of a topic {name} yet");
-            unknown(error_code, message).retriable()
+    ResolvedTopic::from_image(service.image(), name).ok_or_else(|| match lookup {
+        ControllerLookup::NotFound => not_found(error_code, format!("topic {name} does not exist")),
+        ControllerLookup::Exists(_) | ControllerLookup::Inconclusive => {
+            let message = format!("topic {name} is not in this broker's metadata yet");
+            not_found(error_code, message).retriable()
         }
     })
 }
 
-/// Whether there is a topic of this name, as far as can be found out now.
-pub(crate) async fn is_topic(service: &Service, name: &TopicName) -> bool {
-    topic(service, name, UNKNOWN_TOPIC).await.is_ok()
+/// Returns whether a topic with this name exists, as far as can be determined now.
+pub(crate) async fn topic_exists(service: &Service, name: &TopicName) -> bool {
+    resolve_topic(service, name, UNKNOWN_TOPIC).await.is_ok()
 }
 
-/// What the controllers say of a name.
-enum Elsewhere {
-    /// It is a topic.
-    Known(TopicId),
-    /// There is none.
-    Unknown,
-    /// Nothing.
-    Unsaid,
+/// The result of looking up a topic name at the controllers.
+enum ControllerLookup {
+    /// The topic exists and has this id.
+    Exists(TopicId),
+    /// The topic does not exist.
+    NotFound,
+    /// The lookup was skipped, failed or timed out.
+    Inconclusive,
 }
 
-async fn known_elsewhere(service: &Service, name: &TopicName) -> Elsewhere {
-    // Beyond the bound, the own image has to do: unknown names must not become a flood.
+async fn query_controllers(service: &Service, name: &TopicName) -> ControllerLookup {
+    // Above the concurrency limit, rely on the local image, so that unknown names cannot flood the
+    // controllers.
     let Ok(_permit) = service.lookups.try_acquire() else {
-        return Elsewhere::Unsaid;
+        return ControllerLookup::Inconclusive;
     };
     let path = paths::fill(paths::TOPIC, &[name]);
-    let asked = service.controllers().try_once::<TopicStatus>(|http, base| {
-        http.get(format!("{base}{path}")).timeout(QUESTION_TIMEOUT)
+    let query = service.controllers().try_once::<TopicStatus>(|http, base| {
+        http.get(format!("{base}{path}")).timeout(LOOKUP_TIMEOUT)
     });
-    match tokio::time::timeout(QUESTION_TIMEOUT, asked).await {
-        Ok(Ok(known)) => Elsewhere::Known(known.topic_id),
-        Ok(Err(CallError::Refused(refusal)))
-            if refusal.body.kafka_error == Some(KafkaError::UnknownTopicOrPartition) =>
+    match tokio::time::timeout(LOOKUP_TIMEOUT, query).await {
+        Ok(Ok(status)) => ControllerLookup::Exists(status.topic_id),
+        Ok(Err(CallError::Refused(error)))
+            if error.body.kafka_error == Some(KafkaError::UnknownTopicOrPartition) =>
         {
-            Elsewhere::Unknown
+            ControllerLookup::NotFound
         }
-        Ok(Err(_)) | Err(_) => Elsewhere::Unsaid,
+        Ok(Err(_)) | Err(_) => ControllerLookup::Inconclusive,
     }
 }
 
-/// 404. Not marked as worth a retry: nothing but a creation makes it better.
-fn unknown(error_code: u32, message: String) -> ApiError {
-    let mut refusal = ApiError::new(error_code, message);
-    refusal.body.kafka_error = Some(KafkaError::UnknownTopicOrPartition);
-    refusal
+/// Creates a 404 error. It is not retriable, because a retry fails until the topic or partition is
+/// created.
+fn not_found(error_code: u32, message: String) -> ApiError {
+    let mut error = ApiError::new(error_code, message);
+    error.body.kafka_error = Some(KafkaError::UnknownTopicOrPartition);
+    error
 }

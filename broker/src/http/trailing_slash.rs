@@ -1,4 +1,4 @@
-//! `/topics/` is `/topics`: some clients end every path with a slash.
+//! Treats `/topics/` as `/topics`, because some clients end every path with a slash.
 
 use axum::Router;
 use axum::extract::Request;
@@ -6,12 +6,12 @@ use axum::http::Uri;
 use axum::http::uri::PathAndQuery;
 use tower::ServiceExt as _;
 
-/// The same routes, reachable with a slash behind them.
+/// Makes every route of `router` reachable with a trailing slash.
 ///
-/// What the router finds nothing for is asked of it again, without the slash.
-pub(super) fn tolerated(router: Router) -> Router {
-    let again = router.clone().map_request(without_slash);
-    router.fallback_service(again)
+/// A request that matches no route is routed a second time with its trailing slashes removed.
+pub(super) fn allow_trailing_slash(router: Router) -> Router {
+    let fallback = router.clone().map_request(without_slash);
+    router.fallback_service(fallback)
 }
 
 fn without_slash(mut request: Request) -> Request {
@@ -42,13 +42,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_slashes_at_the_end_go() {
-        for (given, expected) in [
+    fn only_trailing_slashes_of_the_path_are_removed() {
+        for (input, expected) in [
             ("/topics/", "/topics"),
             ("/topics//?a=b/", "/topics?a=b/"),
             ("//", "/"),
         ] {
-            let uri: Uri = given.parse().unwrap();
+            let uri: Uri = input.parse().unwrap();
             assert_eq!(trimmed(&uri).unwrap().to_string(), expected);
         }
     }

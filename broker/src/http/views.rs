@@ -1,7 +1,7 @@
-//! The controllers' read-only views, through any broker: for the command line, and for people.
+//! Proxies the controllers' read-only views through any broker, for the CLI and for operators.
 //!
-//! Only what is routed here can be asked for, only by `GET`, and a path that would climb out of its
-//! folder is refused, so that nothing else of a controller's listener is reachable.
+//! Only the routed paths are forwarded, only with `GET`, and paths with `.` or `..` segments are
+//! rejected, so that no other controller endpoint is reachable.
 
 use std::time::Duration;
 
@@ -21,28 +21,28 @@ use trimaran_listener::Peer;
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::{Backoff, KafkaError};
 
-use super::admin::{for_clients, json_bytes};
-use super::app::ForClients;
-use super::path_names::{PathParts, topic_name};
-use super::{Answer, Service};
+use super::admin::{to_client_error, json_bytes};
+use super::app::ClientService;
+use super::path_params::{PathParams, topic_name};
+use super::{HttpResult, Service};
 use crate::controller_link::active_controller;
 
-/// A page of the log may be waited for this long, and a little longer.
+/// Timeout for a page of the metadata log, slightly longer than its longest long poll.
 const LOG_TIMEOUT: Duration = Duration::from_secs(70);
 const VIEW_TIMEOUT: Duration = Duration::from_secs(10);
-/// What is small and known at once: who has said nothing by then hangs, and people look just when that
-/// happens.
+/// Timeout for the quorum status, which is small and needs no waiting. A controller that has not
+/// responded by then is hung, which is exactly when operators check the status.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// The leader of the quorum either answers soon, or another controller's view has to do.
+/// Timeout for the quorum leader's view, after which another controller's view is used.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a controller may take to say whether it has a quorum.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long controllers that cannot be reached are tried in turn.
-const TIMEOUT: Duration = Duration::from_secs(2);
+/// How long unreachable controllers are retried in turn.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(2);
 const ROUND_BACKOFF: Backoff = Backoff::from_millis(50, 200);
 
-/// Who answers here: this broker, and its cluster.
-pub(super) async fn cluster(ForClients(service): ForClients) -> Answer {
+/// Returns the identity of this broker and its cluster.
+pub(super) async fn cluster(ClientService(service): ClientService) -> HttpResult {
     let status = ClusterStatus {
         cluster_id: Some(service.cluster_id()),
         node: format!("broker-{}", service.broker_id()),
@@ -56,15 +56,17 @@ pub(super) async fn cluster(ForClients(service): ForClients) -> Answer {
     Ok(response)
 }
 
-/// The quorum as its leader sees it: nobody else knows how far the voters are.
+/// Returns the quorum status as seen by its leader, because only the leader knows each voter's
+/// progress.
 ///
-/// Without a leader, or when it does not answer, it is the view of the controller that does.
+/// If there is no leader or it does not respond, returns the view of the controller that did
+/// respond.
 pub(super) async fn quorum(
-    ForClients(service): ForClients,
+    ClientService(service): ClientService,
     uri: Uri,
     headers: HeaderMap,
-) -> Answer {
-    Ok(passed(quorum_view(&service, &uri, &headers).await?))
+) -> HttpResult {
+    Ok(relay(quorum_view(&service, &uri, &headers).await?))
 }
 
 async fn quorum_view(
@@ -72,13 +74,13 @@ async fn quorum_view(
     uri: &Uri,
     headers: &HeaderMap,
 ) -> Result<reqwest::Response, ApiError> {
-    let (address, response) = ask(service, uri, headers).await?;
-    let Some(leader) = leader_elsewhere(response.headers(), &address) else {
+    let (address, response) = query_any_controller(service, uri, headers).await?;
+    let Some(leader) = other_leader_address(response.headers(), &address) else {
         return Ok(response);
     };
-    let call = view_call(service.controllers(), &leader, uri, headers).timeout(LEADER_TIMEOUT);
-    let leaders = call_bytes(call, &leader).await;
-    Ok(leaders.unwrap_or(response))
+    let call = view_request(service.controllers(), &leader, uri, headers).timeout(LEADER_TIMEOUT);
+    let leader_response = call_bytes(call, &leader).await;
+    Ok(leader_response.unwrap_or(response))
 }
 
 /// The quorum as its leader sees it, for Kafka's clients.
@@ -87,7 +89,7 @@ async fn quorum_view(
 /// `NOT_CONTROLLER` while there is no leader: in Kafka only the leader describes the quorum.
 pub(crate) async fn quorum_status(service: &Service) -> Result<QuorumStatus, ApiError> {
     let (uri, headers) = (Uri::from_static(paths::QUORUM), HeaderMap::new());
-    let status: QuorumStatus = read(quorum_view(service, &uri, &headers).await?).await?;
+    let status: QuorumStatus = parse_response(quorum_view(service, &uri, &headers).await?).await?;
     if status.leader_id.is_none() {
         let message = "there is no active controller; `trimaran explain quorum` shows why";
         return Err(ApiError::kafka(KafkaError::NotController, message));
@@ -95,85 +97,86 @@ pub(crate) async fn quorum_status(service: &Service) -> Result<QuorumStatus, Api
     Ok(status)
 }
 
-/// Every registered broker, as the active controller sees it.
+/// Returns all registered brokers, as seen by the active controller.
 pub(crate) async fn broker_statuses(service: &Service) -> Result<BrokersResponse, ApiError> {
     let (uri, headers) = (Uri::from_static(paths::BROKERS), HeaderMap::new());
-    let (_, response) = ask(service, &uri, &headers).await?;
-    read(response).await
+    let (_, response) = query_any_controller(service, &uri, &headers).await?;
+    parse_response(response).await
 }
 
-async fn read<T: DeserializeOwned>(response: reqwest::Response) -> Result<T, ApiError> {
+async fn parse_response<T: DeserializeOwned>(response: reqwest::Response) -> Result<T, ApiError> {
     response.json().await.map_err(|error| {
-        let message = format!("a controller's answer cannot be read: {error}");
+        let message = format!("failed to read the controller's response: {error}");
         ApiError::kafka(KafkaError::NetworkException, message)
     })
 }
 
-/// The leader of the quorum by an answer of `address`, where that is another controller.
-fn leader_elsewhere(answer: &HeaderMap, address: &str) -> Option<String> {
-    let leader = active_controller(answer)?;
+/// Returns the address of the quorum leader named in a response from `address`, if that is a
+/// different controller.
+fn other_leader_address(response_headers: &HeaderMap, address: &str) -> Option<String> {
+    let leader = active_controller(response_headers)?;
     (leader != address).then(|| leader.to_owned())
 }
 
-/// A view whose path has no parts, or parts that cannot climb.
-pub(super) async fn view(ForClients(service): ForClients, uri: Uri, headers: HeaderMap) -> Answer {
-    Ok(pass_on(&service, &uri, &headers).await?)
+/// Proxies a view whose path has no parameters that could escape its route.
+pub(super) async fn view(ClientService(service): ClientService, uri: Uri, headers: HeaderMap) -> HttpResult {
+    Ok(proxy(&service, &uri, &headers).await?)
 }
 
-/// The metadata log, which may wait for its next entry.
+/// Proxies the metadata log. The request may long-poll for the next entry.
 pub(super) async fn log(
-    ForClients(service): ForClients,
+    ClientService(service): ClientService,
     uri: Uri,
     headers: HeaderMap,
     peer: Peer,
-) -> Answer {
-    match peer.while_open(pass_on(&service, &uri, &headers)).await {
+) -> HttpResult {
+    match peer.while_open(proxy(&service, &uri, &headers)).await {
         Some(page) => Ok(page?),
-        None => Ok(pass_on(&service, &without_wait(&uri), &headers).await?),
+        None => Ok(proxy(&service, &without_wait(&uri), &headers).await?),
     }
 }
 
-/// The same question, to be answered at once.
+/// Removes `wait_ms` from the query, so that the controller responds immediately.
 fn without_wait(uri: &Uri) -> Uri {
     let query = uri.query().unwrap_or_default().split('&');
-    let rest: Vec<&str> = query.filter(|one| !one.starts_with("wait_ms=")).collect();
-    let shorter = format!("{}?{}", uri.path(), rest.join("&"));
-    shorter
+    let rest: Vec<&str> = query.filter(|param| !param.starts_with("wait_ms=")).collect();
+    let stripped = format!("{}?{}", uri.path(), rest.join("&"));
+    stripped
         .parse()
         .unwrap_or_else(|_| Uri::from_static(paths::METADATA_LOG))
 }
 
-/// A view of one topic.
+/// Proxies the view of one topic.
 pub(super) async fn topic(
-    ForClients(service): ForClients,
-    path: PathParts,
+    ClientService(service): ClientService,
+    path: PathParams,
     uri: Uri,
     headers: HeaderMap,
-) -> Answer {
+) -> HttpResult {
     topic_name(path.at(0))?;
-    Ok(pass_on(&service, &uri, &headers).await?)
+    Ok(proxy(&service, &uri, &headers).await?)
 }
 
-/// A part of the metadata tree.
+/// Proxies a subtree of the metadata tree.
 pub(super) async fn subtree(
-    ForClients(service): ForClients,
-    path: PathParts,
+    ClientService(service): ClientService,
+    path: PathParams,
     uri: Uri,
     headers: HeaderMap,
-) -> Answer {
-    let climbs = |part: &str| matches!(part, "." | "..");
-    if path.at(0).split(['/', '\\']).any(climbs) {
-        return Err(ApiError::new(404, "a path of the metadata has no '.' and no '..'").into());
+) -> HttpResult {
+    let is_dot_segment = |part: &str| matches!(part, "." | "..");
+    if path.at(0).split(['/', '\\']).any(is_dot_segment) {
+        return Err(ApiError::new(404, "a metadata path must not contain '.' or '..'").into());
     }
-    Ok(pass_on(&service, &uri, &headers).await?)
+    Ok(proxy(&service, &uri, &headers).await?)
 }
 
-async fn pass_on(service: &Service, uri: &Uri, headers: &HeaderMap) -> Result<Response, ApiError> {
-    let (_, response) = ask(service, uri, headers).await?;
-    Ok(passed(response))
+async fn proxy(service: &Service, uri: &Uri, headers: &HeaderMap) -> Result<Response, ApiError> {
+    let (_, response) = query_any_controller(service, uri, headers).await?;
+    Ok(relay(response))
 }
 
-fn view_call(
+fn view_request(
     controllers: &Controllers,
     address: &str,
     uri: &Uri,
@@ -189,7 +192,7 @@ fn view_call(
 
 /// Returns a controller's response and its address. A controller without a quorum may be cut off from the
 /// others, so its view is used only if no other controller has a quorum.
-async fn ask(
+async fn query_any_controller(
     service: &Service,
     uri: &Uri,
     headers: &HeaderMap,
@@ -234,20 +237,20 @@ async fn ask_first_reachable(
         paths::QUORUM => STATUS_TIMEOUT,
         _ => VIEW_TIMEOUT,
     };
-    let deadline = Instant::now() + TIMEOUT;
-    let mut tries = 0_usize;
+    let deadline = Instant::now() + RETRY_TIMEOUT;
+    let mut attempts = 0_usize;
     let mut backoff = ROUND_BACKOFF;
     loop {
         let address = controllers.preferred().to_owned();
-        let call = view_call(controllers, &address, uri, headers).timeout(timeout);
+        let call = view_request(controllers, &address, uri, headers).timeout(timeout);
         let error = match call_bytes(call, &address).await {
             Ok(response) => return Ok((address, response)),
-            Err(CallError::Refused(refusal)) => return Err(for_clients(refusal)),
+            Err(CallError::Refused(api_error)) => return Err(to_client_error(api_error)),
             Err(error) => error,
         };
         controllers.avoid(&address);
-        tries += 1;
-        let is_round_over = tries.is_multiple_of(controllers.addresses().len().max(1));
+        attempts += 1;
+        let is_round_over = attempts.is_multiple_of(controllers.addresses().len().max(1));
         if is_round_over && Instant::now() >= deadline {
             let message = format!("no controller can be reached: {error}");
             return Err(ApiError::kafka(KafkaError::BrokerNotAvailable, message));
@@ -258,17 +261,17 @@ async fn ask_first_reachable(
     }
 }
 
-/// The controller's success, as it comes.
-fn passed(response: reqwest::Response) -> Response {
+/// Converts a controller's successful response into a streamed response for the client.
+fn relay(response: reqwest::Response) -> Response {
     let mut headers = HeaderMap::new();
-    if let Some(kind) = response.headers().get(CONTENT_TYPE) {
-        headers.insert(CONTENT_TYPE, kind.clone());
+    if let Some(content_type) = response.headers().get(CONTENT_TYPE) {
+        headers.insert(CONTENT_TYPE, content_type.clone());
     }
     let status = response.status();
-    let mut passed = Response::new(Body::from_stream(response.bytes_stream()));
-    *passed.status_mut() = status;
-    *passed.headers_mut() = headers;
-    passed
+    let mut relayed = Response::new(Body::from_stream(response.bytes_stream()));
+    *relayed.status_mut() = status;
+    *relayed.headers_mut() = headers;
+    relayed
 }
 
 #[cfg(test)]
@@ -283,21 +286,22 @@ mod tests {
     use super::without_wait;
     use crate::http::test_client::TestBroker;
 
-    /// A controller that answers `view` and names `leader`.
-    fn answer_on(listener: TcpListener, view: &'static str, leader: String) {
-        let answer = move || {
+    /// Starts a fake controller that reports `view` as the observer and `leader` as the quorum
+    /// leader.
+    fn spawn_fake_controller(listener: TcpListener, view: &'static str, leader: String) {
+        let handler = move || {
             let leader = leader.clone();
             async move {
                 let name = [(headers::CONTROLLER_LEADER, leader)];
                 (name, axum::Json(json!({ "observed_by": view })))
             }
         };
-        let router = Router::new().route(paths::QUORUM, get(answer));
+        let router = Router::new().route(paths::QUORUM, get(handler));
         tokio::spawn(async move { axum::serve(listener, router).await });
     }
 
     #[test]
-    fn a_question_without_wait_is_the_same_question() {
+    fn without_wait_keeps_the_other_query_parameters() {
         let uri = Uri::from_static("/v1/metadata/log?from=7&wait_ms=60000&max_bytes=9");
         let expected = "/v1/metadata/log?from=7&max_bytes=9";
         assert_eq!(without_wait(&uri).to_string(), expected);
@@ -305,21 +309,21 @@ mod tests {
 
     async fn observer(follower: TcpListener, leader: &str) -> String {
         let address = follower.local_addr().unwrap().to_string();
-        answer_on(follower, "follower", format!("3@{leader}"));
-        let broker = TestBroker::serving_by(address);
+        spawn_fake_controller(follower, "follower", format!("3@{leader}"));
+        let broker = TestBroker::serving_with_controller(address);
         let view = broker.get(paths::QUORUM).await.json();
         view["observed_by"].as_str().unwrap().to_owned()
     }
 
     #[tokio::test]
-    async fn the_quorum_is_shown_as_its_leader_sees_it() {
+    async fn quorum_view_prefers_the_leader() {
         let listen = async || TcpListener::bind("127.0.0.1:0").await.unwrap();
         let leader = listen().await;
         let address = leader.local_addr().unwrap().to_string();
-        answer_on(leader, "leader", format!("3@{address}"));
+        spawn_fake_controller(leader, "leader", format!("3@{address}"));
         assert_eq!(observer(listen().await, &address).await, "leader");
-        // One that is gone leaves the view of the controller that answers.
-        let gone = listen().await.local_addr().unwrap().to_string();
-        assert_eq!(observer(listen().await, &gone).await, "follower");
+        // If the leader is down, the view of the responding controller is returned.
+        let dead_leader = listen().await.local_addr().unwrap().to_string();
+        assert_eq!(observer(listen().await, &dead_leader).await, "follower");
     }
 }

@@ -1,21 +1,22 @@
-//! `ApiVersions` (18): which keys this broker answers, in which versions. Every client begins with it.
+//! `ApiVersions` (18): lists the API keys and versions that this broker supports. Clients send it
+//! first.
 
 use std::ops::RangeInclusive;
 
 use trimaran_types::KafkaError;
 
-use super::apis::{API_VERSIONS, APIS, Api, PRODUCE, api_of};
-use super::features::write_tags;
-use super::request::Head;
+use super::apis::{API_VERSIONS, APIS, Api, PRODUCE, find_api};
+use super::features::write_feature_tags;
+use super::request::RequestHeader;
 use super::wire::Response;
-use super::{Answer, Context, Malformed, Reader, Request, Writer};
+use super::{HandlerResult, Context, DecodeError, Reader, Request, Writer};
 
-pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     if request.read(has_valid_software_names)? {
-        write(reply, None, request.version, APIS);
-        write_tags(reply, &context.service.image());
+        write_response(reply, None, request.version, APIS);
+        write_feature_tags(reply, &context.service.image());
     } else {
-        write(
+        write_response(
             reply,
             Some(KafkaError::InvalidRequest),
             request.version,
@@ -27,7 +28,7 @@ pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut 
 }
 
 /// Reads and validates the name and version of the client's software (KIP-511).
-fn has_valid_software_names(body: &mut Reader, version: i16) -> Result<bool, Malformed> {
+fn has_valid_software_names(body: &mut Reader, version: i16) -> Result<bool, DecodeError> {
     if version < 3 {
         return Ok(true);
     }
@@ -42,17 +43,17 @@ fn has_valid_software_names(body: &mut Reader, version: i16) -> Result<bool, Mal
 
 /// Responds to an unsupported version in the format of version 0, with the versions that the client may retry with
 /// (KIP-511).
-pub(super) fn of_too_new(head: &Head) -> Response {
-    let mut reply = Writer::response(head.correlation_id, false, false);
-    let own = api_of(API_VERSIONS).map_or(&[][..], std::slice::from_ref);
-    write(&mut reply, Some(KafkaError::UnsupportedVersion), 0, own);
+pub(super) fn unsupported_version_response(header: &RequestHeader) -> Response {
+    let mut reply = Writer::response(header.correlation_id, false, false);
+    let own = find_api(API_VERSIONS).map_or(&[][..], std::slice::from_ref);
+    write_response(&mut reply, Some(KafkaError::UnsupportedVersion), 0, own);
     reply.finish()
 }
 
-fn write(reply: &mut Writer, error: Option<KafkaError>, version: i16, apis: &[Api]) {
+fn write_response(reply: &mut Writer, error: Option<KafkaError>, version: i16, apis: &[Api]) {
     reply.i16(error.map_or(0, KafkaError::code));
     reply.structs(apis, |reply, api| {
-        let versions = offered(api);
+        let versions = advertised_versions(api);
         reply.i16(api.key);
         reply.i16(*versions.start());
         reply.i16(*versions.end());
@@ -63,13 +64,14 @@ fn write(reply: &mut Writer, error: Option<KafkaError>, version: i16, apis: &[Ap
     }
 }
 
-/// What a client is told. librdkafka sends compressed records only to brokers that list the first version
-/// of Produce, as Kafka does, too, though it answers none below 3 (KAFKA-18659).
-fn offered(api: &Api) -> RangeInclusive<i16> {
-    let first = if api.key == PRODUCE {
+/// Returns the versions to advertise for an API. As in Kafka, Produce is advertised from version 0
+/// although versions below 3 are rejected, because librdkafka otherwise does not compress records
+/// (KAFKA-18659).
+fn advertised_versions(api: &Api) -> RangeInclusive<i16> {
+    let min_version = if api.key == PRODUCE {
         0
     } else {
         *api.versions.start()
     };
-    first..=*api.versions.end()
+    min_version..=*api.versions.end()
 }

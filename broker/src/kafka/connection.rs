@@ -1,8 +1,8 @@
-//! One connection: requests, answered in the order that they come, as in Kafka.
+//! Handles one client connection. As in Kafka, responses are sent in the order of the requests.
 //!
-//! One is begun when the one before it is answered. Only of those that write, several may wait for their
-//! acknowledgement: what came meanwhile is then written, synced and copied together. Each has its place in
-//! the log before the next one is begun.
+//! A request starts after the previous one has completed. Produce requests are the exception:
+//! several may await acknowledgement at once, so that they are written, flushed and replicated
+//! together. Each one's position in the log is fixed before the next one starts.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,24 +12,25 @@ use futures_util::stream::FuturesOrdered;
 use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt as _;
 use tokio_util::sync::CancellationToken;
-use trimaran_data_plane::partition::{Turn, TurnEnd};
+use trimaran_data_plane::partition::{AppendOrder, AppendsQueued};
 use trimaran_listener::ClientStream;
 
-use super::apis::{API_VERSIONS, Api, PRODUCE, api_of};
+use super::apis::{API_VERSIONS, Api, PRODUCE, find_api};
 use super::context::Context;
-use super::inbox::{Inbox, NoRequest};
-use super::request::{Head, Incoming, Request, parse};
-use super::wire::{Malformed, Response};
-use super::{Unanswered, api_versions};
+use super::frame_reader::{FrameReader, FrameError};
+use super::request::{RequestHeader, ParsedRequest, Request, parse};
+use super::wire::{DecodeError, Response};
+use super::{NoResponse, api_versions};
 use crate::http::App;
 
-/// Requests that wait for their acknowledgement at a time. Producers that number their records send five.
-const UNACKNOWLEDGED_MAX: usize = 8;
+/// The most produce requests that may await acknowledgement on one connection. Idempotent producers
+/// send up to five.
+const IN_FLIGHT_PRODUCES_MAX: usize = 8;
 
-/// Answers what comes until the client goes, asks for nonsense, or `stop`.
-pub(super) async fn converse(mut stream: ClientStream, app: Arc<App>, stop: CancellationToken) {
+/// Handles requests until the client disconnects, a request is invalid, or `stop` is cancelled.
+pub(super) async fn handle_connection(mut stream: ClientStream, app: Arc<App>, stop: CancellationToken) {
     let address = stream.address();
-    // Who comes before the broker serves goes to another one, as if it were not there yet.
+    // Close connections until the broker is ready, so that clients try another broker.
     let Some(service) = app.service().cloned() else {
         return;
     };
@@ -40,107 +41,108 @@ pub(super) async fn converse(mut stream: ClientStream, app: Arc<App>, stop: Canc
         app,
         fetch_session: Mutex::default(),
     };
-    let mut inbox = Inbox::default();
+    let mut inbox = FrameReader::default();
     let mut share = context.app.body_budget.share();
-    let mut written = FuturesOrdered::new();
-    let mut before: Option<TurnEnd> = None;
+    let mut in_flight = FuturesOrdered::new();
+    let mut previous_produce: Option<AppendsQueued> = None;
     loop {
-        let takes = written.len() < UNACKNOWLEDGED_MAX && !stop.is_cancelled();
+        let can_read = in_flight.len() < IN_FLIGHT_PRODUCES_MAX && !stop.is_cancelled();
         let next = tokio::select! {
             biased;
-            Some(answered) = written.next() => match send(&mut stream, address, answered).await {
+            Some(result) = in_flight.next() => match send_response(&mut stream, address, result).await {
                 true => continue,
                 false => return,
             },
-            () = stop.cancelled(), if written.is_empty() => return,
-            next = inbox.next(&mut stream, &mut share), if takes => next,
+            () = stop.cancelled(), if in_flight.is_empty() => return,
+            next = inbox.next(&mut stream, &mut share), if can_read => next,
         };
         let incoming = match next {
-            Ok(frame) if context.app.readiness.takes_requests() => parse(frame),
+            Ok(frame) if context.app.readiness.accepts_requests() => parse(frame),
             Ok(_) => break,
             Err(error) => {
-                tell_end(address, &error);
+                log_disconnect(address, &error);
                 break;
             }
         };
         let share = std::mem::replace(&mut share, context.app.body_budget.share());
         match incoming {
-            Ok(Incoming::Known(api, head, mut request)) if api.key == PRODUCE => {
-                let (turn, end) = Turn::begin();
+            Ok(ParsedRequest::Supported(api, header, mut request)) if api.key == PRODUCE => {
+                let (turn, end) = AppendOrder::new();
                 request.turn = turn;
-                let (context, before) = (&context, before.replace(end));
-                written.push_back(async move {
-                    if let Some(before) = before {
-                        before.come().await;
+                let (context, previous_produce) = (&context, previous_produce.replace(end));
+                in_flight.push_back(async move {
+                    if let Some(previous_produce) = previous_produce {
+                        previous_produce.wait().await;
                     }
-                    let answered = answer(context, api, &head, request).await;
+                    let result = dispatch(context, api, &header, request).await;
                     drop(share);
-                    answered
+                    result
                 });
             }
             incoming => {
-                // Who asks anything else sees what was written.
-                while let Some(answered) = written.next().await {
-                    if !send(&mut stream, address, answered).await {
+                // Complete the pending produce requests first, so that this request observes their
+                // writes.
+                while let Some(result) = in_flight.next().await {
+                    if !send_response(&mut stream, address, result).await {
                         return;
                     }
                 }
-                let answered = answer_alone(&context, incoming).await;
-                if !send(&mut stream, address, answered).await {
+                let result = dispatch_unpipelined(&context, incoming).await;
+                if !send_response(&mut stream, address, result).await {
                     return;
                 }
             }
         }
     }
-    // What was taken is done, whether or not somebody still listens.
-    while let Some(answered) = written.next().await {
-        send(&mut stream, address, answered).await;
+    // Complete the accepted produce requests even if the client has disconnected.
+    while let Some(result) = in_flight.next().await {
+        send_response(&mut stream, address, result).await;
     }
 }
 
-async fn answer(
+async fn dispatch(
     context: &Context,
     api: &Api,
-    head: &Head,
+    header: &RequestHeader,
     request: Request,
-) -> Result<Response, Unanswered> {
-    let mut reply = head.reply(api);
-    (api.answer)(context, request, &mut reply).await?;
+) -> Result<Response, NoResponse> {
+    let mut reply = header.response_writer(api);
+    (api.handler)(context, request, &mut reply).await?;
     Ok(reply.finish())
 }
 
-async fn answer_alone(
+async fn dispatch_unpipelined(
     context: &Context,
-    incoming: Result<Incoming, Malformed>,
-) -> Result<Response, Unanswered> {
+    incoming: Result<ParsedRequest, DecodeError>,
+) -> Result<Response, NoResponse> {
     match incoming? {
-        Incoming::Known(api, head, request) => answer(context, api, &head, request).await,
-        Incoming::Unsupported(head) if head.key == API_VERSIONS => {
-            Ok(api_versions::of_too_new(&head))
+        ParsedRequest::Supported(api, header, request) => dispatch(context, api, &header, request).await,
+        ParsedRequest::Unsupported(header) if header.key == API_VERSIONS => {
+            Ok(api_versions::unsupported_version_response(&header))
         }
-        Incoming::Unsupported(head) => Err(Unanswered::Unsupported {
-            key: head.key,
-            version: head.version,
-            offered: api_of(head.key).map(|api| api.versions.clone()),
+        ParsedRequest::Unsupported(header) => Err(NoResponse::Unsupported {
+            key: header.key,
+            version: header.version,
+            supported: find_api(header.key).map(|api| api.versions.clone()),
         }),
     }
 }
 
-/// Sends an answer, if there is one; whether the conversation goes on.
-async fn send(
+/// Sends the response, if there is one. Returns whether the connection stays open.
+async fn send_response(
     stream: &mut ClientStream,
     address: SocketAddr,
-    answered: Result<Response, Unanswered>,
+    result: Result<Response, NoResponse>,
 ) -> bool {
-    match answered {
+    match result {
         Ok(mut response) => {
             let sent = stream.write_all_buf(&mut response).await;
             if let Err(error) = &sent {
-                tracing::debug!(%address, %error, "the client did not read its answer in time");
+                tracing::debug!(%address, %error, "the client did not read its response in time");
             }
             sent.is_ok()
         }
-        Err(Unanswered::NotWanted) => true,
+        Err(NoResponse::NotRequested) => true,
         Err(error) => {
             tracing::warn!(%address, %error, "closed the connection of a Kafka client");
             false
@@ -148,13 +150,13 @@ async fn send(
     }
 }
 
-fn tell_end(address: SocketAddr, error: &NoRequest) {
+fn log_disconnect(address: SocketAddr, error: &FrameError) {
     match error {
-        NoRequest::Tls
-        | NoRequest::Http
-        | NoRequest::Length(_)
-        | NoRequest::TooSlow
-        | NoRequest::NoRoom => tracing::warn!(
+        FrameError::Tls
+        | FrameError::Http
+        | FrameError::Length(_)
+        | FrameError::ReadTimeout
+        | FrameError::MemoryExhausted => tracing::warn!(
             %address,
             %error,
             "closed the connection of a Kafka client"

@@ -1,4 +1,4 @@
-//! [`Context`]: what the answer to any request may need.
+//! `Context`: the connection and broker state that request handlers use.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -9,17 +9,17 @@ use trimaran_listener::Peer;
 use super::fetch::Session;
 use crate::http::{App, Service};
 
-/// What the answer to any request may need.
+/// The state that is available to every handler on one connection.
 #[derive(Debug)]
 pub(super) struct Context {
-    /// The broker's state, bounds and counts.
+    /// The broker's shared state, memory budgets and metrics.
     pub(super) app: Arc<App>,
-    /// What it works with.
+    /// The broker's metadata, partition router and controller client.
     pub(super) service: Arc<Service>,
-    /// Whoever asks: a long wait ends when it goes.
+    /// The client's end of the connection. Long polls end when the client disconnects.
     pub(super) peer: Peer,
-    /// Where it asks from.
+    /// The client's address.
     pub(super) address: SocketAddr,
-    /// The fetch session of this connection, between two fetches.
+    /// The connection's fetch session. A running fetch takes it out and puts it back afterwards.
     pub(super) fetch_session: Mutex<Option<Session>>,
 }

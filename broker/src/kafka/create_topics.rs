@@ -9,7 +9,7 @@ use trimaran_types::limits::TOPIC_PARTITIONS_MAX;
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex};
 
 use super::admin::describe_configs::{source_id, topic_value};
-use super::{Answer, Context, Malformed, Reader, Refused, Request, Writer, told};
+use super::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
 use crate::http::setting_values::TopicInheritance;
 use crate::http::{Service, create_topic};
 
@@ -27,7 +27,7 @@ struct NewTopic {
     configs: Vec<(String, Option<String>)>,
 }
 
-fn read(body: &mut Reader) -> Result<NewTopic, Malformed> {
+fn read_topic(body: &mut Reader) -> Result<NewTopic, DecodeError> {
     Ok(NewTopic {
         name: body.string()?,
         partitions: body.i32()?.into(),
@@ -37,9 +37,9 @@ fn read(body: &mut Reader) -> Result<NewTopic, Malformed> {
     })
 }
 
-pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let (version, body) = (request.version, &mut request.body);
-    let topics = body.structs(read)?;
+    let topics = body.structs(read_topic)?;
     let _timeout_ms = body.i32()?;
     let validate_only = body.bool()?;
     body.tags()?;
@@ -64,7 +64,7 @@ pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut 
     reply.i32(0);
     reply.structs(distinct.iter().zip(&results), |reply, it| {
         let ((topic, _), result) = it;
-        write(reply, version, service, topic, result);
+        write_topic_result(reply, version, service, topic, result);
     });
     reply.tags();
     Ok(())
@@ -74,7 +74,7 @@ pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut 
 fn check_request_size<'a>(
     service: &Service,
     topics: impl Iterator<Item = &'a NewTopic>,
-) -> Result<(), Refused> {
+) -> Result<(), ResponseError> {
     let image = service.image();
     let default = image.broker_config(service.broker_id(), "num.partitions");
     let default = default.and_then(|count| count.parse().ok());
@@ -91,11 +91,11 @@ fn check_request_size<'a>(
     let message = format!(
         "the request has {total} partitions; one request can create at most {TOPIC_PARTITIONS_MAX}"
     );
-    Err(Refused::new(KafkaError::PolicyViolation, message))
+    Err(ResponseError::new(KafkaError::PolicyViolation, message))
 }
 
 /// `count` is the number of times that the request lists the topic.
-fn check_name(topic: &NewTopic, count: usize) -> Result<(), Refused> {
+fn check_name(topic: &NewTopic, count: usize) -> Result<(), ResponseError> {
     let message = if count > 1 {
         "the request lists this topic more than once"
     } else if topic.name == METADATA_TOPIC {
@@ -103,14 +103,14 @@ fn check_name(topic: &NewTopic, count: usize) -> Result<(), Refused> {
     } else {
         return Ok(());
     };
-    Err(Refused::new(KafkaError::InvalidRequest, message))
+    Err(ResponseError::new(KafkaError::InvalidRequest, message))
 }
 
 async fn create(
     service: &Service,
     topic: &NewTopic,
     validate_only: bool,
-) -> Result<TopicStatus, Refused> {
+) -> Result<TopicStatus, ResponseError> {
     let configs = topic
         .settings()
         .into_iter()
@@ -135,7 +135,7 @@ async fn create(
             return Err(error);
         }
     };
-    let defaults = service.counts_of_new_topic();
+    let defaults = service.default_topic_counts();
     let count = |requested: i64, default: Option<i64>| match requested {
         USE_DEFAULT if assignments.is_some() => None,
         USE_DEFAULT => default,
@@ -158,27 +158,27 @@ impl NewTopic {
         with_value.collect()
     }
 
-    fn check_values(&self) -> Result<(), Refused> {
+    fn check_values(&self) -> Result<(), ResponseError> {
         match self.configs.iter().find(|(_, value)| value.is_none()) {
             Some((name, _)) => {
                 let message = format!("'{name:.64}' has a null value; omit it to use the default");
-                Err(Refused::new(KafkaError::InvalidConfig, message))
+                Err(ResponseError::new(KafkaError::InvalidConfig, message))
             }
             None => Ok(()),
         }
     }
 
     /// The manual assignment, or `None` if the controllers place the replicas.
-    fn assignments(&self) -> Result<Option<Assignments>, Refused> {
+    fn assignments(&self) -> Result<Option<Assignments>, ResponseError> {
         if self.assignments.is_empty() {
             return Ok(None);
         }
         if (self.partitions, self.replication_factor) != (USE_DEFAULT, USE_DEFAULT) {
             let message = "with a manual assignment, the number of partitions and the replication \
                            factor must be -1";
-            return Err(Refused::new(KafkaError::InvalidRequest, message));
+            return Err(ResponseError::new(KafkaError::InvalidRequest, message));
         }
-        let invalid = |message| Refused::new(KafkaError::InvalidReplicaAssignment, message);
+        let invalid = |message| ResponseError::new(KafkaError::InvalidReplicaAssignment, message);
         let unsigned = |number: i32| {
             let message = || format!("{number} is neither a partition nor a broker id");
             u32::try_from(number).map_err(|_| invalid(message()))
@@ -186,7 +186,7 @@ impl NewTopic {
         let mut assignments = Assignments::new();
         for (partition, brokers) in &self.assignments {
             let brokers = brokers.iter().map(|id| unsigned(*id).map(BrokerId));
-            let brokers = brokers.collect::<Result<_, Refused>>()?;
+            let brokers = brokers.collect::<Result<_, ResponseError>>()?;
             let index = PartitionIndex(unsigned(*partition)?);
             if assignments.insert(index, brokers).is_some() {
                 return Err(invalid(format!("partition {partition} is assigned twice")));
@@ -196,14 +196,14 @@ impl NewTopic {
     }
 }
 
-fn write(
+fn write_topic_result(
     reply: &mut Writer,
     version: i16,
     service: &Service,
     topic: &NewTopic,
-    result: &Result<TopicStatus, Refused>,
+    result: &Result<TopicStatus, ResponseError>,
 ) {
-    let (code, message) = told(result);
+    let (code, message) = error_code_and_message(result);
     let created = result.as_ref().ok();
     reply.string(&topic.name);
     if version >= 7 {

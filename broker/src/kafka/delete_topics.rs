@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use trimaran_types::{KafkaError, TopicId, TopicName};
 use uuid::Uuid;
 
-use super::{Answer, Context, Malformed, Reader, Refused, Request, Writer, told};
+use super::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
 use crate::http::{Service, delete_topic};
 
 /// The first version whose clients know `TOPIC_DELETION_DISABLED`.
@@ -24,9 +24,9 @@ struct TopicRef {
 }
 
 /// The outcome for one topic.
-type TopicResult = (TopicRef, Result<(), Refused>);
+type TopicResult = (TopicRef, Result<(), ResponseError>);
 
-fn read(body: &mut Reader, version: i16) -> Result<Vec<TopicRef>, Malformed> {
+fn read(body: &mut Reader, version: i16) -> Result<Vec<TopicRef>, DecodeError> {
     let topics = body.array(|body| {
         if version < 6 {
             let name = Some(body.string()?);
@@ -41,19 +41,19 @@ fn read(body: &mut Reader, version: i16) -> Result<Vec<TopicRef>, Malformed> {
     Ok(topics)
 }
 
-pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let (topics, version) = (request.read(read)?, request.version);
     let results = if context.service.topic_defaults().delete_enabled {
         delete_all(&context.service, topics).await
     } else {
         let message = "topic deletion is disabled: this broker has delete.topic.enable=false";
-        let error = Refused::new(KafkaError::TopicDeletionDisabled, message);
+        let error = ResponseError::new(KafkaError::TopicDeletionDisabled, message);
         let rejected = topics.into_iter().map(|topic| (topic, Err(error.clone())));
         rejected.collect()
     };
     reply.i32(0);
     reply.structs(&results, |reply, (topic, result)| {
-        let (mut code, message) = told(result);
+        let (mut code, message) = error_code_and_message(result);
         if code == KafkaError::TopicDeletionDisabled.code() && version < DELETION_DISABLED_FROM {
             code = KafkaError::InvalidRequest.code();
         }
@@ -75,7 +75,7 @@ async fn delete_all(service: &Service, topics: Vec<TopicRef>) -> Vec<TopicResult
     let mut reject = |topic, message| {
         results.push((
             topic,
-            Err(Refused::new(KafkaError::InvalidRequest, message)),
+            Err(ResponseError::new(KafkaError::InvalidRequest, message)),
         ));
     };
     let mut counts: BTreeMap<TopicRef, usize> = BTreeMap::new();
@@ -125,16 +125,16 @@ async fn wait_for_topics(service: &Service, ids: &BTreeSet<TopicId>) {
 }
 
 /// Deletes one topic, and returns both its name and its id.
-async fn delete(service: &Service, topic: &TopicRef) -> Result<TopicRef, Refused> {
+async fn delete(service: &Service, topic: &TopicRef) -> Result<TopicRef, ResponseError> {
     let name = match topic.id {
         Some(id) => {
             let image = service.image();
             let name = image.topics.get(id).map(|topic| topic.name.clone());
             let message = format!("no topic has the id {id}");
-            name.ok_or_else(|| Refused::new(KafkaError::UnknownTopicId, message))?
+            name.ok_or_else(|| ResponseError::new(KafkaError::UnknownTopicId, message))?
         }
         None => TopicName::new(topic.name.as_deref().unwrap_or_default()).map_err(|cause| {
-            Refused::new(KafkaError::UnknownTopicOrPartition, cause.to_string())
+            ResponseError::new(KafkaError::UnknownTopicOrPartition, cause.to_string())
         })?,
     };
     let id = delete_topic(service, &name, topic.id).await?;

@@ -1,10 +1,10 @@
-//! `Fetch` (1): record batches, as they lie in the log, by long poll over many partitions.
+//! `Fetch` (1): long-polls many partitions and returns their record batches as stored in the log.
 //!
-//! A batch is always sent whole: the client skips what lies before its offset.
+//! Batches are always sent whole, and the client skips the records before its fetch offset.
 
 mod admission;
-mod asked;
-mod found;
+mod request;
+mod partition_data;
 mod response;
 mod session;
 
@@ -18,70 +18,71 @@ use trimaran_metadata::MetadataImage;
 use trimaran_types::limits::LONG_POLL_MS_MAX;
 use trimaran_types::{KafkaError, Offset, TopicIdPartition};
 
-use super::Answer;
+use super::HandlerResult;
 use super::context::Context;
 use super::leader_epoch::check_epoch;
-use super::refusal::for_kafka_clients;
+use super::error::to_kafka_error;
 use super::request::Request;
-use super::topics::Named;
+use super::topics::TopicRef;
 use super::wire::Writer;
 use admission::{DivergingEpoch, admit_all, out_of_range_error};
-pub(super) use asked::{CONSUMER_ID, isolation_of};
-use asked::{Fetch, StartAt};
-use found::Found;
+pub(super) use request::{CONSUMER_ID, decode_isolation};
+use request::{Fetch, FetchPosition};
+use partition_data::FetchedPartition;
 pub(super) use session::Session;
 
-/// One answer takes this part of the free memory for answers at most. A client that reads slowly keeps its own there:
-/// however many do, there is room for others.
-const SHARE_OF_FREE: usize = 16;
+/// A response may use at most the free response memory divided by this. A slow client holds its
+/// response in memory, so this leaves memory for other clients however many are slow.
+const FREE_MEMORY_DIVISOR: usize = 16;
 
-/// The session id of a fetch that has none.
+/// The session id of a sessionless fetch.
 const NO_SESSION: i32 = 0;
 
-/// Pause before too few records are read again with those that have come: an append may bring few of them.
+/// The delay before reading again when a fetch is still below its minimum size, so that small
+/// appends accumulate.
 const GATHER_PAUSE: Duration = Duration::from_millis(5);
 
 /// Pause before partitions in a stalled log directory are read again.
 const STALLED_PAUSE: Duration = Duration::from_millis(50);
 
-/// A partition that exists, with what was found there at last.
-struct Place {
+/// The state of one requested partition, including the result of its latest read.
+struct PartitionFetch {
     id: Result<TopicIdPartition, KafkaError>,
-    from: StartAt,
-    found: Result<Found, KafkaError>,
+    params: FetchPosition,
+    result: Result<FetchedPartition, KafkaError>,
     /// Set instead of reading records if the client's log has diverged from this one.
     diverging: Option<DivergingEpoch>,
-    /// Behind the records that were found.
-    next: Offset,
+    /// The offset after the records that were last read.
+    next_offset: Offset,
     /// The last read was abandoned because the partition's log directory is stalled.
     is_stalled: bool,
 }
 
-impl Place {
+impl PartitionFetch {
     fn has_records(&self) -> bool {
-        self.found.as_ref().is_ok_and(|found| found.bytes() > 0)
+        self.result.as_ref().is_ok_and(|result| result.bytes() > 0)
     }
 
-    /// Gives up the records that were found; whether there were any.
-    fn leave_records(&mut self) -> bool {
-        let Ok(found) = &mut self.found else {
+    /// Discards the records that were read, and returns whether there were any.
+    fn discard_records(&mut self) -> bool {
+        let Ok(result) = &mut self.result else {
             return false;
         };
-        let end = found.end();
-        self.next = end.unwrap_or(Offset(self.from.offset));
-        found.leave_records();
+        let end = result.end();
+        self.next_offset = end.unwrap_or(Offset(self.params.offset));
+        result.discard_records();
         end.is_some()
     }
 }
 
-pub(super) async fn answer(context: &Context, request: Request, reply: &mut Writer) -> Answer {
-    let mut fetch = asked::read(request)?;
+pub(super) async fn handle(context: &Context, request: Request, reply: &mut Writer) -> HandlerResult {
+    let mut fetch = request::read(request)?;
     if !fetch.has_valid_isolation {
         response::write_invalid_isolation(reply, &fetch);
         return Ok(());
     }
     let budget = &context.app.fetch_session_budget;
-    let session = Session::after(&mut context.fetch_session.lock(), &mut fetch, budget);
+    let session = Session::resolve(&mut context.fetch_session.lock(), &mut fetch, budget);
     let mut session = match session {
         Ok(session) => session,
         Err(error) => {
@@ -90,49 +91,51 @@ pub(super) async fn answer(context: &Context, request: Request, reply: &mut Writ
         }
     };
     let image = context.service.image();
-    let mut topics: Vec<(Named, Vec<Place>)> = std::mem::take(&mut fetch.topics)
+    let mut topics: Vec<(TopicRef, Vec<PartitionFetch>)> = std::mem::take(&mut fetch.topics)
         .into_iter()
         .map(|(topic, partitions)| {
-            let places = partitions.iter().map(|from| place(&image, &topic, from));
-            let places = places.collect();
-            (topic, places)
+            let partition_fetches = partitions.iter().map(|params| new_partition_fetch(&image, &topic, params));
+            let partition_fetches = partition_fetches.collect();
+            (topic, partition_fetches)
         })
         .collect();
     let mut deadline = Instant::now() + fetch.wait;
     loop {
-        let mut share = context.app.answer_budget.share();
-        let mut places: Vec<&mut Place> =
+        let mut share = context.app.response_budget.share();
+        let mut partition_fetches: Vec<&mut PartitionFetch> =
             topics.iter_mut().flat_map(|topic| &mut topic.1).collect();
-        admit_all(context, &mut places, &fetch).await;
-        let is_enough = read_all(context, &mut places, &fetch, &mut share).await;
-        if is_enough || Instant::now() >= deadline {
-            reply.keep(share);
+        admit_all(context, &mut partition_fetches, &fetch).await;
+        let is_complete = read_all(context, &mut partition_fetches, &fetch, &mut share).await;
+        if is_complete || Instant::now() >= deadline {
+            reply.hold_share(share);
             break;
         }
-        // Who waits holds no memory: too few records are read again with those that come.
-        let mut gathers = false;
-        for place in &mut places {
-            gathers |= place.leave_records();
+        // A waiting fetch holds no memory. It discards its records and reads them again together
+        // with newer ones.
+        let mut had_records = false;
+        for partition_fetch in &mut partition_fetches {
+            had_records |= partition_fetch.discard_records();
         }
         drop(share);
-        let news = async {
-            news(context, &places, fetch.isolation, deadline).await;
-            if gathers {
+        let wait_for_more = async {
+            wait_for_records(context, &partition_fetches, fetch.isolation, deadline).await;
+            if had_records {
                 tokio::time::sleep_until(deadline.min(Instant::now() + GATHER_PAUSE)).await;
             }
         };
-        if context.peer.while_open(news).await.is_none() {
-            // Half closed: it gets what is there.
+        if context.peer.while_open(wait_for_more).await.is_none() {
+            // The client has half-closed the connection, so respond with the records that are
+            // available now.
             deadline = Instant::now();
         }
     }
-    for place in topics.iter().flat_map(|topic| &topic.1) {
-        if let Ok(found) = &place.found {
-            context.app.metrics.fetched(found.count(), found.bytes());
+    for partition_fetch in topics.iter().flat_map(|topic| &topic.1) {
+        if let Ok(result) = &partition_fetch.result {
+            context.app.metrics.fetched(result.record_count(), result.bytes());
         }
     }
     if let Some(session) = &mut session {
-        session.keep_news(&mut topics);
+        session.retain_changed(&mut topics);
     }
     let session_id = session.as_ref().map_or(NO_SESSION, Session::id);
     if session.is_some() {
@@ -142,79 +145,81 @@ pub(super) async fn answer(context: &Context, request: Request, reply: &mut Writ
     Ok(())
 }
 
-fn place(image: &MetadataImage, topic: &Named, from: &StartAt) -> Place {
-    let id = topic.partition(image, from.partition);
-    Place {
+fn new_partition_fetch(image: &MetadataImage, topic: &TopicRef, params: &FetchPosition) -> PartitionFetch {
+    let id = topic.partition(image, params.partition);
+    PartitionFetch {
         id,
-        from: from.clone(),
-        found: id.map(|_| Found::NOTHING),
+        params: params.clone(),
+        result: id.map(|_| FetchedPartition::EMPTY),
         diverging: None,
-        next: Offset(from.offset),
+        next_offset: Offset(params.offset),
         is_stalled: false,
     }
 }
 
-/// Reads what is there, within the bounds; whether that is an answer already.
+/// Reads all partitions within the size limits, and returns whether the response should be sent
+/// now.
 async fn read_all(
     context: &Context,
-    places: &mut [&mut Place],
+    partition_fetches: &mut [&mut PartitionFetch],
     fetch: &Fetch,
     share: &mut ByteShare,
 ) -> bool {
-    let free_bytes = context.app.answer_budget.free_bytes();
-    let answer_bytes_max = fetch.bytes_max.min(free_bytes / SHARE_OF_FREE);
+    let free_bytes = context.app.response_budget.free_bytes();
+    let response_bytes_max = fetch.bytes_max.min(free_bytes / FREE_MEMORY_DIVISOR);
     let mut bytes = 0;
-    let mut is_enough = places.is_empty();
-    for place in places {
-        let (Ok(id), None) = (place.id, place.diverging) else {
-            is_enough = true;
+    let mut is_complete = partition_fetches.is_empty();
+    for partition_fetch in partition_fetches {
+        let (Ok(id), None) = (partition_fetch.id, partition_fetch.diverging) else {
+            is_complete = true;
             continue;
         };
-        let left = answer_bytes_max.saturating_sub(bytes);
-        let bytes_max = place.from.bytes_max.min(left);
-        // The first batch of an answer is sent however large it is, so that its reader gets past it.
-        let (is_first, has_room) = (bytes == 0, bytes == 0 || bytes_max > 0);
-        let query = query(&place.from, bytes_max.max(1), fetch.isolation);
-        let read = unless_stalled(context, id, async {
+        let remaining_bytes = response_bytes_max.saturating_sub(bytes);
+        let bytes_max = partition_fetch.params.bytes_max.min(remaining_bytes);
+        // The first batch of a response is sent whatever its size, so that the consumer can make
+        // progress.
+        let (is_first, has_capacity) = (bytes == 0, bytes == 0 || bytes_max > 0);
+        let query = immediate_query(&partition_fetch.params, bytes_max.max(1), fetch.isolation);
+        let read_bytes = unless_stalled(context, id, async {
             if is_first {
-                Found::read_when_free(context, id, query, share).await
-            } else if has_room {
-                Found::read(context, id, query).await
+                FetchedPartition::read_within_budget(context, id, query, share).await
+            } else if has_capacity {
+                FetchedPartition::read(context, id, query).await
             } else {
-                Found::bounds(context, id)
+                FetchedPartition::offsets_only(context, id)
             }
         });
-        let found = read.await;
-        place.is_stalled = found.is_none();
-        let found = found.unwrap_or_else(|| {
+        let result = read_bytes.await;
+        partition_fetch.is_stalled = result.is_none();
+        let result = result.unwrap_or_else(|| {
             share.shrink_to(bytes);
-            Found::bounds(context, id)
+            FetchedPartition::offsets_only(context, id)
         });
-        let found = found.map_err(|error| for_kafka_clients(&error));
-        let known_epoch = place.from.known_epoch;
-        place.found = match found {
+        let result = result.map_err(|error| to_kafka_error(&error));
+        let current_epoch = partition_fetch.params.current_leader_epoch;
+        partition_fetch.result = match result {
             Err(KafkaError::OffsetOutOfRange) => {
-                Err(out_of_range_error(context, id, known_epoch, fetch))
+                Err(out_of_range_error(context, id, current_epoch, fetch))
             }
-            found => found.and_then(|found| in_epoch(found, known_epoch)),
+            result => result.and_then(|result| check_read_epoch(result, current_epoch)),
         };
-        let Ok(found) = &mut place.found else {
-            // What was read for who knows another epoch is not sent. Kept, its room would be missing here and
-            // elsewhere, until each waits for the other's.
+        let Ok(result) = &mut partition_fetch.result else {
+            // Release the memory of records that failed the epoch check. Otherwise fetches could
+            // deadlock, each waiting for memory that another holds.
             share.shrink_to(bytes);
-            is_enough = true;
+            is_complete = true;
             continue;
         };
-        let read = found.bytes();
-        if !is_first && (read > left || !share.grow(read)) {
-            found.leave_records();
-            is_enough = true;
+        let read_bytes = result.bytes();
+        if !is_first && (read_bytes > remaining_bytes || !share.grow(read_bytes)) {
+            result.discard_records();
+            is_complete = true;
         }
-        bytes += found.bytes();
-        is_enough |= found.has_more_behind(fetch.isolation)
-            || !has_room && found.has(Offset(place.from.offset), fetch.isolation);
+        bytes += result.bytes();
+        is_complete |= result.has_more_records(fetch.isolation)
+            || !has_capacity && result.is_visible(Offset(partition_fetch.params.offset), fetch.isolation);
     }
-    is_enough || bytes >= fetch.bytes_min
+    is_complete || bytes >= fetch.bytes_min
 }
 
 /// The result of `read`, or `None` if it has to wait for a stalled log directory. The response then carries no records
@@ -223,21 +228,21 @@ async fn read_all(
 async fn unless_stalled<T>(
     context: &Context,
     id: TopicIdPartition,
-    read: impl Future<Output = T>,
+    read_bytes: impl Future<Output = T>,
 ) -> Option<T> {
     // Created only if the read is not ready at once.
     let stalled = async { context.service.router().local().directory_stalled(id).await };
     tokio::select! {
         biased;
-        result = read => Some(result),
+        result = read_bytes => Some(result),
         () = stalled => None,
     }
 }
 
-/// A read that does not wait.
-fn query(from: &StartAt, bytes_max: usize, isolation: Isolation) -> ReadQuery {
+/// Builds a read query that does not wait.
+fn immediate_query(params: &FetchPosition, bytes_max: usize, isolation: Isolation) -> ReadQuery {
     ReadQuery {
-        offset: Offset(from.offset),
+        offset: Offset(params.offset),
         bytes_max,
         bytes_min: 1,
         wait_ms: 0,
@@ -246,29 +251,30 @@ fn query(from: &StartAt, bytes_max: usize, isolation: Isolation) -> ReadQuery {
 }
 
 /// Fails a read whose client knows a different leader epoch (KIP-320).
-fn in_epoch(found: Found, known: i32) -> Result<Found, KafkaError> {
-    check_epoch(known, found.bounds.leader_epoch).map(|()| found)
+fn check_read_epoch(result: FetchedPartition, current_epoch: i32) -> Result<FetchedPartition, KafkaError> {
+    check_epoch(current_epoch, result.bounds.leader_epoch).map(|()| result)
 }
 
-/// Waits until one of the partitions has more than was found there, or is led by another broker.
-async fn news(context: &Context, places: &[&mut Place], isolation: Isolation, deadline: Instant) {
+/// Waits until a partition has records beyond those already read, a replica's role changes, or the
+/// deadline passes.
+async fn wait_for_records(context: &Context, partition_fetches: &[&mut PartitionFetch], isolation: Isolation, deadline: Instant) {
     let wait = deadline.saturating_duration_since(Instant::now());
     let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(LONG_POLL_MS_MAX) + 1;
     let local = context.service.router().local();
-    let waits = places.iter().filter_map(|place| {
-        let id = place
+    let waits = partition_fetches.iter().filter_map(|partition_fetch| {
+        let id = partition_fetch
             .id
             .ok()
-            .filter(|_| place.found.is_ok() && !place.is_stalled)?;
+            .filter(|_| partition_fetch.result.is_ok() && !partition_fetch.is_stalled)?;
         let query = ReadQuery {
-            offset: place.next,
+            offset: partition_fetch.next_offset,
             wait_ms,
-            ..query(&place.from, 1, isolation)
+            ..immediate_query(&partition_fetch.params, 1, isolation)
         };
         Some(local.read_replica(id, query))
     });
     let waits: Vec<_> = waits.collect();
-    let until = if places.iter().any(|place| place.is_stalled) {
+    let until = if partition_fetches.iter().any(|partition_fetch| partition_fetch.is_stalled) {
         deadline.min(Instant::now() + STALLED_PAUSE)
     } else {
         deadline

@@ -1,11 +1,11 @@
-//! `InitProducerId` (22): an id for an idempotent producer, by which the logs know what it repeats; and for one
-//! that writes in transactions, whoever had its transactional id before being fenced.
+//! `InitProducerId` (22): allocates the producer id with which logs detect duplicate batches. For a
+//! transactional producer, it also fences the previous owner of the transactional id.
 
 use trimaran_coordinator::{Initialize, ProducerIdentity};
 use trimaran_types::{KafkaError, ProducerEpoch, ProducerId};
 
-use super::transactions::{as_known_before, coordinator, read_identity, with_producer_id};
-use super::{Answer, Context, Malformed, Reader, Request, Writer, code};
+use super::transactions::{downgrade_fenced_error, local_coordinator, read_identity, with_producer_id};
+use super::{HandlerResult, Context, DecodeError, Reader, Request, Writer, error_code};
 
 struct InitProducerId {
     transactional_id: Option<String>,
@@ -19,7 +19,7 @@ const NO_PRODUCER: ProducerIdentity = ProducerIdentity {
     epoch: ProducerEpoch(-1),
 };
 
-fn read(body: &mut Reader, version: i16) -> Result<InitProducerId, Malformed> {
+fn read(body: &mut Reader, version: i16) -> Result<InitProducerId, DecodeError> {
     Ok(InitProducerId {
         transactional_id: body.nullable_string()?,
         timeout_ms: body.i32()?,
@@ -30,13 +30,13 @@ fn read(body: &mut Reader, version: i16) -> Result<InitProducerId, Malformed> {
     })
 }
 
-pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    let given = initialize(context, request.read(read)?).await;
-    let given = given.map_err(|error| as_known_before(error, request.version >= 4));
+pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+    let result = initialize(context, request.read(read)?).await;
+    let result = result.map_err(|error| downgrade_fenced_error(error, request.version >= 4));
     reply.i32(0);
-    reply.i16(code(&given));
-    reply.i64(given.map_or(-1, |given| given.producer.0));
-    reply.i16(given.map_or(-1, |given| given.epoch.0));
+    reply.i16(error_code(&result));
+    reply.i64(result.map_or(-1, |result| result.producer.0));
+    reply.i16(result.map_or(-1, |result| result.epoch.0));
     reply.tags();
     Ok(())
 }
@@ -51,28 +51,28 @@ async fn initialize(
     }
     let Some(transactional_id) = &request.transactional_id else {
         // An idempotent producer always gets a new id, whatever it had before.
-        let (producer, epoch) = (draw(context).await?, ProducerEpoch(0));
+        let (producer, epoch) = (allocate_producer_id(context).await?, ProducerEpoch(0));
         return Ok(ProducerIdentity { producer, epoch });
     };
-    let (id, handle) = coordinator(context, transactional_id)?;
+    let (id, coordinator_handle) = local_coordinator(context, transactional_id)?;
     let request = Initialize {
         id,
         timeout_ms: request.timeout_ms,
         current: has_id.then_some(request.current),
     };
-    let given = with_producer_id(context, &handle, move |shard, fresh| {
-        shard.initialize(&request, fresh)
+    let result = with_producer_id(context, &coordinator_handle, move |shard, new_producer_id| {
+        shard.init_producer_id(&request, new_producer_id)
     });
-    given.await
+    result.await
 }
 
-async fn draw(context: &Context) -> Result<ProducerId, KafkaError> {
-    context.service.draw_producer_id().await.map_err(|error| {
+async fn allocate_producer_id(context: &Context) -> Result<ProducerId, KafkaError> {
+    context.service.allocate_producer_id().await.map_err(|error| {
         tracing::warn!(
             %error,
-            "the controllers gave no producer ids; idempotent producers ask again"
+            "cannot allocate producer ids from the controllers; idempotent producers will retry"
         );
-        // What Kafka says while it has none: every client asks again.
+        // Kafka returns this error while it has no producer ids, and every client retries it.
         KafkaError::CoordinatorLoadInProgress
     })
 }

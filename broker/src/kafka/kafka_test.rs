@@ -1,5 +1,5 @@
-//! Every key in every version, asked and read by `kafka-protocol`, which is made from Kafka's own
-//! definitions of the messages.
+//! Tests each API version against the `kafka-protocol` crate, which is generated from Kafka's
+//! message definitions.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -25,12 +25,12 @@ use trimaran_listener::{Limits, bind};
 use trimaran_records::{BatchBuilder, RecordBatch, TimestampType};
 use trimaran_types::{BrokerId, KafkaError, Timestamp};
 
-use super::apis::api_of;
+use super::apis::find_api;
 use crate::http::test_client::TestBroker;
 use crate::routing::fake::{image_with, partition, uuid, with_fenced, with_topic};
 use crate::wall_clock;
 
-/// A broker that serves, and a connection to it.
+/// A connection to an in-memory test broker.
 pub(super) struct Client {
     pub(super) broker: Arc<TestBroker>,
     pub(super) stream: TcpStream,
@@ -39,10 +39,10 @@ pub(super) struct Client {
 
 impl Client {
     pub(super) async fn connected() -> Self {
-        Self::of(TestBroker::serving()).await
+        Self::with_broker(TestBroker::serving()).await
     }
 
-    pub(super) async fn of(broker: TestBroker) -> Self {
+    pub(super) async fn with_broker(broker: TestBroker) -> Self {
         let listener = bind("127.0.0.1:0", false).await.unwrap();
         let address = listener.local_addr().unwrap();
         let stop = CancellationToken::new();
@@ -55,8 +55,8 @@ impl Client {
         }
     }
 
-    /// Another connection to the same broker.
-    pub(super) async fn another(&self) -> Self {
+    /// Opens a second connection to the same broker.
+    pub(super) async fn connect_again(&self) -> Self {
         let address = self.stream.peer_addr().unwrap();
         Self {
             broker: Arc::clone(&self.broker),
@@ -77,32 +77,32 @@ impl Client {
             .unwrap();
         request.encode(&mut bytes, version).unwrap();
         let length = u32::try_from(bytes.len()).unwrap().to_be_bytes();
-        // In one piece: the system would hold the second one back until the first is acknowledged.
+        // Write the frame in one call, because Nagle's algorithm would delay a second write.
         let frame = [&length, &*bytes].concat();
         self.stream.write_all(&frame).await.unwrap();
     }
 
-    pub(super) async fn frame(&mut self) -> Bytes {
+    pub(super) async fn read_frame(&mut self) -> Bytes {
         let length = self.stream.read_u32().await.unwrap();
         let mut bytes = vec![0; length as usize];
         self.stream.read_exact(&mut bytes).await.unwrap();
         bytes.into()
     }
 
-    pub(super) async fn ask<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
+    pub(super) async fn call<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
         self.send(version, request).await;
-        let mut answer = self.frame().await;
+        let mut response_frame = self.read_frame().await;
         let header_version = R::Response::header_version(version);
-        let header = ResponseHeader::decode(&mut answer, header_version).unwrap();
+        let header = ResponseHeader::decode(&mut response_frame, header_version).unwrap();
         assert_eq!(header.correlation_id, 700 + i32::from(version));
-        let response = R::Response::decode(&mut answer, version).unwrap();
-        assert!(answer.is_empty(), "key {} version {version}", R::KEY);
+        let response = R::Response::decode(&mut response_frame, version).unwrap();
+        assert!(response_frame.is_empty(), "key {} version {version}", R::KEY);
         response
     }
 }
 
 pub(super) fn versions<R: Request>() -> std::ops::RangeInclusive<i16> {
-    api_of(R::KEY).unwrap().versions.clone()
+    find_api(R::KEY).unwrap().versions.clone()
 }
 
 fn name(text: &'static str) -> TopicName {
@@ -119,9 +119,9 @@ pub(super) fn batch(values: &[&str]) -> RecordBatch {
     builder.build().unwrap()
 }
 
-pub(super) fn produce(version: i16, number: i32, records: Bytes, acks: i16) -> ProduceRequest {
+pub(super) fn produce(version: i16, index: i32, records: Bytes, acks: i16) -> ProduceRequest {
     let data = PartitionProduceData::default()
-        .with_index(number)
+        .with_index(index)
         .with_records(Some(records));
     let topic = TopicProduceData::default().with_partition_data(vec![data]);
     let topic = match version {
@@ -135,10 +135,10 @@ pub(super) fn produce(version: i16, number: i32, records: Bytes, acks: i16) -> P
 }
 
 pub(super) fn fetch(version: i16, offset: i64) -> FetchRequest {
-    let from = FetchPartition::default()
+    let fetch_partition = FetchPartition::default()
         .with_fetch_offset(offset)
         .with_partition_max_bytes(1 << 20);
-    let topic = FetchTopic::default().with_partitions(vec![from]);
+    let topic = FetchTopic::default().with_partitions(vec![fetch_partition]);
     let topic = match version {
         13.. => topic.with_topic_id(uuid(1)),
         _ => topic.with_topic(name("t")),
@@ -150,80 +150,80 @@ pub(super) fn fetch(version: i16, offset: i64) -> FetchRequest {
 }
 
 #[tokio::test]
-async fn a_client_learns_what_is_offered_however_new_it_is() {
+async fn api_versions_responds_to_supported_and_newer_versions() {
     let mut client = Client::connected().await;
     let request = ApiVersionsRequest::default()
         .with_client_software_name(StrBytes::from_static_str("test"))
         .with_client_software_version(StrBytes::from_static_str("1"));
     for version in versions::<ApiVersionsRequest>() {
-        let told = client.ask(version, &request).await;
-        assert_eq!(told.error_code, 0);
+        let response = client.call(version, &request).await;
+        assert_eq!(response.error_code, 0);
         let range = |key| {
-            let api = told.api_keys.iter().find(|api| api.api_key == key).unwrap();
+            let api = response.api_keys.iter().find(|api| api.api_key == key).unwrap();
             (api.min_version, api.max_version)
         };
         assert_eq!((range(18), range(0)), ((0, 4), (0, 13)));
     }
-    // Version 9 of the request, in a form that nobody knows yet.
+    // An ApiVersions request of version 9, whose format the broker does not know.
     let newer = b"\0\0\0\x0c\0\x12\0\x09\0\0\0\x07\xff\xff\xff\xff";
     client.stream.write_all(newer).await.unwrap();
-    let mut answer = client.frame().await;
-    assert_eq!(answer.get_i32(), 7);
-    assert_eq!(answer.get_i16(), KafkaError::UnsupportedVersion.code());
-    assert!(answer.get_i32() > 0);
+    let mut response_frame = client.read_frame().await;
+    assert_eq!(response_frame.get_i32(), 7);
+    assert_eq!(response_frame.get_i16(), KafkaError::UnsupportedVersion.code());
+    assert!(response_frame.get_i32() > 0);
 }
 
 #[tokio::test]
-async fn batches_pass_to_the_log_and_back_as_they_are() {
+async fn produced_batches_are_stored_and_fetched_unchanged() {
     let mut client = Client::connected().await;
     let (mut offset, batch) = (0, batch(&["a", "b", "c"]));
     for version in versions::<ProduceRequest>() {
         let request = produce(version, 0, batch.bytes().clone(), -1);
-        let told = client.ask(version, &request).await;
-        let done = &told.responses[0].partition_responses[0];
-        assert_eq!((done.error_code, done.base_offset), (0, offset));
+        let response = client.call(version, &request).await;
+        let partition_response = &response.responses[0].partition_responses[0];
+        assert_eq!((partition_response.error_code, partition_response.base_offset), (0, offset));
         offset += 3;
     }
     let stored = client.broker.partitions.stored(partition(1, 0));
     assert_eq!(stored[0].record_bytes(), batch.record_bytes());
     for version in versions::<FetchRequest>() {
-        // In the middle of the second batch, which comes whole.
-        let told = client.ask(version, &fetch(version, 4)).await;
-        let found = &told.responses[0].partitions[0];
-        assert_eq!((found.error_code, found.high_watermark), (0, offset));
-        assert_eq!(told.session_id, 0);
-        let records = found.records.clone().unwrap();
+        // Offset 4 is inside the second batch, which is returned whole.
+        let response = client.call(version, &fetch(version, 4)).await;
+        let partition_data = &response.responses[0].partitions[0];
+        assert_eq!((partition_data.error_code, partition_data.high_watermark), (0, offset));
+        assert_eq!(response.session_id, 0);
+        let records = partition_data.records.clone().unwrap();
         assert!(records.starts_with(stored[1].bytes()), "version {version}");
     }
 }
 
 #[tokio::test]
-async fn an_answer_is_filled_by_as_many_reads_as_it_takes() {
+async fn fetch_combines_several_reads_up_to_its_size_limit() {
     let mut client = Client::connected().await;
-    let one = batch(&["abc"]).into_bytes();
+    let single_batch = batch(&["abc"]).into_bytes();
     for _ in 0..7 {
-        client.ask(9, &produce(9, 0, one.clone(), -1)).await;
+        client.call(9, &produce(9, 0, single_batch.clone(), -1)).await;
     }
     let log = client.broker.partitions.stored(partition(1, 0));
     let log: Vec<Bytes> = log.into_iter().map(RecordBatch::into_bytes).collect();
-    for (batches_max, room, expected) in [(2, 7, 1..7), (1, 4, 1..5), (2, 4, 1..5), (3, 0, 1..2)] {
+    for (batches_max, batch_limit, expected) in [(2, 7, 1..7), (1, 4, 1..5), (2, 4, 1..5), (3, 0, 1..2)] {
         let batches = &client.broker.partitions.batches_max;
         batches.store(batches_max, Ordering::Relaxed);
-        let bytes_max = i32::try_from(room * one.len() + 5).unwrap();
+        let bytes_max = i32::try_from(batch_limit * single_batch.len() + 5).unwrap();
         let request = fetch(12, 1).with_max_bytes(bytes_max);
-        let told = client.ask(12, &request).await;
-        let records = told.responses[0].partitions[0].records.clone().unwrap();
-        assert!(records == log[expected].concat(), "{batches_max}, {room}");
+        let response = client.call(12, &request).await;
+        let records = response.responses[0].partitions[0].records.clone().unwrap();
+        assert!(records == log[expected].concat(), "{batches_max}, {batch_limit}");
     }
 }
 
 #[tokio::test]
-async fn a_batch_waits_for_what_its_client_has_heard_of_before_the_leader() {
+async fn produce_waits_for_topic_metadata_and_leadership() {
     let mut client = Client::connected().await;
     let (images, logs) = (&client.broker.images, &client.broker.partitions);
-    let before = images.borrow().clone();
-    let with_new = with_topic(&before, "new", 7, 1);
-    logs.open(partition(7, 0), false);
+    let original_image = images.borrow().clone();
+    let extended_image = with_topic(&original_image, "new", 7, 1);
+    logs.set_open(partition(7, 0), false);
     let data = PartitionProduceData::default().with_records(Some(batch(&["a"]).into_bytes()));
     let topic = TopicProduceData::default()
         .with_topic_id(uuid(7))
@@ -232,139 +232,139 @@ async fn a_batch_waits_for_what_its_client_has_heard_of_before_the_leader() {
     client.send(13, &request).await;
     let pause = std::time::Duration::from_millis(20);
     tokio::time::sleep(pause).await;
-    client.broker.images.send_replace(Arc::new(with_new));
+    client.broker.images.send_replace(Arc::new(extended_image));
     tokio::time::sleep(pause).await;
-    client.broker.partitions.open(partition(7, 0), true);
-    let told = client.ask(13, &request).await;
-    assert_eq!(told.responses[0].partition_responses[0].error_code, 0);
+    client.broker.partitions.set_open(partition(7, 0), true);
+    let response = client.call(13, &request).await;
+    assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
 }
 
 #[tokio::test]
-async fn a_batch_waits_for_a_partition_that_was_added_a_moment_ago() {
+async fn produce_waits_for_a_newly_added_partition() {
     let mut client = Client::connected().await;
     let records = batch(&["a"]).into_bytes();
     client.send(9, &produce(9, 3, records, -1)).await;
     tokio::time::sleep(std::time::Duration::from_millis(20)).await;
     let grown = image_with("t", &[Some(1); 4], &[]);
     client.broker.images.send_replace(Arc::new(grown));
-    let mut answer = client.frame().await;
-    ResponseHeader::decode(&mut answer, 1).unwrap();
-    let told = ProduceResponse::decode(&mut answer, 9).unwrap();
-    assert_eq!(told.responses[0].partition_responses[0].error_code, 0);
+    let mut response_frame = client.read_frame().await;
+    ResponseHeader::decode(&mut response_frame, 1).unwrap();
+    let response = ProduceResponse::decode(&mut response_frame, 9).unwrap();
+    assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
 }
 
 #[tokio::test]
-async fn what_a_log_refuses_is_told_by_kafka_s_numbers() {
+async fn invalid_produce_and_fetch_return_kafka_error_codes() {
     let mut client = Client::connected().await;
-    let good = batch(&["a"]).into_bytes();
-    let mut damaged = good.to_vec();
+    let valid_batch = batch(&["a"]).into_bytes();
+    let mut damaged = valid_batch.to_vec();
     damaged[65] ^= 1;
-    let twice = [good.clone(), good.clone()].concat();
-    for (number, acks, records, expected) in [
+    let two_batches = [valid_batch.clone(), valid_batch.clone()].concat();
+    for (index, acks, records, expected) in [
         (0, -1, damaged.into(), KafkaError::CorruptMessage),
-        (0, -1, twice.into(), KafkaError::InvalidRecord),
-        (0, 7, good.clone(), KafkaError::InvalidRequiredAcks),
-        (9, -1, good.clone(), KafkaError::UnknownTopicOrPartition),
-        (-1, -1, good.clone(), KafkaError::UnknownTopicOrPartition),
+        (0, -1, two_batches.into(), KafkaError::InvalidRecord),
+        (0, 7, valid_batch.clone(), KafkaError::InvalidRequiredAcks),
+        (9, -1, valid_batch.clone(), KafkaError::UnknownTopicOrPartition),
+        (-1, -1, valid_batch.clone(), KafkaError::UnknownTopicOrPartition),
     ] {
-        let told = client.ask(9, &produce(9, number, records, acks)).await;
-        let done = &told.responses[0].partition_responses[0];
-        assert_eq!(done.error_code, expected.code());
-        assert!(done.error_message.is_some());
+        let response = client.call(9, &produce(9, index, records, acks)).await;
+        let partition_response = &response.responses[0].partition_responses[0];
+        assert_eq!(partition_response.error_code, expected.code());
+        assert!(partition_response.error_message.is_some());
     }
-    let told = client.ask(12, &fetch(12, 99)).await;
-    let found = &told.responses[0].partitions[0];
-    assert_eq!(found.error_code, KafkaError::OffsetOutOfRange.code());
+    let response = client.call(12, &fetch(12, 99)).await;
+    let partition_data = &response.responses[0].partitions[0];
+    assert_eq!(partition_data.error_code, KafkaError::OffsetOutOfRange.code());
 }
 
 #[tokio::test]
-async fn who_knows_no_failed_disks_looks_for_another_leader() {
+async fn storage_error_becomes_not_leader_in_old_versions() {
     let mut client = Client::connected().await;
     let failed = not_serving("t-0", KafkaError::KafkaStorageError);
-    client.broker.partitions.refuse(partition(1, 0), failed);
-    let gives_no_records = &client.broker.partitions.gives_no_records;
+    client.broker.partitions.fail_appends(partition(1, 0), failed);
+    let gives_no_records = &client.broker.partitions.fails_reads;
     gives_no_records.store(true, Ordering::Relaxed);
-    let expected = |are_known| match are_known {
+    let expected = |supports_storage_error| match supports_storage_error {
         true => KafkaError::KafkaStorageError.code(),
         false => KafkaError::NotLeaderOrFollower.code(),
     };
     // Later versions name topics by their ids.
     for version in 4..=12 {
-        let told = client.ask(version, &fetch(version, 0)).await;
-        let error = told.responses[0].partitions[0].error_code;
+        let response = client.call(version, &fetch(version, 0)).await;
+        let error = response.responses[0].partitions[0].error_code;
         assert_eq!(error, expected(version >= 6), "fetch {version}");
     }
     let records = batch(&["a"]).into_bytes();
     for version in 3..=12 {
         let request = produce(version, 0, records.clone(), -1);
-        let told = client.ask(version, &request).await;
-        let error = told.responses[0].partition_responses[0].error_code;
+        let response = client.call(version, &request).await;
+        let error = response.responses[0].partition_responses[0].error_code;
         assert_eq!(error, expected(version >= 4), "produce {version}");
     }
 }
 
 #[tokio::test]
-async fn who_wants_no_answer_gets_none_and_learns_of_a_failure_by_the_end() {
+async fn acks_0_sends_no_response_and_disconnects_on_failure() {
     let mut client = Client::connected().await;
-    let good = batch(&["a"]).into_bytes();
-    client.send(9, &produce(9, 0, good.clone(), 0)).await;
-    client.ask(9, &produce(9, 0, good.clone(), 1)).await;
+    let valid_batch = batch(&["a"]).into_bytes();
+    client.send(9, &produce(9, 0, valid_batch.clone(), 0)).await;
+    client.call(9, &produce(9, 0, valid_batch.clone(), 1)).await;
     let stored = client.broker.partitions.stored(partition(1, 0));
     assert_eq!(stored.len(), 2);
-    client.send(9, &produce(9, 9, good, 0)).await;
+    client.send(9, &produce(9, 9, valid_batch, 0)).await;
     assert_eq!(client.stream.read(&mut [0]).await.unwrap(), 0);
 }
 
 #[tokio::test]
-async fn only_who_waits_for_all_replicas_says_how_long() {
+async fn produce_timeout_applies_only_to_acks_all() {
     let mut client = Client::connected().await;
-    let refuses_late = &client.broker.partitions.refuses_late;
+    let refuses_late = &client.broker.partitions.rejects_expired;
     refuses_late.store(true, Ordering::Relaxed);
     let records = batch(&["a"]).into_bytes();
     for (acks, expected) in [(1, 0), (-1, KafkaError::RequestTimedOut.code())] {
         let request = produce(9, 0, records.clone(), acks).with_timeout_ms(0);
-        let told = client.ask(9, &request).await;
-        let done = &told.responses[0].partition_responses[0];
-        assert_eq!(done.error_code, expected, "acks {acks}");
+        let response = client.call(9, &request).await;
+        let partition_response = &response.responses[0].partition_responses[0];
+        assert_eq!(partition_response.error_code, expected, "acks {acks}");
     }
 }
 
 #[tokio::test]
-async fn every_version_of_metadata_names_brokers_and_leaders() {
+async fn metadata_lists_brokers_and_leaders_in_every_version() {
     let mut client = Client::connected().await;
     for version in versions::<MetadataRequest>() {
         let topic = MetadataRequestTopic::default().with_name(Some(name("t")));
         let request = MetadataRequest::default().with_topics(Some(vec![topic]));
-        let told = client.ask(version, &request).await;
-        let first = &told.brokers[0];
+        let response = client.call(version, &request).await;
+        let first = &response.brokers[0];
         assert_eq!(
-            (told.brokers.len(), first.host.as_str(), first.port),
+            (response.brokers.len(), first.host.as_str(), first.port),
             (3, "127.0.0.1", 201)
         );
-        let leaders = told.topics[0].partitions.iter();
+        let leaders = response.topics[0].partitions.iter();
         let leaders: Vec<_> = leaders.map(|it| (it.leader_id.0, it.error_code)).collect();
-        let none = KafkaError::LeaderNotAvailable.code();
-        assert_eq!(leaders, [(1, 0), (1, 0), (-1, none)], "version {version}");
+        let no_leader = KafkaError::LeaderNotAvailable.code();
+        assert_eq!(leaders, [(1, 0), (1, 0), (-1, no_leader)], "version {version}");
         let all = if version > 0 { None } else { Some(Vec::new()) };
-        let told = client
-            .ask(version, &MetadataRequest::default().with_topics(all))
+        let response = client
+            .call(version, &MetadataRequest::default().with_topics(all))
             .await;
-        assert_eq!(told.topics.len(), 1);
+        assert_eq!(response.topics.len(), 1);
     }
 }
 
 #[tokio::test]
-async fn a_broker_that_may_be_back_in_a_moment_is_listed_and_leads_nothing() {
+async fn recently_fenced_broker_is_listed_but_not_as_a_leader() {
     let mut client = Client::connected().await;
-    let before = client.broker.images.borrow().clone();
+    let original_image = client.broker.images.borrow().clone();
     let now = wall_clock::now().0;
-    for (gone_at, listed) in [(now, 3), (now - 3_600_000, 2)] {
-        let without = with_fenced(&before, BrokerId(1), Timestamp(gone_at));
-        client.broker.images.send_replace(Arc::new(without));
+    for (fenced_at, listed) in [(now, 3), (now - 3_600_000, 2)] {
+        let fenced_image = with_fenced(&original_image, BrokerId(1), Timestamp(fenced_at));
+        client.broker.images.send_replace(Arc::new(fenced_image));
         let all = MetadataRequest::default().with_topics(None);
-        let told = client.ask(12, &all).await;
-        assert_eq!(told.brokers.len(), listed);
-        let first = &told.topics[0].partitions[0];
+        let response = client.call(12, &all).await;
+        assert_eq!(response.brokers.len(), listed);
+        let first = &response.topics[0].partitions[0];
         assert_eq!(
             (first.leader_id.0, &first.offline_replicas[..]),
             (-1, &[1.into()][..])
@@ -372,57 +372,57 @@ async fn a_broker_that_may_be_back_in_a_moment_is_listed_and_leads_nothing() {
     }
 }
 
-/// What is at this time in the first partition of `t`.
+/// Builds a ListOffsets request for a timestamp in partition 0 of topic `t`.
 fn list_offsets(timestamp: i64) -> ListOffsetsRequest {
-    let wanted = ListOffsetsPartition::default()
+    let offsets_partition = ListOffsetsPartition::default()
         .with_current_leader_epoch(-1)
         .with_timestamp(timestamp);
     let topic = ListOffsetsTopic::default()
         .with_name(name("t"))
-        .with_partitions(vec![wanted]);
+        .with_partitions(vec![offsets_partition]);
     ListOffsetsRequest::default()
         .with_replica_id((-1).into())
         .with_topics(vec![topic])
 }
 
 #[tokio::test]
-async fn who_asks_for_the_end_while_nobody_can_say_it_asks_again() {
+async fn latest_offset_returns_a_retriable_error_if_leadership_is_unconfirmed() {
     let mut client = Client::connected().await;
-    let are_silent = &client.broker.partitions.controllers_are_silent;
+    let are_silent = &client.broker.partitions.controllers_unreachable;
     are_silent.store(true, Ordering::Relaxed);
     for version in versions::<ListOffsetsRequest>() {
         let expected = match version {
             5.. => KafkaError::OffsetNotAvailable,
             _ => KafkaError::LeaderNotAvailable,
         };
-        let told = client.ask(version, &list_offsets(-1)).await;
-        let error = told.topics[0].partitions[0].error_code;
+        let response = client.call(version, &list_offsets(-1)).await;
+        let error = response.topics[0].partitions[0].error_code;
         assert_eq!(error, expected.code(), "version {version}");
     }
 }
 
 #[tokio::test]
-async fn who_asks_for_the_end_of_a_new_partition_waits_for_its_leader() {
+async fn list_offsets_waits_for_the_leader_of_a_new_partition() {
     let mut client = Client::connected().await;
     let id = partition(1, 0);
-    client.broker.partitions.open(id, false);
+    client.broker.partitions.set_open(id, false);
     client.send(3, &list_offsets(-1)).await;
     tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-    client.broker.partitions.open(id, true);
-    let mut answer = client.frame().await;
-    ResponseHeader::decode(&mut answer, 0).unwrap();
-    let told = ListOffsetsResponse::decode(&mut answer, 3).unwrap();
-    let told = &told.topics[0].partitions[0];
-    assert_eq!((told.error_code, told.offset), (0, 0));
+    client.broker.partitions.set_open(id, true);
+    let mut response_frame = client.read_frame().await;
+    ResponseHeader::decode(&mut response_frame, 0).unwrap();
+    let response = ListOffsetsResponse::decode(&mut response_frame, 3).unwrap();
+    let response = &response.topics[0].partitions[0];
+    assert_eq!((response.error_code, response.offset), (0, 0));
 }
 
 #[tokio::test]
-async fn offsets_are_found_by_time_and_by_what_stands_for_one() {
+async fn list_offsets_resolves_timestamps_and_special_values() {
     let mut client = Client::connected().await;
     let records = batch(&["a", "b"]).into_bytes();
-    client.ask(9, &produce(9, 0, records, -1)).await;
+    client.call(9, &produce(9, 0, records, -1)).await;
     for version in versions::<ListOffsetsRequest>() {
-        for (timestamp, offset, found_at) in [
+        for (timestamp, offset, expected_timestamp) in [
             (-1, 2, -1),
             (-2, 0, -1),
             (5, 0, 5),
@@ -430,15 +430,15 @@ async fn offsets_are_found_by_time_and_by_what_stands_for_one() {
             (-3, 0, 5),
             (-6, -1, -1),
         ] {
-            let (error, offset, found_at) = match (timestamp, version) {
+            let (error, offset, expected_timestamp) = match (timestamp, version) {
                 (-6, _) | (-3, ..7) => (KafkaError::UnsupportedVersion.code(), -1, -1),
-                _ => (0, offset, found_at),
+                _ => (0, offset, expected_timestamp),
             };
-            let told = client.ask(version, &list_offsets(timestamp)).await;
-            let found = &told.topics[0].partitions[0];
+            let response = client.call(version, &list_offsets(timestamp)).await;
+            let partition_data = &response.topics[0].partitions[0];
             assert_eq!(
-                (found.error_code, found.offset, found.timestamp),
-                (error, offset, found_at),
+                (partition_data.error_code, partition_data.offset, partition_data.timestamp),
+                (error, offset, expected_timestamp),
                 "version {version}, {timestamp}"
             );
         }
@@ -446,17 +446,17 @@ async fn offsets_are_found_by_time_and_by_what_stands_for_one() {
 }
 
 #[tokio::test]
-async fn changes_of_topics_are_for_the_controllers_which_are_gone_here() {
+async fn topic_changes_fail_without_controllers() {
     let mut client = Client::connected().await;
-    let gone = KafkaError::RequestTimedOut.code();
+    let unavailable = KafkaError::RequestTimedOut.code();
     for version in versions::<CreateTopicsRequest>() {
         let topic = CreatableTopic::default()
             .with_name(name("new"))
             .with_num_partitions(-1)
             .with_replication_factor(-1);
         let request = CreateTopicsRequest::default().with_topics(vec![topic]);
-        let told = client.ask(version, &request).await;
-        assert_eq!(told.topics[0].error_code, gone, "version {version}");
+        let response = client.call(version, &request).await;
+        assert_eq!(response.topics[0].error_code, unavailable, "version {version}");
     }
     for version in versions::<DeleteTopicsRequest>() {
         let request = match version {
@@ -466,15 +466,16 @@ async fn changes_of_topics_are_for_the_controllers_which_are_gone_here() {
             }
             _ => DeleteTopicsRequest::default().with_topic_names(vec![name("t")]),
         };
-        let told = client.ask(version, &request).await;
-        assert_eq!(told.responses[0].error_code, gone, "version {version}");
+        let response = client.call(version, &request).await;
+        assert_eq!(response.responses[0].error_code, unavailable, "version {version}");
     }
 }
 
 #[tokio::test]
-async fn what_is_sent_ahead_keeps_its_order() {
+async fn pipelined_produce_requests_keep_their_order() {
     let mut client = Client::connected().await;
-    // Large batches are compressed by other threads, small ones at once.
+    // Large batches are compressed on other threads and small ones inline, so they could overtake
+    // each other.
     let compressed = image_with("t", &[Some(1)], &[("compression.type", "gzip")]);
     client.broker.images.send_replace(Arc::new(compressed));
     let large = "a".repeat(100_000);
@@ -484,15 +485,15 @@ async fn what_is_sent_ahead_keeps_its_order() {
             client.send(9, &produce(9, 0, records, -1)).await;
         }
     }
-    // Any other request waits for all of them.
+    // A request of another API waits for all pending produce requests.
     client.send(12, &MetadataRequest::default()).await;
     for offset in (0..10).flat_map(|pair| [3 * pair, 3 * pair + 2]) {
-        let mut answer = client.frame().await;
-        ResponseHeader::decode(&mut answer, 1).unwrap();
-        let told = ProduceResponse::decode(&mut answer, 9).unwrap();
-        assert_eq!(told.responses[0].partition_responses[0].base_offset, offset);
+        let mut response_frame = client.read_frame().await;
+        ResponseHeader::decode(&mut response_frame, 1).unwrap();
+        let response = ProduceResponse::decode(&mut response_frame, 9).unwrap();
+        assert_eq!(response.responses[0].partition_responses[0].base_offset, offset);
     }
-    client.frame().await;
+    client.read_frame().await;
     let stored = client.broker.partitions.stored(partition(1, 0));
     let counts = stored.iter().map(|batch| batch.header().record_count);
     assert_eq!(counts.collect::<Vec<_>>(), [2, 1].repeat(10));

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use trimaran_data_plane::replicas::ReplicaState;
 use trimaran_types::{KafkaError, LeaderEpoch, TopicIdPartition};
 
-use super::{Context, for_kafka_clients};
+use super::{Context, to_kafka_error};
 
 /// The value of a leader epoch field that carries no epoch.
 pub(super) const NO_EPOCH: i32 = -1;
@@ -27,7 +27,7 @@ pub(super) fn replica_in_epoch(
     requested: i32,
 ) -> Result<ReplicaState, KafkaError> {
     let state = context.service.router().local().replica_state(partition);
-    let state = state.map_err(|error| for_kafka_clients(&error))?;
+    let state = state.map_err(|error| to_kafka_error(&error))?;
     check_epoch(requested, state.offsets.leader_epoch)?;
     Ok(state)
 }

@@ -7,7 +7,7 @@ use trimaran_metadata::{MetadataImage, PartitionState};
 use trimaran_types::BrokerId;
 
 use super::Writer;
-use super::metadata::{kafka_address, number};
+use super::metadata::{kafka_address, wire_broker_id};
 
 /// Encodes the value of a tagged field, or returns no bytes, which omits the field.
 pub(super) fn tagged_field<T>(value: Option<T>, encode: impl FnOnce(&mut Writer, T)) -> Bytes {
@@ -21,7 +21,7 @@ pub(super) fn tagged_field<T>(value: Option<T>, encode: impl FnOnce(&mut Writer,
 /// The field `CurrentLeader`; omitted without a `state`.
 pub(super) fn current_leader(state: Option<&PartitionState>) -> Bytes {
     tagged_field(state, |field, state| {
-        field.i32(state.leader.map_or(-1, number));
+        field.i32(state.leader.map_or(-1, wire_broker_id));
         field.i32(state.leader_epoch.0);
         field.tags();
     })
@@ -37,7 +37,7 @@ pub(super) fn node_endpoints(image: &MetadataImage, leaders: &BTreeSet<BrokerId>
         (!brokers.is_empty()).then_some(brokers),
         |field, brokers| {
             field.structs(brokers, |field, (broker, (host, port))| {
-                field.i32(number(broker.broker_id));
+                field.i32(wire_broker_id(broker.broker_id));
                 field.string(host);
                 field.i32(port.into());
                 field.nullable_string(broker.rack.as_deref());

@@ -12,11 +12,11 @@ use trimaran_api::replica::{Isolation, OffsetAndTimestamp, TimestampQuery};
 use trimaran_data_plane::partition::PartitionError;
 use trimaran_types::{KafkaError, LeaderEpoch, Offset, Timestamp, TopicIdPartition};
 
-use super::early;
-use super::fetch::{CONSUMER_ID, isolation_of};
+use super::await_leader;
+use super::fetch::{CONSUMER_ID, decode_isolation};
 use super::leader_epoch::{NO_EPOCH, replica_in_epoch};
-use super::topics::Named;
-use super::{Answer, Context, Malformed, Reader, Request, Writer, code, for_kafka_clients};
+use super::topics::TopicRef;
+use super::{HandlerResult, Context, DecodeError, Reader, Request, Writer, error_code, to_kafka_error};
 
 /// The replica id of tools that compare replicas.
 const DEBUGGING_ID: i32 = -2;
@@ -59,15 +59,15 @@ struct ListOffsetsRequest {
     replica_id: i32,
     /// `None` if the level is unknown.
     isolation: Option<Isolation>,
-    topics: BTreeMap<Named, BTreeMap<i32, PartitionQuery>>,
+    topics: BTreeMap<TopicRef, BTreeMap<i32, PartitionQuery>>,
 }
 
-fn read(body: &mut Reader, version: i16) -> Result<ListOffsetsRequest, Malformed> {
+fn read(body: &mut Reader, version: i16) -> Result<ListOffsetsRequest, DecodeError> {
     let replica_id = body.i32()?;
-    let isolation = isolation_of(if version >= 2 { body.i8()? } else { 0 });
-    let mut topics: BTreeMap<Named, BTreeMap<i32, PartitionQuery>> = BTreeMap::new();
+    let isolation = decode_isolation(if version >= 2 { body.i8()? } else { 0 });
+    let mut topics: BTreeMap<TopicRef, BTreeMap<i32, PartitionQuery>> = BTreeMap::new();
     body.structs(|body| {
-        let partitions = topics.entry(Named::read(body, false)?).or_default();
+        let partitions = topics.entry(TopicRef::read(body, false)?).or_default();
         body.structs(|body| {
             let entry = partitions.entry(body.i32()?);
             let query = PartitionQuery {
@@ -103,7 +103,7 @@ struct ListedOffset {
 /// `None` if no record matches.
 type Listed = Result<Option<ListedOffset>, KafkaError>;
 
-pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let version = request.version;
     let request = request.read(read)?;
     let mut pending = Vec::new();
@@ -137,7 +137,7 @@ fn write(reply: &mut Writer, version: i16, index: i32, result: Listed) {
     });
     let listed = result.ok().flatten();
     reply.i32(index);
-    reply.i16(code(&result));
+    reply.i16(error_code(&result));
     reply.i64(listed.and_then(|it| it.timestamp).map_or(-1, |it| it.0));
     reply.i64(listed.map_or(-1, |it| it.offset.0));
     if version >= 4 {
@@ -152,7 +152,7 @@ fn write(reply: &mut Writer, version: i16, index: i32, result: Listed) {
 async fn list(
     context: &Context,
     request: &ListOffsetsRequest,
-    topic: &Named,
+    topic: &TopicRef,
     index: i32,
     query: PartitionQuery,
 ) -> Listed {
@@ -160,7 +160,7 @@ async fn list(
     let spec = query.spec?;
     let id = topic.partition(&context.service.image(), index)?;
     // Some clients do not retry when the leader of a new partition has not opened its log yet.
-    early::until_led(context, id, Instant::now() + LEADER_TIMEOUT).await;
+    await_leader::wait_for_leadership(context, id, Instant::now() + LEADER_TIMEOUT).await;
     let replica = replica_in_epoch(context, id, query.current_epoch)?;
     if !replica.is_leader && request.replica_id != DEBUGGING_ID {
         return Err(KafkaError::NotLeaderOrFollower);
@@ -176,7 +176,7 @@ async fn list(
                 Some(isolation) => {
                     let offsets = local.offsets(id, None).await;
                     offsets
-                        .map_err(|it| for_kafka_clients(&it))?
+                        .map_err(|it| to_kafka_error(&it))?
                         .end_for(isolation)
                 }
                 None => replica.offsets.log_end,
@@ -189,14 +189,14 @@ async fn list(
         }
         OffsetSpec::Search(query) => {
             let found = search(context, id, query, isolation).await;
-            match found.map_err(|it| for_kafka_clients(&it))? {
+            match found.map_err(|it| to_kafka_error(&it))? {
                 Some(found) => (found.offset, Some(found.timestamp)),
                 None => return Ok(None),
             }
         }
     };
     let epochs = local.leader_epochs(id);
-    let epochs = epochs.map_err(|it| for_kafka_clients(&it))?;
+    let epochs = epochs.map_err(|it| to_kafka_error(&it))?;
     Ok(Some(ListedOffset {
         offset,
         timestamp,

@@ -1,15 +1,15 @@
-//! [`serve`]: the listener for Kafka clients.
+//! `serve`: the listener for Kafka clients.
 
 use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 use trimaran_listener::{Limits, Listener, serve_streams};
 
-use super::connection::converse;
+use super::connection::handle_connection;
 use crate::http::App;
 
-/// Serves Kafka clients on `listener` until `stop`.
+/// Serves Kafka clients on `listener` until `stop` is cancelled.
 pub async fn serve(listener: Listener, app: Arc<App>, limits: Limits, stop: CancellationToken) {
-    let converse = move |stream, stop| converse(stream, Arc::clone(&app), stop);
-    serve_streams(listener, limits, stop, converse).await;
+    let on_connection = move |stream, stop| handle_connection(stream, Arc::clone(&app), stop);
+    serve_streams(listener, limits, stop, on_connection).await;
 }

@@ -1,4 +1,4 @@
-//! `Metadata` (3): the brokers, and who leads which partition.
+//! `Metadata` (3): lists the brokers, and the leader and replicas of each partition.
 
 use std::collections::BTreeSet;
 
@@ -8,10 +8,10 @@ use trimaran_metadata::{BrokerRegistration, MetadataImage, PartitionState, Topic
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, Timestamp, TopicId, TopicName};
 use uuid::Uuid;
 
-use super::topics::{Named, index_number};
-use super::{Answer, Context, Malformed, Reader, Refused, Request, Writer};
-use crate::coordination::kept_in;
-use crate::http::{create_topic, is_topic};
+use super::topics::{TopicRef, wire_partition_index};
+use super::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer};
+use crate::coordination::internal_topic_kind;
+use crate::http::{create_topic, topic_exists};
 use crate::wall_clock;
 
 /// The value of an authorized-operations field that the client did not request.
@@ -34,14 +34,14 @@ struct MetadataRequest {
     topic_operations: i32,
 }
 
-fn read(body: &mut Reader, version: i16) -> Result<MetadataRequest, Malformed> {
+fn read(body: &mut Reader, version: i16) -> Result<MetadataRequest, DecodeError> {
     let topics = body.nullable_structs(|body| match version {
         10.. => Ok((TopicId::from_uuid(body.uuid()?), body.nullable_string()?)),
         _ => Ok((TopicId::from_uuid(Uuid::nil()), Some(body.string()?))),
     })?;
     // In version 0 the list is not nullable, and an empty list requests all topics.
     let topics = match version {
-        0 => Some(topics.ok_or(Malformed::Absent)?).filter(|topics| !topics.is_empty()),
+        0 => Some(topics.ok_or(DecodeError::UnexpectedNull)?).filter(|topics| !topics.is_empty()),
         _ => topics,
     };
     Ok(MetadataRequest {
@@ -64,7 +64,7 @@ pub(super) const fn operations_if(is_requested: bool, operations: i32) -> i32 {
     }
 }
 
-pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let version = request.version;
     let request = request.read(read)?;
     let selected = request
@@ -80,10 +80,10 @@ pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut 
     };
     // Unknown topics may be created here, so the image is taken afterwards.
     let names = selected.iter().flatten().filter_map(|topic| match topic {
-        Named::Name(name) => Some(name),
-        Named::Id(_) => None,
+        TopicRef::Name(name) => Some(name),
+        TopicRef::Id(_) => None,
     });
-    let lookups = names.map(|name| make_known(context, name, request.may_create));
+    let lookups = names.map(|name| await_or_create_topic(context, name, request.may_create));
     join_all(lookups.collect::<Vec<_>>()).await;
     let image = context.service.image();
     let topics: Vec<TopicResult<'_>> = match &selected {
@@ -109,11 +109,11 @@ pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut 
 }
 
 /// Returns the distinct topics of a request, in its order. As in Kafka, names are ignored if any topic has an id.
-fn select(topics: &[RequestedTopic], version: i16) -> Result<Vec<Named>, KafkaError> {
+fn select(topics: &[RequestedTopic], version: i16) -> Result<Vec<TopicRef>, KafkaError> {
     let ids = topics.iter().map(|(id, _)| *id);
-    let mut selected: Vec<Named> = ids
+    let mut selected: Vec<TopicRef> = ids
         .filter(|id| !id.as_uuid().is_nil())
-        .map(Named::Id)
+        .map(TopicRef::Id)
         .collect();
     let lacks_name = topics.iter().any(|(_, name)| name.is_none());
     if version < 12 && (lacks_name || !selected.is_empty()) {
@@ -124,26 +124,27 @@ fn select(topics: &[RequestedTopic], version: i16) -> Result<Vec<Named>, KafkaEr
             return Err(KafkaError::UnknownServerError);
         }
         let names = topics.iter().filter_map(|(_, name)| name.clone());
-        selected.extend(names.map(Named::Name));
+        selected.extend(names.map(TopicRef::Name));
     }
     let mut seen = BTreeSet::new();
     selected.retain(|topic| seen.insert(topic.clone()));
     Ok(selected)
 }
 
-/// Waits for a topic that the controllers know, or has it made.
-async fn make_known(context: &Context, name: &str, may_create: bool) {
+/// Waits for the metadata of a topic that the controllers already know, or creates the topic if
+/// that is allowed.
+async fn await_or_create_topic(context: &Context, name: &str, may_create: bool) {
     let Ok(name) = TopicName::new(name) else {
         return;
     };
     let service = &context.service;
-    if is_topic(service, &name).await {
+    if topic_exists(service, &name).await {
         return;
     }
-    if !may_create || !service.topic_defaults().auto_create || kept_in(name.as_str()).is_some() {
+    if !may_create || !service.topic_defaults().auto_create || internal_topic_kind(name.as_str()).is_some() {
         return;
     }
-    let default = service.counts_of_new_topic();
+    let default = service.default_topic_counts();
     let request = CreateTopicRequest {
         name: name.to_string(),
         partitions: default.partitions,
@@ -152,12 +153,12 @@ async fn make_known(context: &Context, name: &str, may_create: bool) {
         configs: Vec::new(),
         validate_only: false,
     };
-    match create_topic(service, &request).await.map_err(Refused::from) {
-        Ok(_) => tracing::info!(topic = %name, "created for a client that asked for it"),
-        // Somebody else was first.
-        Err(refused) if refused.error == KafkaError::TopicAlreadyExists => {}
-        Err(refused) => {
-            tracing::warn!(topic = %name, cause = refused.message, "cannot create a topic");
+    match create_topic(service, &request).await.map_err(ResponseError::from) {
+        Ok(_) => tracing::info!(topic = %name, "created a topic automatically for a metadata request"),
+        // Another request created the topic first.
+        Err(rejection) if rejection.error == KafkaError::TopicAlreadyExists => {}
+        Err(rejection) => {
+            tracing::warn!(topic = %name, cause = rejection.message, "cannot create a topic");
         }
     }
 }
@@ -190,12 +191,12 @@ impl<'a> TopicResult<'a> {
     }
 }
 
-fn find<'a>(image: &'a MetadataImage, topic: &'a Named) -> TopicResult<'a> {
+fn find<'a>(image: &'a MetadataImage, topic: &'a TopicRef) -> TopicResult<'a> {
     let found = match topic {
-        Named::Name(name) => {
+        TopicRef::Name(name) => {
             find_by_name(image, name).map_err(|error| (error, Uuid::nil(), Some(name.as_str())))
         }
-        Named::Id(id) => topic
+        TopicRef::Id(id) => topic
             .find(image)
             .map_err(|error| (error, id.as_uuid(), None)),
     };
@@ -232,26 +233,28 @@ pub(super) fn offline_replicas(image: &MetadataImage, state: &PartitionState) ->
     replicas.filter(|id| !is_online(*id)).collect()
 }
 
-/// Where Kafka clients reach a broker that is in service.
+/// Returns the host and port of a broker's Kafka listener, or `None` if the broker is fenced.
 pub(super) fn kafka_address(broker: &BrokerRegistration) -> Option<(&str, u16)> {
-    address_of(broker).filter(|_| !broker.fenced)
+    registered_address(broker).filter(|_| !broker.fenced)
 }
 
-/// How long a broker that has gone is still listed: as long as Kafka takes to miss it
-/// (`broker.session.timeout.ms`).
+/// How long a fenced broker remains in the broker list. This is the time that Kafka takes to detect
+/// a failed broker (`broker.session.timeout.ms`).
 ///
-/// librdkafka gives up a broker for good that it does not find in the list. A transactional producer that
-/// knew it as a group's coordinator then waits for it for ever, even if it is back a second later.
-const LISTED_AFTER_END_MS: u64 = 9_000;
+/// librdkafka permanently drops a broker that is missing from the list. A transactional producer
+/// that used that broker as a group coordinator then waits for ever, even if the broker returns a
+/// second later.
+const FENCED_BROKER_LISTED_MS: u64 = 9_000;
 
-/// Whether clients are told of a broker: it is in service, or may be back in a moment.
+/// Returns whether a broker is listed: it is unfenced, or was fenced so recently that it may be
+/// restarting.
 fn is_listed(broker: &BrokerRegistration, now: Timestamp) -> bool {
     let changed_at = broker.last_change.origin.at;
-    !broker.fenced || now.0.abs_diff(changed_at.0) < LISTED_AFTER_END_MS
+    !broker.fenced || now.0.abs_diff(changed_at.0) < FENCED_BROKER_LISTED_MS
 }
 
-/// Where Kafka clients would reach a broker, in service or not.
-pub(super) fn address_of(broker: &BrokerRegistration) -> Option<(&str, u16)> {
+/// Returns the host and port of a broker's Kafka listener, even if the broker is fenced.
+pub(super) fn registered_address(broker: &BrokerRegistration) -> Option<(&str, u16)> {
     let (host, port) = broker.kafka_address.as_deref()?.rsplit_once(':')?;
     Some((host.trim_matches(['[', ']']), port.parse().ok()?))
 }
@@ -263,10 +266,10 @@ fn write_cluster(context: &Context, reply: &mut Writer, version: i16, image: &Me
     }
     let now = wall_clock::now();
     let brokers = image.brokers.iter().filter(|it| is_listed(it, now));
-    let brokers = brokers.filter_map(|broker| Some((broker, address_of(broker)?)));
+    let brokers = brokers.filter_map(|broker| Some((broker, registered_address(broker)?)));
     let brokers: Vec<_> = brokers.collect();
     reply.structs(brokers, |reply, (broker, (host, port))| {
-        reply.i32(number(broker.broker_id));
+        reply.i32(wire_broker_id(broker.broker_id));
         reply.string(host);
         reply.i32(port.into());
         if version >= 1 {
@@ -278,7 +281,7 @@ fn write_cluster(context: &Context, reply: &mut Writer, version: i16, image: &Me
     }
     if version >= 1 {
         // Every broker forwards requests to the controllers, so this one names itself as the controller.
-        reply.i32(number(context.service.broker_id()));
+        reply.i32(wire_broker_id(context.service.broker_id()));
     }
 }
 
@@ -322,7 +325,7 @@ fn write_topic(reply: &mut Writer, version: i16, topic: &TopicResult<'_>) {
         reply.uuid(topic.id);
     }
     if version >= 1 {
-        reply.bool(topic.name.and_then(kept_in).is_some());
+        reply.bool(topic.name.and_then(internal_topic_kind).is_some());
     }
 }
 
@@ -342,11 +345,11 @@ fn write_partition(
     };
     let write_ids = |reply: &mut Writer, ids: &[BrokerId]| {
         let listed: Vec<_> = ids.iter().filter(|id| !is_omitted(id)).collect();
-        reply.array(listed, |reply, id| reply.i32(number(*id)));
+        reply.array(listed, |reply, id| reply.i32(wire_broker_id(*id)));
     };
     reply.i16(error);
-    reply.i32(index_number(partition));
-    reply.i32(leader.map_or(-1, number));
+    reply.i32(wire_partition_index(partition));
+    reply.i32(leader.map_or(-1, wire_broker_id));
     if version >= 7 {
         reply.i32(state.leader_epoch.0);
     }
@@ -357,7 +360,7 @@ fn write_partition(
     }
 }
 
-/// A broker's id as it is sent; a `node.id` is never larger.
-pub(super) fn number(id: BrokerId) -> i32 {
+/// Converts a broker id to its wire type. Every valid `node.id` fits.
+pub(super) fn wire_broker_id(id: BrokerId) -> i32 {
     i32::try_from(id.0).unwrap_or(i32::MAX)
 }

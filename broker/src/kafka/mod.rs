@@ -1,10 +1,12 @@
-//! Kafka's own protocol, so that every Kafka client works unchanged.
+//! The Kafka protocol front end, which lets Kafka clients work unchanged.
 //!
-//! `listener` accepts connections, `connection` takes one request after the other, `request` reads its header,
-//! `apis` knows who answers which key; each key has a file. `wire` has the bytes.
+//! `listener` accepts connections, `connection` processes the requests of one connection in order,
+//! `request` parses the request header, and `apis` maps each API key to its handler. Each API has
+//! its own file, and `wire` encodes and decodes the fields.
 //!
-//! A client goes to the broker that leads, so nothing is forwarded here: another broker answers
-//! `NOT_LEADER_OR_FOLLOWER`. What only controllers decide is theirs, whichever broker is asked.
+//! Kafka clients connect to a partition's leader themselves, so this module forwards no partition
+//! requests: a broker that cannot serve a partition returns `NOT_LEADER_OR_FOLLOWER`. Any broker
+//! forwards metadata changes to the controllers.
 
 mod admin;
 mod api_versions;
@@ -13,11 +15,11 @@ mod connection;
 mod context;
 mod create_topics;
 mod delete_topics;
-mod early;
+mod await_leader;
 mod features;
 mod fetch;
 mod groups;
-mod inbox;
+mod frame_reader;
 mod init_producer_id;
 mod leader_epoch;
 mod leader_hint;
@@ -26,49 +28,49 @@ mod listener;
 mod metadata;
 mod offset_for_leader_epoch;
 mod produce;
-mod refusal;
+mod error;
 mod request;
 mod sasl_handshake;
 mod topics;
 mod transactions;
 mod wire;
 
-pub(crate) use groups::from_classic_words;
+pub(crate) use groups::decode_classic_assignment;
 pub use listener::serve;
 
 use context::Context;
-use refusal::{Refused, code, for_kafka_clients, told};
+use error::{ResponseError, error_code, to_kafka_error, error_code_and_message};
 use request::Request;
-use wire::{Malformed, Reader, Writer};
+use wire::{DecodeError, Reader, Writer};
 
-/// A request was answered in full; or the client gets none.
-type Answer = Result<(), Unanswered>;
+/// The result of a handler: either it wrote a complete response, or the client receives none.
+type HandlerResult = Result<(), NoResponse>;
 
-/// Why a request gets no answer.
+/// The reason why a request receives no response.
 #[derive(Debug, thiserror::Error)]
-enum Unanswered {
-    /// It makes no sense, so its sender would not understand an answer either: the connection ends.
+enum NoResponse {
+    /// The request cannot be parsed, so the broker closes the connection.
     #[error(transparent)]
-    Malformed(#[from] Malformed),
-    /// It is one of another release.
+    Malformed(#[from] DecodeError),
+    /// The broker does not support the request's API key or version.
     #[error(
-        "it sent a request that this broker does not support: key {key} in version {version}, supported are \
-         {offered:?}"
+        "unsupported request: API key {key}, version {version}; supported versions: {supported:?}"
     )]
     Unsupported {
-        /// Its key.
+        /// The request's API key.
         key: i16,
-        /// Its version.
+        /// The request's API version.
         version: i16,
-        /// The versions of that key that are answered, if any is.
-        offered: Option<std::ops::RangeInclusive<i16>>,
+        /// The versions that the broker supports, or `None` if the API key is unknown.
+        supported: Option<std::ops::RangeInclusive<i16>>,
     },
-    /// Its sender wants none, and did nothing wrong.
-    #[error("no answer is wanted")]
-    NotWanted,
-    /// Its sender wants none, and can learn only by the end of the connection that it failed.
-    #[error("an append that is not acknowledged has failed: {0}")]
-    Failed(trimaran_types::KafkaError),
+    /// A produce request with `acks=0` succeeded.
+    #[error("the client requested no response")]
+    NotRequested,
+    /// A produce request with `acks=0` failed. Closing the connection is the only way to notify the
+    /// client.
+    #[error("a produce request with acks=0 failed: {0}")]
+    UnacknowledgedProduceFailed(trimaran_types::KafkaError),
 }
 
 #[cfg(test)]

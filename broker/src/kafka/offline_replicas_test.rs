@@ -12,7 +12,7 @@ use crate::routing::fake::{uuid, with_fenced};
 #[tokio::test]
 async fn a_replica_in_a_failed_directory_is_offline() {
     let mut client = Client::connected().await;
-    let mut snapshot = Snapshot::of(&client.broker.images.borrow());
+    let mut snapshot = Snapshot::from_image(&client.broker.images.borrow());
     for record in &mut snapshot.records {
         if let MetadataRecord::RegisterBroker(broker) = record
             && broker.broker_id == BrokerId(2)
@@ -23,10 +23,10 @@ async fn a_replica_in_a_failed_directory_is_offline() {
     let image = Arc::new(snapshot.image().unwrap());
     client.broker.images.send_replace(image);
     let all = MetadataRequest::default().with_topics(None);
-    let response = client.ask(12, &all).await;
+    let response = client.call(12, &all).await;
     assert_eq!(response.topics[0].partitions[0].offline_replicas, [2]);
     let all = DescribeTopicPartitionsRequest::default();
-    let response = client.ask(0, &all).await;
+    let response = client.call(0, &all).await;
     assert_eq!(response.topics[0].partitions[0].offline_replicas, [2]);
 }
 
@@ -45,7 +45,7 @@ async fn only_metadata_version_0_omits_unreachable_replicas() {
         (1, None, 0, vec![1, 2, 3]),
     ] {
         let request = MetadataRequest::default().with_topics(topics);
-        let response = client.ask(version, &request).await;
+        let response = client.call(version, &request).await;
         let partition = &response.topics[0].partitions[0];
         assert_eq!(partition.error_code, error);
         assert_eq!(partition.replica_nodes, replicas);
@@ -57,7 +57,7 @@ async fn only_metadata_version_0_omits_unreachable_replicas() {
 async fn describe_topic_partitions_reports_a_missing_leader_without_an_error() {
     let mut client = Client::connected().await;
     let all = DescribeTopicPartitionsRequest::default();
-    let response = client.ask(0, &all).await;
+    let response = client.call(0, &all).await;
     let leaderless = &response.topics[0].partitions[2];
     assert_eq!((leaderless.error_code, leaderless.leader_id.0), (0, -1));
 }

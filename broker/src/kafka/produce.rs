@@ -1,4 +1,4 @@
-//! `Produce` (0): validates one record batch for each partition and appends it.
+//! `ProduceRequest` (0): validates one record batch for each partition and appends it.
 //!
 //! The checks run in Kafka's order, so that a request with several faults gets the same error code.
 
@@ -11,55 +11,55 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::Instant;
 use trimaran_api::replica::RequiredAcks;
-use trimaran_data_plane::partition::{PartitionError, Turn};
+use trimaran_data_plane::partition::{PartitionError, AppendOrder};
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_records::{Attributes, Compression, ProducedBatch, RecordBatch, ValidationError};
 use trimaran_types::{KafkaError, PartitionIndex, TopicIdPartition, TopicPartition};
 
 use self::response::{Appended, Failure, PartitionResult, RECORD_ERRORS_MAX};
 use self::topic_rules::TopicRules;
-use super::topics::Named;
+use super::topics::TopicRef;
 use super::transactions::produce::Transaction;
-use super::{Answer, Context, Malformed, Reader, Refused, Request, Unanswered, Writer, early};
-use crate::coordination::kept_in;
+use super::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, NoResponse, Writer, await_leader};
+use crate::coordination::internal_topic_kind;
 use crate::produce::compress;
 use crate::wall_clock;
 
 /// The first version that may carry zstd batches (KIP-110).
 const ZSTD_FROM: i16 = 7;
 
-/// Longest time that a client may wait for the acknowledgement of all replicas.
+/// The upper limit on a request's timeout for the acknowledgement of all replicas.
 const TIMEOUT_MAX: Duration = Duration::from_secs(600);
 
-/// What a client wants written.
-struct Produce {
+/// A decoded Produce request.
+struct ProduceRequest {
     acks: i16,
     timeout: Duration,
-    /// Whose transaction it is part of.
+    /// The transactional id of the producer, if it writes in a transaction.
     transactional_id: Option<String>,
-    topics: Vec<(Named, Vec<ToPartition>)>,
+    topics: Vec<(TopicRef, Vec<PartitionRecords>)>,
 }
 
-struct ToPartition {
+struct PartitionRecords {
     partition: i32,
     batch: Result<ProducedBatch, ValidationError>,
 }
 
-fn read(body: &mut Reader, version: i16) -> Result<Produce, Malformed> {
+fn read(body: &mut Reader, version: i16) -> Result<ProduceRequest, DecodeError> {
     let transactional_id = body.nullable_string()?;
     let acks = body.i16()?;
     let timeout_ms = u64::try_from(body.i32()?).unwrap_or(0);
     let topics = body.structs(|body| {
-        let topic = Named::read(body, version >= 13)?;
+        let topic = TopicRef::read(body, version >= 13)?;
         let partitions = body.structs(|body| {
             let partition = body.i32()?;
             let records = body.nullable_bytes()?.unwrap_or_default();
             let batch = ProducedBatch::new(records);
-            Ok(ToPartition { partition, batch })
+            Ok(PartitionRecords { partition, batch })
         })?;
         Ok((topic, partitions))
     })?;
-    Ok(Produce {
+    Ok(ProduceRequest {
         acks,
         timeout: Duration::from_millis(timeout_ms).min(TIMEOUT_MAX),
         transactional_id,
@@ -85,21 +85,21 @@ struct PendingAppend {
     acks: RequiredAcks,
 }
 
-pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let (version, turn) = (request.version, std::mem::take(&mut request.turn));
     let produce = request.read(read)?;
-    let acks = acks_of(&produce);
+    let acks = required_acks(&produce);
     // The timeout applies only to replication; many clients that do not wait for it send 0.
     let timeout = match acks {
         Ok(RequiredAcks::All) => produce.timeout,
         _ => produce.timeout.max(context.service.request_timeout()),
     };
     let deadline = Instant::now() + timeout;
-    let is_known = |image: &MetadataImage| {
+    let has_all_partitions = |image: &MetadataImage| {
         let mut topics = produce.topics.iter();
-        topics.all(|(topic, to)| topic.has(image, to.iter().map(|to| to.partition)))
+        topics.all(|(topic, partition_records)| topic.has_partitions(image, partition_records.iter().map(|partition_records| partition_records.partition)))
     };
-    let image = early::image_where(context, is_known).await;
+    let image = await_leader::wait_for_image(context, has_all_partitions).await;
     let request_check = check_transactional_batches(&produce);
     let transaction = produce
         .transactional_id
@@ -119,16 +119,16 @@ pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut 
         let topic = request_check.clone().and_then(|()| {
             let topic = named.find(&image);
             let topic =
-                topic.map_err(|error| Refused::new(error, "this broker knows no such topic"))?;
+                topic.map_err(|error| ResponseError::new(error, "the topic does not exist in this broker's metadata"))?;
             Ok((
                 topic,
                 TopicRules::of(&image, context.service.broker_id(), &topic.name),
             ))
         });
-        for to in partitions {
+        for partition_records in partitions {
             let topic = topic.clone();
             let pending =
-                topic.and_then(|(topic, rules)| prepare(topic, rules, to, version, &acks));
+                topic.and_then(|(topic, rules)| prepare(topic, rules, partition_records, version, &acks));
             results.push(appends.run(pending, turn.clone()));
         }
         topics.push((named, indexes));
@@ -137,34 +137,34 @@ pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut 
     let results = join_all(results).await;
     if produce.acks == 0 {
         return Err(match results.into_iter().find_map(|it| it.outcome.err()) {
-            Some(failure) => Unanswered::Failed(failure.cause.error),
-            None => Unanswered::NotWanted,
+            Some(failure) => NoResponse::UnacknowledgedProduceFailed(failure.cause.error),
+            None => NoResponse::NotRequested,
         });
     }
     response::write(context, reply, version, &topics, results);
     Ok(())
 }
 
-fn acks_of(produce: &Produce) -> Result<RequiredAcks, Refused> {
+fn required_acks(produce: &ProduceRequest) -> Result<RequiredAcks, ResponseError> {
     match produce.acks {
         -1 => Ok(RequiredAcks::All),
         1 => Ok(RequiredAcks::Leader),
         0 => Ok(RequiredAcks::None),
         other => {
             let message = format!("acks is {other}, expected -1 (all), 1 or 0");
-            Err(Refused::new(KafkaError::InvalidRequiredAcks, message))
+            Err(ResponseError::new(KafkaError::InvalidRequiredAcks, message))
         }
     }
 }
 
 /// The faults for which Kafka rejects every partition of the request.
-fn check_transactional_batches(produce: &Produce) -> Result<(), Refused> {
+fn check_transactional_batches(produce: &ProduceRequest) -> Result<(), ResponseError> {
     let partitions = produce.topics.iter().flat_map(|(_, partitions)| partitions);
     let mut batches = partitions.filter_map(|to| to.batch.as_ref().ok());
     if produce.transactional_id.is_none() {
         if batches.any(is_transactional) {
             let message = "a request with transactional batches must have a transactional id";
-            return Err(Refused::new(
+            return Err(ResponseError::new(
                 KafkaError::TransactionalIdAuthorizationFailed,
                 message,
             ));
@@ -177,7 +177,7 @@ fn check_transactional_batches(produce: &Produce) -> Result<(), Refused> {
     if producers.any(|other| Some(other) != first) {
         let message =
             "all transactional batches of a request must have the same producer id and epoch";
-        return Err(Refused::new(KafkaError::InvalidProducerIdMapping, message));
+        return Err(ResponseError::new(KafkaError::InvalidProducerIdMapping, message));
     }
     Ok(())
 }
@@ -190,35 +190,35 @@ fn is_transactional(batch: &ProducedBatch) -> bool {
 fn prepare(
     topic: &TopicImage,
     rules: TopicRules,
-    to: ToPartition,
+    to: PartitionRecords,
     version: i16,
-    acks: &Result<RequiredAcks, Refused>,
-) -> Result<PendingAppend, Refused> {
+    acks: &Result<RequiredAcks, ResponseError>,
+) -> Result<PendingAppend, ResponseError> {
     let partition = u32::try_from(to.partition).map(PartitionIndex).ok();
     let partition = partition.filter(|partition| topic.partition(*partition).is_some());
     let partition = partition.ok_or_else(|| {
         let message = format!("topic {} has no partition {}", topic.name, to.partition);
-        Refused::new(KafkaError::UnknownTopicOrPartition, message)
+        ResponseError::new(KafkaError::UnknownTopicOrPartition, message)
     })?;
     let batch = to
         .batch
-        .map_err(|error| Refused::new(error.kafka_error(), error.to_string()))?;
+        .map_err(|error| ResponseError::new(error.kafka_error(), error.to_string()))?;
     if version < ZSTD_FROM
         && batch.attributes().map(Attributes::compression) == Some(Compression::Zstd)
     {
         let message = format!("zstd requires version {ZSTD_FROM} of the Produce request");
-        return Err(Refused::new(
+        return Err(ResponseError::new(
             KafkaError::UnsupportedCompressionType,
             message,
         ));
     }
     let acks = acks.clone()?;
-    if let Some(content) = kept_in(topic.name.as_str()) {
+    if let Some(content) = internal_topic_kind(topic.name.as_str()) {
         let message = format!(
             "{} holds the {content}: only their coordinators write to it",
             topic.name
         );
-        return Err(Refused::new(KafkaError::InvalidTopicException, message));
+        return Err(ResponseError::new(KafkaError::InvalidTopicException, message));
     }
     Ok(PendingAppend {
         id: TopicIdPartition {
@@ -236,7 +236,7 @@ fn prepare(
 }
 
 impl Appends<'_> {
-    async fn run(&self, pending: Result<PendingAppend, Refused>, turn: Turn) -> PartitionResult {
+    async fn run(&self, pending: Result<PendingAppend, ResponseError>, turn: AppendOrder) -> PartitionResult {
         let partition = pending.as_ref().ok().map(|pending| pending.id);
         let outcome = match pending {
             Ok(pending) => self.append(pending, turn).await,
@@ -246,7 +246,7 @@ impl Appends<'_> {
     }
 
     /// Holding `turn` keeps the connection's next request from overtaking this batch.
-    async fn append(&self, pending: PendingAppend, turn: Turn) -> Result<Appended, Failure> {
+    async fn append(&self, pending: PendingAppend, turn: AppendOrder) -> Result<Appended, Failure> {
         let PendingAppend {
             id,
             name,
@@ -255,11 +255,11 @@ impl Appends<'_> {
             acks,
         } = pending;
         let (context, deadline) = (self.context, self.deadline);
-        early::until_led(context, id, deadline).await;
+        await_leader::wait_for_leadership(context, id, deadline).await;
         let local = context.service.router().local();
         if !local.leads(id) {
             let message = format!("this broker does not lead {name}; nothing was written");
-            return Err(Refused::new(KafkaError::NotLeaderOrFollower, message).into());
+            return Err(ResponseError::new(KafkaError::NotLeaderOrFollower, message).into());
         }
         let (bytes, is_transactional) = (batch.total_bytes(), is_transactional(&batch));
         rules.check_size(bytes, is_transactional)?;
@@ -267,7 +267,7 @@ impl Appends<'_> {
         let header = *batch.header();
         let batches = compress(context.service.codecs(), rules.compression, vec![batch]).await;
         let batches =
-            batches.map_err(|error| Refused::new(error.kafka_error(), error.to_string()))?;
+            batches.map_err(|error| ResponseError::new(error.kafka_error(), error.to_string()))?;
         // Renumbering and recompression change the size.
         for batch in &batches {
             rules.check_size(batch.bytes().len(), is_transactional)?;
@@ -280,8 +280,8 @@ impl Appends<'_> {
             }
             None => {
                 let timeout = deadline.saturating_duration_since(Instant::now());
-                let appended = local.append_in_turn(turn, id, batches, acks, timeout);
-                appended.await.map_err(Refused::from)?
+                let appended = local.append_in_order(turn, id, batches, acks, timeout);
+                appended.await.map_err(ResponseError::from)?
             }
         };
         context
@@ -289,7 +289,7 @@ impl Appends<'_> {
             .metrics
             .produced(header.record_count as usize, bytes);
         // For a duplicate, Kafka returns the batch's timestamp even if the topic uses `CreateTime`.
-        let duplicate_time = response.is_repetition.then_some(header.max_timestamp);
+        let duplicate_time = response.is_duplicate.then_some(header.max_timestamp);
         Ok(Appended {
             base_offset: response.base_offset,
             log_append_time: response.log_append_time.or(duplicate_time),
@@ -304,7 +304,7 @@ impl Appends<'_> {
         let (effort, rules) = (batch.validation_effort(), rules.records);
         let validate = move || batch.validate(&rules, wall_clock::now());
         let validated = self.context.service.codecs().run(effort, validate).await;
-        let validated = validated.map_err(|error| Refused::from(PartitionError::from(error)))?;
+        let validated = validated.map_err(|error| ResponseError::from(PartitionError::from(error)))?;
         validated.map_err(|error| Failure::of_validation(error, &self.record_errors_left))
     }
 }

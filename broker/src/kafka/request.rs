@@ -1,82 +1,85 @@
-//! [`Request`]: what a client sends, with the header that every key has.
+//! `Request`: a request's body and the header that all APIs share.
 
 use bytes::Bytes;
-use trimaran_data_plane::partition::Turn;
+use trimaran_data_plane::partition::AppendOrder;
 
-use super::apis::{API_VERSIONS, Api, api_of};
-use super::wire::{Malformed, Reader, Writer};
+use super::apis::{API_VERSIONS, Api, find_api};
+use super::wire::{DecodeError, Reader, Writer};
 
-/// The head of a request. Its first eight bytes are the same in every version of every key.
+/// The first eight bytes of a request, whose layout is the same in every API and version.
 #[derive(Debug)]
-pub(super) struct Head {
+pub(super) struct RequestHeader {
     pub(super) key: i16,
     pub(super) version: i16,
     pub(super) correlation_id: i32,
 }
 
-/// A request of a key and version that this broker speaks.
+/// A request whose API key and version this broker supports.
 #[derive(Debug)]
 pub(super) struct Request {
-    /// The version of its message.
+    /// The API version.
     pub(super) version: i16,
-    /// What the client calls itself.
+    /// The `client.id` from the header.
     pub(super) client_id: Option<String>,
-    /// Its fields.
+    /// The request body.
     pub(super) body: Reader,
-    /// Where others of the same connection wait to be begun, it ends when they may be.
-    pub(super) turn: Turn,
+    /// Orders pipelined produce requests. The connection's next request starts when this is
+    /// dropped.
+    pub(super) turn: AppendOrder,
 }
 
-/// What came.
+/// The result of parsing a request header.
 #[derive(Debug)]
-pub(super) enum Incoming {
-    /// Something to be answered.
-    Known(&'static Api, Head, Request),
-    /// A key or version that this broker does not speak.
-    Unsupported(Head),
+pub(super) enum ParsedRequest {
+    /// A request that has a handler.
+    Supported(&'static Api, RequestHeader, Request),
+    /// A request whose API key or version this broker does not support.
+    Unsupported(RequestHeader),
 }
 
-/// Reads the header, and prepares the answer's.
-pub(super) fn parse(frame: Bytes) -> Result<Incoming, Malformed> {
+/// Parses the request header.
+pub(super) fn parse(frame: Bytes) -> Result<ParsedRequest, DecodeError> {
     let mut body = Reader::new(frame, false);
-    let head = Head {
+    let header = RequestHeader {
         key: body.i16()?,
         version: body.i16()?,
         correlation_id: body.i32()?,
     };
-    let Some(api) = api_of(head.key).filter(|api| api.answers(head.version)) else {
-        return Ok(Incoming::Unsupported(head));
+    let Some(api) = find_api(header.key).filter(|api| api.supports(header.version)) else {
+        return Ok(ParsedRequest::Unsupported(header));
     };
-    // Not compact in any version: a broker that is too old for the rest must be able to read it.
+    // The client id never uses the compact encoding, so that brokers can read it in versions that
+    // they do not know.
     let client_id = body.nullable_string()?;
-    body.set_flexible(api.is_flexible(head.version));
+    body.set_flexible(api.is_flexible(header.version));
     body.tags()?;
     let request = Request {
-        version: head.version,
+        version: header.version,
         client_id,
         body,
-        turn: Turn::default(),
+        turn: AppendOrder::default(),
     };
-    Ok(Incoming::Known(api, head, request))
+    Ok(ParsedRequest::Supported(api, header, request))
 }
 
 impl Request {
-    /// Reads all fields of the message, by its version.
+    /// Decodes the body with `read`, and skips its trailing tagged fields.
     pub(super) fn read<T>(
         &mut self,
-        read: impl FnOnce(&mut Reader, i16) -> Result<T, Malformed>,
-    ) -> Result<T, Malformed> {
+        read: impl FnOnce(&mut Reader, i16) -> Result<T, DecodeError>,
+    ) -> Result<T, DecodeError> {
         let message = read(&mut self.body, self.version)?;
         self.body.tags()?;
         Ok(message)
     }
 }
 
-impl Head {
-    /// An empty answer of `api` to this request.
-    pub(super) fn reply(&self, api: &Api) -> Writer {
+impl RequestHeader {
+    /// Returns a writer that already holds the response header for this request.
+    pub(super) fn response_writer(&self, api: &Api) -> Writer {
         let is_flexible = api.is_flexible(self.version);
-        // A client learns from this very answer what the broker speaks (KIP-511).
+        // The ApiVersions header has no tagged fields, because the client does not know the
+        // broker's versions yet (KIP-511).
         let has_tags = is_flexible && api.key != API_VERSIONS;
         Writer::response(self.correlation_id, has_tags, is_flexible)
     }

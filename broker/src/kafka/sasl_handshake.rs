@@ -1,14 +1,14 @@
-//! `SaslHandshake` (17): a client that is set up to log in. There are no users here, so it is refused as Kafka
-//! refuses it at a listener without SASL: both sides then know the cause.
+//! `SaslHandshake` (17): rejects the handshake as a Kafka listener without SASL does, so that both
+//! the client and the broker's log show the cause.
 
 use trimaran_types::KafkaError;
 
-use super::{Answer, Context, Request, Writer};
+use super::{HandlerResult, Context, Request, Writer};
 
-/// Longer names are cut off in the log.
+/// Client ids and mechanism names are truncated to this length in the log.
 const NAME_BYTES_MAX: usize = 100;
 
-pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let mechanism = request.body.string()?;
     request.body.tags()?;
     let client = request.client_id.as_deref().unwrap_or_default();
@@ -16,11 +16,11 @@ pub(super) async fn answer(context: &Context, mut request: Request, reply: &mut 
         address = %context.address,
         client = &client[..client.floor_char_boundary(NAME_BYTES_MAX)],
         mechanism = &mechanism[..mechanism.floor_char_boundary(NAME_BYTES_MAX)],
-        "refused a Kafka client that logs in with SASL, which this listener does not speak: set its \
+        "rejected a SASL handshake because this listener does not support SASL: set the client's \
          `security.protocol` to PLAINTEXT"
     );
     reply.i16(KafkaError::IllegalSaslState.code());
-    // The mechanisms that it may use instead.
+    // The list of supported mechanisms is empty.
     reply.array::<()>([], |_, ()| {});
     Ok(())
 }

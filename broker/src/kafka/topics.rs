@@ -1,24 +1,24 @@
-//! How requests name topics: by name, and by id since KIP-516.
+//! How requests identify topics: by name or, since KIP-516, by id.
 
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicIdPartition, TopicName};
 
-use super::wire::{Malformed, Reader, Writer};
+use super::wire::{DecodeError, Reader, Writer};
 
-/// The number of a partition as it is sent; a topic never has so many.
-pub(super) fn index_number(index: PartitionIndex) -> i32 {
+/// Converts a partition index to its wire type. Every valid index fits.
+pub(super) fn wire_partition_index(index: PartitionIndex) -> i32 {
     i32::try_from(index.0).unwrap_or(i32::MAX)
 }
 
-/// A topic as a client names it.
+/// A topic's name or id, as given in a request.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Named {
+pub(super) enum TopicRef {
     Name(String),
     Id(TopicId),
 }
 
-impl Named {
-    pub(super) fn read(body: &mut Reader, is_by_id: bool) -> Result<Self, Malformed> {
+impl TopicRef {
+    pub(super) fn read(body: &mut Reader, is_by_id: bool) -> Result<Self, DecodeError> {
         if is_by_id {
             Ok(Self::Id(TopicId::from_uuid(body.uuid()?)))
         } else {
@@ -26,7 +26,7 @@ impl Named {
         }
     }
 
-    /// In an answer it is named as it was asked for.
+    /// Writes the topic in the same form that the request used.
     pub(super) fn write(&self, reply: &mut Writer) {
         match self {
             Self::Name(name) => reply.string(name),
@@ -60,17 +60,18 @@ impl Named {
         })
     }
 
-    /// Whether there is such a topic, with a partition for each of these numbers that one can have.
-    pub(super) fn has(
+    /// Returns whether the topic and all of these partitions exist. Negative indexes are ignored,
+    /// because they can never exist.
+    pub(super) fn has_partitions(
         &self,
         image: &MetadataImage,
-        mut numbers: impl Iterator<Item = i32>,
+        mut indexes: impl Iterator<Item = i32>,
     ) -> bool {
-        let is_there = |topic: &TopicImage, number: i32| {
-            let number = u32::try_from(number).map(PartitionIndex);
-            number.map_or(true, |number| topic.partition(number).is_some())
+        let exists = |topic: &TopicImage, index: i32| {
+            let index = u32::try_from(index).map(PartitionIndex);
+            index.map_or(true, |index| topic.partition(index).is_some())
         };
         let topic = self.find(image);
-        topic.is_ok_and(|topic| numbers.all(|number| is_there(topic, number)))
+        topic.is_ok_and(|topic| indexes.all(|index| exists(topic, index)))
     }
 }

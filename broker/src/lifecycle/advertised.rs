@@ -1,8 +1,8 @@
-//! At which address others reach a listener, where the configuration does not say it.
+//! Determines the advertised address of a listener when none is configured.
 //!
-//! Kafka refuses to start where a listener takes every address of the machine and nothing is advertised,
-//! or looks up the machine's own name, which Debian has at 127.0.1.1. What works in more places is the
-//! address at which this machine talks to the controllers: whoever is in the cluster comes that way.
+//! For a wildcard listener without an advertised address, Kafka either fails to start or resolves
+//! the host name, which Debian maps to 127.0.1.1. Trimaran uses the source address of its route to
+//! the controllers instead, which the other nodes of the cluster can usually reach.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -12,17 +12,18 @@ use trimaran_config::Address;
 
 use super::Fatal;
 
-/// Where others reach the listener that is configured as `listening` and open at `bound`.
-pub(super) async fn advertised(
+/// Returns the address to advertise for a listener that is configured as `listening` and bound to
+/// `bound`.
+pub(super) async fn advertised_address(
     configured: Option<&Address>,
     listening: &Address,
     bound: SocketAddr,
     controllers: &[String],
 ) -> Result<String, Fatal> {
     let with_host = configured.filter(|address| !address.host().is_empty());
-    let address = match said(with_host, listening, bound) {
+    let address = match resolve(with_host, listening, bound) {
         Some(address) => address,
-        None => own(bound, controllers).await?,
+        None => detect_address(bound, controllers).await?,
     };
     let address = match configured.unwrap_or(&address).port() {
         0 => address.with_port(bound.port()),
@@ -31,9 +32,9 @@ pub(super) async fn advertised(
     Ok(address.to_string())
 }
 
-/// The address that the configuration says: the name of a listener is worth more than what it stands for
-/// today. `None` where it says every address.
-fn said(configured: Option<&Address>, listening: &Address, bound: SocketAddr) -> Option<Address> {
+/// Returns the advertised address that follows from the configuration, or `None` for a wildcard
+/// listener. A host name is preferred to the IP address that it currently resolves to.
+fn resolve(configured: Option<&Address>, listening: &Address, bound: SocketAddr) -> Option<Address> {
     match configured {
         Some(address) => Some(address.clone()),
         None if listening.is_wildcard() => None,
@@ -44,21 +45,22 @@ fn said(configured: Option<&Address>, listening: &Address, bound: SocketAddr) ->
     }
 }
 
-async fn own(bound: SocketAddr, controllers: &[String]) -> Result<Address, Fatal> {
-    let mut towards_controllers = Vec::new();
+async fn detect_address(bound: SocketAddr, controllers: &[String]) -> Result<Address, Fatal> {
+    let mut route_sources = Vec::new();
     for controller in controllers {
-        // Whoever is not found now may be found later; the others tell as well.
-        for place in lookup_host(controller).await.into_iter().flatten() {
-            towards_controllers.extend(source(place).await);
+        // Skip a controller whose name does not resolve yet. Any other controller gives the same
+        // information.
+        for address in lookup_host(controller).await.into_iter().flatten() {
+            route_sources.extend(source_ip(address).await);
         }
     }
     let name = rustix::system::uname()
         .nodename()
         .to_string_lossy()
         .into_owned();
-    let named = lookup_host((name, 0)).await.into_iter().flatten();
-    let named: Vec<IpAddr> = named.map(|place| place.ip()).collect();
-    let ip = choose(bound.is_ipv4(), &towards_controllers, &named)
+    let hostname_ips = lookup_host((name, 0)).await.into_iter().flatten();
+    let hostname_ips: Vec<IpAddr> = hostname_ips.map(|address| address.ip()).collect();
+    let ip = choose(bound.is_ipv4(), &route_sources, &hostname_ips)
         .ok_or(Fatal::NoAddress { listener: bound })?;
     if ip.is_loopback() {
         tracing::warn!(
@@ -77,30 +79,31 @@ async fn own(bound: SocketAddr, controllers: &[String]) -> Result<Address, Fatal
     Ok(ip.into())
 }
 
-/// The address that this machine has on its way to `place`. Nothing is sent.
-async fn source(place: SocketAddr) -> io::Result<IpAddr> {
-    let any: IpAddr = match place {
+/// Returns the source IP address of the route to `address`. No packet is sent.
+async fn source_ip(address: SocketAddr) -> io::Result<IpAddr> {
+    let any: IpAddr = match address {
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
     let socket = UdpSocket::bind((any, 0)).await?;
-    socket.connect(place).await?;
+    socket.connect(address).await?;
     Ok(socket.local_addr()?.ip())
 }
 
-/// The first address that other machines can use; loopback only where a controller is on this machine.
-fn choose(ipv4_only: bool, towards_controllers: &[IpAddr], named: &[IpAddr]) -> Option<IpAddr> {
-    let fits = |ip: &&IpAddr| (ip.is_ipv4() || !ipv4_only) && !ip.is_unspecified();
+/// Returns the first address that other machines can reach. Falls back to loopback only if a
+/// controller runs on this machine.
+fn choose(ipv4_only: bool, route_sources: &[IpAddr], hostname_ips: &[IpAddr]) -> Option<IpAddr> {
+    let is_usable = |ip: &&IpAddr| (ip.is_ipv4() || !ipv4_only) && !ip.is_unspecified();
     let is_reachable = |ip: &&IpAddr| {
         let is_local = matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
         !ip.is_loopback() && !is_local
     };
-    let all = towards_controllers.iter().chain(named);
-    let mut reachable = all.filter(fits).filter(is_reachable);
-    let found = reachable
+    let all = route_sources.iter().chain(hostname_ips);
+    let mut reachable = all.filter(is_usable).filter(is_reachable);
+    let chosen = reachable
         .next()
-        .or_else(|| towards_controllers.iter().find(fits));
-    found.copied()
+        .or_else(|| route_sources.iter().find(is_usable));
+    chosen.copied()
 }
 
 #[cfg(test)]
@@ -108,8 +111,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_configuration_says_counts() {
-        let listen = |text: &str| Address::to_listen(text, 8082).unwrap();
+    fn configured_address_takes_precedence() {
+        let listen = |text: &str| Address::parse_listen(text, 8082).unwrap();
         let table = [
             ("127.0.0.1:0", "127.0.0.1:5", Some("127.0.0.1:0")),
             ("localhost:5", "127.0.0.1:5", Some("127.0.0.1:0")),
@@ -121,34 +124,34 @@ mod tests {
         ];
         for (listening, bound, expected) in table {
             let (listening, bound) = (listen(listening), bound.parse().unwrap());
-            let said = |configured| said(configured, &listening, bound);
-            let shown = said(None).map(|address| address.to_string());
+            let resolve = |configured| resolve(configured, &listening, bound);
+            let shown = resolve(None).map(|address| address.to_string());
             assert_eq!(shown.as_deref(), expected, "{listening}");
             let other = listen("outside:9");
-            assert_eq!(said(Some(&other)), Some(other.clone()));
+            assert_eq!(resolve(Some(&other)), Some(other.clone()));
         }
     }
 
     #[tokio::test]
     async fn an_advertised_address_without_a_host_gets_the_default_host() {
-        let listening = Address::to_listen("localhost:5", 9092).unwrap();
+        let listening = Address::parse_listen("localhost:5", 9092).unwrap();
         let bound = "127.0.0.1:5".parse().unwrap();
         for (text, expected) in [
             ("PLAINTEXT://:19092", "127.0.0.1:19092"),
             ("PLAINTEXT://:0", "127.0.0.1:5"),
         ] {
             let configured = Address::to_advertise(text, 9092).unwrap();
-            let address = advertised(Some(&configured), &listening, bound, &[]).await;
+            let address = advertised_address(Some(&configured), &listening, bound, &[]).await;
             assert_eq!(address.unwrap(), expected);
         }
     }
 
     #[test]
-    fn a_wildcard_is_answered_with_an_address_that_others_can_use() {
+    fn wildcard_listener_advertises_a_routable_address() {
         let ips = |texts: &[&str]| -> Vec<IpAddr> {
             texts.iter().map(|text| text.parse().unwrap()).collect()
         };
-        for (ipv4_only, controllers, named, expected) in [
+        for (ipv4_only, controllers, hostname_ips, expected) in [
             (true, &["10.0.0.1"][..], &["10.9.9.9"][..], Some("10.0.0.1")),
             (true, &["127.0.0.1", "10.0.0.1"], &[], Some("10.0.0.1")),
             (true, &["127.0.0.1"], &["10.9.9.9"], Some("10.9.9.9")),
@@ -156,13 +159,13 @@ mod tests {
             (true, &["2001:db8::1"], &["10.9.9.9"], Some("10.9.9.9")),
             (false, &["2001:db8::1"], &["10.9.9.9"], Some("2001:db8::1")),
             (false, &["::1"], &["fe80::1", "10.9.9.9"], Some("10.9.9.9")),
-            // Other brokers may be elsewhere, and would call themselves.
+            // Brokers on other machines would connect to themselves at a loopback address.
             (true, &[], &["127.0.1.1"], None),
             (true, &[], &[], None),
         ] {
-            let found = choose(ipv4_only, &ips(controllers), &ips(named));
+            let chosen = choose(ipv4_only, &ips(controllers), &ips(hostname_ips));
             let expected = expected.map(|text| text.parse().unwrap());
-            assert_eq!(found, expected, "{controllers:?} {named:?}");
+            assert_eq!(chosen, expected, "{controllers:?} {hostname_ips:?}");
         }
     }
 }

@@ -1,46 +1,47 @@
-//! Controlled shutdown: leaderships move away before anything stops.
+//! Controlled shutdown, which moves the leaderships to other brokers before anything stops.
 
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::session::{SessionState, SessionWants};
+use crate::session::{SessionState, SessionIntent};
 
-/// Without an answer for so many session timeouts, the broker is fenced, and nothing is left to
-/// hand over.
-const SILENT_SESSIONS: u32 = 2;
-/// Controllers that say nothing for so long are not waited for: they see the end of the process at
-/// once when they are back.
-const SILENCE_MAX: Duration = Duration::from_secs(3);
+/// After this many session timeouts without a heartbeat response, the broker is fenced and has
+/// nothing left to hand over.
+const UNREACHABLE_SESSIONS_MAX: u32 = 2;
+/// How long to wait for unreachable controllers. They detect the end of the process as soon as they
+/// return.
+const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Asks the controllers to take the leaderships, and waits for their word.
+/// Requests a controlled shutdown, and waits until the controllers have moved the leaderships and
+/// permit it.
 pub(super) async fn hand_over(
-    wants: &watch::Sender<SessionWants>,
+    intent: &watch::Sender<SessionIntent>,
     state: &watch::Receiver<SessionState>,
     session_timeout: Duration,
     timeout: Duration,
 ) {
     let started = Instant::now();
-    wants.send_replace(SessionWants::STOPPING);
+    intent.send_replace(SessionIntent::STOPPING);
     let mut allowed = state.clone();
     let allowed = allowed.wait_for(|state| state.should_shut_down);
-    let silence = silence(
+    let unreachable = unreachable(
         state.clone(),
-        SILENCE_MAX.min(session_timeout * SILENT_SESSIONS),
+        UNREACHABLE_TIMEOUT.min(session_timeout * UNREACHABLE_SESSIONS_MAX),
     );
     tokio::select! {
-        word = allowed => match word {
+        permission = allowed => match permission {
             Ok(_) => tracing::info!(waited = ?started.elapsed(), "leaderships are handed over"),
             Err(_) => tracing::warn!(
                 "the controllers fenced this broker before it had handed its leaderships over; \
                  other brokers take them"
             ),
         },
-        () = silence => tracing::warn!(
+        () = unreachable => tracing::warn!(
             waited = ?started.elapsed(),
-            "the controllers do not answer; stopping without handing leaderships over, which other \
-             brokers take as soon as a controller is back"
+            "the controllers are unreachable; stopping without handing leaderships over, which \
+             other brokers take as soon as a controller is back"
         ),
         () = tokio::time::sleep(timeout) => tracing::warn!(
             waited = ?timeout,
@@ -50,14 +51,14 @@ pub(super) async fn hand_over(
     }
 }
 
-/// Ends when no heartbeat was answered for `length`.
-async fn silence(mut state: watch::Receiver<SessionState>, length: Duration) {
+/// Returns once heartbeats have been failing for `duration`.
+async fn unreachable(mut state: watch::Receiver<SessionState>, duration: Duration) {
     loop {
-        if state.wait_for(|state| !state.is_heard).await.is_err() {
+        if state.wait_for(|state| !state.is_connected).await.is_err() {
             return std::future::pending().await;
         }
-        let heard = state.wait_for(|state| state.is_heard);
-        if tokio::time::timeout(length, heard).await.is_err() {
+        let reconnected = state.wait_for(|state| state.is_connected);
+        if tokio::time::timeout(duration, reconnected).await.is_err() {
             return;
         }
     }
@@ -71,38 +72,38 @@ mod tests {
     const SESSION: Duration = Duration::from_millis(1_500);
     const TIMEOUT: Duration = Duration::from_secs(30);
 
-    fn channels() -> (watch::Sender<SessionState>, watch::Sender<SessionWants>) {
+    fn channels() -> (watch::Sender<SessionState>, watch::Sender<SessionIntent>) {
         let state = SessionState::registered(BrokerEpoch(1));
         (
             watch::Sender::new(state),
-            watch::Sender::new(SessionWants::SERVING),
+            watch::Sender::new(SessionIntent::SERVING),
         )
     }
 
     #[tokio::test(start_paused = true)]
-    async fn it_waits_for_the_word_and_asks_for_it() {
-        let (state, wants) = channels();
-        let mut asked = wants.subscribe();
+    async fn hand_over_requests_shutdown_and_waits_for_permission() {
+        let (state, intent) = channels();
+        let mut intent_receiver = intent.subscribe();
         let controller = async {
-            asked.wait_for(|wants| wants.shutdown).await.unwrap();
+            intent_receiver.wait_for(|intent| intent.shutdown).await.unwrap();
             tokio::time::sleep(Duration::from_millis(70)).await;
             state.send_modify(|state| state.should_shut_down = true);
         };
         let receiver = state.subscribe();
         let started = Instant::now();
-        let ((), ()) = tokio::join!(hand_over(&wants, &receiver, SESSION, TIMEOUT), controller);
+        let ((), ()) = tokio::join!(hand_over(&intent, &receiver, SESSION, TIMEOUT), controller);
         assert_eq!(started.elapsed(), Duration::from_millis(70));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn it_does_not_wait_for_controllers_that_are_gone_nor_for_ever() {
-        let (state, wants) = channels();
+    async fn hand_over_stops_waiting_on_timeout_or_unreachable_controllers() {
+        let (state, intent) = channels();
         let started = Instant::now();
-        hand_over(&wants, &state.subscribe(), SESSION, TIMEOUT).await;
+        hand_over(&intent, &state.subscribe(), SESSION, TIMEOUT).await;
         assert_eq!(started.elapsed(), TIMEOUT);
-        state.send_modify(|state| state.is_heard = false);
+        state.send_modify(|state| state.is_connected = false);
         let started = Instant::now();
-        hand_over(&wants, &state.subscribe(), SESSION, TIMEOUT).await;
+        hand_over(&intent, &state.subscribe(), SESSION, TIMEOUT).await;
         assert_eq!(started.elapsed(), SESSION * 2);
     }
 }

@@ -1,4 +1,4 @@
-//! Starts what coordinates groups and transactions.
+//! Starts the group and transaction coordinators.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::coordination::ReplicaGrowth;
 use crate::groups::Coordinators;
 use crate::problems::Problems;
 use crate::routing::PartitionRouter;
-use crate::transactions::{MarkerWriter, SharedByTransactions, TransactionCoordinators};
+use crate::transactions::{MarkerWriter, TransactionsContext, TransactionCoordinators};
 
 pub(super) fn start(
     config: &BrokerConfig,
@@ -32,13 +32,13 @@ pub(super) fn start(
     ));
     let running = Arc::clone(&groups).run();
     tasks.run_forever("group coordinators", &data_plane.stop, running);
-    replicas.set_marker_keeper(Arc::clone(&groups) as _);
+    replicas.set_marker_writer(Arc::clone(&groups) as _);
     let transactions = Arc::new(TransactionCoordinators::new(
         config.broker_id,
         images.clone(),
         Arc::clone(replicas) as _,
         Arc::clone(&data_plane.controllers),
-        SharedByTransactions::new(
+        TransactionsContext::new(
             config.transactions.clone(),
             MarkerWriter::new(images.clone(), router.clone()),
         ),

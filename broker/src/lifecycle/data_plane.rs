@@ -1,4 +1,5 @@
-//! The data plane: logs opened, replicas assigned, the tasks that keep them going.
+//! Starts the data plane: opens the logs, applies the replica assignments and spawns the background
+//! tasks.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,14 +21,14 @@ use trimaran_types::{BrokerEpoch, DirectoryId, TopicId};
 
 use super::Fatal;
 use super::directory::LogDirs;
-use super::membership::Member;
+use super::membership::RegisteredBroker;
 use super::tasks::Tasks;
 use crate::config::BrokerConfig;
 use crate::network::NodeNetwork;
 use crate::readiness::{OutOfService, Phase, Readiness};
 use crate::session::{DamageReport, SessionState};
 
-/// What must be ended in order.
+/// The running data plane, whose parts must be stopped in order.
 #[derive(Debug)]
 pub(super) struct DataPlane {
     pub(super) replicas: Arc<Replicas>,
@@ -36,14 +37,14 @@ pub(super) struct DataPlane {
     pub(super) log_scrub: Arc<LogScrub>,
     pub(super) controllers: Arc<Controllers>,
     pub(super) http: reqwest::Client,
-    /// Ends the tasks that change replicas.
+    /// Stops the tasks that change replicas.
     pub(super) stop: CancellationToken,
 }
 
-/// Opens the logs that `image` assigns to this broker and brings them in line with it.
+/// Opens the logs that `image` assigns to this broker, and applies the assignments.
 pub(super) async fn open(
     config: &BrokerConfig,
-    member: Member,
+    member: RegisteredBroker,
     image: Arc<MetadataImage>,
     readiness: &Arc<Readiness>,
     tasks: &Tasks,
@@ -52,7 +53,7 @@ pub(super) async fn open(
     let controllers = member.controllers;
     let context = BrokerContext {
         broker_id: config.broker_id,
-        broker_epoch: epochs(&member.state, tasks, &stop),
+        broker_epoch: watch_broker_epoch(&member.state, tasks, &stop),
         network: Arc::new(NodeNetwork {
             broker_id: config.broker_id,
             cluster_id: member.cluster_id,
@@ -68,24 +69,24 @@ pub(super) async fn open(
         }),
         failures: Arc::default(),
     };
-    let LogDirs { dirs, unusable } = member.taken;
+    let LogDirs { dirs, unusable } = member.locked_dirs;
     let dirs = DataDirs::new(dirs, unusable).map_err(|cause| Fatal::System {
         what: "threads for the flushers",
         cause,
     })?;
     let replicas = Replicas::new(context.clone(), dirs);
-    let (removed, at_once) = (member.removed.so_far(), config.logs.recovery_threads);
-    recover(&replicas, (&image, &removed), at_once, readiness).await?;
-    member.removed.done();
+    let (removed, recovery_threads) = (member.removed.topic_ids(), config.logs.recovery_threads);
+    recover(&replicas, (&image, &removed), recovery_threads, readiness).await?;
+    member.removed.finish();
     let observed = Arc::clone(&replicas);
-    readiness.ask_for_replicas(move || OutOfService {
+    readiness.set_replica_probe(move || OutOfService {
         names: observed.out_of_service(),
         reasons: observed.out_of_service_reasons(),
         lacking_space: observed.lacking_space(),
         strays_kept: observed.dirs().strays_kept(),
     });
     let observed = Arc::clone(&replicas);
-    readiness.ask_for_dirs(move || observed.dir_statuses());
+    readiness.set_dir_probe(move || observed.dir_statuses());
     replicas.remove_deleted();
     let fetchers = Arc::new(Fetchers::new(context.clone()));
     let mut assignments = Assignments::new(Arc::clone(&replicas), Arc::clone(&fetchers));
@@ -95,13 +96,13 @@ pub(super) async fn open(
     tasks.run_forever("replicas", &stop, Arc::clone(&replicas).watch_replicas());
     let probes = Arc::clone(&fetchers).probe_peers(Arc::clone(&replicas));
     tasks.run_forever("peer probes", &stop, probes);
-    keep_logs(config, &context, &replicas, tasks, &stop);
-    let told = tell_of_failures(
+    start_maintenance_tasks(config, &context, &replicas, tasks, &stop);
+    let reporting = report_failed_directories(
         Arc::clone(&replicas),
         member.offline_directories,
         Arc::clone(readiness),
     );
-    tasks.run_forever("failed directories", &stop, told);
+    tasks.run_forever("failed directories", &stop, reporting);
     let (log_cleaner, log_scrub) = start_threads(config, &replicas)?;
     Ok(DataPlane {
         replicas,
@@ -114,7 +115,7 @@ pub(super) async fn open(
     })
 }
 
-/// Starts what works on the logs in threads of its own.
+/// Starts the log cleaner and the log scrub, which run on their own threads.
 fn start_threads(
     config: &BrokerConfig,
     replicas: &Arc<Replicas>,
@@ -133,8 +134,8 @@ fn start_threads(
     ))
 }
 
-/// Starts what goes on for as long as there are logs: ISR changes, checkpoints, retention.
-fn keep_logs(
+/// Starts the background tasks of the logs, such as ISR changes, checkpoints and retention.
+fn start_maintenance_tasks(
     config: &BrokerConfig,
     context: &BrokerContext,
     replicas: &Arc<Replicas>,
@@ -168,80 +169,80 @@ fn keep_logs(
     tasks.run_forever("failures", stop, failures);
 }
 
-/// Tells the controllers, by heartbeat, which directories have failed; without one, the broker is
-/// of no use to clients.
-async fn tell_of_failures(
+/// Reports failed log directories to the controllers through the heartbeats, and marks the broker
+/// as failed once all have failed.
+async fn report_failed_directories(
     replicas: Arc<Replicas>,
     offline: watch::Sender<Vec<DirectoryId>>,
     readiness: Arc<Readiness>,
 ) {
     let mut failed = replicas.failed_dirs();
     while failed.changed().await.is_ok() {
-        let now = failed.borrow_and_update().clone();
+        let failed_ids = failed.borrow_and_update().clone();
         tracing::error!(
-            failed = ?now,
+            failed = ?failed_ids,
             "a write or sync failed, and these log directories are offline; their replicas are \
              copied to others. Check the disks, then restart this broker with them, or without \
              them in log.dirs"
         );
         if replicas.dirs().have_all_failed() {
             let cause = "every log directory is offline: check the disks, then restart this broker";
-            readiness.failed(cause.to_owned());
+            readiness.set_failure(cause.to_owned());
         }
-        offline.send_replace(now);
+        offline.send_replace(failed_ids);
     }
-    // The replicas hold the sender.
+    // The replicas own the sender, so this is only reached at shutdown.
     std::future::pending::<()>().await;
 }
 
-/// Hands what the replicas report on to the heartbeats: what the start has found at once, so that
-/// the controllers hear of it no later than that the broker asks for service.
+/// Forwards the replicas' reports to the heartbeats. The findings of start-up are forwarded
+/// immediately, so that the controllers have them by the time the broker requests to be unfenced.
 fn report_damage(
     replicas: &Replicas,
-    told: watch::Sender<Arc<DamageReport>>,
+    session_reports: watch::Sender<Arc<DamageReport>>,
     tasks: &Tasks,
     stop: &CancellationToken,
 ) {
     let mut reports = replicas.reports();
-    told.send_replace(Arc::clone(&reports.borrow_and_update()));
+    session_reports.send_replace(Arc::clone(&reports.borrow_and_update()));
     tasks.run_forever("damage reports", stop, async move {
         while reports.changed().await.is_ok() {
-            told.send_replace(Arc::clone(&reports.borrow_and_update()));
+            session_reports.send_replace(Arc::clone(&reports.borrow_and_update()));
         }
-        // The replicas are gone, so the broker is ending.
+        // The replicas were dropped, so the broker is shutting down.
         std::future::pending::<()>().await;
     });
 }
 
-/// The epoch in force, as the data plane wants it.
-fn epochs(
+/// Returns a watch of the current broker epoch, in the form that the data plane needs.
+fn watch_broker_epoch(
     state: &watch::Receiver<SessionState>,
     tasks: &Tasks,
     stop: &CancellationToken,
 ) -> watch::Receiver<Option<BrokerEpoch>> {
     let mut state = state.clone();
     let first = Some(state.borrow_and_update().broker_epoch);
-    let (epochs, heard) = watch::channel(first);
+    let (sender, receiver) = watch::channel(first);
     tasks.run_forever("broker epoch", stop, async move {
         while state.changed().await.is_ok() {
             let epoch = Some(state.borrow_and_update().broker_epoch);
-            epochs.send_if_modified(|known| std::mem::replace(known, epoch) != epoch);
+            sender.send_if_modified(|current| std::mem::replace(current, epoch) != epoch);
         }
-        // The session has ended, so the broker does, too.
+        // The session has ended, so the broker is shutting down.
         std::future::pending::<()>().await;
     });
-    heard
+    receiver
 }
 
 async fn recover(
     replicas: &Arc<Replicas>,
     (image, removed): (&MetadataImage, &BTreeSet<TopicId>),
-    at_once: usize,
+    recovery_threads: usize,
     readiness: &Readiness,
 ) -> Result<(), Fatal> {
-    let (told, mut progress) = watch::channel(OpenProgress::default());
-    readiness.reached(Phase::Recovering { done: 0, total: 0 });
-    let opening = replicas.open_all(image, removed, at_once, &told);
+    let (progress_sender, mut progress) = watch::channel(OpenProgress::default());
+    readiness.set_phase(Phase::Recovering { done: 0, total: 0 });
+    let opening = replicas.open_all(image, removed, recovery_threads, &progress_sender);
     tokio::pin!(opening);
     loop {
         tokio::select! {
@@ -250,8 +251,8 @@ async fn recover(
                 return Ok(());
             }
             Ok(()) = progress.changed() => {
-                let now = *progress.borrow_and_update();
-                readiness.reached(Phase::Recovering { done: now.done, total: now.total });
+                let current = *progress.borrow_and_update();
+                readiness.set_phase(Phase::Recovering { done: current.done, total: current.total });
             }
         }
     }

@@ -1,13 +1,13 @@
-//! How many files and connections the process may have open.
+//! Raises and checks the process's limit on open files and connections.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Descriptors beside those of connections: active logs, indexes that readers use, streams between
-/// nodes, and some to spare.
+/// The descriptors needed besides those of connections: active logs, open indexes, inter-node
+/// streams and a reserve.
 const OTHER_FILES: u64 = 4_096;
 
-/// Raises the process's limit as far as the system lets it, and says so when that is too low for
-/// `connections_max` on each of two listeners: where descriptors run out, logs cannot roll.
+/// Raises the soft limit to the hard limit. Logs a warning if that is too low for `connections_max`
+/// connections on each of two listeners, because logs cannot roll when descriptors run out.
 pub(super) fn raise_limit(connections_max: usize) {
     let before = getrlimit(Resource::Nofile);
     let raised = Rlimit {
@@ -19,7 +19,7 @@ pub(super) fn raise_limit(connections_max: usize) {
     }
     let limit = getrlimit(Resource::Nofile).current;
     let needed = needed(connections_max);
-    // No limit at all is told as none.
+    // `None` means unlimited.
     if limit.is_some_and(|limit| limit < needed) {
         tracing::warn!(
             limit,

@@ -1,7 +1,7 @@
-//! The log directories: whose they are, and taking them.
+//! Checks which cluster the log directories belong to, and locks them.
 //!
-//! One that the system refuses is left out while another can be taken. One that is somebody else's
-//! ends the start: that is an operator's mistake, which only the operator can put right.
+//! A directory with an I/O error is skipped as long as another one is usable. A directory of
+//! another cluster or node aborts the start, because only the operator can correct that mistake.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,19 +14,19 @@ use uuid::Uuid;
 
 use super::{Fatal, memory};
 
-/// The directories that can be used, and why the others cannot.
+/// The usable log directories, and the unusable ones with their errors.
 #[derive(Debug, Default)]
 pub(super) struct LogDirs {
     pub(super) dirs: Vec<LogDir>,
     pub(super) unusable: Vec<(PathBuf, String)>,
 }
 
-/// The cluster that the directories belong to; `None` when they belong to nobody yet.
-pub(super) fn owner(log_dirs: &[PathBuf]) -> Result<Option<ClusterId>, Fatal> {
+/// Returns the cluster that the directories belong to, or `None` if they are all new.
+pub(super) fn stored_cluster_id(log_dirs: &[PathBuf]) -> Result<Option<ClusterId>, Fatal> {
     let mut first: Option<ClusterId> = None;
-    let mut refused = None;
+    let mut io_error = None;
     for log_dir in log_dirs {
-        match owner_of(log_dir) {
+        match read_cluster_id(log_dir) {
             Ok(None) => {}
             Ok(Some(found)) => {
                 let expected = *first.get_or_insert(found);
@@ -38,18 +38,18 @@ pub(super) fn owner(log_dirs: &[PathBuf]) -> Result<Option<ClusterId>, Fatal> {
                     }));
                 }
             }
-            // Taking it will tell again.
-            Err(error @ LogDirError::Io { .. }) => refused = Some(error),
+            // Locking the directory reports this error again.
+            Err(error @ LogDirError::Io { .. }) => io_error = Some(error),
             Err(error) => return Err(error.into()),
         }
     }
-    match (first, refused) {
+    match (first, io_error) {
         (None, Some(error)) if log_dirs.len() == 1 => Err(error.into()),
         (first, _) => Ok(first),
     }
 }
 
-fn owner_of(log_dir: &Path) -> Result<Option<ClusterId>, LogDirError> {
+fn read_cluster_id(log_dir: &Path) -> Result<Option<ClusterId>, LogDirError> {
     let disk = RealDisk;
     disk.create_dir(log_dir).map_err(|source| LogDirError::Io {
         path: log_dir.to_owned(),
@@ -58,20 +58,20 @@ fn owner_of(log_dir: &Path) -> Result<Option<ClusterId>, LogDirError> {
     Ok(MetaProperties::read(&disk, log_dir)?.map(|meta| meta.cluster_id))
 }
 
-/// Takes the directories for this broker; an empty one becomes its own.
-pub(super) async fn take(
+/// Locks the directories for this broker, and initialises the empty ones.
+pub(super) async fn lock_directories(
     log_dirs: &[PathBuf],
     cluster_id: ClusterId,
     broker_id: BrokerId,
     journal: Option<JournalLimits>,
 ) -> Result<LogDirs, Fatal> {
     let log_dirs = log_dirs.to_owned();
-    let taking =
-        tokio::task::spawn_blocking(move || take_all(&log_dirs, cluster_id, broker_id, journal));
-    let taken = taking.await.map_err(|_| Fatal::TaskEnded {
-        task: "taking the log directories",
+    let locking =
+        tokio::task::spawn_blocking(move || lock_all(&log_dirs, cluster_id, broker_id, journal));
+    let locked = locking.await.map_err(|_| Fatal::TaskEnded {
+        task: "locking the log directories",
     })??;
-    for dir in &taken.dirs {
+    for dir in &locked.dirs {
         tracing::info!(
             %cluster_id,
             path = %dir.data_dir().display(),
@@ -80,33 +80,33 @@ pub(super) async fn take(
             "locked a log directory"
         );
     }
-    Ok(taken)
+    Ok(locked)
 }
 
-fn take_all(
+fn lock_all(
     log_dirs: &[PathBuf],
     cluster_id: ClusterId,
     broker_id: BrokerId,
     journal: Option<JournalLimits>,
 ) -> Result<LogDirs, Fatal> {
-    let mut taken = LogDirs::default();
+    let mut locked = LogDirs::default();
     for log_dir in log_dirs {
         let directory_id = DirectoryId::from_uuid(Uuid::new_v4());
         let disk = Arc::new(RealDisk);
         let opened = LogDir::open(disk, log_dir, cluster_id, broker_id, directory_id);
         let opened = opened.and_then(|mut dir| {
             if let Some(bytes) = memory::bytes() {
-                dir.limit_unsynced(UnsyncedLimits::of_memory(bytes));
+                dir.limit_unsynced(UnsyncedLimits::for_memory(bytes));
             }
             if let Some(limits) = journal {
-                dir.use_journal(limits)?;
+                dir.enable_journal(limits)?;
             }
             Ok(dir)
         });
         match opened {
-            Ok(dir) => taken.dirs.push(dir),
+            Ok(dir) => locked.dirs.push(dir),
             Err(error @ LogDirError::Io { .. }) if log_dirs.len() > 1 => {
-                let is_last = taken.unusable.len() + 1 == log_dirs.len();
+                let is_last = locked.unusable.len() + 1 == log_dirs.len();
                 let error = Fatal::from(error);
                 let cause = std::error::Error::source(&error);
                 let cause =
@@ -120,10 +120,10 @@ fn take_all(
                 if is_last {
                     return Err(error);
                 }
-                taken.unusable.push((log_dir.clone(), cause));
+                locked.unusable.push((log_dir.clone(), cause));
             }
             Err(error) => return Err(error.into()),
         }
     }
-    Ok(taken)
+    Ok(locked)
 }

@@ -1,4 +1,4 @@
-//! [`Fatal`]: what a broker cannot get over.
+//! [`Fatal`]: the unrecoverable errors of a broker.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,18 +12,18 @@ use trimaran_listener::BindError;
 use crate::metadata_follower::FollowerError;
 use crate::session::SessionError;
 
-/// Why the process ends with an error.
+/// An error that ends the broker process.
 #[derive(Debug, thiserror::Error)]
 pub enum Fatal {
     /// A listener cannot be opened.
     #[error("{key}: {error}")]
     Bind {
-        /// The setting that says where.
+        /// The setting that configures the listener.
         key: &'static str,
-        /// Why not.
+        /// The bind error.
         error: BindError,
     },
-    /// A listener takes every address, and at which one others reach it cannot be found out.
+    /// No advertised address can be determined for a wildcard listener.
     #[error(
         "{listener} means every address of this machine, and none is known that others can use: neither \
          the names of the controllers nor this machine's own can be looked up; set \
@@ -36,38 +36,38 @@ pub enum Fatal {
     /// The log directory cannot be used.
     #[error(transparent)]
     Directory(LogDirError),
-    /// The log directory may not be written.
+    /// The log directory is not writable.
     #[error("cannot use {}: {cause}: {advice}", path.display())]
     Forbidden {
         /// The file or directory.
         path: PathBuf,
-        /// The system's word.
+        /// The I/O error.
         cause: io::Error,
-        /// What to do about it.
+        /// The remedy to show to the operator.
         advice: &'static str,
     },
-    /// The metadata log belongs to somebody else.
+    /// The metadata log belongs to another cluster.
     #[error(transparent)]
     Metadata(#[from] FollowerError),
-    /// The controllers do not take this broker.
+    /// The controllers reject this broker.
     #[error(transparent)]
     Session(#[from] SessionError),
     /// The logs cannot be opened.
     #[error(transparent)]
     Logs(#[from] OpenAllError),
-    /// The system gives no threads, sockets or handlers.
-    #[error("the system refuses what a broker needs: {what}")]
+    /// The operating system did not provide a thread, socket or signal handler.
+    #[error("cannot obtain {what} from the operating system")]
     System {
-        /// What was asked for.
+        /// The resource that was requested.
         what: &'static str,
-        /// The system's word.
+        /// The I/O error.
         #[source]
         cause: std::io::Error,
     },
-    /// A part of the broker ended by itself, which none may: a bug.
+    /// A task that must run until shutdown has ended, which indicates a bug.
     #[error("the task '{task}' ended unexpectedly")]
     TaskEnded {
-        /// Which.
+        /// The task's name.
         task: &'static str,
     },
 }
@@ -89,14 +89,15 @@ impl From<LogDirError> for Fatal {
 }
 
 impl Fatal {
-    /// Whether the same will happen at each start until somebody changes something. A port or a directory
-    /// that another process has, or a disk that is full or away, may be had again without that.
+    /// Returns whether the error will recur on every start until an operator intervenes. A port or
+    /// directory that another process holds, or a full or missing disk, may become available by
+    /// itself.
     pub fn needs_operator(&self) -> bool {
         match self {
             Self::Bind { error, .. } => error.needs_operator(),
             Self::Forbidden { .. } | Self::Metadata(_) | Self::Session(_) => true,
             Self::Directory(error) => is_foreign(error),
-            Self::Logs(OpenAllError::Twice { .. }) => true,
+            Self::Logs(OpenAllError::DuplicateLog { .. }) => true,
             Self::Logs(OpenAllError::Dir(error)) => is_foreign(error),
             Self::Logs(OpenAllError::Log(_))
             | Self::NoAddress { .. }
@@ -106,13 +107,14 @@ impl Fatal {
     }
 }
 
-/// Whether the directory is somebody else's, or nobody knows whose.
+/// Returns whether the directory belongs to another cluster or node, or its owner cannot be
+/// determined.
 fn is_foreign(error: &LogDirError) -> bool {
     match error {
         LogDirError::OtherCluster { .. }
         | LogDirError::OtherNode { .. }
-        | LogDirError::NobodysLogs { .. }
-        | LogDirError::Meta { .. } => true,
+        | LogDirError::MissingMetaProperties { .. }
+        | LogDirError::InvalidMeta { .. } => true,
         LogDirError::InUse { .. } | LogDirError::DirFailed(_) | LogDirError::Io { .. } => false,
     }
 }
@@ -122,25 +124,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_somebody_must_change_is_left_alone() {
-        let at = |code: i32| {
+    fn only_permanent_errors_need_an_operator() {
+        let io_error = |code: i32| {
             Fatal::from(LogDirError::Io {
                 path: "/data/1".into(),
                 source: io::Error::from_raw_os_error(code),
             })
         };
-        let read_only = at(rustix::io::Errno::ROFS.raw_os_error());
+        let read_only = io_error(rustix::io::Errno::ROFS.raw_os_error());
         assert!(read_only.needs_operator());
-        let told = read_only.to_string();
+        let message = read_only.to_string();
         for part in ["/data/1", "Read-only file system", "ReadWritePaths="] {
-            assert!(told.contains(part), "{told}");
+            assert!(message.contains(part), "{message}");
         }
-        assert!(!at(rustix::io::Errno::NOSPC.raw_os_error()).needs_operator());
+        assert!(!io_error(rustix::io::Errno::NOSPC.raw_os_error()).needs_operator());
         let data_dir = PathBuf::from("/data/1");
         let in_use = Fatal::from(LogDirError::InUse {
             data_dir: data_dir.clone(),
         });
         assert!(!in_use.needs_operator());
-        assert!(Fatal::from(LogDirError::NobodysLogs { data_dir }).needs_operator());
+        assert!(Fatal::from(LogDirError::MissingMetaProperties { data_dir }).needs_operator());
     }
 }

@@ -1,4 +1,4 @@
-//! The listeners: opened first, since their ports go into the registration.
+//! Opens the listeners. This happens first, because their ports are part of the registration.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -11,16 +11,16 @@ use trimaran_config::Address;
 use trimaran_listener::{AllowedHost, BindError, BrowserPolicy, Limits, Listener, bind, serve};
 
 use super::Fatal;
-use super::advertised::advertised;
+use super::advertised::advertised_address;
 use super::tasks::Tasks;
 use crate::config::ListenersConfig;
 use crate::http::{App, client_router, inter_node_router};
 use crate::kafka;
 
-/// How long a listener that ends still answers, telling its clients to go.
+/// How long a closing listener still responds, to make its clients disconnect.
 const LINGER: Duration = Duration::from_millis(200);
 
-/// Where this broker is reached.
+/// The advertised addresses of this broker.
 #[derive(Debug, Clone)]
 pub(super) struct Addresses {
     pub(super) client: String,
@@ -36,25 +36,25 @@ pub(super) async fn open(
     tasks: &Tasks,
     stop: &CancellationToken,
 ) -> Result<Addresses, Fatal> {
-    let client = bound("listeners.client", &config.client, config).await?;
-    let inter_node = bound("listeners.inter_node", &config.inter_node, config).await?;
-    let kafka_listener = bound_for_kafka(config).await?;
-    let reached = async |configured: &Option<Address>, listening, listener: &Listener| {
+    let client = bind_listener("listeners.client", &config.client, config).await?;
+    let inter_node = bind_listener("listeners.inter_node", &config.inter_node, config).await?;
+    let kafka_listener = bind_kafka_listener(config).await?;
+    let resolve_advertised = async |configured: &Option<Address>, listening, listener: &Listener| {
         let bound = listener.local_addr().map_err(|cause| Fatal::System {
             what: "the address of a listener",
             cause,
         })?;
-        advertised(configured.as_ref(), listening, bound, controllers).await
+        advertised_address(configured.as_ref(), listening, bound, controllers).await
     };
     let addresses = Addresses {
-        client: reached(&config.advertised_client, &config.client, &client).await?,
-        inter_node: reached(
+        client: resolve_advertised(&config.advertised_client, &config.client, &client).await?,
+        inter_node: resolve_advertised(
             &config.advertised_inter_node,
             &config.inter_node,
             &inter_node,
         )
         .await?,
-        kafka: reached(&config.advertised_kafka, &config.kafka, &kafka_listener).await?,
+        kafka: resolve_advertised(&config.advertised_kafka, &config.kafka, &kafka_listener).await?,
     };
     tracing::info!(
         client = addresses.client,
@@ -68,7 +68,7 @@ pub(super) async fn open(
         browser_policy: Arc::new(inter_node_browser_policy(config, &addresses)),
         ..Limits::default()
     };
-    // Between nodes a connection that ends is a peer that is gone.
+    // Only clients may half-close. Between nodes, a closed connection means that the peer is down.
     let for_clients = Limits {
         half_close: true,
         browser_policy: Arc::new(client_browser_policy(config, &addresses)),
@@ -123,7 +123,7 @@ fn allowed_hosts(config: &ListenersConfig, own_addresses: [&str; 2]) -> Vec<Allo
     own.chain(config.allowed_hosts.iter().cloned()).collect()
 }
 
-async fn bound(
+async fn bind_listener(
     key: &'static str,
     address: &Address,
     config: &ListenersConfig,
@@ -132,25 +132,26 @@ async fn bound(
     bound.map_err(|error| Fatal::Bind { key, error })
 }
 
-/// Several brokers of one machine, whose files say nothing of Kafka's protocol, get a port each.
-async fn bound_for_kafka(config: &ListenersConfig) -> Result<Listener, Fatal> {
+/// Binds the Kafka listener. If its port is not configured and the default is in use, a free port
+/// is chosen, so that several brokers can run on one machine.
+async fn bind_kafka_listener(config: &ListenersConfig) -> Result<Listener, Fatal> {
     let key = "listeners.kafka";
-    match bound(key, &config.kafka, config).await {
-        Err(error) if config.is_kafka_port_free && is_taken(&error) => {
+    match bind_listener(key, &config.kafka, config).await {
+        Err(error) if config.is_kafka_port_default && is_address_in_use(&error) => {
             tracing::warn!(
                 %error,
                 "the port for Kafka's clients is taken, so they get another one; listeners.kafka \
                  chooses it"
             );
-            bound(key, &config.kafka.with_port(0), config).await
+            bind_listener(key, &config.kafka.with_port(0), config).await
         }
         bound => bound,
     }
 }
 
-fn is_taken(error: &Fatal) -> bool {
+fn is_address_in_use(error: &Fatal) -> bool {
     let Fatal::Bind { error, .. } = error else {
         return false;
     };
-    matches!(error, BindError::Refused { cause, .. } if cause.kind() == ErrorKind::AddrInUse)
+    matches!(error, BindError::Io { cause, .. } if cause.kind() == ErrorKind::AddrInUse)
 }

@@ -1,4 +1,4 @@
-//! Becoming a member: the metadata log, the log directory, the registration.
+//! Joins the cluster: catches up with the metadata log, locks the log directories and registers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,58 +22,58 @@ use crate::metadata_follower::{
 };
 use crate::readiness::{Phase, Readiness};
 use crate::session::{
-    BrokerIdentity, DamageReport, Lease, Session, SessionStart, SessionState, SessionWants,
+    BrokerIdentity, DamageReport, Lease, Session, SessionStart, SessionState, SessionIntent,
     register,
 };
 
-/// For connections between nodes: on a network that works, they open at once.
+/// Timeout for connecting to another node. On a healthy network, connections open immediately.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A broker that is registered, and fenced until it asks for service.
+/// A registered broker, which stays fenced until it reports that it is ready.
 #[derive(Debug)]
-pub(super) struct Member {
+pub(super) struct RegisteredBroker {
     pub(super) cluster_id: ClusterId,
     pub(super) http: reqwest::Client,
     /// The client for all requests to the controllers except the metadata feed and the session.
     pub(super) controllers: Arc<Controllers>,
-    pub(super) taken: LogDirs,
+    pub(super) locked_dirs: LogDirs,
     pub(super) image: watch::Receiver<Arc<MetadataImage>>,
-    /// What the metadata log removed while the broker catches up.
+    /// The topics that the metadata log removes while the broker catches up.
     pub(super) removed: RemovedTopics,
     pub(super) feed: watch::Receiver<FeedStatus>,
     pub(super) state: watch::Receiver<SessionState>,
-    pub(super) wants: watch::Sender<SessionWants>,
+    pub(super) intent: watch::Sender<SessionIntent>,
     pub(super) lease: watch::Receiver<Option<Lease>>,
     pub(super) offline_directories: watch::Sender<Vec<DirectoryId>>,
-    /// What the heartbeats say of single replicas.
+    /// The per-replica status that the heartbeats report.
     pub(super) damage: watch::Sender<Arc<DamageReport>>,
 }
 
-/// Joins the cluster that the controllers belong to; waits for them as long as it takes.
+/// Joins the controllers' cluster, waiting indefinitely for them to respond.
 pub(super) async fn join(
     config: &BrokerConfig,
     addresses: Addresses,
     readiness: &Arc<Readiness>,
     tasks: &Tasks,
     stop: &CancellationToken,
-) -> Result<Member, Fatal> {
+) -> Result<RegisteredBroker, Fatal> {
     let http = client()?;
     let link = Arc::new(ControllerLink::new(
         http.clone(),
         config.controllers.clone(),
     ));
     let log_dirs = &config.logs.dirs;
-    let owner = directory::owner(log_dirs)?;
-    // A directory that has an owner is locked before anything in it is touched.
+    let stored_cluster = directory::stored_cluster_id(log_dirs)?;
+    // Lock initialised directories before reading or writing anything else in them.
     let journal = config.logs.journal;
-    let take = |cluster_id| directory::take(log_dirs, cluster_id, config.broker_id, journal);
-    let taken = match owner {
-        Some(cluster_id) => Some(take(cluster_id).await?),
+    let lock_dirs = |cluster_id| directory::lock_directories(log_dirs, cluster_id, config.broker_id, journal);
+    let locked_dirs = match stored_cluster {
+        Some(cluster_id) => Some(lock_dirs(cluster_id).await?),
         None => None,
     };
     let follower = MetadataFollower::open(FollowerStart {
         link: Arc::clone(&link),
-        cluster_id: owner,
+        cluster_id: stored_cluster,
         checkpoint: Checkpoint::in_log_dir(&log_dirs[0]),
         stop: stop.clone(),
     })
@@ -81,14 +81,14 @@ pub(super) async fn join(
     let (image, mut feed) = (follower.image(), follower.status());
     let removed = follower.watch_removals();
     tasks.run("metadata follower", stop, follower.run());
-    tell_other_history(readiness, feed.clone(), tasks, stop);
-    let cluster_id = caught_up(&mut feed, readiness).await?;
-    let taken = match taken {
-        Some(taken) => taken,
-        None => take(cluster_id).await?,
+    report_diverged_history(readiness, feed.clone(), tasks, stop);
+    let cluster_id = wait_until_caught_up(&mut feed, readiness).await?;
+    let locked_dirs = match locked_dirs {
+        Some(locked_dirs) => locked_dirs,
+        None => lock_dirs(cluster_id).await?,
     };
-    readiness.reached(Phase::Registering);
-    let identity = identity(config, addresses, &taken);
+    readiness.set_phase(Phase::Registering);
+    let identity = identity(config, addresses, &locked_dirs);
     let timeout = config.session.registration_timeout;
     let registered = register(&link, &identity, Some(cluster_id), timeout).await?;
     tracing::info!(epoch = %registered.broker_epoch, "registered");
@@ -108,18 +108,18 @@ pub(super) async fn join(
         lag_time_max: config.replication.lag_time_max,
         stop: stop.clone(),
     });
-    let (state, wants, lease) = (session.state(), session.wants(), session.lease());
+    let (state, intent, lease) = (session.state(), session.intent_sender(), session.lease());
     tasks.run("session", stop, session.run_on_own_thread());
-    Ok(Member {
+    Ok(RegisteredBroker {
         cluster_id,
         http,
         controllers,
-        taken,
+        locked_dirs,
         image,
         removed,
         feed,
         state,
-        wants,
+        intent,
         lease,
         offline_directories,
         damage,
@@ -140,8 +140,8 @@ fn client() -> Result<reqwest::Client, Fatal> {
     })
 }
 
-/// Lets the readiness page say that the controllers go on with another history.
-fn tell_other_history(
+/// Fails the readiness check once the quorum has adopted a different metadata history.
+fn report_diverged_history(
     readiness: &Arc<Readiness>,
     mut feed: watch::Receiver<FeedStatus>,
     tasks: &Tasks,
@@ -149,18 +149,18 @@ fn tell_other_history(
 ) {
     let readiness = Arc::clone(readiness);
     tasks.run_forever("metadata history", stop, async move {
-        let told = feed.wait_for(|status| status.other_history.is_some());
-        if let Ok(told) = told.await
-            && let Some(problem) = told.other_history.clone()
+        let diverged = feed.wait_for(|status| status.diverged_history.is_some());
+        if let Ok(diverged) = diverged.await
+            && let Some(problem) = diverged.diverged_history.clone()
         {
-            readiness.failed(problem);
+            readiness.set_failure(problem);
         }
         std::future::pending::<()>().await;
     });
 }
 
-/// Waits until everything is replayed that was committed when the first controller answered.
-async fn caught_up(
+/// Waits until everything that was committed at the first controller response has been replayed.
+async fn wait_until_caught_up(
     feed: &mut watch::Receiver<FeedStatus>,
     readiness: &Readiness,
 ) -> Result<ClusterId, Fatal> {
@@ -169,24 +169,25 @@ async fn caught_up(
         if let (true, Some(cluster_id)) = (status.is_caught_up, status.cluster_id) {
             return Ok(cluster_id);
         }
-        readiness.reached(Phase::Metadata {
+        readiness.set_phase(Phase::Metadata {
             problem: status.problem,
         });
-        // The follower ends before it has caught up only when it fails, and then says why itself.
+        // The follower only ends this early if it fails, and its task then reports the error.
         if feed.changed().await.is_err() {
             std::future::pending::<()>().await;
         }
     }
 }
 
-fn identity(config: &BrokerConfig, addresses: Addresses, taken: &LogDirs) -> BrokerIdentity {
-    // Only a stop that was clean everywhere counts, and only as one (KIP-966).
-    let mut marks = taken
+fn identity(config: &BrokerConfig, addresses: Addresses, locked_dirs: &LogDirs) -> BrokerIdentity {
+    // The shutdown counts as clean only if every directory has a marker with the same epoch
+    // (KIP-966).
+    let mut marks = locked_dirs
         .dirs
         .iter()
         .map(|dir| dir.clean_shutdown().and_then(|mark| mark.broker_epoch));
     let first = marks.next().flatten();
-    let is_whole = taken.unusable.is_empty() && marks.all(|mark| mark == first);
+    let is_clean_everywhere = locked_dirs.unusable.is_empty() && marks.all(|mark| mark == first);
     BrokerIdentity {
         broker_id: config.broker_id,
         incarnation_id: IncarnationId::from_uuid(Uuid::new_v4()),
@@ -194,26 +195,26 @@ fn identity(config: &BrokerConfig, addresses: Addresses, taken: &LogDirs) -> Bro
         inter_node_address: addresses.inter_node,
         kafka_address: addresses.kafka,
         rack: config.rack.clone(),
-        directories: taken.dirs.iter().map(LogDir::directory_id).collect(),
-        previous_broker_epoch: first.filter(|_| is_whole),
+        directories: locked_dirs.dirs.iter().map(LogDir::directory_id).collect(),
+        previous_broker_epoch: first.filter(|_| is_clean_everywhere),
     }
 }
 
-/// Waits until the image shows this broker under the epoch in force: from then on it knows whether
-/// its restart was unclean, and every later change that concerns it.
-pub(super) async fn own_registration(
+/// Waits until the image contains this broker's current registration. From then on the broker knows
+/// whether its restart was unclean, and sees every later change that concerns it.
+pub(super) async fn wait_for_own_registration(
     config: &BrokerConfig,
     image: &watch::Receiver<Arc<MetadataImage>>,
     state: &watch::Receiver<SessionState>,
 ) -> Result<Arc<MetadataImage>, Fatal> {
     let (mut image, state) = (image.clone(), state.clone());
-    let shows = |image: &Arc<MetadataImage>| {
+    let has_registration = |image: &Arc<MetadataImage>| {
         let epoch: BrokerEpoch = state.borrow().broker_epoch;
-        let own = image.brokers.get(config.broker_id);
-        own.is_some_and(|own| own.broker_epoch >= epoch)
+        let registration = image.brokers.get(config.broker_id);
+        registration.is_some_and(|registration| registration.broker_epoch >= epoch)
     };
-    let found = image.wait_for(shows).await.map(|image| Arc::clone(&image));
-    found.map_err(|_| Fatal::TaskEnded {
+    let result = image.wait_for(has_registration).await.map(|image| Arc::clone(&image));
+    result.map_err(|_| Fatal::TaskEnded {
         task: "metadata follower",
     })
 }

@@ -1,17 +1,18 @@
-//! How much memory the broker may use: the machine's, or less where its container says so.
+//! The memory available to the broker: the machine's total, or its container's limit if that is
+//! lower.
 
 use std::fs;
 
 const MACHINE: &str = "/proc/meminfo";
 const CONTAINER: &str = "/sys/fs/cgroup/memory.max";
 
-/// Bytes of memory; `None` where the system does not tell.
+/// Returns the available memory in bytes, or `None` if it cannot be determined.
 pub(super) fn bytes() -> Option<u64> {
     let read = |path| fs::read_to_string(path).unwrap_or_default();
-    of(&read(MACHINE), &read(CONTAINER))
+    parse_limit(&read(MACHINE), &read(CONTAINER))
 }
 
-fn of(machine: &str, container: &str) -> Option<u64> {
+fn parse_limit(machine: &str, container: &str) -> Option<u64> {
     let total = machine
         .lines()
         .find_map(|line| line.strip_prefix("MemTotal:"))
@@ -29,9 +30,9 @@ mod tests {
     #[test]
     fn the_lesser_of_machine_and_container_counts() {
         let machine = "MemFree:  5 kB\nMemTotal:       24682496 kB\n";
-        assert_eq!(of(machine, ""), Some(24_682_496 * 1024));
-        assert_eq!(of("MemTotal: 4 kB", "max\n"), Some(4096));
-        assert_eq!(of(machine, "2147483648\n"), Some(2_147_483_648));
-        assert_eq!(of("MemTotal: many", ""), None);
+        assert_eq!(parse_limit(machine, ""), Some(24_682_496 * 1024));
+        assert_eq!(parse_limit("MemTotal: 4 kB", "max\n"), Some(4096));
+        assert_eq!(parse_limit(machine, "2147483648\n"), Some(2_147_483_648));
+        assert_eq!(parse_limit("MemTotal: many", ""), None);
     }
 }

@@ -1,10 +1,11 @@
-//! How a broker starts and stops (KIP-631).
+//! Broker start-up and shutdown (KIP-631).
 //!
-//! Start: listeners (which answer about health only), metadata up to what is committed, the log
-//! directory, registration, logs, assignments, then heartbeats that ask for service, and, once the
-//! controllers agree, clients. Stop: leaderships move away, listeners close, logs close, and the mark
-//! of a clean end comes last. A failure that the broker cannot get over ends the process through
-//! [`Fatal`], with its reason.
+//! At start-up the broker opens its listeners (for health checks only), catches up with the
+//! committed metadata, locks the log directories, registers, opens its logs and applies its
+//! assignments. It then requests to be unfenced, and serves clients once the controllers agree.
+//!
+//! At shutdown it hands over its leaderships, closes the listeners and the logs, and finally writes
+//! the clean-shutdown marker. An unrecoverable failure ends the process with a [`Fatal`] error.
 
 mod advertised;
 mod controlled_shutdown;

@@ -1,4 +1,4 @@
-//! What the metrics page shows of the broker's state, read when it is asked for.
+//! The metrics of the broker's state, which are read on each scrape.
 
 use std::sync::Arc;
 
@@ -15,9 +15,9 @@ use crate::metadata_follower::FeedStatus;
 use crate::metrics::{DirObservation, Observation, SyncTimes};
 use crate::session::SessionState;
 
-/// Where the values come from.
+/// The components that the metric values are read from.
 #[derive(Debug)]
-pub(super) struct Observed {
+pub(super) struct MetricSources {
     pub(super) broker_id: BrokerId,
     pub(super) image: watch::Receiver<Arc<MetadataImage>>,
     pub(super) feed: watch::Receiver<FeedStatus>,
@@ -26,16 +26,16 @@ pub(super) struct Observed {
     pub(super) log_cleaner: Arc<LogCleaner>,
     pub(super) log_scrub: Arc<LogScrub>,
     pub(super) body_budget: Arc<ByteBudget>,
-    pub(super) answer_budget: Arc<ByteBudget>,
+    pub(super) response_budget: Arc<ByteBudget>,
 }
 
-/// Has `times` hear of every sync in the log directories.
+/// Records the duration of every sync in the log directories in `times`.
 pub(super) fn watch_syncs(replicas: &Replicas, times: &SyncTimes) {
     for dir in replicas.dirs().iter() {
         let (path, times) = (path_of(dir), times.clone());
-        times.show(&path);
+        times.add_directory(&path);
         dir.flusher()
-            .observe(move |synced| times.observe(&path, synced));
+            .set_observer(move |synced| times.observe(&path, synced));
     }
 }
 
@@ -43,11 +43,11 @@ fn path_of(dir: &DataDir) -> String {
     dir.dir().data_dir().display().to_string()
 }
 
-/// How each log directory is.
-pub(super) fn of_dirs(replicas: &Replicas) -> Vec<DirObservation> {
+/// Returns the metrics of each log directory.
+pub(super) fn dir_observations(replicas: &Replicas) -> Vec<DirObservation> {
     let waiting = replicas.dirs().iter().map(|dir| {
         let help = "Partitions that wait for a sync in the log directory";
-        let waiting = dir.flusher().waiting() as u64;
+        let waiting = dir.flusher().pending_requests() as u64;
         ("log_dir_flushes_waiting", help, path_of(dir), waiting)
     });
     let dirs = replicas.dir_statuses().into_iter();
@@ -67,14 +67,14 @@ pub(super) fn of_dirs(replicas: &Replicas) -> Vec<DirObservation> {
             ),
             (
                 "log_dir_replicas_lacking_room",
-                "Replicas in the log directory that refuse appends because the disk is full",
+                "Replicas in the log directory that reject appends because the disk is full",
                 dir.lacking_space,
             ),
             (
                 "log_dir_replicas_not_made",
                 "Replicas in the log directory that could not be opened: raise ulimit -n above the \
                  partitions in use plus max.connections",
-                dir.not_made,
+                dir.unopened,
             ),
         ];
         values.map(|(name, help, value)| (name, help, path.clone(), value as u64))
@@ -82,8 +82,8 @@ pub(super) fn of_dirs(replicas: &Replicas) -> Vec<DirObservation> {
     waiting.chain(statuses).collect()
 }
 
-impl Observed {
-    /// The values of this moment.
+impl MetricSources {
+    /// Returns the current metric values.
     pub(super) fn read(&self) -> Vec<Observation> {
         let image = Arc::clone(&self.image.borrow());
         let state = *self.state.borrow();
@@ -92,13 +92,13 @@ impl Observed {
         let mut values = vec![
             (
                 "fenced",
-                "1 while the controllers hold this broker out of service",
+                "1 while the controllers have fenced this broker",
                 u64::from(state.is_fenced),
             ),
             (
                 "heartbeat_answered",
-                "1 while the last heartbeat was answered",
-                u64::from(state.is_heard),
+                "1 if the last heartbeat succeeded",
+                u64::from(state.is_connected),
             ),
             (
                 "broker_epoch",
@@ -117,7 +117,8 @@ impl Observed {
             ),
             (
                 "metadata_lag_entries",
-                "Entries that the last controller to answer had and this broker lacks",
+                "Metadata entries that this broker has yet to replay, according to the last \
+                 controller response",
                 applied_end.saturating_sub(position.index.saturating_add(1)),
             ),
             (
@@ -127,7 +128,7 @@ impl Observed {
             ),
             (
                 "log_unsynced_bytes",
-                "Bytes that logs were given and that are not on disk yet",
+                "Bytes appended to logs that are not on disk yet",
                 self.unsynced_bytes(),
             ),
             (
@@ -138,18 +139,18 @@ impl Observed {
             (
                 "response_body_bytes",
                 "Bytes of records in memory that were read and wait to be sent",
-                self.answer_budget.used_bytes() as u64,
+                self.response_budget.used_bytes() as u64,
             ),
         ];
         values.extend(self.partitions(&image));
         values.extend(self.damage());
         let cleaner = &self.log_cleaner;
-        values.extend(cleaner.stats().observations(cleaner.uncleanable()));
+        values.extend(cleaner.stats().observations(cleaner.uncleanable_count()));
         values.extend(self.log_scrub.stats().observations());
         values
     }
 
-    /// All log directories count together.
+    /// All log directories share one counter, so the first one gives the total.
     fn unsynced_bytes(&self) -> u64 {
         let first = self.replicas.dirs().iter().next();
         first.map_or(0, |dir| dir.dir().context().unsynced.bytes())
@@ -159,22 +160,23 @@ impl Observed {
         [
             (
                 "stray_logs_kept",
-                "Folders that end in -stray: logs that no committed metadata explains",
+                "Directories that end in -stray: logs that no committed metadata explains",
                 self.replicas.dirs().strays_kept(),
             ),
             (
                 "replicas_damaged",
-                "Replicas out of service because their log is damaged or gone",
+                "Replicas out of service because their log is corrupt or missing",
                 self.replicas.damaged_replicas() as u64,
             ),
             (
                 "replicas_begun_anew",
-                "Damaged replicas that were copied again since the start",
-                self.replicas.replicas_begun_anew(),
+                "Corrupt replicas that were rebuilt from their leaders since start-up",
+                self.replicas.recreated_replicas(),
             ),
             (
                 "damaged_logs_kept",
-                "Folders that end in -damaged, to be deleted when their partitions are in sync",
+                "Directories that end in -damaged, to be deleted when their partitions are in \
+                 sync",
                 self.replicas.dirs().damaged_logs_kept(),
             ),
         ]
@@ -199,13 +201,13 @@ impl Observed {
         }
         let under_replicated = image
             .partitions_led_by(self.broker_id)
-            .filter(|found| found.state.is_under_replicated())
+            .filter(|partition| partition.state.is_under_replicated())
             .count();
         [
             ("partitions_led", "Partitions that this broker leads", led),
             (
                 "partitions_followed",
-                "Partitions that this broker copies from a leader",
+                "Partitions that this broker replicates from a leader",
                 followed,
             ),
             (
@@ -216,7 +218,8 @@ impl Observed {
             ("partitions_failed", "Replicas out of service", failed),
             (
                 "partitions_under_replicated",
-                "Partitions led here with a replica outside the ISR, but for those that a reassignment adds",
+                "Partitions led by this broker with a replica outside the ISR, excluding \
+                 replicas that a reassignment adds",
                 under_replicated as u64,
             ),
             (

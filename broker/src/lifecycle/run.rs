@@ -1,4 +1,4 @@
-//! [`run`]: a broker from its start to its end.
+//! [`run`]: runs a broker from start-up to shutdown.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::data_plane::{self, DataPlane};
 use super::listeners::Addresses;
-use super::observations::Observed;
+use super::observations::MetricSources;
 use super::signals::StopSignals;
 use super::tasks::Tasks;
 use super::{
@@ -20,24 +20,26 @@ use crate::http::{App, Service, ServiceParts};
 use crate::metrics::Metrics;
 use crate::readiness::{Phase, Readiness};
 use crate::routing::{PartitionRouter, Remote};
-use crate::session::{SessionState, SessionWants};
+use crate::session::{SessionState, SessionIntent};
 
-/// How long appends that were taken may take to be answered before the leaderships move.
+/// How long accepted appends may take to be acknowledged before the leaderships move.
 const RESIGN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A broker that has asked for service.
+/// A broker that has started and is serving.
 struct Running {
     data_plane: DataPlane,
     state: watch::Receiver<SessionState>,
-    wants: watch::Sender<SessionWants>,
+    intent: watch::Sender<SessionIntent>,
 }
 
-/// Runs a broker until a signal asks for its end, or it cannot go on.
+/// Runs a broker until it receives a stop signal or fails.
 ///
-/// It blocks, since who awaits a future compiles it: the program would compile the whole broker again.
+/// This function blocks instead of returning a future, because the binary that awaited the future
+/// would compile the whole broker again.
 ///
 /// # Errors
-/// What it cannot get over. Then nothing was closed in order: the process must end at once.
+/// Returns an unrecoverable error. Nothing was shut down cleanly in that case, and the process must
+/// exit immediately.
 pub fn run(runtime: &Runtime, config: BrokerConfig) -> Result<(), Fatal> {
     runtime.block_on(serve(config))
 }
@@ -64,14 +66,14 @@ async fn serve(config: BrokerConfig) -> Result<(), Fatal> {
     let starting = start(&config, addresses, &app, &tasks, &stop_membership);
     let running = tokio::select! {
         started = starting => started?,
-        failure = first(&mut failures) => return Err(failure),
+        failure = next_failure(&mut failures) => return Err(failure),
         name = signals.next() => {
             tracing::info!(signal = name, "stopped before the start was complete");
             return Ok(());
         }
     };
     tokio::select! {
-        failure = first(&mut failures) => return Err(failure),
+        failure = next_failure(&mut failures) => return Err(failure),
         name = signals.next() => tracing::info!(signal = name, "stopping"),
     }
     let stopping = stop(
@@ -83,7 +85,7 @@ async fn serve(config: BrokerConfig) -> Result<(), Fatal> {
     );
     tokio::select! {
         () = stopping => Ok(()),
-        failure = first(&mut failures) => Err(failure),
+        failure = next_failure(&mut failures) => Err(failure),
         name = signals.next() => {
             tracing::warn!(signal = name, "a second signal: stopping at once");
             Ok(())
@@ -91,14 +93,14 @@ async fn serve(config: BrokerConfig) -> Result<(), Fatal> {
     }
 }
 
-async fn first(failures: &mut mpsc::Receiver<Fatal>) -> Fatal {
+async fn next_failure(failures: &mut mpsc::Receiver<Fatal>) -> Fatal {
     match failures.recv().await {
         Some(failure) => failure,
         None => std::future::pending().await,
     }
 }
 
-/// Everything up to the first service.
+/// Starts the broker, and returns once it is unfenced and serving.
 async fn start(
     config: &BrokerConfig,
     addresses: Addresses,
@@ -109,15 +111,15 @@ async fn start(
     let readiness = &app.readiness;
     let client_address = addresses.client.clone();
     let member = membership::join(config, addresses, readiness, tasks, stop).await?;
-    let image = membership::own_registration(config, &member.image, &member.state).await?;
-    let (state, wants) = (member.state.clone(), member.wants.clone());
+    let image = membership::wait_for_own_registration(config, &member.image, &member.state).await?;
+    let (state, intent) = (member.state.clone(), member.intent.clone());
     let (images, feed, cluster_id) = (member.image.clone(), member.feed.clone(), member.cluster_id);
     follow_fencing(readiness, &state, tasks, stop);
     let data_plane = data_plane::open(config, member, image, readiness, tasks).await?;
     let problems = &app.problems;
     problems.watch_metadata_feed(feed.clone());
     problems.watch_replicas(Arc::clone(&data_plane.replicas));
-    let observed = Observed {
+    let metric_sources = MetricSources {
         broker_id: config.broker_id,
         image: images.clone(),
         feed,
@@ -126,19 +128,19 @@ async fn start(
         log_cleaner: Arc::clone(&data_plane.log_cleaner),
         log_scrub: Arc::clone(&data_plane.log_scrub),
         body_budget: Arc::clone(&app.body_budget),
-        answer_budget: Arc::clone(&app.answer_budget),
+        response_budget: Arc::clone(&app.response_budget),
     };
     observations::watch_syncs(&data_plane.replicas, app.metrics.sync_times());
     let replicas = Arc::clone(&data_plane.replicas);
     app.metrics
-        .observe_dirs(move || observations::of_dirs(&replicas));
-    app.metrics.observe(move || observed.read());
+        .observe_dirs(move || observations::dir_observations(&replicas));
+    app.metrics.observe(move || metric_sources.read());
     let local = Arc::clone(&data_plane.replicas);
     let remote = Remote::new(data_plane.http.clone(), cluster_id);
     let router = PartitionRouter::new(config.broker_id, images.clone(), local, remote);
     let (groups, transactions) =
         coordinators::start(config, &images, &data_plane, &router, problems, tasks);
-    app.serve(Service::new(ServiceParts {
+    app.set_service(Service::new(ServiceParts {
         broker_id: config.broker_id,
         cluster_id,
         image: images,
@@ -148,23 +150,23 @@ async fn start(
         controllers: Arc::clone(&data_plane.controllers),
         requests: config.requests.clone(),
         topic_defaults: config.topics.clone(),
-        file_settings: config.set.clone(),
+        file_settings: config.explicit_settings.clone(),
         default_settings: config.defaults.clone(),
         client_address,
     }));
-    readiness.reached(Phase::WaitingToServe);
-    wants.send_replace(SessionWants::SERVING);
+    readiness.set_phase(Phase::WaitingToServe);
+    intent.send_replace(SessionIntent::SERVING);
     let mut unfenced = state.clone();
     if unfenced.wait_for(|state| !state.is_fenced).await.is_err() {
-        // The session says itself why it has ended.
+        // The session's task reports why it has ended.
         std::future::pending::<()>().await;
     }
-    readiness.reached(Phase::Serving);
+    readiness.set_phase(Phase::Serving);
     tracing::info!("serving");
     Ok(Running {
         data_plane,
         state,
-        wants,
+        intent,
     })
 }
 
@@ -177,7 +179,7 @@ fn follow_fencing(
     let (readiness, mut state) = (Arc::clone(readiness), state.clone());
     tasks.run_forever("fencing", stop, async move {
         loop {
-            readiness.fenced(state.borrow_and_update().is_fenced);
+            readiness.set_fenced(state.borrow_and_update().is_fenced);
             if state.changed().await.is_err() {
                 std::future::pending::<()>().await;
             }
@@ -185,7 +187,7 @@ fn follow_fencing(
     });
 }
 
-/// Hands over, then ends everything in order.
+/// Hands over the leaderships, and then stops all components in order.
 async fn stop(
     config: &BrokerConfig,
     running: Running,
@@ -193,7 +195,7 @@ async fn stop(
     [stop_listening, stop_membership]: [CancellationToken; 2],
     tasks: &Tasks,
 ) {
-    readiness.reached(Phase::Stopping);
+    readiness.set_phase(Phase::Stopping);
     if !running.data_plane.replicas.resign(RESIGN_TIMEOUT).await {
         tracing::warn!(
             waited = ?RESIGN_TIMEOUT,
@@ -202,7 +204,7 @@ async fn stop(
         );
     }
     controlled_shutdown::hand_over(
-        &running.wants,
+        &running.intent,
         &running.state,
         config.session.session_timeout,
         config.session.shutdown_timeout,
@@ -231,6 +233,6 @@ async fn stop(
     }
     let was_clean = replicas.shutdown().await;
     stop_membership.cancel();
-    tasks.ended().await;
+    tasks.wait_for_all().await;
     tracing::info!(was_clean, "stopped");
 }

@@ -1,10 +1,10 @@
-//! SIGTERM and SIGINT.
+//! Handling of SIGTERM and SIGINT.
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::Fatal;
 
-/// Hears the signals that ask for an orderly end.
+/// Receives the signals that request a clean shutdown.
 #[derive(Debug)]
 pub(super) struct StopSignals {
     terminate: Signal,
@@ -12,7 +12,7 @@ pub(super) struct StopSignals {
 }
 
 impl StopSignals {
-    /// From here on the signals do not end the process by themselves.
+    /// Installs the handlers. From then on these signals no longer terminate the process directly.
     pub(super) fn listen() -> Result<Self, Fatal> {
         let on = |kind| {
             signal(kind).map_err(|cause| Fatal::System {
@@ -26,7 +26,7 @@ impl StopSignals {
         })
     }
 
-    /// The next of them, by name.
+    /// Waits for the next signal and returns its name.
     pub(super) async fn next(&mut self) -> &'static str {
         tokio::select! {
             _ = self.terminate.recv() => "SIGTERM",

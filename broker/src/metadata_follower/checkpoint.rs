@@ -1,8 +1,8 @@
-//! [`Checkpoint`]: the image on disk, a cache of what the controllers hold.
+//! [`Checkpoint`]: an on-disk cache of the metadata image.
 //!
-//! One file, replaced as a whole: written beside, synced, renamed, and the folder synced. A file that is
-//! damaged, of another cluster or of a newer version is left aside and the image fetched again: nothing in
-//! it is the only copy.
+//! The single file is replaced atomically: a temporary file is written, synced and renamed, and
+//! then the directory is synced. A file that is corrupt, belongs to another cluster or has a newer
+//! version is ignored, and the image is fetched from the controllers again.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -11,65 +11,66 @@ use std::path::{Path, PathBuf};
 use trimaran_metadata::{ImageFile, MetadataImage, SnapshotError};
 use trimaran_types::ClusterId;
 
-/// Room for some ten million partitions; a larger file was not written by this software.
+/// Maximum file size, enough for about ten million partitions. Trimaran cannot have written a
+/// larger file.
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024 * 1024;
 
-/// Where the image is kept.
+/// The location of the metadata checkpoint.
 #[derive(Debug, Clone)]
 pub struct Checkpoint {
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
-/// Why an image could not be kept or read.
+/// The reason why the checkpoint could not be written or read.
 #[derive(Debug, thiserror::Error)]
 pub enum CheckpointError {
-    /// The disk refused.
-    #[error("cannot access the metadata checkpoint in {folder}")]
-    Disk {
-        /// Where.
-        folder: PathBuf,
-        /// The system's word.
+    /// A file operation failed.
+    #[error("cannot access the metadata checkpoint in {directory}")]
+    Io {
+        /// The checkpoint's directory.
+        directory: PathBuf,
+        /// The I/O error.
         #[source]
         cause: io::Error,
     },
-    /// The file is not what was written.
+    /// The file is corrupt or belongs to another cluster.
     #[error("the metadata checkpoint is damaged: {cause}")]
     Damaged {
-        /// What is wrong.
+        /// The check that failed.
         cause: &'static str,
     },
-    /// The image in it cannot be read or written.
+    /// The image cannot be encoded or decoded.
     #[error("the metadata checkpoint holds no image")]
     Image(#[from] SnapshotError),
 }
 
 impl Checkpoint {
-    /// In the folder `metadata` of a log directory.
+    /// Returns the checkpoint in the `metadata` subdirectory of a log directory.
     pub fn in_log_dir(log_dir: &Path) -> Self {
         Self {
-            folder: log_dir.join("metadata"),
+            directory: log_dir.join("metadata"),
         }
     }
 
     fn file(&self) -> PathBuf {
-        self.folder.join("image-checkpoint")
+        self.directory.join("image-checkpoint")
     }
 
-    /// The image that was kept for `cluster_id`; `None` when there is none.
+    /// Loads the checkpointed image of `cluster_id`, or returns `None` if there is no checkpoint.
     ///
     /// # Errors
-    /// The file is there and cannot be used.
+    /// Fails if the file exists but is unusable.
     pub fn load(&self, cluster_id: ClusterId) -> Result<Option<MetadataImage>, CheckpointError> {
         let file = self.file();
         let bytes = match fs::metadata(&file) {
-            Ok(found) if found.len() > FILE_BYTES_MAX => {
+            Ok(metadata) if metadata.len() > FILE_BYTES_MAX => {
                 return Err(CheckpointError::Damaged {
                     cause: "it is too large",
                 });
             }
-            Ok(_) => fs::read(&file).map_err(|cause| self.disk(cause))?,
+            Ok(_) => fs::read(&file).map_err(|cause| self.io_error(cause))?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(self.disk(error)),
+            Err(error) => return Err(self.io_error(error)),
         };
         let file = ImageFile::open(&bytes).map_err(|cause| CheckpointError::Damaged { cause })?;
         if file.cluster_id != cluster_id {
@@ -80,33 +81,33 @@ impl Checkpoint {
         Ok(Some(file.image()?))
     }
 
-    /// Keeps `image`; on success it is on disk.
+    /// Writes `image` durably.
     ///
     /// # Errors
-    /// The disk refused; the older file is still whole.
+    /// Fails on an I/O error, which leaves the previous file intact.
     pub fn save(
         &self,
         cluster_id: ClusterId,
         image: &MetadataImage,
     ) -> Result<(), CheckpointError> {
         let content = ImageFile::encode(cluster_id, image)?;
-        self.replace(&content).map_err(|cause| self.disk(cause))
+        self.replace(&content).map_err(|cause| self.io_error(cause))
     }
 
     fn replace(&self, content: &[u8]) -> io::Result<()> {
-        fs::create_dir_all(&self.folder)?;
-        let beside = self.folder.join("image-checkpoint.tmp");
-        let mut file = File::create(&beside)?;
+        fs::create_dir_all(&self.directory)?;
+        let temp_path = self.directory.join("image-checkpoint.tmp");
+        let mut file = File::create(&temp_path)?;
         file.write_all(content)?;
         file.sync_all()?;
         drop(file);
-        fs::rename(&beside, self.file())?;
-        File::open(&self.folder)?.sync_all()
+        fs::rename(&temp_path, self.file())?;
+        File::open(&self.directory)?.sync_all()
     }
 
-    fn disk(&self, cause: io::Error) -> CheckpointError {
-        CheckpointError::Disk {
-            folder: self.folder.clone(),
+    fn io_error(&self, cause: io::Error) -> CheckpointError {
+        CheckpointError::Io {
+            directory: self.directory.clone(),
             cause,
         }
     }
@@ -139,8 +140,8 @@ mod tests {
 
     #[test]
     fn an_image_reads_back_and_a_newer_one_replaces_it() {
-        let folder = tempfile::tempdir().unwrap();
-        let checkpoint = Checkpoint::in_log_dir(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let checkpoint = Checkpoint::in_log_dir(directory.path());
         assert!(checkpoint.load(cluster(1)).unwrap().is_none());
         checkpoint.save(cluster(1), &image()).unwrap();
         assert_eq!(checkpoint.load(cluster(1)).unwrap(), Some(image()));
@@ -150,32 +151,32 @@ mod tests {
     }
 
     #[test]
-    fn another_cluster_and_every_damage_are_refused() {
-        let folder = tempfile::tempdir().unwrap();
-        let checkpoint = Checkpoint::in_log_dir(folder.path());
+    fn other_cluster_and_any_corruption_are_rejected() {
+        let directory = tempfile::tempdir().unwrap();
+        let checkpoint = Checkpoint::in_log_dir(directory.path());
         checkpoint.save(cluster(1), &image()).unwrap();
         assert!(checkpoint.load(cluster(2)).is_err());
-        let whole = fs::read(checkpoint.file()).unwrap();
-        for place in 0..whole.len() {
-            let mut flipped = whole.clone();
-            flipped[place] ^= 1;
+        let intact = fs::read(checkpoint.file()).unwrap();
+        for position in 0..intact.len() {
+            let mut flipped = intact.clone();
+            flipped[position] ^= 1;
             fs::write(checkpoint.file(), &flipped).unwrap();
             assert!(
                 checkpoint.load(cluster(1)).is_err(),
-                "bit flipped at {place}"
+                "bit flipped at {position}"
             );
-            fs::write(checkpoint.file(), &whole[..place]).unwrap();
-            assert!(checkpoint.load(cluster(1)).is_err(), "cut at {place}");
+            fs::write(checkpoint.file(), &intact[..position]).unwrap();
+            assert!(checkpoint.load(cluster(1)).is_err(), "cut at {position}");
         }
     }
 
     #[test]
     fn a_write_that_was_interrupted_leaves_the_old_image() {
-        let folder = tempfile::tempdir().unwrap();
-        let checkpoint = Checkpoint::in_log_dir(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let checkpoint = Checkpoint::in_log_dir(directory.path());
         checkpoint.save(cluster(1), &image()).unwrap();
         fs::write(
-            folder.path().join("metadata/image-checkpoint.tmp"),
+            directory.path().join("metadata/image-checkpoint.tmp"),
             b"half a fi",
         )
         .unwrap();

@@ -1,8 +1,8 @@
-//! [`FollowerError`]: what a metadata follower cannot get over.
+//! [`FollowerError`]: the fatal errors of the metadata follower.
 
 use trimaran_types::ClusterId;
 
-/// Why the follower gave up. Everything else it retries.
+/// A fatal error of the metadata follower. All other failures are retried.
 #[derive(Debug, thiserror::Error)]
 pub enum FollowerError {
     /// The controllers belong to another cluster than this broker's data.
@@ -11,17 +11,17 @@ pub enum FollowerError {
          correct controller.quorum.bootstrap.servers or log.dirs"
     )]
     ForeignCluster {
-        /// Who answered.
+        /// The controller's address.
         address: String,
         /// The cluster of the directory.
         ours: ClusterId,
         /// The cluster of the feed.
         theirs: ClusterId,
     },
-    /// A controller refused the feed because of the cluster that the broker named.
+    /// A controller rejected the request because of its cluster id.
     #[error("{message}")]
-    Refused {
-        /// The controller's words.
+    Rejected {
+        /// The controller's error message.
         message: String,
     },
 }

@@ -1,4 +1,4 @@
-//! [`MetadataFollower`]: the task that polls, replays, publishes and keeps the image.
+//! [`MetadataFollower`]: the task that fetches and replays the metadata log, and publishes and checkpoints the image.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,8 +12,8 @@ use trimaran_api::controller::SnapshotPointer;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{Backoff, ClusterId, KafkaError};
 
-use super::proven::Proven;
-use super::replay::{Fork, Step, next_index, replay_page};
+use super::verified_controller::VerifiedController;
+use super::replay::{Fork, ReplayOutcome, next_index, replay_page};
 use super::{Checkpoint, FeedStatus, FollowerError, RemovedTopics, feed, snapshot};
 use crate::controller_link::ControllerLink;
 
@@ -21,22 +21,23 @@ use crate::controller_link::ControllerLink;
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(50, 250);
 /// Pause after a controller with another metadata history.
 const FORK_PAUSE: Duration = Duration::from_millis(100);
-/// Pause after a controller that lags behind this broker.
-const BEHIND_PAUSE: Duration = Duration::from_millis(50);
-/// Controllers that lag behind this broker, one after the other, before it says so: one may be
-/// starting, but some controller has everything that was ever committed.
-const BEHIND_MAX: usize = 60;
-/// How often a changed image is kept, at most; a restart replays what came after.
+/// Delay after a response from a controller that lags behind this broker.
+const LAGGING_RETRY_DELAY: Duration = Duration::from_millis(50);
+/// The number of consecutive responses from lagging controllers after which an error is logged. One
+/// controller may still be starting, but some controller must have every committed entry.
+const LAGGING_RESPONSES_MAX: usize = 60;
+/// Minimum interval between checkpoints. A restart replays the entries after the last one.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What a follower starts from.
+/// The inputs of a metadata follower.
 #[derive(Debug)]
 pub struct FollowerStart {
-    /// The controllers.
+    /// The link to the controllers.
     pub link: Arc<ControllerLink>,
-    /// The cluster of the log directory; absent on an empty one, which joins whom it asks.
+    /// The cluster of the log directory. `None` for an empty directory, which joins the cluster of
+    /// the first controller that responds.
     pub cluster_id: Option<ClusterId>,
-    /// Where the image is kept.
+    /// The location of the checkpoint.
     pub checkpoint: Checkpoint,
     /// Ends the task.
     pub stop: CancellationToken,
@@ -48,28 +49,28 @@ pub struct MetadataFollower {
     start: FollowerStart,
     image: watch::Sender<Arc<MetadataImage>>,
     status: watch::Sender<FeedStatus>,
-    /// What was committed when the first answer came.
+    /// The end of the committed log at the time of the first response.
     catch_up_to: Option<u64>,
     failures: usize,
     backoff: Backoff,
-    behind: usize,
-    proven: Proven,
-    /// The last fork that was told to the log.
-    told: Option<Fork>,
-    kept_index: u64,
-    keep_after: Instant,
-    keeping: Option<JoinHandle<()>>,
+    lagging_responses: usize,
+    verified: VerifiedController,
+    /// The last fork that was logged, so that it is logged only once.
+    logged_fork: Option<Fork>,
+    checkpointed_index: u64,
+    next_checkpoint_at: Instant,
+    checkpoint_task: Option<JoinHandle<()>>,
     removed: RemovedTopics,
 }
 
 impl MetadataFollower {
-    /// Reads the kept image, if there is one; [`MetadataFollower::run`] then follows the log.
+    /// Loads the checkpoint, if there is one. [`MetadataFollower::run`] then follows the log.
     pub async fn open(start: FollowerStart) -> Self {
         let image = match start.cluster_id {
-            Some(cluster_id) => kept_image(&start.checkpoint, cluster_id).await,
+            Some(cluster_id) => load_checkpoint(&start.checkpoint, cluster_id).await,
             None => MetadataImage::default(),
         };
-        let kept_index = image.position.index;
+        let checkpointed_index = image.position.index;
         let status = FeedStatus {
             cluster_id: start.cluster_id,
             ..FeedStatus::default()
@@ -81,36 +82,36 @@ impl MetadataFollower {
             catch_up_to: None,
             failures: 0,
             backoff: RETRY_BACKOFF,
-            behind: 0,
-            proven: Proven::default(),
-            told: None,
-            kept_index,
-            keep_after: Instant::now() + CHECKPOINT_INTERVAL,
-            keeping: None,
+            lagging_responses: 0,
+            verified: VerifiedController::default(),
+            logged_fork: None,
+            checkpointed_index,
+            next_checkpoint_at: Instant::now() + CHECKPOINT_INTERVAL,
+            checkpoint_task: None,
             removed: RemovedTopics::default(),
         }
     }
 
-    /// The newest image, always.
+    /// Returns a receiver of the latest image.
     pub fn image(&self) -> watch::Receiver<Arc<MetadataImage>> {
         self.image.subscribe()
     }
 
-    /// What is removed by entries that come from now on. No image is kept until that is
-    /// [done](RemovedTopics::done) with.
+    /// Starts recording the topics that later entries remove. No checkpoint is written until the
+    /// caller calls [`RemovedTopics::finish`].
     pub fn watch_removals(&self) -> RemovedTopics {
-        self.removed.watched()
+        self.removed.recorder()
     }
 
-    /// How the follower stands.
+    /// Returns a receiver of the follower's status.
     pub fn status(&self) -> watch::Receiver<FeedStatus> {
         self.status.subscribe()
     }
 
-    /// Follows the log until it is stopped, then keeps the image a last time.
+    /// Follows the log until it is stopped, and then writes a final checkpoint.
     ///
     /// # Errors
-    /// When the controllers belong to another cluster.
+    /// Fails if the controllers belong to another cluster.
     pub async fn run(mut self) -> Result<(), FollowerError> {
         let stop = self.start.stop.clone();
         loop {
@@ -118,12 +119,12 @@ impl MetadataFollower {
                 () = stop.cancelled() => break,
                 polled = self.poll() => polled?,
             }
-            self.keep_if_due();
+            self.checkpoint_if_due();
         }
-        if let Some(keeping) = self.keeping.take() {
-            let _ = keeping.await;
+        if let Some(checkpoint_task) = self.checkpoint_task.take() {
+            let _ = checkpoint_task.await;
         }
-        if let Some(last) = self.begin_keeping() {
+        if let Some(last) = self.start_checkpoint() {
             let _ = last.await;
         }
         Ok(())
@@ -140,52 +141,52 @@ impl MetadataFollower {
     async fn poll(&mut self) -> Result<(), FollowerError> {
         let image = self.current();
         let poll = if self.status.borrow().is_caught_up {
-            feed::Poll::Long
+            feed::PollMode::Long
         } else {
-            feed::Poll::Now
+            feed::PollMode::Immediate
         };
-        let from = self.proven.first_index(&image, &self.start.link.address());
-        let asked = feed::page(&self.start.link, self.cluster_id(), from, poll).await;
-        let feed::Page {
+        let from = self.verified.first_index(&image, &self.start.link.address());
+        let result = feed::fetch_page(&self.start.link, self.cluster_id(), from, poll).await;
+        let feed::FetchedPage {
             address,
             page,
             has_quorum,
-        } = match asked {
+        } = match result {
             Ok(page) => page,
-            Err(error) => return self.failed(&error).await,
+            Err(error) => return self.on_failure(&error).await,
         };
         self.check_cluster(&address, page.cluster_id)?;
-        if !self.proven.may_replay(&image, &address, from) {
+        if !self.verified.may_replay(&image, &address, from) {
             return Ok(());
         }
         let step = replay_page(&image, &page);
-        // The end of a history that is not followed is never reached.
-        if !matches!(step, Ok(Step::Forked(_))) {
+        // Ignore the log end of a diverged history, which this broker would never reach.
+        if !matches!(step, Ok(ReplayOutcome::Forked(_))) {
             self.catch_up_to.get_or_insert(page.applied_end);
         }
         match step {
-            Ok(Step::Idle) => {
-                self.answered(&address, page.applied_end, None);
+            Ok(ReplayOutcome::Idle) => {
+                self.on_success(&address, page.applied_end, None);
                 // The other controllers may have a quorum and newer metadata. An empty page ends a long poll,
                 // so rotating only after one keeps this loop slow while no controller has a quorum.
                 if !has_quorum && page.entries.is_empty() && page.snapshot.is_none() {
-                    self.start.link.failed(&address);
+                    self.start.link.mark_failed(&address);
                 }
             }
-            Ok(Step::Advanced(image)) => {
-                // Before the image is shown that lacks them.
-                self.removed.note(&page);
-                self.answered(&address, page.applied_end, Some(*image));
+            Ok(ReplayOutcome::Advanced(image)) => {
+                // Record the removals before publishing the image without those topics.
+                self.removed.record_page(&page);
+                self.on_success(&address, page.applied_end, Some(*image));
             }
-            Ok(Step::LoadSnapshot(pointer)) => {
-                return self.load(&address, &pointer, page.applied_end).await;
+            Ok(ReplayOutcome::LoadSnapshot(pointer)) => {
+                return self.load_snapshot(&address, &pointer, page.applied_end).await;
             }
-            Ok(Step::Behind) => self.behind(&address, page.applied_end).await,
-            Ok(Step::Forked(fork)) => self.forked(&address, fork).await,
+            Ok(ReplayOutcome::ControllerLagging) => self.on_lagging_controller(&address, page.applied_end).await,
+            Ok(ReplayOutcome::Forked(fork)) => self.on_fork(&address, fork).await,
             Err(error) => {
                 let cause = error.to_string();
-                self.start.link.failed(&address);
-                return self.failed(&CallError::Unreadable { address, cause }).await;
+                self.start.link.mark_failed(&address);
+                return self.on_failure(&CallError::Unreadable { address, cause }).await;
             }
         }
         Ok(())
@@ -207,25 +208,26 @@ impl MetadataFollower {
         }
     }
 
-    fn answered(&mut self, address: &str, applied_end: u64, newer: Option<MetadataImage>) {
+    fn on_success(&mut self, address: &str, applied_end: u64, newer: Option<MetadataImage>) {
         if let Some(image) = newer {
-            let before = self.image.send_replace(Arc::new(image));
-            if before.position.index == self.kept_index {
-                // Not now: when a broker dies, there is enough to do.
-                self.keep_after = Instant::now() + CHECKPOINT_INTERVAL;
+            let previous = self.image.send_replace(Arc::new(image));
+            if previous.position.index == self.checkpointed_index {
+                // Delay the checkpoint, because a change such as a broker failure causes enough
+                // work already.
+                self.next_checkpoint_at = Instant::now() + CHECKPOINT_INTERVAL;
             }
         }
         if self.failures >= self.start.link.bootstrap().len() {
-            tracing::info!("controllers answer again");
+            tracing::info!("the controllers are reachable again");
         }
         self.failures = 0;
         self.backoff.reset();
-        self.behind = 0;
-        self.proven.prove(address);
+        self.lagging_responses = 0;
+        self.verified.mark_verified(address);
         let position = next_index(&self.image.borrow());
         let is_caught_up = self.catch_up_to.is_some_and(|end| position >= end);
         if is_caught_up {
-            self.start.link.joined();
+            self.start.link.mark_joined();
         }
         self.status.send_if_modified(|status| {
             let old = status.clone();
@@ -236,22 +238,22 @@ impl MetadataFollower {
         });
     }
 
-    /// Takes note of a failure; says so once when every controller has failed.
-    async fn failed(&mut self, error: &CallError) -> Result<(), FollowerError> {
-        if let CallError::Refused(refusal) = error
-            && refusal.body.kafka_error == Some(KafkaError::InconsistentClusterId)
+    /// Counts a failed request, and logs a warning once when every controller has failed.
+    async fn on_failure(&mut self, error: &CallError) -> Result<(), FollowerError> {
+        if let CallError::Refused(rejection) = error
+            && rejection.body.kafka_error == Some(KafkaError::InconsistentClusterId)
         {
-            let message = refusal.body.message.clone();
-            return Err(FollowerError::Refused { message });
+            let message = rejection.body.message.clone();
+            return Err(FollowerError::Rejected { message });
         }
         tracing::debug!(%error, "no metadata feed");
-        self.proven.forget();
+        self.verified.clear();
         self.failures = self.failures.saturating_add(1);
         let controllers = self.start.link.bootstrap().len();
         if self.failures == controllers {
-            let problem = format!("no controller answers: {error}");
-            let asked = self.start.link.bootstrap().join(", ");
-            tracing::warn!(controllers = asked, %error, "waiting for a controller to answer");
+            let problem = format!("no controller is reachable: {error}");
+            let addresses = self.start.link.bootstrap().join(", ");
+            tracing::warn!(controllers = addresses, %error, "waiting for a controller to respond");
             self.status
                 .send_modify(|status| status.problem = Some(problem));
         }
@@ -261,14 +263,14 @@ impl MetadataFollower {
         Ok(())
     }
 
-    /// A controller that has less than this broker is left for another one.
-    async fn behind(&mut self, address: &str, applied_end: u64) {
-        if let Some(fork) = self.shorter_history(address, applied_end).await {
-            return self.forked(address, fork).await;
+    /// Switches away from a controller that has fewer entries than this broker.
+    async fn on_lagging_controller(&mut self, address: &str, applied_end: u64) {
+        if let Some(fork) = self.detect_shorter_fork(address, applied_end).await {
+            return self.on_fork(address, fork).await;
         }
         tracing::debug!(address, applied_end, "controller lags behind");
-        self.behind = self.behind.saturating_add(1);
-        if self.behind == BEHIND_MAX {
+        self.lagging_responses = self.lagging_responses.saturating_add(1);
+        if self.lagging_responses == LAGGING_RESPONSES_MAX {
             let index = self.current().position.index;
             let problem = format!(
                 "the controllers have less metadata than this broker, which is at entry {index}, the \
@@ -278,19 +280,20 @@ impl MetadataFollower {
             self.status
                 .send_modify(|status| status.problem = Some(problem));
         }
-        self.start.link.failed(address);
-        tokio::time::sleep(BEHIND_PAUSE).await;
+        self.start.link.mark_failed(address);
+        tokio::time::sleep(LAGGING_RETRY_DELAY).await;
     }
 
-    /// The fork that it is when a controller with less than this broker ends with a later term: whoever merely
-    /// lags has no entry of one. So it is after a quorum was recovered from a controller that lacked entries.
-    async fn shorter_history(&self, address: &str, applied_end: u64) -> Option<Fork> {
+    /// Returns a fork if a controller with a shorter log ends in a later term, which a merely
+    /// lagging controller cannot. This happens after the quorum is recovered from a controller that
+    /// was missing entries.
+    async fn detect_shorter_fork(&self, address: &str, applied_end: u64) -> Option<Fork> {
         let (last, ours) = (applied_end.checked_sub(1)?, self.current().position.term);
-        let asked = feed::page(&self.start.link, self.cluster_id(), last, feed::Poll::Now);
-        let feed::Page { page, .. } = asked.await.ok().filter(|it| it.address == address)?;
-        let pointed = page.snapshot.map(|pointer| (pointer.index, pointer.term));
+        let fetch = feed::fetch_page(&self.start.link, self.cluster_id(), last, feed::PollMode::Immediate);
+        let feed::FetchedPage { page, .. } = fetch.await.ok().filter(|it| it.address == address)?;
+        let snapshot_end = page.snapshot.map(|pointer| (pointer.index, pointer.term));
         let entry = page.entries.last().map(|entry| (entry.index, entry.term));
-        let (index, theirs) = entry.or(pointed)?;
+        let (index, theirs) = entry.or(snapshot_end)?;
         (theirs > ours).then_some(Fork::Term {
             index,
             theirs,
@@ -298,45 +301,46 @@ impl MetadataFollower {
         })
     }
 
-    /// A controller of another history is not followed. When the quorum goes on with that history,
-    /// a broker that has opened nothing yet takes it from the start. One that serves must not: what
-    /// the other history does not mention would be taken for deleted.
-    async fn forked(&mut self, address: &str, fork: Fork) {
+    /// Handles a controller whose history has diverged. If the quorum has adopted that history, a
+    /// broker that has not opened its logs reloads its metadata from the start. A serving broker
+    /// must not, because it would treat partitions that the new history lacks as deleted.
+    async fn on_fork(&mut self, address: &str, fork: Fork) {
         let is_theirs_newer = fork.is_theirs_newer();
-        let begins_anew = is_theirs_newer && !self.status.borrow().is_caught_up;
-        let then = match (begins_anew, is_theirs_newer) {
-            (true, _) => "this broker sets its own aside and loads theirs",
-            (false, true) => "restart this broker to load theirs; what it does not explain is kept",
-            (false, false) => "another controller is asked; restart or repair that one",
+        let resets_image = is_theirs_newer && !self.status.borrow().is_caught_up;
+        let remedy = match (resets_image, is_theirs_newer) {
+            (true, _) => "this broker discards its own metadata and loads the controller's",
+            (false, true) => "restart this broker to load the controller's metadata; logs that it does not \
+                 list are kept as strays",
+            (false, false) => "trying another controller; restart or repair that one",
         };
         let problem = format!(
             "the controller at {address} has another metadata history than this broker: {fork}; a \
-             controller has lost synced data; {then}"
+             controller has lost synced data; {remedy}"
         );
-        if self.told.as_ref() != Some(&fork) {
+        if self.logged_fork.as_ref() != Some(&fork) {
             tracing::error!("{problem}");
-            self.told = Some(fork);
+            self.logged_fork = Some(fork);
         }
-        self.proven.forget();
-        // What another history has come to says nothing of this one's end.
+        self.verified.clear();
+        // The catch-up target of one history does not apply to another.
         self.catch_up_to = None;
-        if begins_anew {
+        if resets_image {
             self.image.send_replace(Arc::default());
             return;
         }
         self.status.send_if_modified(|status| {
             let old = status.clone();
-            if is_theirs_newer && status.other_history.is_none() {
-                status.other_history = Some(problem.clone());
+            if is_theirs_newer && status.diverged_history.is_none() {
+                status.diverged_history = Some(problem.clone());
             }
             status.problem = Some(problem);
             *status != old
         });
-        self.start.link.failed(address);
+        self.start.link.mark_failed(address);
         tokio::time::sleep(FORK_PAUSE).await;
     }
 
-    async fn load(
+    async fn load_snapshot(
         &mut self,
         address: &str,
         pointer: &SnapshotPointer,
@@ -354,35 +358,35 @@ impl MetadataFollower {
         let loaded = match snapshot::load(link, cluster_id, address, pointer).await {
             Ok(loaded) => loaded,
             Err(error) => {
-                link.failed(address);
-                return self.failed(&error).await;
+                link.mark_failed(address);
+                return self.on_failure(&error).await;
             }
         };
         self.check_cluster(address, loaded.cluster_id)?;
         if loaded.image.position.index > self.current().position.index {
-            self.answered(address, applied_end, Some(loaded.image));
+            self.on_success(address, applied_end, Some(loaded.image));
         }
         Ok(())
     }
 
-    fn keep_if_due(&mut self) {
-        if self.keeping.as_ref().is_some_and(JoinHandle::is_finished) {
-            self.keeping = None;
+    fn checkpoint_if_due(&mut self) {
+        if self.checkpoint_task.as_ref().is_some_and(JoinHandle::is_finished) {
+            self.checkpoint_task = None;
         }
-        if self.keeping.is_none() && Instant::now() >= self.keep_after {
-            self.keeping = self.begin_keeping();
+        if self.checkpoint_task.is_none() && Instant::now() >= self.next_checkpoint_at {
+            self.checkpoint_task = self.start_checkpoint();
         }
     }
 
-    /// Writes the image in the background, unless the newest one is kept already, or somebody must see
-    /// again what was removed if this start does not come to its end.
-    fn begin_keeping(&mut self) -> Option<JoinHandle<()>> {
+    /// Writes a checkpoint in the background, unless the current image is already checkpointed or
+    /// topic removals are being recorded. An interrupted start-up must replay those removals again.
+    fn start_checkpoint(&mut self) -> Option<JoinHandle<()>> {
         let cluster_id = self.cluster_id()?;
         let image = self.current();
-        if image.position.index == self.kept_index || self.removed.is_wanted() {
+        if image.position.index == self.checkpointed_index || self.removed.is_recording() {
             return None;
         }
-        self.kept_index = image.position.index;
+        self.checkpointed_index = image.position.index;
         let checkpoint = self.start.checkpoint.clone();
         Some(tokio::task::spawn_blocking(move || {
             if let Err(error) = checkpoint.save(cluster_id, &image) {
@@ -395,7 +399,7 @@ impl MetadataFollower {
     }
 }
 
-async fn kept_image(checkpoint: &Checkpoint, cluster_id: ClusterId) -> MetadataImage {
+async fn load_checkpoint(checkpoint: &Checkpoint, cluster_id: ClusterId) -> MetadataImage {
     let checkpoint = checkpoint.clone();
     let loaded = tokio::task::spawn_blocking(move || checkpoint.load(cluster_id)).await;
     match loaded {

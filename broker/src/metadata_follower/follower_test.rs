@@ -1,4 +1,4 @@
-//! The follower against a controller that says what the test wants.
+//! Tests of the metadata follower against a scripted mock controller.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -56,19 +56,19 @@ fn page_of_term(term: u64, indices: std::ops::Range<u64>, applied_end: u64) -> M
     }
 }
 
-/// A controller that gives each page once, in order, and then nothing new.
+/// A mock controller that returns each page once, in order, and then empty pages.
 #[derive(Debug, Default)]
 struct Script {
     pages: Mutex<VecDeque<MetadataLogPage>>,
-    asked_from: Mutex<Vec<u64>>,
+    requested_indexes: Mutex<Vec<u64>>,
     snapshot_index: u64,
     snapshots: AtomicUsize,
-    /// The next call is refused as one of another cluster.
-    refuses: AtomicBool,
+    /// If set, the next request is rejected with a cluster id mismatch.
+    rejects_next: AtomicBool,
 }
 
 impl Script {
-    fn of(pages: impl IntoIterator<Item = MetadataLogPage>) -> Self {
+    fn new(pages: impl IntoIterator<Item = MetadataLogPage>) -> Self {
         Self {
             pages: Mutex::new(pages.into_iter().collect()),
             ..Self::default()
@@ -77,12 +77,12 @@ impl Script {
 }
 
 async fn log(State(script): State<Arc<Script>>, Query(query): Query<MetadataLogQuery>) -> Response {
-    if script.refuses.swap(false, Ordering::Relaxed) {
-        let refusal = ApiError::kafka(KafkaError::InconsistentClusterId, "no");
-        return (refusal.status, Json(refusal.body)).into_response();
+    if script.rejects_next.swap(false, Ordering::Relaxed) {
+        let rejection = ApiError::kafka(KafkaError::InconsistentClusterId, "no");
+        return (rejection.status, Json(rejection.body)).into_response();
     }
     let from = query.from.unwrap_or_default();
-    script.asked_from.lock().unwrap().push(from);
+    script.requested_indexes.lock().unwrap().push(from);
     let next = script.pages.lock().unwrap().pop_front();
     if next.is_none() {
         tokio::time::sleep(Duration::from_millis(query.wait_ms.unwrap_or_default())).await;
@@ -91,7 +91,7 @@ async fn log(State(script): State<Arc<Script>>, Query(query): Query<MetadataLogQ
 }
 
 /// An image of many small topics.
-fn large(index: u64) -> MetadataImage {
+fn large_image(index: u64) -> MetadataImage {
     let topic = |number: u128| {
         MetadataRecord::Topic(Topic {
             name: TopicName::new(&format!("topic-{number}")).unwrap(),
@@ -103,10 +103,11 @@ fn large(index: u64) -> MetadataImage {
     image.advance(index, 1)
 }
 
-/// The snapshot in frames of a few hundred bytes. The first time it breaks off, after a hundred.
+/// Streams the snapshot in frames of a few hundred bytes. The first response is cut off after 100
+/// frames.
 async fn snapshot(State(script): State<Arc<Script>>) -> (HeaderMap, Body) {
-    let snapshot = Snapshot::of(&large(script.snapshot_index));
-    let frames = SnapshotFrames::of(cluster(1), snapshot, 300);
+    let snapshot = Snapshot::from_image(&large_image(script.snapshot_index));
+    let frames = SnapshotFrames::new(cluster(1), snapshot, 300);
     let is_first = script.snapshots.fetch_add(1, Ordering::Relaxed) == 0;
     let frames = frames.take(if is_first { 100 } else { usize::MAX });
     let kind = HeaderValue::from_static(SNAPSHOT_STREAM);
@@ -137,7 +138,7 @@ async fn controller(script: Arc<Script>) -> String {
 async fn follower(
     script: &Arc<Script>,
     cluster_id: Option<ClusterId>,
-    folder: &std::path::Path,
+    directory: &std::path::Path,
     stop: &CancellationToken,
 ) -> MetadataFollower {
     let address = controller(Arc::clone(script)).await;
@@ -145,16 +146,16 @@ async fn follower(
     MetadataFollower::open(FollowerStart {
         link: Arc::new(ControllerLink::new(http, vec![address])),
         cluster_id,
-        checkpoint: Checkpoint::in_log_dir(folder),
+        checkpoint: Checkpoint::in_log_dir(directory),
         stop: stop.clone(),
     })
     .await
 }
 
-/// Follows until the image has come to `index`, and stops.
-async fn follow_to(index: u64, script: &Arc<Script>, folder: &std::path::Path) {
+/// Runs a follower until its image reaches `index`, and then stops it.
+async fn follow_to(index: u64, script: &Arc<Script>, directory: &std::path::Path) {
     let stop = CancellationToken::new();
-    let follower = follower(script, Some(cluster(1)), folder, &stop).await;
+    let follower = follower(script, Some(cluster(1)), directory, &stop).await;
     let (mut image, mut status) = (follower.image(), follower.status());
     let running = tokio::spawn(follower.run());
     let arrives = async {
@@ -174,67 +175,67 @@ async fn follow_to(index: u64, script: &Arc<Script>, folder: &std::path::Path) {
 }
 
 #[tokio::test]
-async fn a_restart_asks_for_its_last_entry_and_what_is_new() {
-    let folder = tempfile::tempdir().unwrap();
-    let first = Arc::new(Script::of([page(1..4, 6), page(4..6, 6)]));
-    follow_to(5, &first, folder.path()).await;
-    assert_eq!(first.asked_from.lock().unwrap()[..2], [1, 4]);
-    let second = Arc::new(Script::of([page(5..8, 10), page(8..10, 10)]));
-    follow_to(9, &second, folder.path()).await;
-    assert_eq!(second.asked_from.lock().unwrap()[..2], [5, 8]);
+async fn restart_fetches_from_the_last_checkpointed_entry() {
+    let directory = tempfile::tempdir().unwrap();
+    let first = Arc::new(Script::new([page(1..4, 6), page(4..6, 6)]));
+    follow_to(5, &first, directory.path()).await;
+    assert_eq!(first.requested_indexes.lock().unwrap()[..2], [1, 4]);
+    let second = Arc::new(Script::new([page(5..8, 10), page(8..10, 10)]));
+    follow_to(9, &second, directory.path()).await;
+    assert_eq!(second.requested_indexes.lock().unwrap()[..2], [5, 8]);
 }
 
 #[tokio::test]
-async fn a_start_on_another_history_than_the_quorum_s_begins_anew() {
-    let folder = tempfile::tempdir().unwrap();
-    let first = Arc::new(Script::of([page(1..6, 6)]));
-    follow_to(5, &first, folder.path()).await;
-    // A later leader's entry stands where this broker stands.
-    let forked = Script::of([page_of_term(2, 5..8, 8), page_of_term(2, 1..8, 8)]);
+async fn starting_broker_with_a_diverged_history_reloads_its_metadata() {
+    let directory = tempfile::tempdir().unwrap();
+    let first = Arc::new(Script::new([page(1..6, 6)]));
+    follow_to(5, &first, directory.path()).await;
+    // The controller's entry at this broker's last index has a later term.
+    let forked = Script::new([page_of_term(2, 5..8, 8), page_of_term(2, 1..8, 8)]);
     let forked = Arc::new(forked);
-    follow_to(7, &forked, folder.path()).await;
-    assert_eq!(forked.asked_from.lock().unwrap()[..2], [5, 1]);
-    // What is kept now is theirs.
-    let third = Arc::new(Script::of([page_of_term(2, 7..9, 9)]));
-    follow_to(8, &third, folder.path()).await;
+    follow_to(7, &forked, directory.path()).await;
+    assert_eq!(forked.requested_indexes.lock().unwrap()[..2], [5, 1]);
+    // The checkpoint now has the controller's history.
+    let third = Arc::new(Script::new([page_of_term(2, 7..9, 9)]));
+    follow_to(8, &third, directory.path()).await;
 }
 
 #[tokio::test]
-async fn a_start_with_more_than_the_recovered_quorum_has_begins_anew() {
-    let folder = tempfile::tempdir().unwrap();
-    let first = Arc::new(Script::of([page(1..6, 6)]));
-    follow_to(5, &first, folder.path()).await;
-    let recovered = Script::of([
+async fn starting_broker_with_a_longer_log_than_a_recovered_quorum_reloads() {
+    let directory = tempfile::tempdir().unwrap();
+    let first = Arc::new(Script::new([page(1..6, 6)]));
+    follow_to(5, &first, directory.path()).await;
+    let recovered = Script::new([
         page(5..5, 3),
         page_of_term(2, 2..3, 3),
         page_of_term(2, 1..3, 3),
     ]);
     let recovered = Arc::new(recovered);
-    follow_to(2, &recovered, folder.path()).await;
-    assert_eq!(recovered.asked_from.lock().unwrap()[..3], [5, 2, 1]);
+    follow_to(2, &recovered, directory.path()).await;
+    assert_eq!(recovered.requested_indexes.lock().unwrap()[..3], [5, 2, 1]);
 }
 
 #[tokio::test]
-async fn a_broker_that_serves_keeps_its_history_and_says_so() {
-    let folder = tempfile::tempdir().unwrap();
+async fn serving_broker_keeps_its_history_and_reports_the_fork() {
+    let directory = tempfile::tempdir().unwrap();
     let mut pointer = page(0..0, 9);
     pointer.snapshot = Some(SnapshotPointer {
         index: 3,
         term: 2,
         path: paths::METADATA_SNAPSHOT.to_owned(),
     });
-    let script = Arc::new(Script::of([page(1..4, 4), pointer]));
+    let script = Arc::new(Script::new([page(1..4, 4), pointer]));
     let stop = CancellationToken::new();
-    let follower = follower(&script, Some(cluster(1)), folder.path(), &stop).await;
+    let follower = follower(&script, Some(cluster(1)), directory.path(), &stop).await;
     let (image, mut status) = (follower.image(), follower.status());
     let running = tokio::spawn(follower.run());
-    let told = status.wait_for(|status| status.other_history.is_some());
-    let told = tokio::time::timeout(TIMEOUT, told)
+    let diverged = status.wait_for(|status| status.diverged_history.is_some());
+    let diverged = tokio::time::timeout(TIMEOUT, diverged)
         .await
         .unwrap()
         .unwrap()
         .clone();
-    let reason = told.other_history.unwrap();
+    let reason = diverged.diverged_history.unwrap();
     assert!(
         reason.contains("entry 3 is of term 2 there, and of term 1 here"),
         "{reason}"
@@ -248,18 +249,18 @@ async fn a_broker_that_serves_keeps_its_history_and_says_so() {
 
 #[tokio::test]
 async fn a_controller_of_an_older_history_is_not_followed() {
-    let folder = tempfile::tempdir().unwrap();
-    let first = Arc::new(Script::of([page_of_term(4, 1..6, 6)]));
-    follow_to(5, &first, folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let first = Arc::new(Script::new([page_of_term(4, 1..6, 6)]));
+    follow_to(5, &first, directory.path()).await;
     let older = page_of_term(3, 5..8, 8);
-    let script = Arc::new(Script::of([older, page_of_term(4, 5..7, 7)]));
-    follow_to(6, &script, folder.path()).await;
-    assert_eq!(script.asked_from.lock().unwrap()[..2], [5, 5]);
+    let script = Arc::new(Script::new([older, page_of_term(4, 5..7, 7)]));
+    follow_to(6, &script, directory.path()).await;
+    assert_eq!(script.requested_indexes.lock().unwrap()[..2], [5, 5]);
 }
 
 #[tokio::test]
-async fn a_purged_log_is_made_up_for_by_a_snapshot() {
-    let folder = tempfile::tempdir().unwrap();
+async fn snapshot_replaces_purged_entries() {
+    let directory = tempfile::tempdir().unwrap();
     let mut pointer = page(0..0, 52);
     pointer.next = 51;
     pointer.snapshot = Some(SnapshotPointer {
@@ -267,53 +268,53 @@ async fn a_purged_log_is_made_up_for_by_a_snapshot() {
         term: 1,
         path: paths::METADATA_SNAPSHOT.to_owned(),
     });
-    // Of the first, only a part comes, which is no image: the log is asked for again.
-    let script = Script::of([pointer.clone(), pointer, page(51..52, 52)]);
+    // The first snapshot is incomplete, so the follower fetches the log again.
+    let script = Script::new([pointer.clone(), pointer, page(51..52, 52)]);
     let script = Arc::new(Script {
         snapshot_index: 50,
         ..script
     });
-    follow_to(51, &script, folder.path()).await;
-    assert_eq!(script.asked_from.lock().unwrap()[..3], [1, 1, 51]);
+    follow_to(51, &script, directory.path()).await;
+    assert_eq!(script.requested_indexes.lock().unwrap()[..3], [1, 1, 51]);
     assert_eq!(script.snapshots.load(Ordering::Relaxed), 2);
-    let kept = Checkpoint::in_log_dir(folder.path()).load(cluster(1));
-    assert_eq!(kept.unwrap().unwrap().topics, large(51).topics);
+    let checkpointed = Checkpoint::in_log_dir(directory.path()).load(cluster(1));
+    assert_eq!(checkpointed.unwrap().unwrap().topics, large_image(51).topics);
 }
 
 #[tokio::test]
-async fn another_cluster_s_feed_ends_the_follower() {
-    let folder = tempfile::tempdir().unwrap();
-    let script = Arc::new(Script::of([page(1..2, 2)]));
+async fn feed_of_another_cluster_stops_the_follower() {
+    let directory = tempfile::tempdir().unwrap();
+    let script = Arc::new(Script::new([page(1..2, 2)]));
     let stop = CancellationToken::new();
-    let follower = follower(&script, Some(cluster(2)), folder.path(), &stop).await;
+    let follower = follower(&script, Some(cluster(2)), directory.path(), &stop).await;
     let image = follower.image();
-    let ended = tokio::time::timeout(TIMEOUT, follower.run()).await.unwrap();
-    assert!(matches!(ended, Err(FollowerError::ForeignCluster { .. })));
+    let result = tokio::time::timeout(TIMEOUT, follower.run()).await.unwrap();
+    assert!(matches!(result, Err(FollowerError::ForeignCluster { .. })));
     assert_eq!(image.borrow().position.index, 0);
 }
 
 #[tokio::test]
-async fn a_controller_that_has_come_to_belong_to_another_cluster_ends_no_broker_that_serves() {
-    let folder = tempfile::tempdir().unwrap();
-    let script = Arc::new(Script::of([page(1..4, 4)]));
+async fn cluster_id_mismatch_does_not_stop_a_serving_broker() {
+    let directory = tempfile::tempdir().unwrap();
+    let script = Arc::new(Script::new([page(1..4, 4)]));
     let stop = CancellationToken::new();
-    let follower = follower(&script, Some(cluster(1)), folder.path(), &stop).await;
+    let follower = follower(&script, Some(cluster(1)), directory.path(), &stop).await;
     let (mut image, mut status) = (follower.image(), follower.status());
     let running = tokio::spawn(follower.run());
     let caught_up = status.wait_for(|status| status.is_caught_up);
     let caught_up = tokio::time::timeout(TIMEOUT, caught_up).await.unwrap();
     drop(caught_up.unwrap());
-    script.refuses.store(true, Ordering::Relaxed);
-    let refused = async {
-        while script.refuses.load(Ordering::Relaxed) {
+    script.rejects_next.store(true, Ordering::Relaxed);
+    let rejected = async {
+        while script.rejects_next.load(Ordering::Relaxed) {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     };
-    tokio::time::timeout(TIMEOUT, refused).await.unwrap();
+    tokio::time::timeout(TIMEOUT, rejected).await.unwrap();
     script.pages.lock().unwrap().push_back(page(4..6, 6));
-    let goes_on = image.wait_for(|image| image.position.index == 5);
+    let advanced = image.wait_for(|image| image.position.index == 5);
     drop(
-        tokio::time::timeout(TIMEOUT, goes_on)
+        tokio::time::timeout(TIMEOUT, advanced)
             .await
             .unwrap()
             .unwrap(),
@@ -323,14 +324,14 @@ async fn a_controller_that_has_come_to_belong_to_another_cluster_ends_no_broker_
 }
 
 #[tokio::test]
-async fn an_empty_directory_takes_the_cluster_that_it_is_shown() {
-    let folder = tempfile::tempdir().unwrap();
-    let script = Arc::new(Script::of([page(1..2, 2)]));
+async fn empty_directory_adopts_the_controllers_cluster_id() {
+    let directory = tempfile::tempdir().unwrap();
+    let script = Arc::new(Script::new([page(1..2, 2)]));
     let stop = CancellationToken::new();
-    let follower = follower(&script, None, folder.path(), &stop).await;
+    let follower = follower(&script, None, directory.path(), &stop).await;
     let mut status = follower.status();
     tokio::spawn(follower.run());
-    let seen = status.wait_for(|status| status.cluster_id == Some(cluster(1)));
-    tokio::time::timeout(TIMEOUT, seen).await.unwrap().unwrap();
+    let adopted = status.wait_for(|status| status.cluster_id == Some(cluster(1)));
+    tokio::time::timeout(TIMEOUT, adopted).await.unwrap().unwrap();
     stop.cancel();
 }

@@ -12,7 +12,7 @@ mod checkpoint;
 mod error;
 mod feed;
 mod follower;
-mod proven;
+mod verified_controller;
 mod removed_topics;
 mod replay;
 mod snapshot;

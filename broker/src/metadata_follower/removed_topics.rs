@@ -1,7 +1,7 @@
-//! [`RemovedTopics`]: topics whose removal was replayed while a broker starts.
+//! [`RemovedTopics`]: the topics whose removal is replayed during broker start-up.
 //!
-//! The proof that a log in its directories was deleted while it was away. After a snapshot, which tells
-//! what is and not what went, there is none.
+//! A replayed removal proves that a local log belongs to a topic that was deleted while the broker
+//! was down. A snapshot gives no such proof, because it only lists the topics that exist.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,29 +11,29 @@ use trimaran_api::controller::MetadataLogPage;
 use trimaran_metadata::MetadataRecord;
 use trimaran_types::TopicId;
 
-/// Most topics that are remembered; the logs of any beyond are kept as strays.
+/// Maximum number of recorded topics. The logs of any further ones are kept as strays.
 const TOPICS_MAX: usize = 100_000;
 
-/// Remembers from when somebody wants to know until that is done. Cheap to clone.
+/// Records removed topics between `start_recording` and `finish`. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct RemovedTopics(Arc<Mutex<Option<BTreeSet<TopicId>>>>);
 
 impl RemovedTopics {
-    /// From now on somebody wants to know.
-    pub(super) fn watched(&self) -> Self {
+    /// Starts recording and returns a handle to the result.
+    pub(super) fn recorder(&self) -> Self {
         self.0.lock().get_or_insert_default();
         self.clone()
     }
 
-    /// Whether somebody still has to act on what is remembered. Until then no image may be kept: a
-    /// start from one with the removals in it would not see them again.
-    pub(super) fn is_wanted(&self) -> bool {
+    /// Returns whether removals are being recorded. No checkpoint may be written meanwhile, because
+    /// a start from it would not replay the removals.
+    pub(super) fn is_recording(&self) -> bool {
         self.0.lock().is_some()
     }
 
-    /// Takes note of what a page of committed entries removes. A removal that its guard refused may
-    /// be among them: whoever asks looks whether the topic is gone.
-    pub(super) fn note(&self, page: &MetadataLogPage) {
+    /// Records the topics that a page of committed entries removes. This can include a removal that
+    /// its guard rejected, so the caller must check that the topic no longer exists.
+    pub(super) fn record_page(&self, page: &MetadataLogPage) {
         let mut topics = self.0.lock();
         let Some(topics) = topics.as_mut() else {
             return;
@@ -48,13 +48,14 @@ impl RemovedTopics {
         }
     }
 
-    /// What was removed so far.
-    pub fn so_far(&self) -> BTreeSet<TopicId> {
+    /// Returns the topics removed so far.
+    pub fn topic_ids(&self) -> BTreeSet<TopicId> {
         self.0.lock().clone().unwrap_or_default()
     }
 
-    /// The logs of what was removed are out of the way, durably: nothing more is remembered.
-    pub fn done(&self) {
+    /// Stops recording. Call it once the logs of the removed topics are durably deleted or set
+    /// aside.
+    pub fn finish(&self) {
         self.0.lock().take();
     }
 }
@@ -84,18 +85,18 @@ mod tests {
     }
 
     #[test]
-    fn removals_are_remembered_while_somebody_wants_to_know() {
+    fn removals_are_recorded_only_between_start_and_finish() {
         let id = |number| TopicId::from_uuid(uuid::Uuid::from_u128(number));
         let removed = RemovedTopics::default();
-        removed.note(&page(1, id(6)));
-        assert!(!removed.is_wanted());
-        let watched = removed.watched();
-        removed.note(&page(2, id(7)));
-        removed.note(&page(3, id(8)));
-        assert_eq!(watched.so_far(), BTreeSet::from([id(7), id(8)]));
-        assert!(removed.is_wanted());
-        watched.done();
-        removed.note(&page(4, id(9)));
-        assert!(!removed.is_wanted() && removed.so_far().is_empty());
+        removed.record_page(&page(1, id(6)));
+        assert!(!removed.is_recording());
+        let recorder = removed.recorder();
+        removed.record_page(&page(2, id(7)));
+        removed.record_page(&page(3, id(8)));
+        assert_eq!(recorder.topic_ids(), BTreeSet::from([id(7), id(8)]));
+        assert!(removed.is_recording());
+        recorder.finish();
+        removed.record_page(&page(4, id(9)));
+        assert!(!removed.is_recording() && removed.topic_ids().is_empty());
     }
 }

@@ -1,61 +1,62 @@
-//! Replay of one page of the feed: pure.
+//! Replays one page of the metadata feed, without any I/O.
 
 use std::cmp::Ordering;
 
 use trimaran_api::controller::{FeedEntry, MetadataLogPage, SnapshotPointer};
 use trimaran_metadata::{ApplyOutcome, ImagePosition, MetadataEntry, MetadataImage};
 
-/// What a page asks for.
+/// The result of replaying a page.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Step {
-    /// Nothing new.
+pub(super) enum ReplayOutcome {
+    /// The page has no new entries.
     Idle,
-    /// A newer image.
+    /// The page produced a newer image.
     Advanced(Box<MetadataImage>),
-    /// The log's beginning is gone: load this snapshot.
+    /// The requested entries are purged, so this snapshot must be loaded.
     LoadSnapshot(SnapshotPointer),
-    /// The controller has less than this broker: ask another one.
-    Behind,
-    /// The controller's history is not the one that was replayed here.
+    /// The controller has fewer entries than this broker, so another one must be used.
+    ControllerLagging,
+    /// The controller's history has diverged from the replayed one.
     Forked(Fork),
 }
 
-/// How the history of a controller differs from the one replayed here. What is committed never
-/// changes, so a controller has lost synced data, or was started from an older copy of it.
+/// How a controller's history differs from the replayed one. Committed entries never change, so a
+/// controller has lost synced data or was restored from an older copy.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Fork {
-    /// Another entry stands where this broker stands.
+    /// The controller's entry at this broker's last index has a different term.
     #[error("entry {index} is of term {theirs} there, and of term {ours} here")]
     Term {
-        /// The last entry replayed here.
+        /// The index of the last replayed entry.
         index: u64,
-        /// Its term there.
+        /// The entry's term on the controller.
         theirs: u64,
-        /// Its term here.
+        /// The entry's term on this broker.
         ours: u64,
     },
-    /// An entry that was applied there cannot be here.
-    #[error("entry {index} is applied there, and cannot be here: {cause}")]
-    Refused {
-        /// The entry.
+    /// An entry that the controller applied does not apply to this broker's image.
+    #[error("entry {index} was applied on the controller, but cannot be applied on this broker: \
+         {cause}")]
+    Rejected {
+        /// The entry's index.
         index: u64,
-        /// Why it was refused.
+        /// The reason why the entry was rejected.
         cause: String,
     },
 }
 
 impl Fork {
-    /// Whether a majority has elected a leader on their history after the one that this broker
-    /// followed: theirs is what the quorum goes on with.
+    /// Returns whether the controller's history has a later leader than this broker's, which means
+    /// that the quorum has adopted it.
     pub(super) fn is_theirs_newer(&self) -> bool {
         match self {
             Self::Term { theirs, ours, .. } => theirs > ours,
-            Self::Refused { .. } => true,
+            Self::Rejected { .. } => true,
         }
     }
 }
 
-/// An answer that is no feed.
+/// A page that is not a valid continuation of the log.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum PageError {
     /// Entries are missing.
@@ -68,9 +69,10 @@ pub(super) enum PageError {
     },
 }
 
-/// The first index to ask for on top of `image`.
+/// Returns the first index to request after `image`.
 ///
-/// An empty image asks from 1: entry 0 of a raft log founds the quorum and carries no records.
+/// For an empty image this is 1, because entry 0 of a Raft log bootstraps the quorum and has no
+/// records.
 pub(super) const fn next_index(image: &MetadataImage) -> u64 {
     image.position.index.saturating_add(1)
 }
@@ -79,26 +81,26 @@ pub(super) const fn next_index(image: &MetadataImage) -> u64 {
 pub(super) fn replay_page(
     image: &MetadataImage,
     page: &MetadataLogPage,
-) -> Result<Step, PageError> {
-    let here = image.position;
+) -> Result<ReplayOutcome, PageError> {
+    let position = image.position;
     if let Some(pointer) = &page.snapshot {
-        return Ok(match pointer.index.cmp(&here.index) {
-            Ordering::Greater => Step::LoadSnapshot(pointer.clone()),
-            Ordering::Less => Step::Behind,
-            Ordering::Equal => forked(here, pointer.term).map_or(Step::Idle, Step::Forked),
+        return Ok(match pointer.index.cmp(&position.index) {
+            Ordering::Greater => ReplayOutcome::LoadSnapshot(pointer.clone()),
+            Ordering::Less => ReplayOutcome::ControllerLagging,
+            Ordering::Equal => term_fork(position, pointer.term).map_or(ReplayOutcome::Idle, ReplayOutcome::Forked),
         });
     }
     if page.applied_end < next_index(image) && image.position.index > 0 {
-        return Ok(Step::Behind);
+        return Ok(ReplayOutcome::ControllerLagging);
     }
     let mut newer: Option<MetadataImage> = None;
     for entry in &page.entries {
         let current = newer.as_ref().unwrap_or(image);
         let have = current.position.index;
-        if entry.index == here.index
-            && let Some(fork) = forked(here, entry.term)
+        if entry.index == position.index
+            && let Some(fork) = term_fork(position, entry.term)
         {
-            return Ok(Step::Forked(fork));
+            return Ok(ReplayOutcome::Forked(fork));
         }
         if entry.index <= have {
             continue;
@@ -111,39 +113,39 @@ pub(super) fn replay_page(
         }
         match replay_entry(current, entry) {
             Ok(image) => newer = Some(image),
-            Err(fork) => return Ok(Step::Forked(fork)),
+            Err(fork) => return Ok(ReplayOutcome::Forked(fork)),
         }
     }
-    Ok(newer.map_or(Step::Idle, |image| Step::Advanced(Box::new(image))))
+    Ok(newer.map_or(ReplayOutcome::Idle, |image| ReplayOutcome::Advanced(Box::new(image))))
 }
 
-/// The fork that it is when the entry at `here` is of term `theirs` elsewhere. Entry 0 founds the
-/// quorum, and an empty image stands there without having replayed it.
-fn forked(here: ImagePosition, theirs: u64) -> Option<Fork> {
-    (here.index > 0 && theirs != here.term).then_some(Fork::Term {
-        index: here.index,
+/// Returns a fork if the controller's term for the entry at `position` differs. An empty image is
+/// at entry 0 without having replayed it, so it never forks.
+fn term_fork(position: ImagePosition, theirs: u64) -> Option<Fork> {
+    (position.index > 0 && theirs != position.term).then_some(Fork::Term {
+        index: position.index,
         theirs,
-        ours: here.term,
+        ours: position.term,
     })
 }
 
 fn replay_entry(image: &MetadataImage, entry: &FeedEntry) -> Result<MetadataImage, Fork> {
-    let decided = (entry.timestamp, entry.base_offset, entry.decided_in_term);
-    let (Some(timestamp), Some(base_offset), Some(term)) = decided else {
+    let proposal_fields = (entry.timestamp, entry.base_offset, entry.decided_in_term);
+    let (Some(timestamp), Some(base_offset), Some(term)) = proposal_fields else {
         return Ok(image.advance(entry.index, entry.term));
     };
-    let decided = MetadataEntry {
+    let metadata_entry = MetadataEntry {
         term,
         base_offset,
         timestamp,
         records: entry.records.clone(),
     };
-    let (image, outcome) = image.apply(entry.index, entry.term, &decided);
+    let (image, outcome) = image.apply(entry.index, entry.term, &metadata_entry);
     tracing::debug!(index = entry.index, ?outcome, "metadata entry");
     match outcome {
-        ApplyOutcome::Refused(refused) if refused.is_of_another_history() => Err(Fork::Refused {
+        ApplyOutcome::Rejected(rejection) if rejection.indicates_divergence() => Err(Fork::Rejected {
             index: entry.index,
-            cause: refused.to_string(),
+            cause: rejection.to_string(),
         }),
         _ => Ok(image),
     }
@@ -194,13 +196,13 @@ mod tests {
 
     fn advanced(image: &MetadataImage, page: &MetadataLogPage) -> MetadataImage {
         match replay_page(image, page).unwrap() {
-            Step::Advanced(image) => *image,
+            ReplayOutcome::Advanced(image) => *image,
             other => panic!("expected an advance, got {other:?}"),
         }
     }
 
     #[test]
-    fn another_history_is_seen_where_it_begins_to_differ() {
+    fn fork_is_detected_at_the_first_differing_entry() {
         let image = MetadataImage::default();
         let image = advanced(&image, &page(vec![blank(1), topic_entry(2, 0, 1, "a")], 3));
         let same = page(vec![topic_entry(2, 0, 1, "a"), blank(3)], 4);
@@ -208,19 +210,20 @@ mod tests {
 
         let mut other = blank(2);
         other.term = 2;
-        let step = replay_page(&image, &page(vec![other, blank(3)], 4)).unwrap();
+        let replayed = replay_page(&image, &page(vec![other, blank(3)], 4)).unwrap();
         let fork = Fork::Term {
             index: 2,
             theirs: 2,
             ours: 1,
         };
-        assert_eq!(step, Step::Forked(fork.clone()));
+        assert_eq!(replayed, ReplayOutcome::Forked(fork.clone()));
         assert!(fork.is_theirs_newer());
 
-        // Decided on fewer records than are here: a leader of this history had them all.
-        let step = replay_page(&image, &page(vec![topic_entry(3, 0, 1, "b")], 4)).unwrap();
-        let Step::Forked(fork @ Fork::Refused { index: 3, .. }) = step else {
-            panic!("expected a fork, got {step:?}");
+        // The entry is based on fewer records than this image has, which no leader of the same
+        // history would do.
+        let replayed = replay_page(&image, &page(vec![topic_entry(3, 0, 1, "b")], 4)).unwrap();
+        let ReplayOutcome::Forked(fork @ Fork::Rejected { index: 3, .. }) = replayed else {
+            panic!("expected a fork, got {replayed:?}");
         };
         assert!(fork.is_theirs_newer());
     }
@@ -241,22 +244,22 @@ mod tests {
         assert_eq!(names, ["a", "b"]);
         assert_eq!(next_index(&image), 6);
         assert_eq!(image.position.next_offset, MetadataOffset(2));
-        assert_eq!(replay_page(&image, &page).unwrap(), Step::Idle);
+        assert_eq!(replay_page(&image, &page).unwrap(), ReplayOutcome::Idle);
     }
 
     #[test]
-    fn a_gap_is_no_feed() {
+    fn gap_in_the_feed_is_an_error() {
         let error = replay_page(&MetadataImage::default(), &page(vec![blank(3)], 4)).unwrap_err();
         assert_eq!(error, PageError::Gap { have: 0, got: 3 });
     }
 
     #[test]
-    fn a_snapshot_is_taken_only_when_it_is_newer_and_a_lagging_controller_is_left() {
+    fn only_newer_snapshots_are_loaded_and_lagging_controllers_are_detected() {
         let image = advanced(
             &MetadataImage::default(),
             &page(vec![blank(1), blank(2)], 3),
         );
-        let pointed = |index| {
+        let with_snapshot_at = |index| {
             let mut page = page(Vec::new(), 100);
             page.snapshot = Some(SnapshotPointer {
                 index,
@@ -265,16 +268,16 @@ mod tests {
             });
             replay_page(&image, &page).unwrap()
         };
-        assert!(matches!(pointed(50), Step::LoadSnapshot(pointer) if pointer.index == 50));
-        assert_eq!(pointed(2), Step::Idle);
-        assert_eq!(pointed(1), Step::Behind);
+        assert!(matches!(with_snapshot_at(50), ReplayOutcome::LoadSnapshot(pointer) if pointer.index == 50));
+        assert_eq!(with_snapshot_at(2), ReplayOutcome::Idle);
+        assert_eq!(with_snapshot_at(1), ReplayOutcome::ControllerLagging);
         assert_eq!(
             replay_page(&image, &page(Vec::new(), 2)).unwrap(),
-            Step::Behind
+            ReplayOutcome::ControllerLagging
         );
         assert_eq!(
             replay_page(&image, &page(Vec::new(), 3)).unwrap(),
-            Step::Idle
+            ReplayOutcome::Idle
         );
     }
 }

@@ -1,6 +1,7 @@
-//! Loading a snapshot: a stream of bounded frames, replayed as they come.
+//! Loads a metadata snapshot from a stream of bounded frames, replaying each frame as it arrives.
 //!
-//! The image may have any size that this broker can hold; what is on its way is one frame.
+//! Only one frame is buffered at a time, so the image may be as large as this broker's memory
+//! allows.
 
 use std::time::Duration;
 
@@ -8,74 +9,75 @@ use futures_util::StreamExt as _;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use trimaran_api::client::{CallError, call_bytes};
 use trimaran_api::controller::{
-    SNAPSHOT_FRAME_BYTES_MAX, SNAPSHOT_STREAM, SnapshotPiece, SnapshotPointer, SnapshotReader,
+    SNAPSHOT_FRAME_BYTES_MAX, SNAPSHOT_STREAM, SnapshotFrame, SnapshotPointer, SnapshotReader,
 };
 use trimaran_metadata::{MetadataImage, SnapshotReplay};
 use trimaran_types::ClusterId;
 
-use super::feed::of_cluster;
+use super::feed::with_cluster_id;
 use crate::controller_link::ControllerLink;
 
-/// How long a controller may send nothing. There is no bound for the whole: a large image takes its
-/// time, and one that goes on coming is on its way.
-const SILENCE_MAX: Duration = Duration::from_secs(10);
+/// How long a controller may send nothing. There is no overall timeout, because a large image can
+/// take arbitrarily long.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A snapshot as a controller has it.
-pub(super) struct Loaded {
+/// A snapshot that was loaded from a controller.
+pub(super) struct LoadedSnapshot {
     pub(super) cluster_id: ClusterId,
     pub(super) image: MetadataImage,
 }
 
-/// Loads the snapshot that `pointer` names from the controller that named it.
+/// Loads the snapshot that `pointer` refers to from the controller at `address`.
 pub(super) async fn load(
     link: &ControllerLink,
     cluster_id: ClusterId,
     address: &str,
     pointer: &SnapshotPointer,
-) -> Result<Loaded, CallError> {
+) -> Result<LoadedSnapshot, CallError> {
     let request = link
         .http()
         .get(format!("http://{address}{}", pointer.path))
         .header(ACCEPT, SNAPSHOT_STREAM);
-    let asking = call_bytes(of_cluster(request, Some(cluster_id)), address);
-    let response = within(asking, address).await??;
+    let call = call_bytes(with_cluster_id(request, Some(cluster_id)), address);
+    let response = with_idle_timeout(call, address).await??;
     let kind = response.headers().get(CONTENT_TYPE);
     if kind.is_none_or(|kind| kind.as_bytes() != SNAPSHOT_STREAM.as_bytes()) {
         return Err(unreadable(address, "it is not a metadata snapshot"));
     }
-    let mut arriving = Arriving {
+    let mut partial = PartialSnapshot {
         reader: SnapshotReader::new(SNAPSHOT_FRAME_BYTES_MAX),
         loading: None,
     };
     let mut body = response.bytes_stream();
-    while let Some(bytes) = within(body.next(), address).await? {
+    while let Some(bytes) = with_idle_timeout(body.next(), address).await? {
         let bytes = bytes.map_err(|error| CallError::of(&error, address))?;
-        arriving.reader.fill(&bytes);
-        arriving = arriving.take_frames(address).await?;
+        partial.reader.fill(&bytes);
+        partial = partial.replay_frames(address).await?;
     }
-    arriving.finish(address)
+    partial.finish(address)
 }
 
-/// What has come so far.
-struct Arriving {
+/// The part of a snapshot that has been received so far.
+struct PartialSnapshot {
     reader: SnapshotReader,
     loading: Option<(ClusterId, SnapshotReplay)>,
 }
 
-impl Arriving {
-    async fn take_frames(mut self, address: &str) -> Result<Self, CallError> {
+impl PartialSnapshot {
+    async fn replay_frames(mut self, address: &str) -> Result<Self, CallError> {
         while let Some(piece) = self
             .reader
-            .take()
+            .next_frame()
             .map_err(|error| unreadable(address, error))?
         {
             match (piece, self.loading.take()) {
-                (SnapshotPiece::Head(head), _) => {
+                (SnapshotFrame::Header(head), _) => {
                     let replay = SnapshotReplay::begin(head.position);
                     self.loading = Some((head.cluster_id, replay));
                 }
-                (SnapshotPiece::Records(records), Some((cluster_id, mut replay))) => {
-                    // Some milliseconds for a frame: not on the threads that serve.
+                (SnapshotFrame::Records(records), Some((cluster_id, mut replay))) => {
+                    // Replaying a frame takes milliseconds, so keep it off the async worker
+                    // threads.
                     let replaying = tokio::task::spawn_blocking(move || {
                         replay.replay(&records).map(|()| replay)
                     });
@@ -85,7 +87,7 @@ impl Arriving {
                         replayed.map_err(|error| unreadable(address, format!("{error:?}")))?;
                     self.loading = Some((cluster_id, replay));
                 }
-                (SnapshotPiece::Records(_), None) => {
+                (SnapshotFrame::Records(_), None) => {
                     return Err(unreadable(address, "records before the head"));
                 }
             }
@@ -93,20 +95,20 @@ impl Arriving {
         Ok(self)
     }
 
-    fn finish(self, address: &str) -> Result<Loaded, CallError> {
-        let ended = self.reader.finish();
-        ended.map_err(|error| unreadable(address, error))?;
+    fn finish(self, address: &str) -> Result<LoadedSnapshot, CallError> {
+        let result = self.reader.finish();
+        result.map_err(|error| unreadable(address, error))?;
         let (cluster_id, replay) = self
             .loading
-            .ok_or_else(|| unreadable(address, "no snapshot came"))?;
+            .ok_or_else(|| unreadable(address, "the stream ended without a snapshot"))?;
         let image = replay.finish();
-        Ok(Loaded { cluster_id, image })
+        Ok(LoadedSnapshot { cluster_id, image })
     }
 }
 
-async fn within<T>(step: impl Future<Output = T>, address: &str) -> Result<T, CallError> {
-    let in_time = tokio::time::timeout(SILENCE_MAX, step).await;
-    in_time.map_err(|_| CallError::TimedOut {
+async fn with_idle_timeout<T>(future: impl Future<Output = T>, address: &str) -> Result<T, CallError> {
+    let result = tokio::time::timeout(IDLE_TIMEOUT, future).await;
+    result.map_err(|_| CallError::TimedOut {
         address: address.to_owned(),
     })
 }

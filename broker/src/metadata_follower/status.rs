@@ -1,27 +1,28 @@
-//! [`FeedStatus`]: how the follower stands, for readiness and metrics.
+//! [`FeedStatus`]: the status of the metadata follower, for readiness checks and metrics.
 
 use trimaran_types::ClusterId;
 
-/// How far the follower is.
+/// The status of the metadata follower.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FeedStatus {
-    /// The cluster whose log it follows; absent before the first answer.
+    /// The cluster whose log is followed, or `None` before the first response.
     pub cluster_id: Option<ClusterId>,
-    /// First index that the last controller to answer had not applied.
+    /// The first index that the most recently responding controller had not applied.
     pub applied_end: u64,
-    /// It has replayed all that was committed when it first got an answer in this run.
+    /// Whether the follower has replayed everything that was committed at its first response since
+    /// start-up.
     pub is_caught_up: bool,
-    /// The controllers go on with another history than the one that this process has served from.
-    /// Once set it stays: the replicas here were made from the other one, and only a start, which
-    /// sets aside what no record explains, can tell what becomes of them.
-    pub other_history: Option<String>,
-    /// Why there is no answer now; absent while there is.
+    /// Set if the quorum has adopted a different history than the one that this process has served
+    /// from. It is never cleared: the local replicas derive from the old history, and only a
+    /// restart can set aside the logs that the new one does not list.
+    pub diverged_history: Option<String>,
+    /// Why the feed is currently failing, if it is.
     pub problem: Option<String>,
 }
 
 impl FeedStatus {
-    /// Why it does not follow the controllers; `None` while it does.
-    pub fn trouble(&self) -> Option<&str> {
-        self.other_history.as_deref().or(self.problem.as_deref())
+    /// Returns why the broker is not following the metadata log, or `None` if it is.
+    pub fn current_problem(&self) -> Option<&str> {
+        self.diverged_history.as_deref().or(self.problem.as_deref())
     }
 }

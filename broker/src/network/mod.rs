@@ -1,4 +1,4 @@
-//! [`NodeNetwork`]: how the data plane reaches other brokers and the controllers, over HTTP.
+//! [`NodeNetwork`]: the data plane's HTTP connections to other brokers and the controllers.
 
 mod leader_stream;
 
@@ -13,30 +13,30 @@ use trimaran_api::controller::{
 };
 use trimaran_api::replica::{LeadershipsQuery, LeadershipsResponse};
 use trimaran_api::{body, headers, paths};
-use trimaran_data_plane::network::{FetchStream, FollowerView, Leadership, Network, NoAnswer};
-use trimaran_replication::leader::{IsrAnswer, IsrProposal, ProposedMember};
+use trimaran_data_plane::network::{FetchStream, FollowerView, Leadership, Network, RpcError};
+use trimaran_replication::leader::{IsrResponse, IsrProposal, ProposedMember};
 use trimaran_types::{
     BrokerEpoch, BrokerId, ClusterId, MetadataOffset, TopicIdPartition, TopicPartition,
 };
 
 /// How long the controllers may take to decide on ISR changes.
-const ISR_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+const ALTER_ISR_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The other nodes of the cluster, as broker `broker_id` reaches them.
+/// The HTTP implementation of the data plane's network for the broker `broker_id`.
 #[derive(Debug)]
 pub(crate) struct NodeNetwork {
     /// This broker.
     pub(crate) broker_id: BrokerId,
-    /// The cluster that it belongs to.
+    /// This broker's cluster.
     pub(crate) cluster_id: ClusterId,
     /// The client for calls to other brokers.
     pub(crate) http: reqwest::Client,
-    /// The quorum.
+    /// The client for the controller quorum.
     pub(crate) controllers: Arc<Controllers>,
 }
 
-fn no_answer(cause: impl std::fmt::Display) -> NoAnswer {
-    NoAnswer(cause.to_string())
+fn rpc_error(cause: impl std::fmt::Display) -> RpcError {
+    RpcError(cause.to_string())
 }
 
 impl Network for NodeNetwork {
@@ -44,9 +44,9 @@ impl Network for NodeNetwork {
         &'a self,
         leader: BrokerId,
         address: &'a str,
-    ) -> BoxFuture<'a, Result<Box<dyn FetchStream>, NoAnswer>> {
+    ) -> BoxFuture<'a, Result<Box<dyn FetchStream>, RpcError>> {
         leader_stream::connect(&self.http, self.cluster_id, leader, address)
-            .map(|stream| stream.map_err(no_answer))
+            .map(|stream| stream.map_err(rpc_error))
             .boxed()
     }
 
@@ -54,30 +54,30 @@ impl Network for NodeNetwork {
         &'a self,
         broker_epoch: BrokerEpoch,
         proposals: &'a BTreeMap<TopicIdPartition, IsrProposal>,
-    ) -> BoxFuture<'a, Result<Vec<(TopicIdPartition, IsrAnswer)>, NoAnswer>> {
+    ) -> BoxFuture<'a, Result<Vec<(TopicIdPartition, IsrResponse)>, RpcError>> {
         let request = AlterPartitionsRequest {
             broker_id: self.broker_id,
             broker_epoch,
             partitions: proposals.iter().map(alteration).collect(),
         };
         async move {
-            let message = body::to_msgpack(&request).map_err(no_answer)?;
-            let answer = self
+            let message = body::to_msgpack(&request).map_err(rpc_error)?;
+            let response = self
                 .controllers
                 .try_once::<AlterPartitionsResponse>(|http, base| {
                     http.post(format!("{base}{}", paths::ALTER_PARTITIONS))
                         .header(headers::CLUSTER_ID, self.cluster_id.to_string())
                         .header(http::header::CONTENT_TYPE, headers::MSGPACK)
                         .header(http::header::ACCEPT, headers::MSGPACK)
-                        .timeout(ISR_ANSWER_TIMEOUT)
+                        .timeout(ALTER_ISR_TIMEOUT)
                         .body(message.clone())
                 });
-            let results = answer.await.map_err(no_answer)?.partitions.into_iter();
-            let told = results.map(|it| {
-                let answer = it.error.map_or(IsrAnswer::Committed, IsrAnswer::Failed);
-                (it.partition, answer)
+            let results = response.await.map_err(rpc_error)?.partitions.into_iter();
+            let outcomes = results.map(|it| {
+                let result = it.error.map_or(IsrResponse::Committed, IsrResponse::Failed);
+                (it.partition, result)
             });
-            Ok(told.collect())
+            Ok(outcomes.collect())
         }
         .boxed()
     }
@@ -88,20 +88,20 @@ impl Network for NodeNetwork {
         timeout: Duration,
     ) -> BoxFuture<'a, Option<Leadership>> {
         let path = paths::fill(paths::TOPIC, &[&partition.topic]);
-        let only = partition.partition;
-        let told = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
+        let index = partition.partition;
+        let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
         async move {
-            let answer: Result<TopicStatus, CallError> = self
+            let response: Result<TopicStatus, CallError> = self
                 .controllers
                 .call(timeout, |http, base| {
-                    http.get(format!("{base}{path}?partition={only}"))
+                    http.get(format!("{base}{path}?partition={index}"))
                         .timeout(timeout)
-                        .header(headers::TIMEOUT_MS, told)
+                        .header(headers::TIMEOUT_MS, timeout_ms)
                         .header(headers::LINEARIZABLE, "1")
                 })
                 .await;
-            let topic = answer.ok()?;
-            let state = topic.partitions.iter().find(|it| it.partition == only);
+            let topic = response.ok()?;
+            let state = topic.partitions.iter().find(|it| it.partition == index);
             Some(Leadership {
                 topic_id: topic.topic_id,
                 leader: state.and_then(|state| Some((state.leader?, state.leader_epoch))),

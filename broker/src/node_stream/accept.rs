@@ -1,4 +1,4 @@
-//! Agreeing to a stream.
+//! The server side of a stream upgrade.
 
 use std::sync::Arc;
 
@@ -13,47 +13,48 @@ use tokio::sync::Semaphore;
 use trimaran_api::rest::WriteOutcome;
 use trimaran_api::{ApiError, with_outcome};
 
-/// Whether a request asks for a stream of this protocol.
-pub(crate) fn is_asked_for(headers: &HeaderMap, protocol: &str) -> bool {
+/// Returns whether the request is for an upgrade to `protocol`.
+pub(crate) fn requests_upgrade(headers: &HeaderMap, protocol: &str) -> bool {
     headers
         .get(UPGRADE)
-        .is_some_and(|asked| asked.as_bytes() == protocol.as_bytes())
+        .is_some_and(|requested| requested.as_bytes() == protocol.as_bytes())
 }
 
-/// Agrees, and serves the stream in a task of its own, which holds one of the `places`: such a
-/// connection does not count as one of its listener's any more. `serve` tells why it ended.
+/// Accepts the upgrade and runs `serve` in a new task. The task holds one of the `permits`, because
+/// an upgraded connection no longer counts towards the listener's limit. `serve` returns the reason
+/// why the stream ended.
 ///
 /// # Errors
-/// The request asks for something else, or no place is free.
+/// Fails if the request is not for an upgrade to `protocol`, or no permit is available.
 pub(crate) fn accept<S, F>(
     mut request: Request,
     protocol: &'static str,
-    places: &Arc<Semaphore>,
+    permits: &Arc<Semaphore>,
     serve: S,
 ) -> Result<Response, ApiError>
 where
     S: FnOnce(TokioIo<Upgraded>) -> F + Send + 'static,
     F: Future<Output = String> + Send + 'static,
 {
-    let refused = |refusal| with_outcome(refusal, WriteOutcome::NothingWritten);
-    if !is_asked_for(request.headers(), protocol) {
-        let message = format!("ask for an upgrade to {protocol}");
-        return Err(refused(ApiError::new(426, message)));
+    let reject = |api_error| with_outcome(api_error, WriteOutcome::NothingWritten);
+    if !requests_upgrade(request.headers(), protocol) {
+        let message = format!("this endpoint requires an upgrade to {protocol}");
+        return Err(reject(ApiError::new(426, message)));
     }
-    let Ok(place) = Arc::clone(places).try_acquire_owned() else {
-        let message = "too many brokers stream here; try again in a moment";
-        return Err(refused(ApiError::new(503, message).retriable()));
+    let Ok(permit) = Arc::clone(permits).try_acquire_owned() else {
+        let message = "too many open broker streams; try again in a moment";
+        return Err(reject(ApiError::new(503, message).retriable()));
     };
     let upgrade = hyper::upgrade::on(&mut request);
     tokio::spawn(async move {
         match upgrade.await {
             Ok(stream) => {
                 let cause = serve(TokioIo::new(stream)).await;
-                tracing::debug!(protocol, cause, "a stream ended");
+                tracing::debug!(protocol, cause, "broker stream closed");
             }
-            Err(error) => tracing::debug!(protocol, %error, "a stream did not begin"),
+            Err(error) => tracing::debug!(protocol, %error, "broker stream upgrade failed"),
         }
-        drop(place);
+        drop(permit);
     });
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;

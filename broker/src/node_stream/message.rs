@@ -1,4 +1,5 @@
-//! One message on a stream: its length as u32, big-endian, then MessagePack with field names.
+//! Message framing on a stream: a big-endian `u32` length, followed by MessagePack with field
+//! names.
 
 use std::io::{self, IoSlice};
 
@@ -11,42 +12,43 @@ use trimaran_api::replica::fetch_stream::FetchFrameError;
 
 const LENGTH_BYTES: usize = 4;
 
-/// Room for a message is taken in steps of this size as it arrives: a length is only a claim.
+/// The read buffer grows in steps of this size as data arrives, because the length prefix is
+/// untrusted.
 const STEP_BYTES: usize = 1024 * 1024;
 
-/// Why there is no message. The stream cannot go on.
+/// A failure to read or write a message. The stream is unusable afterwards.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum MessageError {
-    /// The other side has ended the stream.
+    /// The peer closed the stream.
     #[error("the stream was closed")]
     Closed,
     /// The connection broke.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// Longer than the reader accepts.
-    #[error("a message of {bytes} bytes, the limit is {bytes_max}")]
+    /// The message exceeds the reader's size limit.
+    #[error("a message of {bytes} bytes exceeds the limit of {bytes_max}")]
     TooLong {
-        /// Its length.
+        /// The message's length.
         bytes: usize,
         /// The reader's limit.
         bytes_max: usize,
     },
-    /// Not the message expected.
+    /// The message could not be encoded or decoded.
     #[error(transparent)]
     Body(#[from] BodyError),
-    /// Neither a question nor an answer of a follower's stream.
+    /// The frame is not a valid replica fetch request or response.
     #[error(transparent)]
     Fetch(#[from] FetchFrameError),
 }
 
-/// A message's room is kept for the next one up to this size: enough for a follower's answer with a megabyte of
-/// one partition. Fresh memory costs more than what is written into it.
-const KEPT_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// The output buffer retains up to this capacity between messages, enough for a fetch response with
+/// 1 MiB of one partition. Allocating new memory costs more than filling it.
+const RETAINED_BYTES_MAX: usize = 2 * 1024 * 1024;
 
-/// Writes a message. `output` is room from the last one, or empty; nothing in it counts.
+/// Writes a message, using `output` as a reusable scratch buffer.
 ///
 /// # Errors
-/// It cannot be encoded, or the connection broke.
+/// Fails if the message cannot be encoded or the connection breaks.
 pub(crate) async fn write_message<T: Serialize>(
     stream: &mut (impl AsyncWrite + Unpin),
     output: &mut Vec<u8>,
@@ -54,7 +56,7 @@ pub(crate) async fn write_message<T: Serialize>(
 ) -> Result<(), MessageError> {
     output.clear();
     output.extend_from_slice(&[0; LENGTH_BYTES]);
-    body::put_msgpack(message, output)?;
+    body::append_msgpack(message, output)?;
     let bytes = output.len() - LENGTH_BYTES;
     let length = u32::try_from(bytes).map_err(|_| MessageError::TooLong {
         bytes,
@@ -63,25 +65,25 @@ pub(crate) async fn write_message<T: Serialize>(
     output[..LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
     stream.write_all(output).await?;
     output.clear();
-    output.shrink_to(KEPT_BYTES_MAX);
+    output.shrink_to(RETAINED_BYTES_MAX);
     Ok(())
 }
 
-/// Writes the pieces one behind the other, together as far as the system takes them.
+/// Writes the buffers in order, using vectored writes.
 ///
 /// # Errors
-/// The connection broke.
-pub(crate) async fn write_pieces<'a>(
+/// Fails if the connection breaks.
+pub(crate) async fn write_buffers<'a>(
     stream: &mut (impl AsyncWrite + Unpin),
-    pieces: impl Iterator<Item = &'a [u8]>,
+    buffers: impl Iterator<Item = &'a [u8]>,
 ) -> io::Result<()> {
-    let mut pieces: Vec<IoSlice<'_>> = pieces.map(IoSlice::new).collect();
-    let mut left = pieces.as_mut_slice();
-    IoSlice::advance_slices(&mut left, 0);
-    while !left.is_empty() {
-        match stream.write_vectored(left).await? {
+    let mut buffers: Vec<IoSlice<'_>> = buffers.map(IoSlice::new).collect();
+    let mut remaining = buffers.as_mut_slice();
+    IoSlice::advance_slices(&mut remaining, 0);
+    while !remaining.is_empty() {
+        match stream.write_vectored(remaining).await? {
             0 => return Err(io::ErrorKind::WriteZero.into()),
-            written => IoSlice::advance_slices(&mut left, written),
+            written => IoSlice::advance_slices(&mut remaining, written),
         }
     }
     Ok(())
@@ -97,8 +99,8 @@ pub(crate) async fn read_message<T: DeserializeOwned>(
     Ok(body::from_msgpack(&frame)?)
 }
 
-/// Reads what stands behind its length, at most `bytes_max`; `input` keeps what arrived beyond it. A
-/// call that is given up midway leaves `input` as far as it came, and may be repeated.
+/// Reads one length-prefixed frame of at most `bytes_max` bytes, leaving any further data in
+/// `input`. It is cancel-safe: a partial frame stays in `input` for the next call.
 pub(crate) async fn read_frame(
     stream: &mut (impl AsyncRead + Unpin),
     input: &mut BytesMut,
@@ -138,23 +140,23 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn messages_come_back_one_by_one_and_large_ones_in_pieces() {
-        let (mut near, mut far) = tokio::io::duplex(1_000);
+    async fn small_and_large_messages_round_trip() {
+        let (mut sender, mut receiver) = tokio::io::duplex(1_000);
         let messages = [vec![1_u8; 3], Vec::new(), vec![2; 100_000]];
         let writing = async {
             let mut output = Vec::new();
             for message in &messages {
-                write_message(&mut near, &mut output, message)
+                write_message(&mut sender, &mut output, message)
                     .await
                     .unwrap();
             }
-            drop(near);
+            drop(sender);
         };
         let reading = async {
             let mut input = BytesMut::new();
             let mut read = Vec::new();
             loop {
-                match read_message::<Vec<u8>>(&mut far, &mut input, 1 << 20).await {
+                match read_message::<Vec<u8>>(&mut receiver, &mut input, 1 << 20).await {
                     Ok(message) => read.push(message),
                     Err(MessageError::Closed) => return read,
                     Err(error) => panic!("{error}"),
@@ -166,14 +168,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn pieces_arrive_in_order_however_little_is_taken_at_once() {
-        let (mut near, mut far) = tokio::io::duplex(7);
+    async fn partial_writes_preserve_buffer_order() {
+        let (mut sender, mut receiver) = tokio::io::duplex(7);
         let writing = async move {
-            let pieces = [&b""[..], b"0123456789", b"", b"abc", b"defghijklmnop", b""];
-            write_pieces(&mut near, pieces.into_iter()).await.unwrap();
+            let buffers = [&b""[..], b"0123456789", b"", b"abc", b"defghijklmnop", b""];
+            write_buffers(&mut sender, buffers.into_iter()).await.unwrap();
         };
         let mut read = String::new();
-        let ((), length) = tokio::join!(writing, far.read_to_string(&mut read));
+        let ((), length) = tokio::join!(writing, receiver.read_to_string(&mut read));
         assert_eq!(
             (length.unwrap(), &*read),
             (26, "0123456789abcdefghijklmnop")
@@ -181,18 +183,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_claim_beyond_the_limit_takes_no_memory() {
-        let (mut near, mut far) = tokio::io::duplex(64);
-        near.write_all(&u32::MAX.to_be_bytes()).await.unwrap();
+    async fn oversized_length_is_rejected_without_allocating() {
+        let (mut write, mut receiver) = tokio::io::duplex(64);
+        write.write_all(&u32::MAX.to_be_bytes()).await.unwrap();
         let mut input = BytesMut::new();
-        let read = read_message::<u8>(&mut far, &mut input, 1 << 20).await;
+        let read = read_message::<u8>(&mut receiver, &mut input, 1 << 20).await;
         assert!(
             matches!(read, Err(MessageError::TooLong { .. })),
             "{read:?}"
         );
         assert!(input.capacity() < 1 << 16);
         let mut output = Vec::new();
-        let near = write_message(&mut near, &mut output, &7_u8);
-        near.await.unwrap();
+        let write = write_message(&mut write, &mut output, &7_u8);
+        write.await.unwrap();
     }
 }

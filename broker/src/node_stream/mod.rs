@@ -1,17 +1,17 @@
-//! Connections between brokers that begin as HTTP and then carry frames of their own.
+//! Broker-to-broker streams that start as an HTTP request and upgrade to a framed protocol.
 //!
-//! The one half opens a connection with a call that every other call between nodes resembles, so it
-//! is checked in the same way; the other half agrees, within a bound, and serves it. What is said on
-//! it is its protocol's business: `routing/append_stream`, `network`.
+//! The client opens a stream with an ordinary inter-node request, so the usual checks apply. The
+//! server accepts a bounded number of streams. The protocols themselves are in
+//! `routing/append_stream` and `network`.
 
 mod accept;
 mod input;
 mod message;
 mod open;
 
-pub(crate) use accept::{accept, is_asked_for};
+pub(crate) use accept::{accept, requests_upgrade};
 pub(crate) use input::reserve_input;
 pub(crate) use message::{
-    MessageError, read_frame, read_frame_with_progress, read_message, write_message, write_pieces,
+    MessageError, read_frame, read_frame_with_progress, read_message, write_message, write_buffers,
 };
-pub(crate) use open::{Opening, open};
+pub(crate) use open::{StreamTarget, open};

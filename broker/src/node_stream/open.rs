@@ -1,4 +1,4 @@
-//! Opening a stream: one HTTP call that becomes the connection.
+//! The client side of a stream upgrade.
 
 use std::time::Duration;
 
@@ -8,12 +8,12 @@ use trimaran_api::client::{CallError, call_bytes};
 use trimaran_api::headers;
 use trimaran_types::{BrokerId, ClusterId};
 
-/// How long the other broker may take to agree.
+/// How long to wait for the other broker to accept the upgrade.
 const OPENING_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Which stream, and where to.
+/// The destination and protocol of a stream.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Opening<'a> {
+pub(crate) struct StreamTarget<'a> {
     pub(crate) cluster_id: ClusterId,
     pub(crate) broker_id: BrokerId,
     /// `host:port`.
@@ -25,16 +25,16 @@ pub(crate) struct Opening<'a> {
 /// Opens a stream.
 ///
 /// # Errors
-/// The broker cannot be reached, refuses, or does not answer in time. Nothing was said on the
-/// stream in any case.
-pub(crate) async fn open(http: &Client, opening: Opening<'_>) -> Result<Upgraded, CallError> {
-    let Opening {
+/// Fails if the broker is unreachable, rejects the upgrade or does not respond in time. In all
+/// cases, no frame has been sent.
+pub(crate) async fn open(http: &Client, target: StreamTarget<'_>) -> Result<Upgraded, CallError> {
+    let StreamTarget {
         cluster_id,
         broker_id,
         address,
         path,
         protocol,
-    } = opening;
+    } = target;
     let request = http
         .get(format!("http://{address}{path}"))
         .header(headers::CLUSTER_ID, cluster_id.to_string())

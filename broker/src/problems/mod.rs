@@ -21,7 +21,7 @@ use trimaran_data_plane::replicas::Replicas;
 
 pub use recurring_logs::observe_log_event;
 
-use crate::coordination::Loading;
+use crate::coordination::LoadingGauge;
 use crate::metadata_follower::FeedStatus;
 
 /// A coordinator that has been loading for longer is reported.
@@ -68,7 +68,7 @@ impl Problems {
     /// Reports a metadata follower that makes no progress.
     pub fn watch_metadata_feed(&self, feed: watch::Receiver<FeedStatus>) {
         self.add_source(move || {
-            let problem = feed.borrow().trouble().map(|cause| Problem {
+            let problem = feed.borrow().current_problem().map(|cause| Problem {
                 kind: kinds::METADATA_FEED.to_owned(),
                 severity: Severity::Degraded,
                 summary: "the metadata log is not being followed".to_owned(),
@@ -82,7 +82,7 @@ impl Problems {
     }
 
     /// Reports coordinators of the internal topic `topic` that do not finish loading.
-    pub fn watch_coordinators(&self, topic: &'static str, loading: Loading) {
+    pub fn watch_coordinators(&self, topic: &'static str, loading: LoadingGauge) {
         self.add_source(move || {
             let partitions = loading.count_longer_than(LOADING_MAX);
             let problem = (partitions > 0).then(|| Problem {

@@ -39,7 +39,7 @@ fn of_directory(dir: &DataDirStatus) -> Option<Problem> {
         summary,
         cause,
         remedy: remedy.to_owned(),
-        partitions: dir.lacking_space + dir.not_made,
+        partitions: dir.lacking_space + dir.unopened,
     })
 }
 

@@ -1,4 +1,4 @@
-//! A partition for each record, and a batch for each partition.
+//! Assigns records to partitions and builds the batches for each partition.
 
 use std::borrow::Cow;
 use std::cell::LazyCell;
@@ -14,51 +14,53 @@ use super::size_limits::batch_bytes_max;
 use super::timestamps::timestamp_bounds;
 use super::{Draft, RecordError, RequestKey};
 
-/// The batches of one partition, and which records are in them, in order.
+/// The batches for one partition and the records that they contain, in order.
 #[derive(Debug)]
-pub struct Assigned {
+pub struct PartitionBatches {
     /// The partition.
     pub partition: PartitionIndex,
-    /// One batch, or several where the topic bounds them.
+    /// One batch, or several if the records exceed the topic's batch size limit.
     pub batches: Vec<RecordBatch>,
-    /// The numbers of the records in their request.
+    /// The indexes of the records in the request.
     pub records: Vec<usize>,
 }
 
-/// How a request comes to its partitions.
+/// Whether a request may be retried, which determines how its records are partitioned.
 #[derive(Debug, Clone, Copy)]
-pub enum SentAs<'a> {
-    /// Once.
+pub enum DeliveryMode<'a> {
+    /// The request has no idempotency key.
     Once {
-        /// Where records without partition and key go.
+        /// The partition for records with neither a partition nor a key.
         sticky: PartitionIndex,
     },
-    /// Perhaps again: each record goes where it went before, leader or not.
+    /// The request has an idempotency key. A retry sends each record to the same partition, even if
+    /// that has no leader.
     Keyed(&'a RequestKey),
 }
 
-/// Builds the batches. Nothing is built when any record has no place.
+/// Assigns each record to a partition and builds the batches. One invalid record fails the whole
+/// request.
 ///
 /// # Errors
-/// The number of the first record that cannot be placed, and why.
+/// Returns the index of the first invalid record and its error.
 pub fn assign(
     image: &MetadataImage,
     topic: &TopicImage,
     drafts: &[Draft<'_>],
     now: Timestamp,
-    sent_as: SentAs<'_>,
-) -> Result<Vec<Assigned>, (usize, RecordError)> {
+    mode: DeliveryMode<'_>,
+) -> Result<Vec<PartitionBatches>, (usize, RecordError)> {
     let mut by_partition: BTreeMap<PartitionIndex, Vec<usize>> = BTreeMap::new();
     let count = u32::try_from(topic.partition_count()).unwrap_or(u32::MAX);
-    let sticky = match sent_as {
-        SentAs::Once { sticky } => Some(sticky),
-        SentAs::Keyed(key) => key.draw().checked_rem(count).map(PartitionIndex),
+    let sticky = match mode {
+        DeliveryMode::Once { sticky } => Some(sticky),
+        DeliveryMode::Keyed(key) => key.partition_hash().checked_rem(count).map(PartitionIndex),
     };
     let timestamps = LazyCell::new(|| timestamp_bounds(image, &topic.name));
-    for (place, draft) in drafts.iter().enumerate() {
+    for (index, draft) in drafts.iter().enumerate() {
         if let Some(timestamp) = draft.timestamp {
             let checked = timestamps.check(timestamp, now);
-            checked.map_err(|error| (place, error.into()))?;
+            checked.map_err(|error| (index, error.into()))?;
         }
         let by_key = || {
             let key = draft.key.as_deref()?;
@@ -68,16 +70,16 @@ pub fn assign(
         let partition = partition.unwrap_or(PartitionIndex(0));
         if topic.partition(partition).is_none() {
             let topic = topic.name.clone();
-            return Err((place, RecordError::NoSuchPartition { topic, partition }));
+            return Err((index, RecordError::NoSuchPartition { topic, partition }));
         }
-        by_partition.entry(partition).or_default().push(place);
+        by_partition.entry(partition).or_default().push(index);
     }
     let bytes_max = batch_bytes_max(image, &topic.name);
     by_partition
         .into_iter()
         .map(|(partition, records)| {
-            let batches = build(drafts, &records, now, (bytes_max, sent_as))?;
-            Ok(Assigned {
+            let batches = build(drafts, &records, now, (bytes_max, mode))?;
+            Ok(PartitionBatches {
                 partition,
                 batches,
                 records,
@@ -86,13 +88,13 @@ pub fn assign(
         .collect()
 }
 
-/// Checks one record by itself, for callers that refuse records one by one: records that pass make
-/// [`assign`] succeed.
+/// Validates a single record, for callers that reject records individually. [`assign`] succeeds for
+/// records that pass.
 ///
 /// # Errors
-/// It names a partition that does not exist, is larger than the topic's batches may be, or is stamped
-/// too far from the clock.
-pub fn check_place(
+/// Fails if the record's partition does not exist, the record exceeds the topic's batch size limit,
+/// or its timestamp is too far from the current time.
+pub fn validate_for_topic(
     image: &MetadataImage,
     topic: &TopicImage,
     draft: &Draft<'_>,
@@ -124,22 +126,22 @@ const fn too_large_for_topic(bytes: usize, bytes_max: usize) -> RecordError {
     }
 }
 
-/// The most that a record's own lengths, attributes and deltas take, beside its payload.
+/// The maximum overhead of a record's lengths, attributes and deltas.
 const RECORD_LENGTHS_BYTES_MAX: usize = 5 + 1 + 10 + 5 + 5 + 5 + 5;
-/// The same for one header.
+/// The maximum overhead of a header's lengths.
 const HEADER_LENGTHS_BYTES_MAX: usize = 10;
 
 fn build(
     drafts: &[Draft<'_>],
     records: &[usize],
     now: Timestamp,
-    (bytes_max, sent_as): (usize, SentAs<'_>),
+    (bytes_max, mode): (usize, DeliveryMode<'_>),
 ) -> Result<Vec<RecordBatch>, (usize, RecordError)> {
     let new_batch = |number| {
         let builder = BatchBuilder::with_bytes_max(TimestampType::CreateTime, bytes_max);
-        match sent_as {
-            SentAs::Once { .. } => builder,
-            SentAs::Keyed(key) => builder.producer(key.producer(number)),
+        match mode {
+            DeliveryMode::Once { .. } => builder,
+            DeliveryMode::Keyed(key) => builder.producer(key.producer(number)),
         }
     };
     let mut batches = Vec::new();
@@ -147,25 +149,25 @@ fn build(
     let mut builder = new_batch(number);
     let expected: usize = records
         .iter()
-        .filter_map(|place| drafts.get(*place))
+        .filter_map(|index| drafts.get(*index))
         .map(|draft| draft.payload_bytes() + 24)
         .sum();
     builder.reserve(expected);
-    for place in records {
-        let Some(draft) = drafts.get(*place) else {
+    for index in records {
+        let Some(draft) = drafts.get(*index) else {
             continue;
         };
         if push(&mut builder, draft, now).is_ok() {
             continue;
         }
-        // Full: the batch goes, and the record begins the next one.
+        // The batch is full, so finish it and start the next one with this record.
         let full = std::mem::replace(&mut builder, new_batch(number + 1));
         number += 1;
         batches.extend(full.build());
         push(&mut builder, draft, now).map_err(|too_large| {
             let bytes = too_large.bytes.saturating_sub(BATCH_HEADER_BYTES);
             let bytes_max = bytes_max.saturating_sub(BATCH_HEADER_BYTES);
-            (*place, too_large_for_topic(bytes, bytes_max))
+            (*index, too_large_for_topic(bytes, bytes_max))
         })?;
     }
     batches.extend(builder.build());
@@ -210,15 +212,15 @@ mod tests {
         }
     }
 
-    fn once(sticky: u32) -> SentAs<'static> {
-        SentAs::Once {
+    fn once(sticky: u32) -> DeliveryMode<'static> {
+        DeliveryMode::Once {
             sticky: PartitionIndex(sticky),
         }
     }
 
-    type Places = Vec<(u32, Vec<usize>)>;
+    type Assignments = Vec<(u32, Vec<usize>)>;
 
-    fn assigned(drafts: &[Draft<'_>], sticky: u32) -> Result<Places, (usize, RecordError)> {
+    fn assigned(drafts: &[Draft<'_>], sticky: u32) -> Result<Assignments, (usize, RecordError)> {
         let image = image("t", &[Some(1), None, Some(2)]);
         let topic = image.topics.iter().next().expect("a topic");
         let assigned = assign(&image, topic, drafts, Timestamp(1), once(sticky))?;
@@ -229,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn the_partition_asked_for_comes_before_the_key_and_the_key_before_chance() {
+    fn explicit_partition_overrides_key_and_key_overrides_sticky() {
         let by_key = partition_of_key(b"21", 3).unwrap().0;
         let drafts = [
             draft(Some(1), Some("21"), "a"),
@@ -248,15 +250,15 @@ mod tests {
     }
 
     #[test]
-    fn one_record_without_a_place_refuses_all() {
+    fn one_unknown_partition_fails_the_whole_request() {
         let drafts = [draft(Some(0), None, "a"), draft(Some(3), None, "b")];
-        let (place, error) = assigned(&drafts, 0).unwrap_err();
-        assert_eq!(place, 1);
+        let (index, error) = assigned(&drafts, 0).unwrap_err();
+        assert_eq!(index, 1);
         assert_eq!(error.error_code(), 40402);
     }
 
     #[test]
-    fn a_timestamp_too_far_from_the_clock_refuses_its_record() {
+    fn out_of_range_timestamp_is_rejected() {
         const HOUR_MS: i64 = 3_600_000;
         let now = Timestamp(5 * HOUR_MS);
         let image = image_with(
@@ -265,7 +267,7 @@ mod tests {
             &[("message.timestamp.before.max.ms", "3600000")],
         );
         let topic = image.topics.iter().next().expect("a topic");
-        for (ms, is_good) in [
+        for (ms, is_valid) in [
             (now.0 - HOUR_MS, true),
             (now.0 - HOUR_MS - 1, false),
             (now.0 + HOUR_MS, true),
@@ -275,19 +277,19 @@ mod tests {
                 timestamp: Some(Timestamp(ms)),
                 ..draft(None, None, "x")
             };
-            let checked = check_place(&image, topic, &stamped, now);
-            assert_eq!(checked.is_ok(), is_good, "{ms}");
+            let checked = validate_for_topic(&image, topic, &stamped, now);
+            assert_eq!(checked.is_ok(), is_valid, "{ms}");
             let drafts = [draft(None, None, "x"), stamped];
             let assigned = assign(&image, topic, &drafts, now, once(0));
-            let Err((place, error)) = assigned else {
-                assert!(is_good, "{ms}");
+            let Err((index, error)) = assigned else {
+                assert!(is_valid, "{ms}");
                 continue;
             };
-            assert_eq!((place, Err(error.clone())), (1, checked), "{ms}");
-            let refusal = error.refusal(Some(place));
-            assert_eq!(refusal.status.as_u16(), 400);
-            assert_eq!(refusal.body.error_code, 40002);
-            assert_eq!(refusal.body.kafka_error, Some(KafkaError::InvalidTimestamp));
+            assert_eq!((index, Err(error.clone())), (1, checked), "{ms}");
+            let api_error = error.to_api_error(Some(index));
+            assert_eq!(api_error.status.as_u16(), 400);
+            assert_eq!(api_error.body.error_code, 40002);
+            assert_eq!(api_error.body.kafka_error, Some(KafkaError::InvalidTimestamp));
         }
     }
 
@@ -301,14 +303,14 @@ mod tests {
         let batches = &assigned[0].batches;
         assert!(batches.len() >= 3 && batches.iter().all(|batch| batch.bytes().len() <= 2000));
         let large = draft(None, None, "");
-        assert!(check_place(&image, topic, &large, Timestamp(1)).is_ok());
+        assert!(validate_for_topic(&image, topic, &large, Timestamp(1)).is_ok());
         let text = "x".repeat(2000);
         let large = draft(None, None, &text);
-        assert!(check_place(&image, topic, &large, Timestamp(1)).is_err());
+        assert!(validate_for_topic(&image, topic, &large, Timestamp(1)).is_err());
     }
 
     #[test]
-    fn a_bound_on_batches_splits_them_and_keeps_the_order() {
+    fn size_limit_splits_batches_and_preserves_order() {
         let drafts: Vec<_> = (0..10)
             .map(|number| draft(None, None, &format!("{number:0>50}")))
             .collect();
@@ -322,31 +324,31 @@ mod tests {
             .map(|record| String::from_utf8(record.unwrap().value.unwrap().to_vec()).unwrap())
             .collect();
         assert!(values.is_sorted() && values.len() == 10);
-        let (place, error) = build(&drafts, &records, Timestamp(1), (80, once)).unwrap_err();
-        assert_eq!((place, error.error_code()), (0, 413));
+        let (index, error) = build(&drafts, &records, Timestamp(1), (80, once)).unwrap_err();
+        assert_eq!((index, error.error_code()), (0, 413));
     }
 
     #[test]
-    fn under_a_key_every_batch_goes_where_it_went_and_is_known_again() {
+    fn idempotency_key_gives_stable_partitions_and_producer_ids() {
         let drafts: Vec<_> = (0..10)
             .map(|number| draft(None, None, &format!("{number:0>50}")))
             .collect();
         let key = RequestKey::new(b"k", b"body");
-        // The partition's leader may change in between.
-        let placed = [Some(1), None].map(|leader| {
+        // The partition's leader may change between attempts.
+        let attempts = [Some(1), None].map(|leader| {
             let configs = [("max.message.bytes", "200")];
             let image = image_with("t", &[leader, leader, Some(2)], &configs);
             let topic = image.topics.iter().next().expect("a topic");
-            let sent_as = SentAs::Keyed(&key);
-            let mut assigned = assign(&image, topic, &drafts, Timestamp(1), sent_as).unwrap();
+            let mode = DeliveryMode::Keyed(&key);
+            let mut assigned = assign(&image, topic, &drafts, Timestamp(1), mode).unwrap();
             let only = assigned.remove(0);
             assert!(assigned.is_empty());
             let producers = only.batches.iter().map(|batch| batch.header().producer);
             (only.partition, producers.collect::<Vec<_>>())
         });
-        assert_eq!(placed[0], placed[1]);
-        let (partition, producers) = &placed[0];
-        assert_eq!(partition.0, key.draw() % 3);
+        assert_eq!(attempts[0], attempts[1]);
+        let (partition, producers) = &attempts[0];
+        assert_eq!(partition.0, key.partition_hash() % 3);
         let expected: Vec<_> = (0..5).map(|it| Some(key.producer(it))).collect();
         assert_eq!(producers, &expected);
     }

@@ -1,4 +1,4 @@
-//! Base64 as clients write it: standard or URL-safe, with padding or without.
+//! Lenient base64 decoding: the standard or URL-safe alphabet, with or without padding.
 
 use base64::Engine as _;
 use base64::alphabet;
@@ -9,9 +9,9 @@ const LENIENT: GeneralPurposeConfig =
 const STANDARD: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, LENIENT);
 const URL_SAFE: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, LENIENT);
 
-/// The bytes; `None` when the text is no base64.
+/// Decodes `text`, or returns `None` if it is not valid base64.
 pub fn decode(text: &str) -> Option<Vec<u8>> {
-    // Most text is of the standard alphabet; only what fails is looked at again.
+    // Most input uses the standard alphabet, so try that first.
     STANDARD
         .decode(text)
         .or_else(|error| match text.contains(['-', '_']) {
@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_common_form_is_read_and_nothing_else() {
+    fn accepts_common_variants_and_rejects_invalid_input() {
         for text in ["+/8=", "+/8", "-_8=", "-_8"] {
             assert_eq!(decode(text), Some(vec![0xfb, 0xff]), "{text}");
         }

@@ -1,4 +1,4 @@
-//! [`Draft`]: a record as a client sent it, in the bytes that will be stored.
+//! [`Draft`]: a client's record, decoded to the bytes that will be stored.
 
 use std::borrow::Cow;
 
@@ -7,32 +7,33 @@ use trimaran_types::{PartitionIndex, Timestamp};
 
 use super::RecordError;
 
-/// A record that has no place yet. Borrows from the request where it can.
+/// A record that has not been assigned to a partition or batch. It borrows from the request where
+/// possible.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Draft<'a> {
-    /// The partition that the client wants; absent: the key decides, or nobody.
+    /// The requested partition. If `None`, the key's hash or the sticky partitioner chooses one.
     pub partition: Option<PartitionIndex>,
     /// The key.
     pub key: Option<Cow<'a, [u8]>>,
-    /// The value; absent: a tombstone.
+    /// The value, or `None` for a tombstone.
     pub value: Option<Cow<'a, [u8]>>,
     /// The headers, in order.
     pub headers: Vec<DraftHeader<'a>>,
-    /// When it was made; absent: now.
+    /// The creation time, or `None` to use the current time.
     pub timestamp: Option<Timestamp>,
 }
 
-/// One header.
+/// A record header.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DraftHeader<'a> {
-    /// Its name.
+    /// The header name.
     pub name: Cow<'a, str>,
-    /// Its value.
+    /// The header value.
     pub value: Option<Vec<u8>>,
 }
 
 impl Draft<'_> {
-    /// Bytes of key, value and headers together.
+    /// Returns the total size of the key, value and headers.
     pub fn payload_bytes(&self) -> usize {
         let part = |part: &Option<Cow<'_, [u8]>>| part.as_ref().map_or(0, |bytes| bytes.len());
         let headers: usize = self

@@ -1,40 +1,40 @@
-//! [`RecordError`]: what can be wrong with one record.
+//! [`RecordError`]: validation errors for a single record.
 
 use trimaran_records::TimestampOutOfBounds;
 use trimaran_types::limits::RECORD_HEADERS_MAX;
 use trimaran_types::{PartitionIndex, TopicName};
 
-/// Why a record cannot be taken.
+/// The reason why a record was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// A part of it is not what its format asks for.
+    /// A field does not match its declared format.
     #[error("{what} is not usable: {cause}")]
     Malformed {
-        /// The part: key, value, timestamp.
+        /// The invalid field: key, value or timestamp.
         what: &'static str,
-        /// What is wrong with it.
+        /// Why the field is invalid.
         cause: String,
     },
     /// The record does not fit a batch of its topic, or its JSON key is too large to normalise.
     #[error("it has {bytes} bytes, the limit is {bytes_max} ({limit})")]
     TooLarge {
-        /// Bytes of it.
+        /// The record's size in bytes.
         bytes: usize,
         /// The limit.
         bytes_max: usize,
         /// Where the limit comes from.
         limit: &'static str,
     },
-    /// Its topic takes no timestamp so far from the clock.
+    /// The timestamp is further from the current time than the topic allows.
     #[error(transparent)]
     Timestamp(#[from] TimestampOutOfBounds),
-    /// More headers than a record may have.
+    /// The record has too many headers.
     #[error("it has {headers} headers, the limit is {RECORD_HEADERS_MAX}")]
     TooManyHeaders {
-        /// How many.
+        /// The number of headers.
         headers: usize,
     },
-    /// The partition that it asks for does not exist.
+    /// The requested partition does not exist.
     #[error("topic {topic} has no partition {partition}")]
     NoSuchPartition {
         /// The topic.
@@ -42,41 +42,41 @@ pub enum RecordError {
         /// The partition.
         partition: PartitionIndex,
     },
-    /// A format that only a schema registry could serve.
+    /// The format requires a schema registry.
     #[error("Payload error. Schema Registry must be configured when using schemas.")]
     NeedsSchemas,
-    /// A field that nobody knows: what it was meant to say would be lost.
-    #[error("Unrecognized field: {field}; expected {known}")]
+    /// The record has an unknown field, whose content would be lost if it were ignored.
+    #[error("Unrecognized field: {field}; expected {expected}")]
     UnknownField {
-        /// Its name, cut short.
+        /// The field name, truncated to 64 characters.
         field: String,
-        /// The fields that could stand in its place.
-        known: String,
+        /// The valid field names.
+        expected: String,
     },
-    /// A number that no partition has.
+    /// The partition index is outside the valid range.
     #[error("there is no partition {number}")]
-    ImpossiblePartition {
-        /// The number.
+    InvalidPartitionIndex {
+        /// The requested index.
         number: i64,
     },
 }
 
 impl RecordError {
-    /// A field that is not among `known`.
-    pub fn unknown_field(name: &str, known: impl Into<String>) -> Self {
+    /// Creates the error for a field that is not one of `expected`.
+    pub fn unknown_field(name: &str, expected: impl Into<String>) -> Self {
         Self::UnknownField {
             field: name.chars().take(64).collect(),
-            known: known.into(),
+            expected: expected.into(),
         }
     }
 
-    /// What the parser complains of, where that is an unknown field.
-    pub fn of_unknown_field(error: &serde_json::Error) -> Option<Self> {
+    /// Converts a JSON parse error if it reports an unknown field.
+    pub fn from_unknown_field(error: &serde_json::Error) -> Option<Self> {
         let text = error.to_string();
         let (name, rest) = text
             .strip_prefix("unknown field `")?
             .rsplit_once("`, expected ")?;
-        let known = rest.split(" at line ").next()?;
-        Some(Self::unknown_field(name, known))
+        let expected = rest.split(" at line ").next()?;
+        Some(Self::unknown_field(name, expected))
     }
 }

@@ -1,16 +1,17 @@
-//! A double as Java prints it (`Double.toString`, since Java 19): the shortest digits that read back as
-//! the same number, at least one after the point, and an exponent outside of 0.001 to 10,000,000.
+//! Formats a double like Java's `Double.toString` (since Java 19): the shortest digits that
+//! round-trip, at least one digit after the point, and an exponent outside the range 0.001 to
+//! 10,000,000.
 
-/// The text of a finite number.
-pub(super) fn text(value: f64) -> String {
-    let size = value.abs();
-    if size == 0.0 || (1e-3..1e7).contains(&size) {
+/// Formats a finite number.
+pub(super) fn format_double(value: f64) -> String {
+    let magnitude = value.abs();
+    if magnitude == 0.0 || (1e-3..1e7).contains(&magnitude) {
         return format!("{value:?}");
     }
     let mut shortest = format!("{value:E}");
     if !shortest.contains('.') {
-        // Java looks for the nearest number of two digits before it is content with one. They differ
-        // only for the smallest numbers of all.
+        // Java prefers the closest two-digit representation to a one-digit one. They differ only
+        // for the smallest subnormal numbers.
         let two_digits = format!("{value:.1E}");
         if two_digits.parse() == Ok(value) {
             return two_digits;
@@ -25,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn as_java_prints_them() {
+    fn matches_java_formatting() {
         for (value, expected) in [
             (0.0, "0.0"),
             (-0.0, "-0.0"),
@@ -43,7 +44,7 @@ mod tests {
             (5e-324, "4.9E-324"),
             (f64::MAX, "1.7976931348623157E308"),
         ] {
-            assert_eq!(text(value), expected);
+            assert_eq!(format_double(value), expected);
         }
     }
 }

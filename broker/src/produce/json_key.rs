@@ -1,12 +1,16 @@
-//! [`canonical`]: one form for each JSON key, however a client wrote it.
+//! [`canonical`]: converts a JSON key to a canonical form.
 //!
-//! A key decides the partition and what compaction keeps, so `{"id": 1}` and `{"id":1}` have to be the
-//! same bytes. The form is the one that Confluent's REST proxy stores, which reads a key into a tree
-//! and writes that (Jackson's defaults): no blanks, the escapes that JSON demands and no others but
-//! for characters beyond U+FFFF, fields in their order, of equal names the last value in the first
-//! place, decimals as Java prints a double.
+//! The key determines the partition and which records compaction retains, so `{"id": 1}` and
+//! `{"id":1}` must produce the same bytes. The form matches Confluent's REST proxy, which parses
+//! and reserialises the key with Jackson's defaults:
 //!
-//! Nothing here recurses, and each byte is looked at a bounded number of times: keys come from anyone.
+//! - There is no whitespace.
+//! - Only the escapes that JSON requires are used, plus escapes for characters above U+FFFF.
+//! - Fields stay in order. A duplicate name has its last value at its first position.
+//! - Decimals are formatted as Java doubles.
+//!
+//! Keys are untrusted input, so the code does not recurse and visits each byte a bounded number of
+//! times.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -28,15 +32,15 @@ pub fn canonical(key: &RawValue) -> Result<Cow<'_, [u8]>, RecordError> {
     if is_canonical_scalar(text) {
         return Ok(Cow::Borrowed(text));
     }
-    let mut writer = Writer {
+    let mut writer = Canonicaliser {
         text,
-        place: 0,
+        position: 0,
         out: Vec::with_capacity(text.len()),
         open: Vec::new(),
         fields: Vec::new(),
         edits: Vec::new(),
     };
-    while let Some(byte) = writer.next() {
+    while let Some(byte) = writer.next_byte() {
         writer.token(byte);
         if writer.out.len() > JSON_KEY_BYTES_MAX {
             return Err(RecordError::TooLarge {
@@ -49,63 +53,63 @@ pub fn canonical(key: &RawValue) -> Result<Cow<'_, [u8]>, RecordError> {
     Ok(Cow::Owned(writer.finish()))
 }
 
-/// Most keys: a string without escapes, or a whole number.
+/// Detects the common case of a string without escapes or an integer.
 fn is_canonical_scalar(text: &[u8]) -> bool {
     match text.first() {
         Some(b'"') => text
             .iter()
             .all(|byte| *byte != b'\\' && *byte < BEYOND_FFFF),
-        Some(b'-' | b'0'..=b'9') => is_whole(text) && text != b"-0",
+        Some(b'-' | b'0'..=b'9') => is_integer(text) && text != b"-0",
         _ => false,
     }
 }
 
-/// First bytes of characters beyond U+FFFF, in UTF-8, are at least this.
+/// The smallest UTF-8 lead byte of a character above U+FFFF.
 const BEYOND_FFFF: u8 = 0xf0;
 
-fn is_whole(number: &[u8]) -> bool {
+fn is_integer(number: &[u8]) -> bool {
     !number.iter().any(|byte| matches!(byte, b'.' | b'e' | b'E'))
 }
 
-/// Walks over a text that is known to be JSON.
-struct Writer<'a> {
+/// Scans valid JSON text and writes its canonical form.
+struct Canonicaliser<'a> {
     text: &'a [u8],
-    place: usize,
+    position: usize,
     out: Vec<u8>,
-    /// The arrays and objects that are not closed yet.
-    open: Vec<Open>,
-    /// The fields of all open objects, the innermost one's last.
+    /// The stack of unclosed arrays and objects.
+    open: Vec<Container>,
+    /// The fields of all open objects, with those of the innermost object last.
     fields: Vec<Field>,
     edits: Vec<Edit>,
 }
 
 #[derive(Clone, Copy)]
-enum Open {
+enum Container {
     Array,
     Object {
-        /// Where its fields begin.
+        /// The index in `fields` of the object's first field.
         first: usize,
-        /// Whether the next string is a name.
-        wants_name: bool,
+        /// Whether the next string is a field name.
+        expects_name: bool,
     },
 }
 
-/// A field, by its places in the output.
+/// The ranges of a field's name and value in the output.
 struct Field {
     name: Range<usize>,
     value: Range<usize>,
 }
 
-/// A part of the output that does not count, and what stands there instead.
+/// Replaces one range of the output with another.
 struct Edit {
     out: Range<usize>,
-    instead: Range<usize>,
+    replacement: Range<usize>,
 }
 
-impl Writer<'_> {
-    fn next(&mut self) -> Option<u8> {
-        let byte = self.text.get(self.place).copied();
-        self.place += 1;
+impl Canonicaliser<'_> {
+    fn next_byte(&mut self) -> Option<u8> {
+        let byte = self.text.get(self.position).copied();
+        self.position += 1;
         byte
     }
 
@@ -115,27 +119,27 @@ impl Writer<'_> {
             b'"' => self.name_or_string(),
             b'-' | b'0'..=b'9' => self.number(),
             b'{' => {
-                self.open.push(Open::Object {
+                self.open.push(Container::Object {
                     first: self.fields.len(),
-                    wants_name: true,
+                    expects_name: true,
                 });
                 self.out.push(byte);
             }
             b'[' => {
-                self.open.push(Open::Array);
+                self.open.push(Container::Array);
                 self.out.push(byte);
             }
             b',' => {
                 self.end_value();
-                if let Some(Open::Object { wants_name, .. }) = self.open.last_mut() {
-                    *wants_name = true;
+                if let Some(Container::Object { expects_name, .. }) = self.open.last_mut() {
+                    *expects_name = true;
                 }
                 self.out.push(byte);
             }
             b'}' | b']' => {
                 self.end_value();
-                if let Some(Open::Object { first, .. }) = self.open.pop() {
-                    self.settle_equal_names(first);
+                if let Some(Container::Object { first, .. }) = self.open.pop() {
+                    self.merge_duplicate_fields(first);
                     self.fields.truncate(first);
                 }
                 self.out.push(byte);
@@ -145,9 +149,9 @@ impl Writer<'_> {
         }
     }
 
-    /// The innermost object's last field ends here, if there is one.
+    /// Records the end of the current field, if the innermost container is an object.
     fn end_value(&mut self) {
-        if let Some(Open::Object { first, .. }) = self.open.last()
+        if let Some(Container::Object { first, .. }) = self.open.last()
             && let Some(field) = self.fields.get_mut(*first..).and_then(<[_]>::last_mut)
         {
             field.value.end = self.out.len();
@@ -157,8 +161,8 @@ impl Writer<'_> {
     fn name_or_string(&mut self) {
         let start = self.out.len();
         self.string();
-        if let Some(Open::Object { wants_name, .. }) = self.open.last_mut()
-            && std::mem::take(wants_name)
+        if let Some(Container::Object { expects_name, .. }) = self.open.last_mut()
+            && std::mem::take(expects_name)
         {
             let end = self.out.len();
             // The value comes after the colon.
@@ -171,7 +175,7 @@ impl Writer<'_> {
 
     fn string(&mut self) {
         self.out.push(b'"');
-        while let Some(byte) = self.next() {
+        while let Some(byte) = self.next_byte() {
             match byte {
                 b'"' => break,
                 b'\\' => self.escape(),
@@ -183,14 +187,14 @@ impl Writer<'_> {
     }
 
     fn escape(&mut self) {
-        match self.next() {
+        match self.next_byte() {
             Some(b'u') => {
-                let digits = self.text.get(self.place..self.place + 4);
-                self.place += 4;
+                let digits = self.text.get(self.position..self.position + 4);
+                self.position += 4;
                 let unit = digits
                     .and_then(|digits| std::str::from_utf8(digits).ok())
                     .and_then(|digits| u16::from_str_radix(digits, 16).ok());
-                self.unit(unit.unwrap_or_default());
+                self.write_code_unit(unit.unwrap_or_default());
             }
             Some(b'/') => self.out.push(b'/'),
             Some(byte) => self.out.extend_from_slice(&[b'\\', byte]),
@@ -198,20 +202,20 @@ impl Writer<'_> {
         }
     }
 
-    /// A character of four bytes, as the two units that Java has for it.
+    /// Writes a four-byte character as a UTF-16 surrogate pair, as Java does.
     fn beyond_ffff(&mut self) {
-        let start = self.place - 1;
-        self.place = start + 4;
-        let character = self.text.get(start..self.place);
+        let start = self.position - 1;
+        self.position = start + 4;
+        let character = self.text.get(start..self.position);
         let character = character.and_then(|bytes| std::str::from_utf8(bytes).ok());
         for unit in character.unwrap_or_default().encode_utf16() {
-            self.unit(unit);
+            self.write_code_unit(unit);
         }
     }
 
-    /// Writes what one unit of UTF-16 stands for. Halves of pairs stay escapes, alone or not.
-    fn unit(&mut self, unit: u16) {
-        let short = match unit {
+    /// Writes one UTF-16 code unit. Surrogates stay escaped, whether paired or not.
+    fn write_code_unit(&mut self, write_code_unit: u16) {
+        let short = match write_code_unit {
             0x08 => b'b',
             0x09 => b't',
             0x0a => b'n',
@@ -219,8 +223,8 @@ impl Writer<'_> {
             0x0d => b'r',
             0x22 => b'"',
             0x5c => b'\\',
-            _ => match char::from_u32(u32::from(unit)) {
-                Some(character) if unit >= 0x20 => {
+            _ => match char::from_u32(u32::from(write_code_unit)) {
+                Some(character) if write_code_unit >= 0x20 => {
                     let mut utf8 = [0; 4];
                     let utf8 = character.encode_utf8(&mut utf8);
                     return self.out.extend_from_slice(utf8.as_bytes());
@@ -228,7 +232,7 @@ impl Writer<'_> {
                 _ => {
                     return self
                         .out
-                        .extend_from_slice(format!("\\u{unit:04X}").as_bytes());
+                        .extend_from_slice(format!("\\u{write_code_unit:04X}").as_bytes());
                 }
             },
         };
@@ -236,13 +240,13 @@ impl Writer<'_> {
     }
 
     fn number(&mut self) {
-        let start = self.place - 1;
+        let start = self.position - 1;
         let rest = self.text.get(start..).unwrap_or_default();
         let in_number = |byte: &u8| matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E');
         let length = rest.iter().take_while(|byte| in_number(byte)).count();
         let number = rest.get(..length).unwrap_or_default();
-        self.place = start + length;
-        if is_whole(number) {
+        self.position = start + length;
+        if is_integer(number) {
             let number = if number == b"-0" { b"0" } else { number };
             return self.out.extend_from_slice(number);
         }
@@ -252,49 +256,50 @@ impl Writer<'_> {
         match value.filter(|value| value.is_finite()) {
             Some(value) => self
                 .out
-                .extend_from_slice(java_double::text(value).as_bytes()),
-            // No double holds it. The proxy stores "Infinity", which makes one key of many.
+                .extend_from_slice(java_double::format_double(value).as_bytes()),
+            // The number overflows a double. Confluent's proxy stores "Infinity", which would merge
+            // distinct keys.
             None => self.out.extend_from_slice(number),
         }
     }
 
-    /// Of the closing object's fields with one name, the last value goes to the first one's place.
-    fn settle_equal_names(&mut self, first: usize) {
+    /// Resolves duplicate names in the object being closed, by moving the last value to the first
+    /// occurrence.
+    fn merge_duplicate_fields(&mut self, first: usize) {
         let fields = self.fields.get(first..).unwrap_or_default();
         if fields.len() < 2 {
             return;
         }
         let name = |field: &&Field| self.out.get(field.name.clone()).unwrap_or_default();
         let mut by_name: Vec<&Field> = fields.iter().collect();
-        // A stable sort: equal names stay in their order.
-        by_name.sort_by(|one, other| name(one).cmp(name(other)));
-        for equal in by_name.chunk_by(|one, other| name(one) == name(other)) {
-            let [kept, others @ .., last] = equal else {
+        // The sort is stable, so duplicates stay in order.
+        by_name.sort_by(|left, right| name(left).cmp(name(right)));
+        for equal in by_name.chunk_by(|left, right| name(left) == name(right)) {
+            let [earliest, others @ .., last] = equal else {
                 continue;
             };
             self.edits.push(Edit {
-                out: kept.value.clone(),
-                instead: last.value.clone(),
+                out: earliest.value.clone(),
+                replacement: last.value.clone(),
             });
             for field in others.iter().chain([last]) {
-                // With the comma before it.
+                // Remove the preceding comma too.
                 self.edits.push(Edit {
                     out: field.name.start - 1..field.value.end,
-                    instead: 0..0,
+                    replacement: 0..0,
                 });
             }
         }
     }
 
-    /// The output with its edits.
+    /// Applies the edits and returns the output.
     fn finish(mut self) -> Vec<u8> {
         if self.edits.is_empty() {
             return self.out;
         }
         self.edits.sort_by_key(|edit| edit.out.start);
         let mut edited = Vec::with_capacity(self.out.len());
-        // What is still to be copied, the next part last. Edits within a part that is left out are
-        // never met.
+        // A stack of ranges still to be copied. Edits inside a removed range are never visited.
         let mut parts: Vec<_> = std::iter::once(0..self.out.len()).collect();
         while let Some(part) = parts.pop() {
             let next = self
@@ -307,7 +312,7 @@ impl Writer<'_> {
             edited.extend_from_slice(plain.unwrap_or_default());
             if let Some(edit) = edit {
                 parts.push(edit.out.end..part.end);
-                parts.push(edit.instead.clone());
+                parts.push(edit.replacement.clone());
             }
         }
         edited

@@ -1,4 +1,5 @@
-//! Keys in every spelling. The expected forms are what Jackson 2.17 writes of the tree it read.
+//! Tests key canonicalisation. The expected forms are the output of parsing and reserialising with
+//! Jackson 2.17.
 
 use proptest::prelude::*;
 
@@ -24,7 +25,7 @@ fn every_spelling_of_a_key_becomes_the_same_bytes() {
             r#""\u001f\u0000\u0041\u0022\u005c\u000a\u007f""#,
             "\"\\u001F\\u0000A\\\"\\\\\\n\u{7f}\"",
         ),
-        // Beyond U+FFFF the escapes stay, and come where there were none.
+        // Characters above U+FFFF are always escaped.
         (r#""\ud83d\ude00 é""#, r#""\uD83D\uDE00 é""#),
         (r#"{"😀": "😀"}"#, r#"{"\uD83D\uDE00":"\uD83D\uDE00"}"#),
         (r#""\ud83d x""#, r#""\uD83D x""#),
@@ -55,12 +56,12 @@ fn every_spelling_of_a_key_becomes_the_same_bytes() {
 }
 
 #[test]
-fn a_number_that_no_double_holds_stays_a_key_of_its_own() {
+fn numbers_that_overflow_a_double_are_unchanged() {
     assert_eq!(stored("[1e400, -1e401]"), "[1e400,-1e401]");
 }
 
 #[test]
-fn what_is_already_in_this_form_is_not_copied() {
+fn canonical_scalars_are_borrowed() {
     for text in [r#""order-17""#, r#""Müller""#, "17", "-5"] {
         let key: &RawValue = serde_json::from_str(text).unwrap();
         assert!(matches!(canonical(key), Ok(Cow::Borrowed(_))), "{text}");
@@ -68,10 +69,10 @@ fn what_is_already_in_this_form_is_not_copied() {
 }
 
 #[test]
-fn depth_and_length_have_no_effect_but_the_limit_of_a_record() {
+fn keys_are_limited_only_by_record_size() {
     let deep = format!("{} {}", "[".repeat(100_000), "]".repeat(100_000));
     assert_eq!(stored(&deep), deep.replace(' ', ""));
-    // Each level twice: what is left out is not copied once for each level.
+    // Every level has a duplicate field. The nested value must not be copied once per level.
     let twice = format!("{}1{}", r#"{"a":0,"a":"#.repeat(50_000), "}".repeat(50_000));
     let once = format!("{}1{}", r#"{"a":"#.repeat(50_000), "}".repeat(50_000));
     assert_eq!(stored(&twice), once);
@@ -80,7 +81,8 @@ fn depth_and_length_have_no_effect_but_the_limit_of_a_record() {
     assert_eq!(canonical(key).unwrap_err().error_code(), 413);
 }
 
-/// JSON without decimals and characters beyond U+FFFF, whose compact form serde_json writes, too.
+/// Generates JSON without decimals or characters above U+FFFF, for which `serde_json` also writes
+/// the canonical form.
 fn plain_json() -> impl Strategy<Value = serde_json::Value> {
     let leaf = prop_oneof![
         any::<bool>().prop_map(Into::into),
@@ -98,13 +100,13 @@ fn plain_json() -> impl Strategy<Value = serde_json::Value> {
 
 proptest! {
     #[test]
-    fn blanks_do_not_matter(value in plain_json()) {
+    fn whitespace_is_ignored(value in plain_json()) {
         let pretty = serde_json::to_string_pretty(&value).unwrap();
         prop_assert_eq!(stored(&pretty), value.to_string());
     }
 
     #[test]
-    fn what_was_stored_is_stored_the_same_again(text in "[\\[\\]{}:,\"a\\\\u0-9eE.+ -]{1,24}") {
+    fn canonicalisation_is_idempotent(text in "[\\[\\]{}:,\"a\\\\u0-9eE.+ -]{1,24}") {
         if serde_json::from_str::<&RawValue>(&text).is_ok() {
             let once = stored(&text);
             prop_assert_eq!(&stored(&once), &once);

@@ -1,7 +1,8 @@
-//! From a client's records to batches at their leaders, and back to one result a record.
+//! The produce path for individual records: builds batches, sends them to the partition leaders and
+//! returns one result per record.
 //!
-//! What a client wrote has been read and checked before it comes here; here it gets its partition,
-//! its place in a batch, and its offset or its refusal. All partitions are served at once.
+//! The caller has already parsed and validated the records. This module assigns each one to a
+//! partition and a batch, and reports its offset or error. All partitions are written concurrently.
 
 mod assign;
 mod base64_text;
@@ -16,15 +17,15 @@ mod size_limits;
 mod sticky;
 mod timestamps;
 
-pub use assign::{Assigned, SentAs, assign, check_place};
+pub use assign::{PartitionBatches, DeliveryMode, assign, validate_for_topic};
 pub use base64_text::decode as decode_base64;
 pub use compression::topic_compression;
 pub use draft::{Draft, DraftHeader};
 pub use error::RecordError;
 pub use json_key::canonical as canonical_json_key;
 pub use request_key::RequestKey;
-pub use send::{ProduceTo, RecordResult, are_repetitions, send};
-pub use sticky::{Own, Sticky};
+pub use send::{ProduceTarget, RecordResult, are_all_duplicates, send};
+pub use sticky::{LocalBroker, Sticky};
 
 pub(crate) use compression::compress;
 pub(crate) use size_limits::{cluster_batch_bytes_max, produce_body_bytes_max};

@@ -1,24 +1,25 @@
-//! [`RequestKey`]: what lets a log recognise a request that is sent again.
+//! [`RequestKey`]: lets a log detect a retried request by its idempotency key.
 //!
-//! Every batch of such a request names a producer of its own, made of the key, and its sequence number is a
-//! checksum of the body. So the state that logs keep of idempotent producers (KIP-98), on leaders and
-//! followers alike, holds for requests without a session, too: the same batch again is a repetition, and
-//! another one under the same key does not follow the first.
+//! Each batch of the request gets its own producer id, derived from the key, and a checksum of the
+//! body as its sequence number. This reuses the idempotent producer state (KIP-98) on leaders and
+//! followers without a producer session: the same batch is detected as a duplicate, and a different
+//! body under the same key is rejected as out of sequence.
 
 use sha2::{Digest as _, Sha256};
 use trimaran_records::BatchProducer;
 use trimaran_types::{ProducerEpoch, ProducerId};
 
-/// A request that its client has given a name.
+/// The identity of a request that has an idempotency key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RequestKey {
-    /// Of the key. Nobody can find another key with the same, whose records would pass for repetitions.
+    /// The SHA-256 of the key. Collision resistance prevents another key's records from being
+    /// treated as duplicates.
     digest: [u8; 32],
     sequence: i32,
 }
 
 impl RequestKey {
-    /// For the request with this key and this body.
+    /// Derives the identity from the idempotency key and the request body.
     pub fn new(key: &[u8], body: &[u8]) -> Self {
         Self {
             digest: Sha256::digest(key).into(),
@@ -26,20 +27,21 @@ impl RequestKey {
         }
     }
 
-    /// Chooses the partition of records that name none: the same one each time.
-    pub fn draw(&self) -> u32 {
+    /// Returns a deterministic hash that selects the partition for records with neither a partition
+    /// nor a key.
+    pub fn partition_hash(&self) -> u32 {
         let [.., a, b, c, d] = self.digest;
         u32::from_be_bytes([a, b, c, d])
     }
 
-    /// The producer of the request's `number`-th batch for a partition.
+    /// Returns the producer for the request's `number`-th batch in a partition.
     pub fn producer(&self, number: u32) -> BatchProducer {
         let hash = Sha256::new()
             .chain_update(self.digest)
             .chain_update(number.to_be_bytes());
         let [a, b, c, d, e, f, g, h, ..] = <[u8; 32]>::from(hash.finalize());
         BatchProducer {
-            id: ProducerId::of_key(u64::from_be_bytes([a, b, c, d, e, f, g, h])),
+            id: ProducerId::from_key_digest(u64::from_be_bytes([a, b, c, d, e, f, g, h])),
             epoch: ProducerEpoch(0),
             base_sequence: self.sequence,
         }
@@ -51,15 +53,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_has_the_same_producers_wherever_it_arrives() {
+    fn producer_ids_are_deterministic() {
         let key = RequestKey::new(b"order-1", b"{}");
         let producer = key.producer(0);
-        // A log that another release wrote must go on to recognise it.
+        // These values must not change, so that logs written by other releases still detect the
+        // retry.
         assert_eq!(
-            (producer.id.0, producer.base_sequence, key.draw()),
+            (producer.id.0, producer.base_sequence, key.partition_hash()),
             (7_548_777_135_531_404_875, 347_990_101, 2_263_826_519)
         );
-        assert!(producer.id.is_of_key());
+        assert!(producer.id.is_key_derived());
         assert_ne!(key.producer(1).id, producer.id);
         let other = RequestKey::new(b"order-1", b"{ }").producer(0);
         assert_eq!(other.id, producer.id);

@@ -1,4 +1,4 @@
-//! Sending: all partitions at once, one result a record.
+//! Sends batches to all partitions concurrently and returns one result per record.
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
@@ -8,53 +8,53 @@ use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_records::TopicCompression;
 use trimaran_types::{KafkaError, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition};
 
-use super::Assigned;
+use super::PartitionBatches;
 use super::compression::compress;
 use crate::routing::{PartitionRouter, RoutingError};
 
-/// Where and how records are sent.
+/// The destination and options for a produce request.
 #[derive(Debug, Clone, Copy)]
-pub struct ProduceTo<'a> {
-    /// Who sends them.
+pub struct ProduceTarget<'a> {
+    /// Routes the batches to their leaders.
     pub router: &'a PartitionRouter,
-    /// Who compresses them.
+    /// Runs the compression work.
     pub codecs: &'a CodecWork,
-    /// How the topic wants them.
+    /// The topic's compression settings.
     pub compression: TopicCompression,
     /// The topic.
     pub topic_id: TopicId,
-    /// When a batch counts as written.
+    /// The required acknowledgement level.
     pub acks: RequiredAcks,
-    /// When the sender gives up.
+    /// The time at which the request times out.
     pub deadline: Instant,
 }
 
-/// What became of one record.
+/// The result of producing one record.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RecordResult {
-    /// The partition that it went to.
+    /// The record's partition.
     pub partition: PartitionIndex,
-    /// Its offset, absent with `acks=none`; or why it was not acknowledged.
+    /// The record's offset (`None` with `acks=none`), or the error.
     pub result: Result<Option<Offset>, RoutingError>,
-    /// The timestamp that the leader gave it, where the topic says so.
+    /// The timestamp assigned by the leader, if the topic uses `LogAppendTime`.
     pub append_time: Option<Timestamp>,
-    /// Whether an earlier request had stored it.
-    pub is_repetition: bool,
+    /// Whether an earlier request had already stored the record.
+    pub is_duplicate: bool,
 }
 
-/// Whether an earlier request had stored every record.
-pub fn are_repetitions(results: &[Option<RecordResult>]) -> bool {
-    let is_repetition = |result: &RecordResult| result.is_repetition;
+/// Returns whether an earlier request had already stored every record.
+pub fn are_all_duplicates(results: &[Option<RecordResult>]) -> bool {
+    let is_duplicate = |result: &RecordResult| result.is_duplicate;
     !results.is_empty()
         && results
             .iter()
-            .all(|it| it.as_ref().is_some_and(is_repetition))
+            .all(|it| it.as_ref().is_some_and(is_duplicate))
 }
 
-/// Sends the batches; the results stand in the order of the `count` records of the request.
+/// Sends the batches and returns the results of the request's `count` records, in request order.
 pub async fn send(
-    to: ProduceTo<'_>,
-    mut assigned: Vec<Assigned>,
+    target: ProduceTarget<'_>,
+    mut assigned: Vec<PartitionBatches>,
     count: usize,
 ) -> Vec<Option<RecordResult>> {
     let mut results: Vec<Option<RecordResult>> = vec![None; count];
@@ -62,90 +62,92 @@ pub async fn send(
     if assigned.len() == 1
         && let Some(only) = assigned.pop()
     {
-        note(&mut results, send_one(to, only).await);
+        fill_results(&mut results, send_partition(target, only).await);
         return results;
     }
     let mut sending: FuturesUnordered<_> = assigned
         .into_iter()
-        .map(|assigned| send_one(to, assigned))
+        .map(|assigned| send_partition(target, assigned))
         .collect();
     while let Some(sent) = sending.next().await {
-        note(&mut results, sent);
+        fill_results(&mut results, sent);
     }
     results
 }
 
-/// A partition, and what its leader said of the records at these places in the request: one answer for all
-/// of them, or one for each batch.
-struct Sent {
+/// The leader's responses for one partition, each with the indexes of the records that it covers.
+/// There is one response in total, or one per batch.
+struct PartitionOutcome {
     partition: PartitionIndex,
-    answers: Vec<(Vec<usize>, Result<AppendResponse, RoutingError>)>,
+    responses: Vec<(Vec<usize>, Result<AppendResponse, RoutingError>)>,
 }
 
-fn note(results: &mut [Option<RecordResult>], sent: Sent) {
-    for (records, answer) in sent.answers {
-        let appended = answer.as_ref().ok();
+fn fill_results(results: &mut [Option<RecordResult>], sent: PartitionOutcome) {
+    for (records, response) in sent.responses {
+        let appended = response.as_ref().ok();
         let append_time = appended.and_then(|it| it.log_append_time);
-        let is_repetition = appended.is_some_and(|it| it.is_repetition);
-        for (delta, place) in (0_i64..).zip(records) {
-            let result = match &answer {
+        let is_duplicate = appended.is_some_and(|it| it.is_duplicate);
+        for (delta, index) in (0_i64..).zip(records) {
+            let result = match &response {
                 Ok(appended) => Ok(appended.base_offset.map(|base| base.plus(delta))),
-                Err(refusal) => Err(refusal.clone()),
+                Err(error) => Err(error.clone()),
             };
-            if let Some(slot) = results.get_mut(place) {
+            if let Some(slot) = results.get_mut(index) {
                 *slot = Some(RecordResult {
                     partition: sent.partition,
                     result,
                     append_time,
-                    is_repetition,
+                    is_duplicate,
                 });
             }
         }
     }
 }
 
-async fn send_one(to: ProduceTo<'_>, assigned: Assigned) -> Sent {
+async fn send_partition(target: ProduceTarget<'_>, assigned: PartitionBatches) -> PartitionOutcome {
     let partition = assigned.partition;
     let mut records = assigned.records;
-    let batches = match compress(to.codecs, to.compression, assigned.batches).await {
+    let batches = match compress(target.codecs, target.compression, assigned.batches).await {
         Ok(batches) => batches,
         Err(error) => {
-            let answers = vec![(records, Err(error))];
-            return Sent { partition, answers };
+            let responses = vec![(records, Err(error))];
+            return PartitionOutcome { partition, responses };
         }
     };
-    let place = TopicIdPartition {
-        topic_id: to.topic_id,
+    let partition_id = TopicIdPartition {
+        topic_id: target.topic_id,
         partition,
     };
-    let append = |batches| to.router.append(place, batches, to.acks, to.deadline);
+    let append = |batches| target.router.append(partition_id, batches, target.acks, target.deadline);
     let is_keyed = batches
         .iter()
         .any(|batch| batch.header().producer.is_some());
     if !is_keyed || batches.len() == 1 {
-        let answer = append(batches).await.map_err(of_key);
-        let answers = vec![(records, answer)];
-        return Sent { partition, answers };
+        let response = append(batches).await.map_err(map_sequence_error);
+        let responses = vec![(records, response)];
+        return PartitionOutcome { partition, responses };
     }
-    // Some of them may lie in the log already, apart from the others: each has its own offset.
-    let mut answers = Vec::with_capacity(batches.len());
+    // An earlier attempt may have stored some batches at non-adjacent offsets, so append them one
+    // at a time.
+    let mut responses = Vec::with_capacity(batches.len());
     for batch in batches {
         let count = batch.header().record_count as usize;
         let rest = records.split_off(count.min(records.len()));
-        let answer = append(vec![batch]).await.map_err(of_key);
-        let failed = answer.as_ref().err().cloned();
-        answers.push((std::mem::replace(&mut records, rest), answer));
+        let response = append(vec![batch]).await.map_err(map_sequence_error);
+        let failed = response.as_ref().err().cloned();
+        responses.push((std::mem::replace(&mut records, rest), response));
         if let Some(error) = failed {
-            // Later records must not come before these.
-            answers.push((records, Err(error)));
+            // Fail the remaining records too, so that they cannot overtake the failed batch.
+            responses.push((records, Err(error)));
             break;
         }
     }
-    Sent { partition, answers }
+    PartitionOutcome { partition, responses }
 }
 
-/// What a request with a key hears: it knows nothing of sequence numbers.
-fn of_key(error: RoutingError) -> RoutingError {
+/// Reports a sequence error as reuse of the idempotency key, because the client does not use
+/// sequence numbers.
+fn map_sequence_error(error: RoutingError) -> RoutingError {
     if error.kafka_error() == KafkaError::OutOfOrderSequenceNumber {
         return RoutingError::KeyReused;
     }

@@ -1,17 +1,17 @@
-//! [`RoutingError`]: why a request was not done by the broker that leads its partition.
+//! [`RoutingError`]: the ways in which a routed request can fail.
 
 use trimaran_api::client::CallError;
-use trimaran_api::outcome_of;
+use trimaran_api::write_outcome;
 use trimaran_api::rest::WriteOutcome;
 use trimaran_data_plane::partition::PartitionError;
 use trimaran_metadata::ChangeReason;
 use trimaran_replication::leader::Outcome;
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicId, TopicName};
 
-/// Why a routed request was not done.
+/// The error of a routed request.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum RoutingError {
-    /// No such topic (any more).
+    /// The topic does not exist or has been deleted.
     #[error("topic {0} does not exist")]
     UnknownTopic(TopicId),
     /// The topic has no such partition.
@@ -19,20 +19,20 @@ pub enum RoutingError {
     UnknownPartition {
         /// The topic.
         topic: TopicName,
-        /// What was asked for.
+        /// The requested partition index.
         partition: PartitionIndex,
     },
-    /// Nobody leads the partition now.
+    /// The partition currently has no leader.
     #[error(
-        "partition {topic}-{partition} has no leader since its last change ({since}); 'trimaran \
-         explain partition {topic}-{partition}' says what helps"
+        "partition {topic}-{partition} has no leader since its last change ({since}); run \
+         'trimaran explain partition {topic}-{partition}' for remedies"
     )]
     NoLeader {
         /// The topic.
         topic: TopicName,
         /// The partition.
         partition: PartitionIndex,
-        /// The change that left it without one.
+        /// The change that left the partition without a leader.
         since: ChangeReason,
     },
     /// The partition's leader has no address.
@@ -42,30 +42,30 @@ pub enum RoutingError {
         topic: TopicName,
         /// The partition.
         partition: PartitionIndex,
-        /// Its leader.
+        /// The partition's leader.
         leader: BrokerId,
     },
-    /// This broker leads the partition, and did not do it.
+    /// The request failed on this broker, which leads the partition.
     #[error(transparent)]
-    Here(#[from] PartitionError),
-    /// Another broker leads the partition, and refused or gave no answer.
+    Local(#[from] PartitionError),
+    /// The remote leader rejected the request or did not respond.
     #[error(transparent)]
-    There(#[from] CallError),
-    /// The request's idempotency key stands for other records.
+    Remote(#[from] CallError),
+    /// The idempotency key was already used for different records.
     #[error("the idempotency key was used before, for a request with another body")]
     KeyReused,
-    /// The records could not be compressed as their topic asks.
+    /// The records could not be compressed with the topic's codec.
     #[error("{cause}")]
-    NotCompressed {
-        /// Kafka's name for it.
+    CompressionFailed {
+        /// The corresponding Kafka error.
         error: KafkaError,
-        /// The codec's word.
+        /// The codec's error message.
         cause: String,
     },
 }
 
 impl RoutingError {
-    /// Kafka's name for it.
+    /// Returns the corresponding Kafka error.
     pub fn kafka_error(&self) -> KafkaError {
         match self {
             Self::UnknownTopic(_) | Self::UnknownPartition { .. } => {
@@ -74,29 +74,29 @@ impl RoutingError {
             Self::NoLeader { .. } | Self::LeaderNotRegistered { .. } => {
                 KafkaError::LeaderNotAvailable
             }
-            Self::Here(error) => error.kafka_error(),
-            Self::There(CallError::Refused(refusal)) => match refusal.body.kafka_error {
+            Self::Local(error) => error.kafka_error(),
+            Self::Remote(CallError::Refused(api_error)) => match api_error.body.kafka_error {
                 Some(error) => error,
-                // No space: REST has a status for that, and no name of Kafka's.
-                None if refusal.status.as_u16() == 507 => KafkaError::KafkaStorageError,
+                // A full disk is reported as HTTP 507 without a Kafka error.
+                None if api_error.status.as_u16() == 507 => KafkaError::KafkaStorageError,
                 None => KafkaError::UnknownServerError,
             },
-            Self::There(CallError::Unreachable { .. }) => KafkaError::BrokerNotAvailable,
-            Self::There(CallError::TimedOut { .. }) => KafkaError::RequestTimedOut,
-            Self::There(CallError::Broken { .. } | CallError::Unreadable { .. }) => {
+            Self::Remote(CallError::Unreachable { .. }) => KafkaError::BrokerNotAvailable,
+            Self::Remote(CallError::TimedOut { .. }) => KafkaError::RequestTimedOut,
+            Self::Remote(CallError::Broken { .. } | CallError::Unreadable { .. }) => {
                 KafkaError::NetworkException
             }
             Self::KeyReused => KafkaError::OutOfOrderSequenceNumber,
-            Self::NotCompressed { error, .. } => *error,
+            Self::CompressionFailed { error, .. } => *error,
         }
     }
 
-    /// Whether another leader may do it, or the same one a moment later.
-    pub(super) fn is_about_leadership(&self) -> bool {
+    /// Returns whether a retry may succeed, on a new leader or shortly on the same one.
+    pub(super) fn is_leadership_error(&self) -> bool {
         match self {
-            // A full disk: the client hears it at once.
-            Self::Here(PartitionError::NoSpace { .. }) => false,
-            Self::There(CallError::Refused(refusal)) if refusal.body.kafka_error.is_none() => false,
+            // Report a full disk to the client immediately.
+            Self::Local(PartitionError::NoSpace { .. }) => false,
+            Self::Remote(CallError::Refused(api_error)) if api_error.body.kafka_error.is_none() => false,
             other => matches!(
                 other.kafka_error(),
                 KafkaError::NotLeaderOrFollower
@@ -111,15 +111,15 @@ impl RoutingError {
         }
     }
 
-    /// Whether the records of an append may have been written all the same.
+    /// Returns whether a failed append may have written its records.
     pub fn outcome(&self) -> WriteOutcome {
         match self {
-            Self::Here(error) => match error.outcome() {
+            Self::Local(error) => match error.outcome() {
                 Outcome::NothingWritten => WriteOutcome::NothingWritten,
                 Outcome::Unknown => WriteOutcome::Unknown,
             },
-            Self::There(CallError::Refused(refusal)) => outcome_of(refusal),
-            Self::There(error) if !error.is_surely_without_effect() => WriteOutcome::Unknown,
+            Self::Remote(CallError::Refused(api_error)) => write_outcome(api_error),
+            Self::Remote(error) if !error.is_surely_without_effect() => WriteOutcome::Unknown,
             _ => WriteOutcome::NothingWritten,
         }
     }

@@ -1,4 +1,4 @@
-//! What unit tests route to: partitions in memory, and images made by hand.
+//! Test doubles for routing: in-memory partitions and metadata image builders.
 
 mod images;
 mod replica_reads;
@@ -12,13 +12,13 @@ use bytes::{Bytes, BytesMut};
 use futures_util::future::{BoxFuture, FutureExt as _};
 use parking_lot::Mutex;
 use trimaran_api::replica::{
-    AppendResponse, FetchQuestion, Isolation, OffsetAndTimestamp, PartitionOffsets, ReadQuery,
+    AppendResponse, IncrementalFetchRequest, Isolation, OffsetAndTimestamp, PartitionOffsets, ReadQuery,
     ReplicaEnd, ReplicaFetchResponse, ReplicaSize, RequiredAcks, TimestampQuery,
 };
 use trimaran_commit_log::{Sequence, SnapshotProducer};
-use trimaran_data_plane::partition::{Author, EpochEnd, PartitionError, Turn, not_serving};
+use trimaran_data_plane::partition::{AppendOrigin, EpochEnd, PartitionError, AppendOrder, not_serving};
 use trimaran_data_plane::replicas::{
-    FollowerSession, LogDirContent, MarkerKeeper, ReplicaInDir, marker_in,
+    FollowerSession, LogDirContent, MarkerWriter, ReplicaInDir, marker_in,
 };
 use trimaran_records::{EndMarker, RecordBatch, validate_forwarded_batch};
 use trimaran_types::{KafkaError, LeaderEpoch, Offset, TopicIdPartition};
@@ -28,36 +28,37 @@ pub(crate) use images::{
     image, image_with, partition, uuid, with_address, with_fenced, with_topic,
 };
 
-/// Logs in memory; every partition exists and everything is committed at once.
+/// In-memory logs. Every partition exists, and every append is committed immediately.
 #[derive(Debug, Default)]
 pub(crate) struct FakePartitions {
     logs: Mutex<BTreeMap<TopicIdPartition, Vec<RecordBatch>>>,
-    refusals: Mutex<BTreeMap<TopicIdPartition, PartitionError>>,
+    append_errors: Mutex<BTreeMap<TopicIdPartition, PartitionError>>,
     opening: Mutex<BTreeSet<TopicIdPartition>>,
-    /// Where the first open transaction of a partition begins.
+    /// The first offset of each partition's earliest open transaction.
     unstable: Mutex<BTreeMap<TopicIdPartition, Offset>>,
-    /// Most batches that one read gives; 0 is no bound.
+    /// The maximum number of batches per read, or 0 for no limit.
     pub(crate) batches_max: AtomicUsize,
-    /// Whether what comes too late is refused, as by the owner of a partition.
-    pub(crate) refuses_late: AtomicBool,
-    /// Its disk has failed.
-    pub(crate) gives_no_records: AtomicBool,
-    /// How often something was read.
+    /// Whether to reject appends whose timeout has expired, as a partition's `Owner` does.
+    pub(crate) rejects_expired: AtomicBool,
+    /// Whether reads fail, as after a disk failure.
+    pub(crate) fails_reads: AtomicBool,
+    /// The number of reads so far.
     pub(crate) reads: AtomicUsize,
-    /// Nobody has a lease, and no controller says who leads.
-    pub(crate) controllers_are_silent: AtomicBool,
-    /// Who writes the ends of transactions itself.
-    pub(crate) marker_keeper: OnceLock<Arc<dyn MarkerKeeper>>,
+    /// Whether offset queries fail because there is no lease and no controller confirms the leader.
+    pub(crate) controllers_unreachable: AtomicBool,
+    /// Writes the transaction markers of the partitions that it manages.
+    pub(crate) marker_keeper: OnceLock<Arc<dyn MarkerWriter>>,
 }
 
 impl FakePartitions {
-    /// Every append to the partition is refused from now on.
-    pub(crate) fn refuse(&self, partition: TopicIdPartition, refusal: PartitionError) {
-        self.refusals.lock().insert(partition, refusal);
+    /// Makes all further appends to the partition fail with `error`.
+    pub(crate) fn fail_appends(&self, partition: TopicIdPartition, error: PartitionError) {
+        self.append_errors.lock().insert(partition, error);
     }
 
-    /// The partition is to be led here, and is not yet; or is by now.
-    pub(crate) fn open(&self, partition: TopicIdPartition, is_open: bool) {
+    /// Sets whether the replica has finished opening. Until then, this broker does not lead the
+    /// partition.
+    pub(crate) fn set_open(&self, partition: TopicIdPartition, is_open: bool) {
         let mut opening = self.opening.lock();
         if is_open {
             opening.remove(&partition);
@@ -66,8 +67,8 @@ impl FakePartitions {
         }
     }
 
-    /// A transaction that began at `offset` is open; or none is any more.
-    pub(crate) fn hold(&self, partition: TopicIdPartition, offset: Option<Offset>) {
+    /// Sets the first offset of the partition's open transaction, or clears it.
+    pub(crate) fn set_open_transaction(&self, partition: TopicIdPartition, offset: Option<Offset>) {
         let mut unstable = self.unstable.lock();
         match offset {
             Some(offset) => unstable.insert(partition, offset),
@@ -80,7 +81,7 @@ impl FakePartitions {
         unstable.get(&partition).copied().unwrap_or(high_watermark)
     }
 
-    /// The batches of a partition, as they lie in its log.
+    /// Returns the batches in a partition's log.
     pub(crate) fn stored(&self, partition: TopicIdPartition) -> Vec<RecordBatch> {
         let logs = self.logs.lock();
         logs.get(&partition).cloned().unwrap_or_default()
@@ -92,42 +93,42 @@ impl FakePartitions {
         batches: Vec<RecordBatch>,
         timeout: Duration,
     ) -> Result<AppendResponse, PartitionError> {
-        if timeout.is_zero() && self.refuses_late.load(Ordering::Relaxed) {
+        if timeout.is_zero() && self.rejects_expired.load(Ordering::Relaxed) {
             return Err(not_serving("t-0", KafkaError::RequestTimedOut));
         }
-        self.append_now(Author::Client, partition, batches)
+        self.append_now(AppendOrigin::Client, partition, batches)
     }
 
     fn append_now(
         &self,
-        author: Author,
+        author: AppendOrigin,
         partition: TopicIdPartition,
         batches: Vec<RecordBatch>,
     ) -> Result<AppendResponse, PartitionError> {
         if !self.leads(partition) {
             return Err(PartitionError::NoReplica { partition });
         }
-        let refusals = self.refusals.lock();
-        if let Some(refusal) = refusals.get(&partition) {
-            return Err(refusal.clone());
+        let append_errors = self.append_errors.lock();
+        if let Some(error) = append_errors.get(&partition) {
+            return Err(error.clone());
         }
         let mut logs = self.logs.lock();
         let log = logs.entry(partition).or_default();
-        let base = end(log);
+        let base = log_end_offset(log);
         for batch in batches {
-            let is_clients = !author.is_coordinator() && EndMarker::read(&batch).is_none();
-            let batch = match is_clients {
-                true => validate_forwarded_batch(batch).expect("a batch that a leader takes"),
+            let is_client_batch = !author.is_coordinator() && EndMarker::read(&batch).is_none();
+            let batch = match is_client_batch {
+                true => validate_forwarded_batch(batch).expect("the batch passes the leader's validation"),
                 false => batch,
             };
-            let next = end(log);
+            let next = log_end_offset(log);
             log.push(batch.stamped(next, LeaderEpoch(0)));
         }
         Ok(AppendResponse {
             base_offset: Some(base),
             log_append_time: None,
             leader_epoch: LeaderEpoch(0),
-            is_repetition: false,
+            is_duplicate: false,
         })
     }
 
@@ -140,12 +141,12 @@ impl FakePartitions {
         if !self.leads(partition) {
             return Err(not_serving("t-0", KafkaError::NotLeaderOrFollower));
         }
-        if self.gives_no_records.load(Ordering::Relaxed) {
+        if self.fails_reads.load(Ordering::Relaxed) {
             return Err(not_serving("t-0", KafkaError::KafkaStorageError));
         }
         let logs = self.logs.lock();
         let log = logs.get(&partition).map_or(&[][..], Vec::as_slice);
-        let high_watermark = end(log);
+        let high_watermark = log_end_offset(log);
         if query.offset > high_watermark {
             return Err(PartitionError::OffsetOutOfRange {
                 partition: Arc::from("t-0"),
@@ -187,39 +188,39 @@ impl FakePartitions {
     fn offsets_now(
         &self,
         partition: TopicIdPartition,
-        wanted: Option<TimestampQuery>,
+        timestamp_query: Option<TimestampQuery>,
     ) -> PartitionOffsets {
         let logs = self.logs.lock();
         let log = logs.get(&partition).map_or(&[][..], Vec::as_slice);
-        let log_end = end(log);
+        let log_end = log_end_offset(log);
         PartitionOffsets {
             log_start: Offset::ZERO,
             high_watermark: log_end,
             last_stable: Some(self.last_stable(partition, log_end)),
             log_end,
             leader_epoch: LeaderEpoch(0),
-            found: wanted.and_then(|wanted| search(log, wanted)),
+            found: timestamp_query.and_then(|timestamp_query| search(log, timestamp_query)),
         }
     }
 }
 
-fn end(log: &[RecordBatch]) -> Offset {
+fn log_end_offset(log: &[RecordBatch]) -> Offset {
     log.last()
         .map_or(Offset::ZERO, |batch| batch.header().last_offset().next())
 }
 
-fn search(log: &[RecordBatch], wanted: TimestampQuery) -> Option<OffsetAndTimestamp> {
+fn search(log: &[RecordBatch], timestamp_query: TimestampQuery) -> Option<OffsetAndTimestamp> {
     let records = log.iter().flat_map(|batch| {
         let records = batch.records().expect("not compressed");
         records.map(|record| record.expect("a good record"))
     });
-    let mut found = records.map(|record| OffsetAndTimestamp {
+    let mut candidates = records.map(|record| OffsetAndTimestamp {
         offset: record.offset,
         timestamp: record.timestamp,
     });
-    match wanted {
-        TimestampQuery::AtLeast(at_least) => found.find(|it| it.timestamp >= at_least),
-        TimestampQuery::Max => found.min_by_key(|it| std::cmp::Reverse(it.timestamp)),
+    match timestamp_query {
+        TimestampQuery::AtLeast(at_least) => candidates.find(|it| it.timestamp >= at_least),
+        TimestampQuery::Max => candidates.min_by_key(|it| std::cmp::Reverse(it.timestamp)),
     }
 }
 
@@ -232,7 +233,7 @@ impl LocalPartitions for FakePartitions {
         timeout: Duration,
     ) -> BoxFuture<'_, Result<AppendResponse, PartitionError>> {
         let keeper = self.marker_keeper.get();
-        let keeper = keeper.filter(|keeper| keeper.keeps(partition));
+        let keeper = keeper.filter(|keeper| keeper.handles(partition));
         if let (Some(keeper), Some((writer, marker))) = (keeper, marker_in(&batches)) {
             return keeper.write(partition, writer, marker);
         }
@@ -241,7 +242,7 @@ impl LocalPartitions for FakePartitions {
 
     fn append_from(
         &self,
-        author: Author,
+        author: AppendOrigin,
         partition: TopicIdPartition,
         batches: Vec<RecordBatch>,
         _acks: RequiredAcks,
@@ -250,9 +251,9 @@ impl LocalPartitions for FakePartitions {
         std::future::ready(self.append_now(author, partition, batches)).boxed()
     }
 
-    fn append_in_turn(
+    fn append_in_order(
         &self,
-        _turn: Turn,
+        _turn: AppendOrder,
         partition: TopicIdPartition,
         batches: Vec<RecordBatch>,
         _acks: RequiredAcks,
@@ -265,7 +266,7 @@ impl LocalPartitions for FakePartitions {
         &self,
         partition: TopicIdPartition,
     ) -> BoxFuture<'_, Result<Vec<SnapshotProducer>, PartitionError>> {
-        let ends = self.stored(partition).into_iter().filter_map(|batch| {
+        let producers = self.stored(partition).into_iter().filter_map(|batch| {
             let (writer, marker) = marker_in(&[batch])?;
             Some(SnapshotProducer {
                 producer: writer.id,
@@ -274,10 +275,10 @@ impl LocalPartitions for FakePartitions {
                 last_batch: None,
                 last_timestamp: marker.timestamp,
                 coordinator_epoch: Some(marker.coordinator_epoch),
-                transaction_first: None,
+                transaction_start: None,
             })
         });
-        std::future::ready(Ok(ends.collect())).boxed()
+        std::future::ready(Ok(producers.collect())).boxed()
     }
 
     fn read(
@@ -291,19 +292,19 @@ impl LocalPartitions for FakePartitions {
     fn offsets(
         &self,
         partition: TopicIdPartition,
-        wanted: Option<TimestampQuery>,
+        timestamp_query: Option<TimestampQuery>,
     ) -> BoxFuture<'_, Result<PartitionOffsets, PartitionError>> {
-        let offsets = match self.controllers_are_silent.load(Ordering::Relaxed) {
+        let offsets = match self.controllers_unreachable.load(Ordering::Relaxed) {
             true => Err(PartitionError::Unconfirmed),
             false if !self.leads(partition) => {
                 Err(not_serving("t-0", KafkaError::NotLeaderOrFollower))
             }
-            false => Ok(self.offsets_now(partition, wanted)),
+            false => Ok(self.offsets_now(partition, timestamp_query)),
         };
         std::future::ready(offsets).boxed()
     }
 
-    fn own_offsets(&self, partition: TopicIdPartition) -> Result<PartitionOffsets, PartitionError> {
+    fn unconfirmed_offsets(&self, partition: TopicIdPartition) -> Result<PartitionOffsets, PartitionError> {
         Ok(self.offsets_now(partition, None))
     }
 
@@ -322,10 +323,10 @@ impl LocalPartitions for FakePartitions {
         epoch: LeaderEpoch,
     ) -> BoxFuture<'_, Result<EpochEnd, PartitionError>> {
         let logs = self.logs.lock();
-        let log_end = end(logs.get(&partition).map_or(&[][..], Vec::as_slice));
-        // There is one epoch only.
-        let found = (epoch == LeaderEpoch(0)).then_some((epoch, log_end));
-        std::future::ready(Ok(found)).boxed()
+        let log_end = log_end_offset(logs.get(&partition).map_or(&[][..], Vec::as_slice));
+        // The fake has only epoch 0.
+        let epoch_end = (epoch == LeaderEpoch(0)).then_some((epoch, log_end));
+        std::future::ready(Ok(epoch_end)).boxed()
     }
 
     fn leads(&self, partition: TopicIdPartition) -> bool {
@@ -348,7 +349,7 @@ impl LocalPartitions for FakePartitions {
         }]
     }
 
-    fn moving(&self) -> Vec<ReplicaSize> {
+    fn reassigning_replicas(&self) -> Vec<ReplicaSize> {
         let logs = self.logs.lock();
         let size = |(partition, log): (&TopicIdPartition, &Vec<_>)| ReplicaSize {
             partition: *partition,
@@ -358,14 +359,14 @@ impl LocalPartitions for FakePartitions {
         logs.iter().map(size).collect()
     }
 
-    fn ends(&self, _: Vec<TopicIdPartition>) -> BoxFuture<'_, Vec<ReplicaEnd>> {
+    fn replica_ends(&self, _: Vec<TopicIdPartition>) -> BoxFuture<'_, Vec<ReplicaEnd>> {
         std::future::ready(Vec::new()).boxed()
     }
 
     fn fetch<'a>(
         &'a self,
         _follower: &'a mut FollowerSession,
-        _question: FetchQuestion,
+        _request: IncrementalFetchRequest,
     ) -> BoxFuture<'a, ReplicaFetchResponse> {
         let partitions = Vec::new();
         std::future::ready(ReplicaFetchResponse { partitions }).boxed()

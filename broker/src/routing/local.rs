@@ -1,26 +1,28 @@
-//! [`LocalPartitions`]: the work as the leader does it, on this broker.
+//! [`LocalPartitions`]: the operations that a leader performs on this broker's replicas.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use trimaran_api::replica::{
-    AppendResponse, FetchQuestion, PartitionOffsets, ReadQuery, ReplicaEnd, ReplicaFetchResponse,
+    AppendResponse, IncrementalFetchRequest, PartitionOffsets, ReadQuery, ReplicaEnd, ReplicaFetchResponse,
     ReplicaSize, RequiredAcks, TimestampQuery,
 };
 use trimaran_commit_log::SnapshotProducer;
-use trimaran_data_plane::partition::{Author, EpochEnd, PartitionError, Turn};
+use trimaran_data_plane::partition::{AppendOrigin, EpochEnd, PartitionError, AppendOrder};
 use trimaran_data_plane::replicas::{FollowerSession, LogDirContent};
 use trimaran_records::RecordBatch;
 use trimaran_types::{LeaderEpoch, Offset, TopicIdPartition};
 
 use super::{Records, ReplicaReads};
 
-/// The partitions that this broker holds. Each call refuses what this broker does not lead.
+/// The partition replicas on this broker. Operations that require leadership fail if this broker is
+/// not the leader.
 pub trait LocalPartitions: ReplicaReads + Send + Sync + std::fmt::Debug + 'static {
-    /// Appends batches; answers when they are as safe as `acks` asks, at most after `timeout`.
+    /// Appends batches and waits, for at most `timeout`, until they are as durable as `acks`
+    /// requires.
     ///
-    /// A refusal tells by its outcome whether something may have been written.
+    /// On failure, the error's outcome indicates whether records may have been written.
     fn append(
         &self,
         partition: TopicIdPartition,
@@ -29,51 +31,52 @@ pub trait LocalPartitions: ReplicaReads + Send + Sync + std::fmt::Debug + 'stati
         timeout: Duration,
     ) -> BoxFuture<'_, Result<AppendResponse, PartitionError>>;
 
-    /// The same for anybody, by the rules for this author.
+    /// Appends batches like `append`, but applies the validation rules for `author`.
     fn append_from(
         &self,
-        author: Author,
+        author: AppendOrigin,
         partition: TopicIdPartition,
         batches: Vec<RecordBatch>,
         acks: RequiredAcks,
         timeout: Duration,
     ) -> BoxFuture<'_, Result<AppendResponse, PartitionError>>;
 
-    /// Appends a client's batches, and ends the `turn` when nothing that comes later can overtake them.
-    fn append_in_turn(
+    /// Appends a client's batches, and releases `turn` once no later append can overtake them.
+    fn append_in_order(
         &self,
-        turn: Turn,
+        turn: AppendOrder,
         partition: TopicIdPartition,
         batches: Vec<RecordBatch>,
         acks: RequiredAcks,
         timeout: Duration,
     ) -> BoxFuture<'_, Result<AppendResponse, PartitionError>>;
 
-    /// What the log of a partition knows of its producers.
+    /// Returns the producer state of a partition's log.
     fn producers(
         &self,
         partition: TopicIdPartition,
     ) -> BoxFuture<'_, Result<Vec<SnapshotProducer>, PartitionError>>;
 
-    /// Reads below the high watermark; waits for data as the query says.
+    /// Reads records below the high watermark, waiting for data for as long as the query allows.
     fn read(
         &self,
         partition: TopicIdPartition,
         query: ReadQuery,
     ) -> BoxFuture<'_, Result<Records, PartitionError>>;
 
-    /// The bounds of the log, and the record that is `wanted` by its timestamp, if one is.
+    /// Returns the log's offsets and, if `timestamp_query` is set, the record that matches it.
     fn offsets(
         &self,
         partition: TopicIdPartition,
-        wanted: Option<TimestampQuery>,
+        timestamp_query: Option<TimestampQuery>,
     ) -> BoxFuture<'_, Result<PartitionOffsets, PartitionError>>;
 
-    /// The bounds of the log as this broker has them. It may have been deposed without hearing of it.
-    fn own_offsets(&self, partition: TopicIdPartition) -> Result<PartitionOffsets, PartitionError>;
+    /// Returns the log's offsets without confirming leadership, so they may be stale if this broker
+    /// has been deposed.
+    fn unconfirmed_offsets(&self, partition: TopicIdPartition) -> Result<PartitionOffsets, PartitionError>;
 
-    /// Deletes the records before an offset; answers when no in-sync replica keeps them, at most
-    /// after `timeout`, with the first offset that is left.
+    /// Deletes the records before an offset and returns the new log start offset. Waits, for at
+    /// most `timeout`, until all in-sync replicas have deleted them.
     fn delete_records(
         self: Arc<Self>,
         partition: TopicIdPartition,
@@ -81,17 +84,19 @@ pub trait LocalPartitions: ReplicaReads + Send + Sync + std::fmt::Debug + 'stati
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Offset, PartitionError>>;
 
-    /// The largest leader epoch not above `epoch` in the leader's history, and where it ends.
+    /// Returns the largest leader epoch that is at most `epoch` in the leader's history, and its
+    /// end offset.
     fn end_of_epoch(
         &self,
         partition: TopicIdPartition,
         epoch: LeaderEpoch,
     ) -> BoxFuture<'_, Result<EpochEnd, PartitionError>>;
 
-    /// Whether the partition takes appends here, or never will again until the next start.
+    /// Returns whether the local replica is the leader, or has failed and stays offline until the
+    /// next start.
     fn leads(&self, partition: TopicIdPartition) -> bool;
 
-    /// The log end of the replica that this broker has of a partition.
+    /// Returns the log end offset of the local replica.
     fn log_end(&self, partition: TopicIdPartition) -> Option<Offset> {
         let _ = partition;
         None
@@ -102,19 +107,20 @@ pub trait LocalPartitions: ReplicaReads + Send + Sync + std::fmt::Debug + 'stati
         Box::pin(std::future::pending())
     }
 
-    /// The log directories, with the replicas in each.
+    /// Returns the log directories and the replicas in each.
     fn log_dirs(&self) -> Vec<LogDirContent>;
 
-    /// The replicas here of partitions that are being moved.
-    fn moving(&self) -> Vec<ReplicaSize>;
+    /// Returns the sizes of the local replicas of partitions that are being reassigned.
+    fn reassigning_replicas(&self) -> Vec<ReplicaSize>;
 
-    /// How far the replicas here of these partitions go.
-    fn ends(&self, partitions: Vec<TopicIdPartition>) -> BoxFuture<'_, Vec<ReplicaEnd>>;
+    /// Returns the end positions of the local replicas of these partitions.
+    fn replica_ends(&self, partitions: Vec<TopicIdPartition>) -> BoxFuture<'_, Vec<ReplicaEnd>>;
 
-    /// Answers a follower when there is something to say, or its time is up. Given up midway, it ends the session.
+    /// Serves a follower fetch, responding when there is new data or the wait time expires.
+    /// Cancelling the future ends the session.
     fn fetch<'a>(
         &'a self,
         follower: &'a mut FollowerSession,
-        question: FetchQuestion,
+        request: IncrementalFetchRequest,
     ) -> BoxFuture<'a, ReplicaFetchResponse>;
 }

@@ -1,33 +1,33 @@
-//! Where a partition's work is done, by an image: pure.
+//! Looks up a partition's leader in a metadata image, without any I/O.
 
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{BrokerId, TopicIdPartition};
 
 use super::RoutingError;
 
-/// Who leads a partition.
+/// The location of a partition's leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Location {
     /// This broker.
-    Here,
-    /// Another one.
-    There {
-        /// Which.
+    Local,
+    /// Another broker.
+    Remote {
+        /// The leader's id.
         broker_id: BrokerId,
-        /// Its inter-node listener, `host:port`.
+        /// The leader's inter-node listener, as `host:port`.
         address: String,
     },
 }
 
-/// Finds the leader of `partition` for the broker `me`.
+/// Finds the leader of `partition`, as seen from the broker `local_id`.
 ///
 /// # Errors
-/// `UNKNOWN_TOPIC_OR_PARTITION`: the image has no such partition (any more).
-/// `LEADER_NOT_AVAILABLE`: it has no leader now; the message says since which change.
+/// Returns `UNKNOWN_TOPIC_OR_PARTITION` if the image does not contain the partition, and
+/// `LEADER_NOT_AVAILABLE` if it has no leader; the message names the change that caused this.
 pub fn locate(
     image: &MetadataImage,
     partition: TopicIdPartition,
-    me: BrokerId,
+    local_id: BrokerId,
 ) -> Result<Location, RoutingError> {
     let Some(topic) = image.topics.get(partition.topic_id) else {
         return Err(RoutingError::UnknownTopic(partition.topic_id));
@@ -46,11 +46,11 @@ pub fn locate(
             since: state.last_change.reason,
         });
     };
-    if leader == me {
-        return Ok(Location::Here);
+    if leader == local_id {
+        return Ok(Location::Local);
     }
     match image.brokers.get(leader) {
-        Some(registration) => Ok(Location::There {
+        Some(registration) => Ok(Location::Remote {
             broker_id: leader,
             address: registration.inter_node_address.clone(),
         }),

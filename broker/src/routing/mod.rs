@@ -1,16 +1,18 @@
-//! Routing: a client's append, read or question, done by the broker that leads the partition.
+//! Routes appends, reads and offset queries to the partition's leader.
 //!
-//! Any broker takes any request. Where this one leads, the work is done here; else it goes to the
-//! leader's inter-node listener, once: a forwarded request is never forwarded again. When the leader
-//! moves or is out of reach, the request waits for newer metadata and is tried again until its
-//! deadline. An append is tried again only when the first try surely wrote nothing, or when the log would
-//! recognise the repetition; else what may have been written is answered as unknown, never sent twice.
+//! Any broker accepts any request. If it leads the partition, it handles the request locally.
+//! Otherwise it forwards the request to the leader's inter-node listener, which never forwards it
+//! again. If the leader changes or is unreachable, the router waits for newer metadata and retries
+//! until the deadline.
+//!
+//! An append is retried only if the previous attempt certainly wrote nothing or the log would
+//! detect the duplicate. Otherwise the router reports an unknown outcome and does not resend it.
 
 mod append_stream;
 mod error;
 mod local;
 mod locate;
-mod own_replicas;
+mod local_replicas;
 mod remote;
 mod replica_reads;
 mod retry;

@@ -1,4 +1,4 @@
-//! [`Remote`]: the work as another broker does it, over its inter-node listener.
+//! [`Remote`]: forwards partition requests to another broker's inter-node listener.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use reqwest::{Client, RequestBuilder, Response};
 use trimaran_api::client::{CallError, call, call_bytes, read_body};
 use trimaran_api::replica::append_stream::STREAMED_BYTES_MAX;
 use trimaran_api::replica::{
-    ABORTED, Aborted, AppendQuery, AppendResponse, DeleteRecordsQuery, DeleteRecordsResponse,
+    ABORTED, AbortedRange, AppendQuery, AppendResponse, DeleteRecordsQuery, DeleteRecordsResponse,
     HIGH_WATERMARK, LAST_STABLE, LEADER_EPOCH, LOG_START, OffsetsQuery, PartitionOffsets,
     ReadQuery, RequiredAcks,
 };
@@ -19,14 +19,14 @@ use trimaran_types::{BrokerId, ClusterId, LeaderEpoch, Offset, TopicIdPartition}
 use super::Records;
 use super::append_stream::AppendStreams;
 
-/// What the network may add to the time that the leader was given, so that the leader's own word
-/// arrives before the caller gives up.
+/// Extra time for the network on top of the leader's timeout, so that the leader's response arrives
+/// before the caller times out.
 pub(super) const NETWORK_SLACK: Duration = Duration::from_millis(500);
 
 /// The time allowed for the body of a read, per KiB: 1 MiB a second.
 const READ_TIME_PER_KIB: Duration = Duration::from_millis(1);
 
-/// Calls to other brokers.
+/// A client for forwarding requests to other brokers.
 #[derive(Debug, Clone)]
 pub struct Remote {
     http: Client,
@@ -34,7 +34,7 @@ pub struct Remote {
     streams: AppendStreams,
 }
 
-/// Which broker is called, and for which partition.
+/// The target broker and partition of a forwarded request.
 #[derive(Debug, Clone)]
 pub(super) struct Callee {
     pub(super) broker_id: BrokerId,
@@ -54,7 +54,7 @@ impl Callee {
 }
 
 impl Remote {
-    /// Calls within one cluster.
+    /// Creates a client for the brokers of the cluster `cluster_id`.
     pub fn new(http: Client, cluster_id: ClusterId) -> Self {
         let streams = AppendStreams::new(http.clone(), cluster_id);
         Self {
@@ -64,7 +64,7 @@ impl Remote {
         }
     }
 
-    fn marked(&self, request: RequestBuilder, callee: &Callee) -> RequestBuilder {
+    fn with_routing_headers(&self, request: RequestBuilder, callee: &Callee) -> RequestBuilder {
         request
             .header(headers::CLUSTER_ID, self.cluster_id.to_string())
             .header(headers::TARGET_NODE, format!("broker-{}", callee.broker_id))
@@ -78,7 +78,7 @@ impl Remote {
         acks: RequiredAcks,
         timeout: Duration,
     ) -> Result<AppendResponse, CallError> {
-        let batches = joined(batches);
+        let batches = concatenate(batches);
         if batches.len() <= STREAMED_BYTES_MAX {
             return self.streams.append(callee, batches, acks, timeout).await;
         }
@@ -93,7 +93,7 @@ impl Remote {
             .header(CONTENT_TYPE, headers::RECORD_BATCHES)
             .timeout(timeout.saturating_add(NETWORK_SLACK))
             .body(batches);
-        call(self.marked(request, callee), &callee.address).await
+        call(self.with_routing_headers(request, callee), &callee.address).await
     }
 
     pub(super) async fn read(
@@ -106,15 +106,15 @@ impl Remote {
         };
         let limit = Duration::from_millis(query.wait_ms).saturating_add(NETWORK_SLACK * 4);
         let request = self.http.get(callee.url(paths::PARTITION_READ));
-        let response = call_bytes(self.marked(request.query(query), callee), &callee.address);
+        let response = call_bytes(self.with_routing_headers(request.query(query), callee), &callee.address);
         let response = tokio::time::timeout(limit, response).await;
         let response = response.map_err(timed_out)??;
-        let bounds = bounds(&response).ok_or_else(|| CallError::Unreadable {
+        let bounds = parse_log_headers(&response).ok_or_else(|| CallError::Unreadable {
             address: callee.address.clone(),
-            cause: "an answer to a read without its headers".to_owned(),
+            cause: "the read response lacks its offset headers".to_owned(),
         })?;
-        let aborted_count = number(&response, ABORTED).unwrap_or(0);
-        let last_stable = number(&response, LAST_STABLE).map(Offset);
+        let aborted_count = parse_header(&response, ABORTED).unwrap_or(0);
+        let last_stable = parse_header(&response, LAST_STABLE).map(Offset);
         // The first batch is always whole, however large it is.
         let kib = u32::try_from(response.content_length().unwrap_or(0) / 1024).unwrap_or(u32::MAX);
         let limit = limit.saturating_add(READ_TIME_PER_KIB * kib);
@@ -125,7 +125,7 @@ impl Remote {
         Ok(Records {
             aborted: aborted.ok_or_else(|| CallError::Unreadable {
                 address: callee.address.clone(),
-                cause: "an answer to a read that ends too early".to_owned(),
+                cause: "the read response is truncated".to_owned(),
             })?,
             bytes,
             high_watermark,
@@ -150,7 +150,7 @@ impl Remote {
             .post(callee.url(paths::PARTITION_DELETE_RECORDS))
             .query(&query)
             .timeout(timeout.saturating_add(NETWORK_SLACK));
-        call(self.marked(request, callee), &callee.address).await
+        call(self.with_routing_headers(request, callee), &callee.address).await
     }
 
     pub(super) async fn offsets(
@@ -164,34 +164,34 @@ impl Remote {
             .get(callee.url(paths::PARTITION_OFFSETS))
             .query(&query)
             .timeout(timeout.saturating_add(NETWORK_SLACK));
-        call(self.marked(request, callee), &callee.address).await
+        call(self.with_routing_headers(request, callee), &callee.address).await
     }
 }
 
-fn number<T: std::str::FromStr>(response: &Response, header: &str) -> Option<T> {
+fn parse_header<T: std::str::FromStr>(response: &Response, header: &str) -> Option<T> {
     response.headers().get(header)?.to_str().ok()?.parse().ok()
 }
 
-fn bounds(response: &Response) -> Option<(Offset, Offset, LeaderEpoch)> {
+fn parse_log_headers(response: &Response) -> Option<(Offset, Offset, LeaderEpoch)> {
     Some((
-        Offset(number(response, HIGH_WATERMARK)?),
-        Offset(number(response, LOG_START)?),
-        LeaderEpoch(number(response, LEADER_EPOCH)?),
+        Offset(parse_header(response, HIGH_WATERMARK)?),
+        Offset(parse_header(response, LOG_START)?),
+        LeaderEpoch(parse_header(response, LEADER_EPOCH)?),
     ))
 }
 
-/// Takes the aborted transactions from the front of the records.
-fn take_aborted(bytes: &mut Bytes, count: usize) -> Option<Vec<Aborted>> {
-    let length = count.checked_mul(Aborted::BYTES)?;
+/// Splits off the list of aborted transactions that precedes the records.
+fn take_aborted(bytes: &mut Bytes, count: usize) -> Option<Vec<AbortedRange>> {
+    let length = count.checked_mul(AbortedRange::BYTES)?;
     if length > bytes.len() {
         return None;
     }
     let aborted = bytes.split_to(length);
-    aborted.chunks(Aborted::BYTES).map(Aborted::take).collect()
+    aborted.chunks(AbortedRange::BYTES).map(AbortedRange::decode).collect()
 }
 
-/// The batches one behind the other; one batch alone is not copied.
-fn joined(batches: &[RecordBatch]) -> Bytes {
+/// Concatenates the batches. A single batch is not copied.
+fn concatenate(batches: &[RecordBatch]) -> Bytes {
     if let [only] = batches {
         return only.bytes().clone();
     }

@@ -1,4 +1,5 @@
-//! The loop around every routed request: find the leader, try, wait for newer metadata, try again.
+//! The retry loop of routed requests: locate the leader, make an attempt, wait for newer metadata
+//! and retry.
 
 use std::sync::Arc;
 
@@ -9,22 +10,24 @@ use trimaran_types::{Backoff, BrokerId, KafkaError, TopicIdPartition};
 
 use super::{Location, RoutingError, locate};
 
-/// Between tries while the metadata stays as it is: the leader may be about to take over.
+/// The backoff range between attempts while the metadata is unchanged. The leader may be about to
+/// become ready.
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(2, 200);
 
-/// A try that failed.
+/// A failed attempt.
 #[derive(Debug)]
 pub(super) struct Failure {
-    /// Why.
+    /// The attempt's error.
     pub(super) error: RoutingError,
-    /// Whether the request may be sent again: it had no effect, and another leader may do better.
+    /// Whether the request is safe to resend and might succeed on another leader.
     pub(super) may_retry: bool,
 }
 
-/// Tries until success, a final refusal, or `deadline`; `attempt` is told where the leader is.
-pub(super) async fn until_deadline<T, F>(
+/// Calls `attempt` with the leader's location until it succeeds, fails with a non-retriable error
+/// or `deadline` passes.
+pub(super) async fn retry_until_deadline<T, F>(
     image: &watch::Receiver<Arc<MetadataImage>>,
-    me: BrokerId,
+    local_id: BrokerId,
     partition: TopicIdPartition,
     deadline: Instant,
     mut attempt: impl FnMut(Location) -> F,
@@ -35,12 +38,12 @@ where
     let mut image = image.clone();
     let mut backoff = RETRY_BACKOFF;
     loop {
-        let seen = Arc::clone(&image.borrow_and_update());
-        let located = locate(&seen, partition, me);
+        let snapshot = Arc::clone(&image.borrow_and_update());
+        let located = locate(&snapshot, partition, local_id);
         let has_leader = located.is_ok();
         let error = match located {
-            Ok(place) => match attempt(place).await {
-                Ok(done) => return Ok(done),
+            Ok(location) => match attempt(location).await {
+                Ok(value) => return Ok(value),
                 Err(failure) if failure.may_retry => failure.error,
                 Err(failure) => return Err(failure.error),
             },
@@ -51,18 +54,18 @@ where
         if now >= deadline {
             return Err(error);
         }
-        // Without a leader only newer metadata can help.
+        // Without a leader, only newer metadata can help.
         let until = if has_leader {
             deadline.min(now + backoff.next_delay())
         } else {
             deadline
         };
-        let before = leadership(&seen, partition);
-        let moved = image.wait_for(|image| leadership(image, partition) != before);
+        let before = leadership(&snapshot, partition);
+        let leader_changed = image.wait_for(|image| leadership(image, partition) != before);
         tokio::select! {
-            // The new leader may hear of it a moment later than this broker, and not as long as the last
-            // one was waited for.
-            Ok(_) = moved => backoff.reset(),
+            // The new leader may learn of its election slightly later than this broker, so restart
+            // from the shortest backoff.
+            Ok(_) = leader_changed => backoff.reset(),
             () = tokio::time::sleep_until(until) => {}
         }
         if Instant::now() >= deadline {
@@ -71,7 +74,7 @@ where
     }
 }
 
-/// What decides where a partition's work is done.
+/// Returns the partition's leader and leader epoch, which determine where requests go.
 fn leadership(
     image: &MetadataImage,
     partition: TopicIdPartition,

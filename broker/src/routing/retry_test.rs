@@ -1,4 +1,4 @@
-//! The retry rule, with attempts that are closures.
+//! Tests the retry loop, using closures as attempts.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -10,12 +10,12 @@ use trimaran_api::client::CallError;
 use trimaran_types::{BrokerId, KafkaError};
 
 use super::fake::{image, partition, with_address};
-use super::retry::{Failure, until_deadline};
+use super::retry::{Failure, retry_until_deadline};
 use super::{Location, RoutingError};
 
-const ME: BrokerId = BrokerId(1);
+const LOCAL_ID: BrokerId = BrokerId(1);
 
-fn moved() -> Failure {
+fn not_leader() -> Failure {
     Failure {
         error: trimaran_data_plane::partition::not_serving("t-0", KafkaError::NotLeaderOrFollower)
             .into(),
@@ -23,25 +23,25 @@ fn moved() -> Failure {
     }
 }
 
-fn soon() -> Instant {
+fn deadline_in_5s() -> Instant {
     Instant::now() + Duration::from_secs(5)
 }
 
-fn there(id: u32) -> Location {
-    Location::There {
+fn remote_broker(id: u32) -> Location {
+    Location::Remote {
         broker_id: BrokerId(id),
         address: format!("127.0.0.1:{}", 100 + id),
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_does_not_exist_is_answered_at_once() {
+async fn unknown_partition_fails_immediately() {
     let (_sender, images) = watch::channel(Arc::new(image("t", &[Some(1)])));
     let started = Instant::now();
     let topic_id = partition(9, 0).topic_id;
     let topic = trimaran_types::TopicName::new("t").unwrap();
     let number = trimaran_types::PartitionIndex(5);
-    for (wanted, expected) in [
+    for (target, expected) in [
         (
             partition(1, 5),
             RoutingError::UnknownPartition {
@@ -51,10 +51,10 @@ async fn what_does_not_exist_is_answered_at_once() {
         ),
         (partition(9, 0), RoutingError::UnknownTopic(topic_id)),
     ] {
-        let asked = until_deadline(&images, ME, wanted, soon(), |_| async {
-            unreachable!("nobody leads it") as Result<(), Failure>
+        let request = retry_until_deadline(&images, LOCAL_ID, target, deadline_in_5s(), |_| async {
+            unreachable!("the partition has no leader") as Result<(), Failure>
         });
-        assert_eq!(asked.await, Err(expected));
+        assert_eq!(request.await, Err(expected));
     }
     assert_eq!(started.elapsed(), Duration::ZERO);
 }
@@ -62,30 +62,30 @@ async fn what_does_not_exist_is_answered_at_once() {
 #[tokio::test(start_paused = true)]
 async fn a_request_follows_the_leader() {
     let (sender, images) = watch::channel(Arc::new(image("t", &[Some(2)])));
-    let places = RefCell::new(Vec::new());
-    let asked = until_deadline(&images, ME, partition(1, 0), soon(), |place| {
-        places.borrow_mut().push(place.clone());
+    let locations = RefCell::new(Vec::new());
+    let request = retry_until_deadline(&images, LOCAL_ID, partition(1, 0), deadline_in_5s(), |location| {
+        locations.borrow_mut().push(location.clone());
         let sender = &sender;
         async move {
-            if place == Location::Here {
+            if location == Location::Local {
                 return Ok(7);
             }
             sender.send_replace(Arc::new(image("t", &[Some(1)])));
-            Err(moved())
+            Err(not_leader())
         }
     });
-    assert_eq!(asked.await.unwrap(), 7);
-    assert_eq!(*places.borrow(), [there(2), Location::Here]);
+    assert_eq!(request.await.unwrap(), 7);
+    assert_eq!(*locations.borrow(), [remote_broker(2), Location::Local]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_leader_it_waits_for_one_and_gives_up_in_time() {
+async fn request_waits_for_a_leader_until_the_deadline() {
     let (sender, images) = watch::channel(Arc::new(image("t", &[None])));
     let started = Instant::now();
-    let asked = until_deadline(&images, ME, partition(1, 0), soon(), |_| async {
-        unreachable!("nobody leads it") as Result<(), Failure>
+    let request = retry_until_deadline(&images, LOCAL_ID, partition(1, 0), deadline_in_5s(), |_| async {
+        unreachable!("the partition has no leader") as Result<(), Failure>
     });
-    let error = asked.await.unwrap_err();
+    let error = request.await.unwrap_err();
     assert_eq!(error.kafka_error(), KafkaError::LeaderNotAvailable);
     assert_eq!(started.elapsed(), Duration::from_secs(5));
 
@@ -94,19 +94,19 @@ async fn without_a_leader_it_waits_for_one_and_gives_up_in_time() {
         sender.send_replace(Arc::new(image("t", &[Some(1)])));
     };
     let started = Instant::now();
-    let asked = until_deadline(&images, ME, partition(1, 0), soon(), |_| async { Ok(()) });
-    let (asked, ()) = tokio::join!(asked, elect);
-    assert!(asked.is_ok());
+    let request = retry_until_deadline(&images, LOCAL_ID, partition(1, 0), deadline_in_5s(), |_| async { Ok(()) });
+    let (request, ()) = tokio::join!(request, elect);
+    assert!(request.is_ok());
     assert_eq!(started.elapsed(), Duration::from_millis(80));
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_may_have_been_done_is_not_done_again() {
+async fn request_with_unknown_outcome_is_not_retried() {
     let (_sender, images) = watch::channel(Arc::new(image("t", &[Some(2)])));
     let tries = RefCell::new(0);
     let address = "127.0.0.1:1".to_owned();
-    let unknown = RoutingError::There(CallError::TimedOut { address });
-    let asked = until_deadline(&images, ME, partition(1, 0), soon(), |_| {
+    let unknown = RoutingError::Remote(CallError::TimedOut { address });
+    let request = retry_until_deadline(&images, LOCAL_ID, partition(1, 0), deadline_in_5s(), |_| {
         *tries.borrow_mut() += 1;
         let failure = Failure {
             error: unknown.clone(),
@@ -114,20 +114,20 @@ async fn what_may_have_been_done_is_not_done_again() {
         };
         async { Err::<(), _>(failure) }
     });
-    assert_eq!(asked.await, Err(unknown.clone()));
+    assert_eq!(request.await, Err(unknown.clone()));
     assert_eq!(*tries.borrow(), 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_refuses_is_asked_again_with_pauses_until_the_deadline() {
+async fn retriable_error_is_retried_with_backoff_until_the_deadline() {
     let (_sender, images) = watch::channel(Arc::new(image("t", &[Some(2)])));
     let started = Instant::now();
     let tries = RefCell::new(0_u32);
-    let asked = until_deadline(&images, ME, partition(1, 0), soon(), |_| {
+    let request = retry_until_deadline(&images, LOCAL_ID, partition(1, 0), deadline_in_5s(), |_| {
         *tries.borrow_mut() += 1;
-        async { Err::<(), _>(moved()) }
+        async { Err::<(), _>(not_leader()) }
     });
-    let error = asked.await.unwrap_err();
+    let error = request.await.unwrap_err();
     assert_eq!(error.kafka_error(), KafkaError::NotLeaderOrFollower);
     assert_eq!(started.elapsed(), Duration::from_secs(5));
     assert!(
@@ -138,28 +138,28 @@ async fn a_leader_that_refuses_is_asked_again_with_pauses_until_the_deadline() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_leader_that_has_not_heard_of_it_yet_is_asked_again_soon() {
+async fn backoff_resets_when_the_leader_changes() {
     let (sender, images) = watch::channel(Arc::new(image("t", &[Some(2)])));
     let (started, outage) = (Instant::now(), Duration::from_secs(1));
     let elect = async {
         tokio::time::sleep(outage).await;
         sender.send_replace(Arc::new(image("t", &[Some(3)])));
     };
-    let asked_of_new = RefCell::new(0);
-    let asked = until_deadline(&images, ME, partition(1, 0), soon(), |place| {
-        *asked_of_new.borrow_mut() += i32::from(place == there(3));
-        let is_ready = *asked_of_new.borrow() > 1;
-        async move { is_ready.then_some(()).ok_or_else(moved) }
+    let new_leader_attempts = RefCell::new(0);
+    let request = retry_until_deadline(&images, LOCAL_ID, partition(1, 0), deadline_in_5s(), |location| {
+        *new_leader_attempts.borrow_mut() += i32::from(location == remote_broker(3));
+        let is_ready = *new_leader_attempts.borrow() > 1;
+        async move { is_ready.then_some(()).ok_or_else(not_leader) }
     });
-    let (asked, ()) = tokio::join!(asked, elect);
-    assert!(asked.is_ok());
+    let (request, ()) = tokio::join!(request, elect);
+    assert!(request.is_ok());
     assert!(started.elapsed() <= outage + Duration::from_millis(5));
 }
 
 #[tokio::test]
-async fn a_leader_that_hangs_is_not_waited_for_once_it_is_replaced() {
+async fn call_to_unresponsive_leader_is_abandoned_once_it_is_replaced() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    // It takes connections and never answers.
+    // The listener accepts connections but never responds.
     let hanging = listener.local_addr().unwrap().to_string();
     let mut led_elsewhere = image("t", &[Some(2)]);
     led_elsewhere = with_address(&led_elsewhere, BrokerId(2), &hanging);
@@ -168,9 +168,9 @@ async fn a_leader_that_hangs_is_not_waited_for_once_it_is_replaced() {
     let cluster_id = trimaran_types::ClusterId::from_uuid(super::fake::uuid(1));
     let local = Arc::new(super::fake::FakePartitions::default());
     let remote = super::Remote::new(http, cluster_id);
-    let router = super::PartitionRouter::new(ME, images, local, remote);
+    let router = super::PartitionRouter::new(LOCAL_ID, images, local, remote);
     let deadline = Instant::now() + Duration::from_secs(60);
-    let asked = router.append(
+    let request = router.append(
         partition(1, 0),
         Vec::new(),
         trimaran_api::replica::RequiredAcks::All,
@@ -181,11 +181,11 @@ async fn a_leader_that_hangs_is_not_waited_for_once_it_is_replaced() {
         sender.send_replace(Arc::new(image("t", &[Some(1)])));
         std::future::pending::<()>().await;
     };
-    let answer = tokio::select! {
-        answer = asked => answer,
+    let result = tokio::select! {
+        result = request => result,
         () = elect => unreachable!("it never ends"),
     };
-    let refusal = answer.unwrap_err();
-    assert_eq!(refusal.kafka_error(), KafkaError::RequestTimedOut);
-    assert_eq!(refusal.outcome(), trimaran_api::rest::WriteOutcome::Unknown);
+    let error = result.unwrap_err();
+    assert_eq!(error.kafka_error(), KafkaError::RequestTimedOut);
+    assert_eq!(error.outcome(), trimaran_api::rest::WriteOutcome::Unknown);
 }

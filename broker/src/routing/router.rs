@@ -1,4 +1,4 @@
-//! [`PartitionRouter`]: append, read and offsets for any partition of the cluster.
+//! [`PartitionRouter`]: appends to, reads from and queries the offsets of any partition in the cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,62 +16,63 @@ use trimaran_records::RecordBatch;
 use trimaran_types::{BrokerId, Offset, TopicIdPartition};
 
 use super::remote::Callee;
-use super::retry::{Failure, until_deadline};
+use super::retry::{Failure, retry_until_deadline};
 use super::{LocalPartitions, Location, Records, Remote, RoutingError};
 
-/// How long a read waits for a leader before it says that there is none.
+/// How long a read waits for a leader before it fails.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// When a leader that was asked is given up.
+/// When to abandon a pending call to a leader.
 #[derive(Debug, Clone, Copy)]
-enum GiveUp {
-    /// When another one leads: of what was written, the one that was asked may yet tell for sure, as
-    /// long as nobody else leads.
-    WhenAnotherLeads,
-    /// When it does not lead: somebody else may answer sooner.
-    WhenItDoesNotLead,
+enum AbandonPolicy {
+    /// Abandon the call once another broker leads. Until then, the old leader may still report a
+    /// definite outcome for a write.
+    OnNewLeader,
+    /// Abandon the call as soon as the broker is no longer the leader, because another may respond
+    /// sooner.
+    OnLeadershipLoss,
 }
 
-/// How long a leader that was replaced may still answer. One that lives answers at once, since it
-/// was deposed; one that hangs would keep the caller until its deadline.
+/// How long to keep waiting for a replaced leader. A healthy broker responds as soon as it is
+/// deposed, while a hung one would block the caller until its deadline.
 const REPLACED_GRACE: Duration = Duration::from_millis(250);
 
-/// Does a request where it has to be done.
+/// Executes each request on the partition's leader, locally or by forwarding it.
 #[derive(Debug, Clone)]
 pub struct PartitionRouter {
-    me: BrokerId,
+    local_id: BrokerId,
     image: watch::Receiver<Arc<MetadataImage>>,
     local: Arc<dyn LocalPartitions>,
     remote: Remote,
 }
 
 impl PartitionRouter {
-    /// For the broker `me`, which holds `local`.
+    /// Creates a router for the broker `local_id`, whose replicas are `local`.
     pub fn new(
-        me: BrokerId,
+        local_id: BrokerId,
         image: watch::Receiver<Arc<MetadataImage>>,
         local: Arc<dyn LocalPartitions>,
         remote: Remote,
     ) -> Self {
         Self {
-            me,
+            local_id,
             image,
             local,
             remote,
         }
     }
 
-    /// The partitions of this broker itself.
+    /// Returns this broker's own partitions.
     pub fn local(&self) -> &Arc<dyn LocalPartitions> {
         &self.local
     }
 
-    /// Appends at the leader; at most until `deadline`. Batches that name their producers are recognised
-    /// by the log, so they are sent again whatever became of them.
+    /// Appends batches on the leader, retrying until `deadline`. Batches with a producer id are
+    /// resent even after an unknown outcome, because the log detects duplicates.
     ///
     /// # Errors
-    /// The leader's refusal, or that none could be reached; the outcome tells whether something may
-    /// have been written.
+    /// Returns the leader's error, or an error if no leader was reachable. Its outcome indicates
+    /// whether records may have been written.
     pub async fn append(
         &self,
         partition: TopicIdPartition,
@@ -81,11 +82,11 @@ impl PartitionRouter {
     ) -> Result<AppendResponse, RoutingError> {
         let batches = &batches;
         let has_producer = |batch: &RecordBatch| batch.header().producer.is_some();
-        let is_repeatable = !batches.is_empty() && batches.iter().all(has_producer);
-        let unsure = Mutex::new(None);
-        let failed = |error| match failed_append(error) {
-            failure if is_repeatable && failure.error.outcome() == WriteOutcome::Unknown => {
-                *unsure.lock() = Some(failure.error.clone());
+        let is_idempotent = !batches.is_empty() && batches.iter().all(has_producer);
+        let unknown_outcome = Mutex::new(None);
+        let classify = |error| match failed_append(error) {
+            failure if is_idempotent && failure.error.outcome() == WriteOutcome::Unknown => {
+                *unknown_outcome.lock() = Some(failure.error.clone());
                 Failure {
                     may_retry: true,
                     ..failure
@@ -93,34 +94,35 @@ impl PartitionRouter {
             }
             failure => failure,
         };
-        let appended = until_deadline(&self.image, self.me, partition, deadline, |place| async {
+        let appended = retry_until_deadline(&self.image, self.local_id, partition, deadline, |location| async {
             let timeout = deadline.saturating_duration_since(Instant::now());
-            let answer = match callee(place, partition) {
+            let response = match callee(location, partition) {
                 None => {
                     let appended = self.local.append(partition, batches.clone(), acks, timeout);
                     appended.await.map_err(RoutingError::from)
                 }
                 Some(callee) => {
-                    let answer = self.remote.append(&callee, batches, acks, timeout);
-                    let give_up = GiveUp::WhenAnotherLeads;
-                    let answer = self.unless_replaced(&callee, give_up, answer).await;
-                    answer.map_err(RoutingError::from)
+                    let response = self.remote.append(&callee, batches, acks, timeout);
+                    let policy = AbandonPolicy::OnNewLeader;
+                    let response = self.unless_replaced(&callee, policy, response).await;
+                    response.map_err(RoutingError::from)
                 }
             };
-            answer.map_err(&failed)
+            response.map_err(&classify)
         })
         .await;
-        // That the last try wrote nothing says nothing of those before it.
-        appended.map_err(|last| match unsure.into_inner() {
+        // Even if the last attempt wrote nothing, an earlier one may have.
+        appended.map_err(|last| match unknown_outcome.into_inner() {
             Some(error) if last.outcome() == WriteOutcome::NothingWritten => error,
             _ => last,
         })
     }
 
-    /// Reads at the leader; waits for data as the query says, and a moment for a leader.
+    /// Reads from the leader. Waits for data for as long as the query allows, and briefly for a
+    /// leader to be elected.
     ///
     /// # Errors
-    /// The leader's refusal, or that none could be reached.
+    /// Returns the leader's error, or an error if no leader was reachable.
     pub async fn read(
         &self,
         partition: TopicIdPartition,
@@ -128,32 +130,33 @@ impl PartitionRouter {
     ) -> Result<Records, RoutingError> {
         let deadline = Instant::now() + READ_TIMEOUT;
         let query = &query;
-        until_deadline(&self.image, self.me, partition, deadline, |place| async {
-            match callee(place, partition) {
+        retry_until_deadline(&self.image, self.local_id, partition, deadline, |location| async {
+            match callee(location, partition) {
                 None => {
                     let read = self.local.read(partition, query.clone()).await;
-                    read.map_err(failed_question)
+                    read.map_err(failed_idempotent_request)
                 }
                 Some(callee) => {
-                    let asked = self.remote.read(&callee, query);
-                    let asked = self
-                        .unless_replaced(&callee, GiveUp::WhenItDoesNotLead, asked)
+                    let call = self.remote.read(&callee, query);
+                    let call = self
+                        .unless_replaced(&callee, AbandonPolicy::OnLeadershipLoss, call)
                         .await;
-                    asked.map_err(failed_question)
+                    call.map_err(failed_idempotent_request)
                 }
             }
         })
         .await
     }
 
-    /// Asks the leader for the bounds of a log, and for the record that is `wanted` by its timestamp.
+    /// Queries the leader for the log's offsets and, if `timestamp_query` is set, the record that
+    /// matches it.
     pub async fn offsets(
         &self,
         partition: TopicIdPartition,
-        wanted: Option<TimestampQuery>,
+        timestamp_query: Option<TimestampQuery>,
     ) -> Result<PartitionOffsets, RoutingError> {
         let query = OffsetsQuery {
-            timestamp: wanted,
+            timestamp: timestamp_query,
             log_start_only: false,
         };
         self.query_offsets(partition, query).await
@@ -175,54 +178,54 @@ impl PartitionRouter {
         query: OffsetsQuery,
     ) -> Result<PartitionOffsets, RoutingError> {
         let deadline = Instant::now() + READ_TIMEOUT;
-        until_deadline(&self.image, self.me, partition, deadline, |place| async {
-            match callee(place, partition) {
+        retry_until_deadline(&self.image, self.local_id, partition, deadline, |location| async {
+            match callee(location, partition) {
                 None if query.log_start_only => {
-                    self.local.own_offsets(partition).map_err(failed_question)
+                    self.local.unconfirmed_offsets(partition).map_err(failed_idempotent_request)
                 }
                 None => self
                     .local
                     .offsets(partition, query.timestamp)
                     .await
-                    .map_err(failed_question),
+                    .map_err(failed_idempotent_request),
                 Some(callee) => {
                     let timeout = deadline.saturating_duration_since(Instant::now());
-                    let asked = self.remote.offsets(&callee, query, timeout);
-                    let asked = self
-                        .unless_replaced(&callee, GiveUp::WhenItDoesNotLead, asked)
+                    let call = self.remote.offsets(&callee, query, timeout);
+                    let call = self
+                        .unless_replaced(&callee, AbandonPolicy::OnLeadershipLoss, call)
                         .await;
-                    asked.map_err(failed_question)
+                    call.map_err(failed_idempotent_request)
                 }
             }
         })
         .await
     }
 
-    /// Has the leader delete the records before an offset; answers with the first offset that is
-    /// left. Doing it twice does no more than doing it once, so it is tried again until `deadline`.
+    /// Deletes the records before an offset on the leader and returns the new log start offset. The
+    /// operation is idempotent, so it is retried until `deadline`.
     ///
     /// # Errors
-    /// The leader's refusal, or that none could be reached.
+    /// Returns the leader's error, or an error if no leader was reachable.
     pub async fn delete_records(
         &self,
         partition: TopicIdPartition,
         before: Offset,
         deadline: Instant,
     ) -> Result<Offset, RoutingError> {
-        until_deadline(&self.image, self.me, partition, deadline, |place| async {
+        retry_until_deadline(&self.image, self.local_id, partition, deadline, |location| async {
             let timeout = deadline.saturating_duration_since(Instant::now());
-            match callee(place, partition) {
+            match callee(location, partition) {
                 None => {
                     let deleted =
                         Arc::clone(&self.local).delete_records(partition, before, timeout);
-                    deleted.await.map_err(failed_question)
+                    deleted.await.map_err(failed_idempotent_request)
                 }
                 Some(callee) => {
-                    let asked = self.remote.delete_records(&callee, before, timeout);
-                    let asked = self
-                        .unless_replaced(&callee, GiveUp::WhenItDoesNotLead, asked)
+                    let call = self.remote.delete_records(&callee, before, timeout);
+                    let call = self
+                        .unless_replaced(&callee, AbandonPolicy::OnLeadershipLoss, call)
                         .await;
-                    let deleted = asked.map_err(failed_question)?;
+                    let deleted = call.map_err(failed_idempotent_request)?;
                     Ok(deleted.log_start)
                 }
             }
@@ -232,32 +235,32 @@ impl PartitionRouter {
 }
 
 impl PartitionRouter {
-    /// Waits for an answer, but not for that of a leader which the cluster has given up. A later epoch
-    /// of the same leader is none of that: what waits there goes on waiting.
+    /// Waits for `response`, but times out shortly after the leader is replaced. A new epoch of the
+    /// same leader does not count, because its pending requests continue.
     async fn unless_replaced<T>(
         &self,
         callee: &Callee,
-        give_up: GiveUp,
-        answer: impl Future<Output = Result<T, CallError>>,
+        policy: AbandonPolicy,
+        response: impl Future<Output = Result<T, CallError>>,
     ) -> Result<T, CallError> {
         let mut images = self.image.clone();
-        let asked = Some(callee.broker_id);
+        let called_leader = Some(callee.broker_id);
         let replaced = async {
-            let moved = images.wait_for(|image| match image.partition(callee.partition) {
+            let leader_changed = images.wait_for(|image| match image.partition(callee.partition) {
                 None => true,
-                Some(state) => match give_up {
-                    GiveUp::WhenAnotherLeads => state.leader.is_some() && state.leader != asked,
-                    GiveUp::WhenItDoesNotLead => state.leader != asked,
+                Some(state) => match policy {
+                    AbandonPolicy::OnNewLeader => state.leader.is_some() && state.leader != called_leader,
+                    AbandonPolicy::OnLeadershipLoss => state.leader != called_leader,
                 },
             });
-            if moved.await.is_err() {
-                // The broker stops; the call has a deadline of its own.
+            if leader_changed.await.is_err() {
+                // The broker is shutting down. The call has its own deadline.
                 std::future::pending::<()>().await;
             }
             tokio::time::sleep(REPLACED_GRACE).await;
         };
         tokio::select! {
-            answer = answer => answer,
+            response = response => response,
             () = replaced => Err(CallError::TimedOut {
                 address: callee.address.clone(),
             }),
@@ -265,10 +268,10 @@ impl PartitionRouter {
     }
 }
 
-fn callee(place: Location, partition: TopicIdPartition) -> Option<Callee> {
-    match place {
-        Location::Here => None,
-        Location::There { broker_id, address } => Some(Callee {
+fn callee(location: Location, partition: TopicIdPartition) -> Option<Callee> {
+    match location {
+        Location::Local => None,
+        Location::Remote { broker_id, address } => Some(Callee {
             broker_id,
             address,
             partition,
@@ -276,20 +279,21 @@ fn callee(place: Location, partition: TopicIdPartition) -> Option<Callee> {
     }
 }
 
-/// An append that was not done: to be tried again only when it surely wrote nothing.
+/// Classifies a failed append, which is retriable only if it certainly wrote nothing.
 fn failed_append(error: impl Into<RoutingError>) -> Failure {
     let error = error.into();
     let wrote_nothing = error.outcome() == WriteOutcome::NothingWritten;
-    let may_retry = wrote_nothing && error.is_about_leadership();
+    let may_retry = wrote_nothing && error.is_leadership_error();
     Failure { error, may_retry }
 }
 
-/// A question may always be asked again.
-fn failed_question(error: impl Into<RoutingError>) -> Failure {
+/// Classifies the failure of an idempotent request, which is also retriable after a timeout or a
+/// broken connection.
+fn failed_idempotent_request(error: impl Into<RoutingError>) -> Failure {
     let error = error.into();
     let may_retry = match &error {
-        RoutingError::There(CallError::TimedOut { .. } | CallError::Broken { .. }) => true,
-        other => other.is_about_leadership(),
+        RoutingError::Remote(CallError::TimedOut { .. } | CallError::Broken { .. }) => true,
+        other => other.is_leadership_error(),
     };
     Failure { error, may_retry }
 }

@@ -1,8 +1,9 @@
-//! The session connection: a response that never ends while both sides live.
+//! The session connection: a streaming response that stays open while both processes run.
 //!
-//! When this process dies, the system closes the connection, and the active controller knows within
-//! milliseconds; the session timeout is only for silence. So it is kept open to the active
-//! controller, and opened anew when it breaks or another controller takes over.
+//! When the broker process dies, the operating system closes the connection, and the active
+//! controller notices within milliseconds. The session timeout is then only needed for a broker
+//! that hangs or is unreachable. The connection is reopened when it breaks or another controller
+//! becomes active.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,14 +18,14 @@ use crate::controller_link::ControllerLink;
 
 /// Delays after a connection broke or was rejected. Meanwhile a heartbeat finds the active controller.
 const REOPEN_BACKOFF: Backoff = Backoff::from_millis(50, 200);
-/// For the head of the answer; the body has no end.
+/// Timeout for the response headers. The body never ends.
 const OPEN_TIMEOUT: Duration = Duration::from_millis(1_000);
 
-/// How often it is asked whether the connection still goes to the active controller.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+/// Interval between checks that the connection still leads to the active controller.
+const CONTROLLER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Keeps the connection open, under whatever epoch is in force. Never ends.
-pub(super) async fn keep(
+/// Keeps the connection open under the current broker epoch. Never returns.
+pub(super) async fn maintain(
     link: Arc<ControllerLink>,
     broker_id: BrokerId,
     cluster_id: ClusterId,
@@ -34,22 +35,22 @@ pub(super) async fn keep(
     loop {
         let epoch = state.borrow_and_update().broker_epoch;
         let connection = async {
-            one(&link, broker_id, cluster_id, epoch, &mut backoff).await;
+            run_connection(&link, broker_id, cluster_id, epoch, &mut backoff).await;
             tokio::time::sleep(backoff.next_delay()).await;
         };
-        let other_epoch = async {
+        let epoch_changed = async {
             let changed = state.wait_for(|state| state.broker_epoch != epoch);
             changed.await.is_ok()
         };
         tokio::select! {
-            _ = other_epoch => {}
+            _ = epoch_changed => {}
             () = connection => {}
         }
     }
 }
 
-/// One connection, from its opening to its end.
-async fn one(
+/// Opens one connection and returns when it ends.
+async fn run_connection(
     link: &ControllerLink,
     broker_id: BrokerId,
     cluster_id: ClusterId,
@@ -73,16 +74,16 @@ async fn one(
     tracing::debug!(address, "session connection open");
     backoff.reset();
     let mut body = response.bytes_stream();
-    let mut look = tokio::time::interval(LOOK_INTERVAL);
+    let mut controller_check = tokio::time::interval(CONTROLLER_CHECK_INTERVAL);
     loop {
         tokio::select! {
-            // Whatever the controller sends only shows that it lives.
-            piece = body.next() => if !matches!(piece, Some(Ok(_))) {
+            // The content is irrelevant, and only shows that the controller is alive.
+            chunk = body.next() => if !matches!(chunk, Some(Ok(_))) {
                 tracing::debug!(address, "session connection ended");
-                link.failed(&address);
+                link.mark_failed(&address);
                 return;
             },
-            _ = look.tick() => if link.address() != address {
+            _ = controller_check.tick() => if link.address() != address {
                 tracing::debug!(address, "another controller is active");
                 return;
             },

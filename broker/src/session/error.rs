@@ -1,28 +1,28 @@
-//! [`SessionError`]: why a broker cannot be, or stay, a member.
+//! [`SessionError`]: the reasons why a broker cannot join or remain in the cluster.
 
 use std::time::Duration;
 
-/// What ends the broker; everything else is tried again.
+/// A fatal session error, which stops the broker. All other failures are retried.
 #[derive(Debug, thiserror::Error)]
 pub enum SessionError {
-    /// The controllers refuse this broker for good.
-    #[error("the controllers refuse this broker: {message}")]
-    Refused {
-        /// Their words.
+    /// The controllers permanently reject this broker.
+    #[error("the controllers rejected this broker: {message}")]
+    Rejected {
+        /// The controllers' error message.
         message: String,
     },
-    /// Another process is alive under this id.
+    /// Another live process is registered under this broker id.
     #[error(
         "another process is still registered under this node.id after {waited:?}: {message}; stop it \
          or give this broker another node.id"
     )]
     Duplicate {
-        /// How long it was tried.
+        /// How long registration was retried.
         waited: Duration,
-        /// The controllers' words.
+        /// The controllers' error message.
         message: String,
     },
-    /// The registration went to another cluster than the directory belongs to.
+    /// The controllers belong to a different cluster than the log directory.
     #[error(
         "the controllers registered this broker in cluster {theirs}, its directory belongs to {ours}"
     )]
@@ -33,6 +33,6 @@ pub enum SessionError {
         theirs: trimaran_types::ClusterId,
     },
     /// The session's thread cannot be started.
-    #[error("the system gives no thread for the heartbeats: {0}")]
+    #[error("cannot start the heartbeat thread: {0}")]
     Thread(std::io::Error),
 }

@@ -12,67 +12,68 @@ use trimaran_api::{headers, paths};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{Backoff, ClusterId, DirectoryId, KafkaError};
 
-use super::own_thread::{LastProgress, PROGRESS_SIGNS_PER_SESSION};
+use super::own_thread::{LastProgress, PROGRESS_SIGNALS_PER_SESSION};
 use super::{
-    BrokerIdentity, DamageReport, Lease, SessionError, SessionState, SessionWants, connection,
+    BrokerIdentity, DamageReport, Lease, SessionError, SessionState, SessionIntent, connection,
     register,
 };
 use crate::config::SessionConfig;
 use crate::controller_link::ControllerLink;
 use crate::metadata_follower::FeedStatus;
 
-/// Between heartbeats while the broker waits for the controllers' word: to be unfenced, or to stop.
+/// The heartbeat interval while the broker waits to be unfenced or for permission to shut down.
 const WAITING_INTERVAL: Duration = Duration::from_millis(25);
 /// Delays after failed heartbeats, before the next controller is tried. The maximum is far below a session timeout.
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(10, 100);
 
-/// What a session starts from: a registration.
+/// The inputs of a session, after the broker has registered.
 #[derive(Debug)]
 pub struct SessionStart {
-    /// The controllers.
+    /// The link to the controllers.
     pub link: Arc<ControllerLink>,
-    /// Who registered.
+    /// The identity that was registered.
     pub identity: BrokerIdentity,
-    /// In which cluster.
+    /// The cluster in which the broker is registered.
     pub cluster_id: ClusterId,
-    /// What came of it.
+    /// The state that the registration produced.
     pub state: SessionState,
-    /// The broker's image: its position goes into each heartbeat.
+    /// The broker's metadata image. Each heartbeat reports its position.
     pub image: watch::Receiver<Arc<MetadataImage>>,
-    /// How the broker follows the metadata log, which the controllers hear, too.
+    /// The status of the metadata feed. Each heartbeat reports any problem with it.
     pub feed: watch::Receiver<FeedStatus>,
     /// Log directories that failed.
     pub offline_directories: watch::Receiver<Vec<DirectoryId>>,
-    /// What is to be said of single replicas.
+    /// The per-replica status to report: corrupt, restored, out of disk space or written.
     pub damage: watch::Receiver<Arc<DamageReport>>,
     /// Intervals and timeouts.
     pub config: SessionConfig,
-    /// How long a leader keeps a member in its ISR that does not fetch.
+    /// How long a follower may go without fetching before its leader removes it from the ISR.
     pub lag_time_max: Duration,
     /// Ends the session.
     pub stop: CancellationToken,
 }
 
-/// A session under way.
+/// A registered broker's session with the controllers.
 #[derive(Debug)]
 pub struct Session {
     pub(super) start: SessionStart,
-    wants: watch::Sender<SessionWants>,
+    intent: watch::Sender<SessionIntent>,
     pub(super) state: watch::Sender<SessionState>,
     lease: watch::Sender<Option<Lease>>,
-    /// Absent where the session runs among the broker's other tasks.
+    /// When the broker's main runtime last made progress. `None` if the session runs on that
+    /// runtime.
     pub(super) progress: Option<LastProgress>,
     backoff: Backoff,
 }
 
 impl Session {
-    /// Takes over from a registration; [`Session::run`] then keeps it up.
+    /// Creates the session of a registered broker. [`Session::run`] keeps it alive.
     pub fn new(start: SessionStart) -> Self {
         let state = watch::Sender::new(start.state);
-        start.link.joined();
+        start.link.mark_joined();
         Self {
             start,
-            wants: watch::Sender::new(SessionWants::STARTING),
+            intent: watch::Sender::new(SessionIntent::STARTING),
             state,
             lease: watch::Sender::new(None),
             progress: None,
@@ -80,28 +81,29 @@ impl Session {
         }
     }
 
-    /// Tells the session what the broker wants; the next heartbeat goes out at once.
-    pub fn wants(&self) -> watch::Sender<SessionWants> {
-        self.wants.clone()
+    /// Returns the sender for the state that the broker requests. A change triggers an immediate
+    /// heartbeat.
+    pub fn intent_sender(&self) -> watch::Sender<SessionIntent> {
+        self.intent.clone()
     }
 
-    /// What the controllers last said.
+    /// Returns a receiver of the state that the controllers last reported.
     pub fn state(&self) -> watch::Receiver<SessionState> {
         self.state.subscribe()
     }
 
-    /// What the broker's leaders may rely on.
+    /// Returns a receiver of the lease that this broker's partition leaders rely on.
     pub fn lease(&self) -> watch::Receiver<Option<Lease>> {
         self.lease.subscribe()
     }
 
-    /// Sends heartbeats until it is stopped.
+    /// Sends heartbeats until the session is stopped.
     ///
     /// # Errors
-    /// The controllers refuse the broker for good.
+    /// Fails if the controllers permanently reject the broker.
     pub async fn run(mut self) -> Result<(), SessionError> {
         let stop = self.start.stop.clone();
-        let connection = connection::keep(
+        let connection = connection::maintain(
             Arc::clone(&self.start.link),
             self.start.identity.broker_id,
             self.start.cluster_id,
@@ -110,91 +112,92 @@ impl Session {
         tokio::select! {
             () = stop.cancelled() => Ok(()),
             () = connection => Ok(()),
-            ended = self.beat() => ended,
+            result = self.heartbeat_loop() => result,
         }
     }
 
-    async fn beat(&mut self) -> Result<(), SessionError> {
-        let mut wants = self.wants.subscribe();
+    async fn heartbeat_loop(&mut self) -> Result<(), SessionError> {
+        let mut intent = self.intent.subscribe();
         loop {
-            self.broker_goes_on().await;
+            self.wait_for_broker_progress().await;
             let sent = Instant::now();
-            let told = *wants.borrow_and_update();
-            if told != SessionWants::SERVING || !self.start.offline_directories.borrow().is_empty()
+            let reported = *intent.borrow_and_update();
+            if reported != SessionIntent::SERVING || !self.start.offline_directories.borrow().is_empty()
             {
-                // Upon this word the broker leaves ISRs while it lives: not behind a lease.
+                // This heartbeat can remove the live broker from ISRs, so give up the lease first.
                 self.lease.send_replace(None);
             }
-            let pause = match self.heartbeat(told).await {
+            let pause = match self.heartbeat(reported).await {
                 Ok(response) => {
-                    self.lease.send_replace(self.leased(sent, told, &response));
+                    self.lease.send_replace(self.lease_from(sent, reported, &response));
                     self.backoff.reset();
-                    self.answered(response);
+                    self.on_response(response);
                     self.register_kafka_address().await;
-                    self.interval(told)
+                    self.interval(reported)
                 }
-                Err(error) => self.failed(&error).await?,
+                Err(error) => self.on_failure(&error).await?,
             };
             tokio::select! {
                 () = tokio::time::sleep_until(sent + pause) => {}
-                // A sender lives as long as this task, which owns one.
-                _ = wants.changed() => {}
+                // This cannot fail, because the session owns a sender.
+                _ = intent.changed() => {}
                 Ok(()) = self.start.offline_directories.changed() => {}
                 Ok(()) = self.start.damage.changed() => {}
             }
         }
     }
 
-    /// Returns at once, unless the rest of the broker has stood still for so long that others should
-    /// lead; then when it goes on.
-    async fn broker_goes_on(&mut self) {
+    /// Returns immediately, unless the rest of the broker has been stalled for a session timeout.
+    /// In that case it waits for progress, so that heartbeats stop and other brokers take over.
+    async fn wait_for_broker_progress(&mut self) {
         let timeout = self.start.config.session_timeout;
         let Some(progress) = &mut self.progress else {
             return;
         };
-        let stood_still = progress.borrow_and_update().elapsed();
-        // A process that was paused as a whole goes on as a whole: in moments.
-        let moment = timeout / PROGRESS_SIGNS_PER_SESSION * 2;
-        if stood_still <= timeout
+        let stalled_for = progress.borrow_and_update().elapsed();
+        // If the whole process was paused, the other threads resume within moments.
+        let grace = timeout / PROGRESS_SIGNALS_PER_SESSION * 2;
+        if stalled_for <= timeout
             || matches!(
-                tokio::time::timeout(moment, progress.changed()).await,
+                tokio::time::timeout(grace, progress.changed()).await,
                 Ok(Ok(()))
             )
         {
             return;
         }
         tracing::error!(
-            ?stood_still,
+            ?stalled_for,
             "this broker made no progress for a whole session timeout, perhaps because of its disk; it \
              sends no heartbeats until it does, so that other brokers lead"
         );
         if progress.changed().await.is_err() {
-            // Whoever the session was for is gone, and the process ends.
+            // The main runtime has shut down, and the process is exiting.
             std::future::pending::<()>().await;
         }
         tracing::warn!("this broker makes progress and sends heartbeats again");
     }
 
-    async fn heartbeat(&self, wants: SessionWants) -> Result<HeartbeatResponse, CallError> {
+    async fn heartbeat(&self, intent: SessionIntent) -> Result<HeartbeatResponse, CallError> {
         let damage = Arc::clone(&self.start.damage.borrow());
         let is_fenced = self.state.borrow().is_fenced;
         let request = HeartbeatRequest {
             broker_id: self.start.identity.broker_id,
             broker_epoch: self.state.borrow().broker_epoch,
             metadata_end: self.start.image.borrow().position.next_offset,
-            // A broker in service is not fenced for the length of its list.
-            want_fence: wants.fence || (is_fenced && damage.has_more),
-            want_shutdown: wants.shutdown,
+            // An unfenced broker is not fenced merely because its replica report is incomplete.
+            want_fence: intent.fence || (is_fenced && damage.has_more),
+            want_shutdown: intent.shutdown,
             offline_directories: self.start.offline_directories.borrow().clone(),
             damaged_replicas: damage.damaged.clone(),
             restored_replicas: damage.restored.clone(),
             replicas_lacking_space: damage.lacking_space.clone(),
             peers: damage.peers.clone(),
             written_partitions: damage.written.clone(),
-            metadata_problem: self.start.feed.borrow().trouble().map(str::to_owned),
+            metadata_problem: self.start.feed.borrow().current_problem().map(str::to_owned),
         };
         let cluster_id = self.start.cluster_id.to_string();
-        // KAFKA-14392: an answer waited for longer than the session is a fenced broker.
+        // KAFKA-14392: waiting for a response longer than the session timeout gets the broker
+        // fenced.
         let timeout = self.start.config.session_timeout / 2;
         let call = self.start.link.call(|http, base| {
             http.post(format!("{base}{}", paths::BROKER_HEARTBEAT))
@@ -205,33 +208,34 @@ impl Session {
         call.await
     }
 
-    /// What may be relied on after `told` was answered.
-    fn leased(
+    /// Returns the lease that `response` grants, if the broker may use it after reporting
+    /// `reported`.
+    fn lease_from(
         &self,
         sent: Instant,
-        told: SessionWants,
+        reported: SessionIntent,
         response: &HeartbeatResponse,
     ) -> Option<Lease> {
-        let is_whole = self.start.offline_directories.borrow().is_empty();
-        let may_rely = told == SessionWants::SERVING && is_whole && !response.is_fenced;
-        let given = response.lease.filter(|_| may_rely)?;
-        Some(Lease::new(sent, given, self.start.lag_time_max))
+        let all_directories_online = self.start.offline_directories.borrow().is_empty();
+        let may_hold_lease = reported == SessionIntent::SERVING && all_directories_online && !response.is_fenced;
+        let granted = response.lease.filter(|_| may_hold_lease)?;
+        Some(Lease::new(sent, granted, self.start.lag_time_max))
     }
 
-    fn answered(&self, response: HeartbeatResponse) {
+    fn on_response(&self, response: HeartbeatResponse) {
         let old = *self.state.borrow();
         let new = SessionState {
             broker_epoch: old.broker_epoch,
             is_fenced: response.is_fenced,
             is_caught_up: response.is_caught_up,
             should_shut_down: response.should_shut_down,
-            is_heard: true,
+            is_connected: true,
         };
         if new == old {
             return;
         }
-        if !old.is_heard {
-            tracing::info!("heartbeats are answered again");
+        if !old.is_connected {
+            tracing::info!("heartbeats succeed again");
         }
         match (old.is_fenced, new.is_fenced) {
             (true, false) => tracing::info!(epoch = %new.broker_epoch, "in service"),
@@ -244,27 +248,27 @@ impl Session {
         self.state.send_replace(new);
     }
 
-    /// The time from one heartbeat to the next.
-    fn interval(&self, wants: SessionWants) -> Duration {
+    /// Returns the time from one heartbeat to the next.
+    fn interval(&self, intent: SessionIntent) -> Duration {
         let state = *self.state.borrow();
-        let waits = (state.is_fenced && !wants.fence) || wants.shutdown;
-        if waits {
+        let awaits_decision = (state.is_fenced && !intent.fence) || intent.shutdown;
+        if awaits_decision {
             WAITING_INTERVAL.min(self.start.config.heartbeat_interval)
         } else {
             self.start.config.heartbeat_interval
         }
     }
 
-    /// Registers again where the registration is gone; else says so once. Tells when to try again,
-    /// counted from the failed heartbeat.
-    async fn failed(&mut self, error: &CallError) -> Result<Duration, SessionError> {
+    /// Handles a failed heartbeat: registers again if the registration is lost, and otherwise logs
+    /// the failure once. Returns the retry delay, measured from when the heartbeat was sent.
+    async fn on_failure(&mut self, error: &CallError) -> Result<Duration, SessionError> {
         let kafka_error = match error {
-            CallError::Refused(refusal) => refusal.body.kafka_error,
+            CallError::Refused(rejection) => rejection.body.kafka_error,
             _ => None,
         };
         match kafka_error {
             Some(KafkaError::StaleBrokerEpoch | KafkaError::BrokerIdNotRegistered) => {
-                // The controllers count on this run no more, so nothing that they gave it counts.
+                // The registration is void, and so is the lease that came with it.
                 self.lease.send_replace(None);
                 tracing::warn!(
                     %error,
@@ -275,26 +279,26 @@ impl Session {
                 Ok(Duration::ZERO)
             }
             _ => {
-                let was_heard = self
+                let was_connected = self
                     .state
-                    .send_if_modified(|state| std::mem::replace(&mut state.is_heard, false));
-                if was_heard {
+                    .send_if_modified(|state| std::mem::replace(&mut state.is_connected, false));
+                if was_connected {
                     tracing::warn!(
                         %error,
-                        "a heartbeat was not answered; trying another controller"
+                        "a heartbeat failed; trying another controller"
                     );
                 }
                 let timeout = self.start.config.session_timeout / 2;
-                let is_silence = matches!(error, CallError::TimedOut { .. });
-                // A timeout has taken its time already; anything else must not be hammered.
+                let timed_out = matches!(error, CallError::TimedOut { .. });
+                // After a timeout the delay has already elapsed. Other failures back off briefly.
                 let delay = self.backoff.next_delay();
-                Ok(if is_silence { timeout } else { delay })
+                Ok(if timed_out { timeout } else { delay })
             }
         }
     }
 
     async fn register_again(&mut self) -> Result<(), SessionError> {
-        // What an earlier run left clean says nothing about this one.
+        // The clean shutdown of the previous process does not apply to this registration.
         self.start.identity.previous_broker_epoch = None;
         let registered = register(
             &self.start.link,

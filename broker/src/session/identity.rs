@@ -1,32 +1,32 @@
-//! [`BrokerIdentity`]: what a broker says of itself when it registers.
+//! [`BrokerIdentity`]: the data with which a broker registers.
 
 use trimaran_api::controller::RegisterBrokerRequest;
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::{BrokerEpoch, BrokerId, ClusterId, DirectoryId, IncarnationId};
 
-/// Who this run of the broker is.
+/// The identity of this broker process.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerIdentity {
     /// `node.id`.
     pub broker_id: BrokerId,
-    /// Drawn when the process started.
+    /// Generated at process start.
     pub incarnation_id: IncarnationId,
-    /// Where clients reach it, `host:port`.
+    /// The advertised client address, as `host:port`.
     pub client_address: String,
-    /// Where brokers reach it, `host:port`.
+    /// The advertised inter-node address, as `host:port`.
     pub inter_node_address: String,
-    /// Where Kafka's clients reach it, `host:port`.
+    /// The advertised Kafka protocol address, as `host:port`.
     pub kafka_address: String,
-    /// Its rack.
+    /// The broker's rack.
     pub rack: Option<String>,
-    /// Its log directories in working order.
+    /// The log directories that are online.
     pub directories: Vec<DirectoryId>,
-    /// The epoch that the run before this one had, when it ended cleanly.
+    /// The broker epoch of the previous process, if it shut down cleanly.
     pub previous_broker_epoch: Option<BrokerEpoch>,
 }
 
 impl BrokerIdentity {
-    /// The request that registers it.
+    /// Builds the registration request.
     pub fn request(&self, cluster_id: Option<ClusterId>) -> RegisterBrokerRequest {
         RegisterBrokerRequest {
             cluster_id,

@@ -1,5 +1,4 @@
-//! [`Session::register_kafka_address`]: what a registration could not say before the cluster's level rose is said
-//! then.
+//! [`Session::register_kafka_address`]: adds the Kafka address to the registration once the cluster's metadata version supports it.
 
 use std::time::Duration;
 
@@ -7,22 +6,22 @@ use trimaran_api::controller::RegisterBrokerResponse;
 use trimaran_metadata::MetadataVersion;
 
 use super::Session;
-use super::registration::ask;
+use super::registration::register_once;
 
-/// Heartbeats wait for it meanwhile.
+/// Timeout of the request. It is short because the request delays heartbeats.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Session {
-    /// Registers this run again, under the epoch that it has, while the metadata lacks the address for Kafka's
-    /// clients and could have it. What fails is tried again after the next heartbeat.
+    /// Registers again under the current epoch if the metadata supports the Kafka address but does
+    /// not have it. A failure is retried after the next heartbeat.
     pub(super) async fn register_kafka_address(&self) {
-        if !self.lacks_address() {
+        if !self.needs_kafka_address() {
             return;
         }
         let start = &self.start;
         let request = start.identity.request(Some(start.cluster_id));
-        let asked = ask(&start.link, &request, TIMEOUT).await;
-        match asked {
+        let result = register_once(&start.link, &request, TIMEOUT).await;
+        match result {
             Ok(RegisterBrokerResponse { .. }) => {
                 tracing::info!("registered the address for Kafka's clients");
             }
@@ -32,15 +31,15 @@ impl Session {
         }
     }
 
-    fn lacks_address(&self) -> bool {
+    fn needs_kafka_address(&self) -> bool {
         let epoch = self.state.borrow().broker_epoch;
         let identity = &self.start.identity;
         let image = self.start.image.borrow();
-        let own = image.brokers.get(identity.broker_id);
+        let registration = image.brokers.get(identity.broker_id);
         image.metadata_version() >= MetadataVersion::V2
-            && own.is_some_and(|own| {
-                own.broker_epoch == epoch
-                    && own.kafka_address.as_ref() != Some(&identity.kafka_address)
+            && registration.is_some_and(|registration| {
+                registration.broker_epoch == epoch
+                    && registration.kafka_address.as_ref() != Some(&identity.kafka_address)
             })
     }
 }

@@ -1,11 +1,11 @@
-//! The broker's session with the controllers: registration, heartbeats, and a connection that shows
-//! its death.
+//! The broker's session with the controllers: registration, heartbeats, and a long-lived connection
+//! that reveals a crash.
 //!
-//! The controllers decide whether the broker is in service; this part tells them what they decide
-//! on, and tells the rest of the broker what they decided. A broker that loses its registration
-//! registers again, under a new epoch, without a restart.
+//! The controllers decide whether the broker is fenced. This module reports the broker's state to
+//! them and publishes their decisions to the rest of the broker. A broker that loses its
+//! registration registers again under a new epoch, without a restart.
 //!
-//! All of it runs on a thread of its own, which no disk can hold up.
+//! The session runs on its own thread, so that slow disk I/O cannot delay it.
 
 mod connection;
 mod error;
@@ -15,7 +15,7 @@ mod kafka_address;
 mod own_thread;
 mod registration;
 mod state;
-mod wants;
+mod intent;
 
 pub use error::SessionError;
 pub use heartbeats::{Session, SessionStart};
@@ -24,7 +24,7 @@ pub use registration::register;
 pub use state::SessionState;
 pub use trimaran_data_plane::lease::Lease;
 pub use trimaran_data_plane::replicas::DamageReport;
-pub use wants::SessionWants;
+pub use intent::SessionIntent;
 
 #[cfg(test)]
 mod session_test;

@@ -1,4 +1,4 @@
-//! Registration, repeated until the controllers take it (KIP-631).
+//! Broker registration, retried until the controllers accept it (KIP-631).
 
 use std::time::Duration;
 
@@ -13,16 +13,16 @@ use crate::controller_link::ControllerLink;
 
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_millis(250);
-/// A registration is answered once it is committed.
+/// Timeout of one attempt. The controller responds once the registration is committed.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Registers the broker; waits for controllers that do not answer, for as long as it takes.
+/// Registers the broker, and retries indefinitely while the controllers are unreachable.
 ///
-/// `cluster_id` is the cluster of the log directory, absent on an empty one. An earlier run that
-/// is still registered may block it for `timeout`.
+/// `cluster_id` is the cluster of the log directory, or `None` if the directory is empty. A
+/// previous process that is still registered may block the registration for up to `timeout`.
 ///
 /// # Errors
-/// The controllers refuse for good.
+/// Fails if the controllers permanently reject the broker.
 pub async fn register(
     link: &ControllerLink,
     identity: &BrokerIdentity,
@@ -33,10 +33,10 @@ pub async fn register(
     let started = Instant::now();
     let mut attempt = Attempts::default();
     loop {
-        match ask(link, &request, CALL_TIMEOUT).await {
-            Ok(response) => return accepted(response, cluster_id),
+        match register_once(link, &request, CALL_TIMEOUT).await {
+            Ok(response) => return check_cluster_id(response, cluster_id),
             Err(error) => {
-                verdict(&error, started.elapsed(), timeout)?;
+                check_retriable(&error, started.elapsed(), timeout)?;
                 attempt.report(&error);
                 tokio::time::sleep(attempt.backoff()).await;
             }
@@ -44,8 +44,8 @@ pub async fn register(
     }
 }
 
-/// Registers once.
-pub(super) async fn ask(
+/// Sends one registration request.
+pub(super) async fn register_once(
     link: &ControllerLink,
     request: &RegisterBrokerRequest,
     timeout: Duration,
@@ -63,7 +63,7 @@ pub(super) async fn ask(
     call.await
 }
 
-fn accepted(
+fn check_cluster_id(
     response: RegisterBrokerResponse,
     ours: Option<ClusterId>,
 ) -> Result<RegisterBrokerResponse, SessionError> {
@@ -76,16 +76,16 @@ fn accepted(
     }
 }
 
-/// Whether another try makes sense.
-fn verdict(error: &CallError, waited: Duration, timeout: Duration) -> Result<(), SessionError> {
-    let CallError::Refused(refusal) = error else {
+/// Returns `Ok` if the registration should be retried after `error`.
+fn check_retriable(error: &CallError, waited: Duration, timeout: Duration) -> Result<(), SessionError> {
+    let CallError::Refused(rejection) = error else {
         return Ok(());
     };
     let ErrorBody {
         message,
         kafka_error,
         ..
-    } = &*refusal.body;
+    } = &*rejection.body;
     let message = message.clone();
     match kafka_error {
         Some(KafkaError::DuplicateBrokerRegistration) if waited >= timeout => {
@@ -96,12 +96,12 @@ fn verdict(error: &CallError, waited: Duration, timeout: Duration) -> Result<(),
             | KafkaError::InvalidRegistration
             | KafkaError::InvalidRequest
             | KafkaError::ClusterAuthorizationFailed,
-        ) => Err(SessionError::Refused { message }),
+        ) => Err(SessionError::Rejected { message }),
         _ => Ok(()),
     }
 }
 
-/// Counts the tries: how long to pause, and what has been said already.
+/// The retry state: the number of attempts and the last logged cause.
 #[derive(Debug, Default)]
 struct Attempts {
     count: u32,
@@ -109,7 +109,7 @@ struct Attempts {
 }
 
 impl Attempts {
-    /// Says what is missing, once for each cause.
+    /// Logs the failure, unless its cause is the same as the last one.
     fn report(&mut self, error: &CallError) {
         let cause = error.to_string();
         if self.reported != cause {
@@ -118,7 +118,8 @@ impl Attempts {
         }
     }
 
-    /// 50 ms doubled with each try, at most 250 ms: a session that lapses is worth a quick look.
+    /// Returns 50 ms, doubled with each attempt up to 250 ms. The low cap lets the broker register
+    /// soon after the previous session expires.
     fn backoff(&mut self) -> Duration {
         let pause = BACKOFF_MIN.saturating_mul(1 << self.count.min(5));
         self.count = self.count.saturating_add(1);
@@ -131,42 +132,42 @@ mod tests {
     use super::*;
     use trimaran_api::ApiError;
 
-    fn refused(error: KafkaError) -> CallError {
+    fn rejection_with(error: KafkaError) -> CallError {
         CallError::Refused(ApiError::kafka(error, "no"))
     }
 
     #[test]
-    fn only_refusals_for_good_end_the_tries() {
+    fn only_permanent_rejections_stop_the_retries() {
         let second = Duration::from_secs(1);
         let minute = Duration::from_secs(60);
-        let duplicate = refused(KafkaError::DuplicateBrokerRegistration);
-        assert!(verdict(&duplicate, second, minute).is_ok());
+        let duplicate = rejection_with(KafkaError::DuplicateBrokerRegistration);
+        assert!(check_retriable(&duplicate, second, minute).is_ok());
         assert!(matches!(
-            verdict(&duplicate, minute, minute),
+            check_retriable(&duplicate, minute, minute),
             Err(SessionError::Duplicate { .. })
         ));
-        assert!(verdict(&refused(KafkaError::NotController), minute, second).is_ok());
+        assert!(check_retriable(&rejection_with(KafkaError::NotController), minute, second).is_ok());
         for error in [
             KafkaError::InconsistentClusterId,
             KafkaError::InvalidRegistration,
         ] {
             assert!(matches!(
-                verdict(&refused(error), Duration::ZERO, minute),
-                Err(SessionError::Refused { .. })
+                check_retriable(&rejection_with(error), Duration::ZERO, minute),
+                Err(SessionError::Rejected { .. })
             ));
         }
     }
 
     #[test]
-    fn another_cluster_is_refused_and_an_empty_directory_takes_any() {
+    fn cluster_id_must_match_unless_the_directory_is_empty() {
         let id = |number| ClusterId::from_uuid(uuid::Uuid::from_u128(number));
         let response = RegisterBrokerResponse {
             cluster_id: id(1),
             broker_epoch: trimaran_types::BrokerEpoch(5),
         };
-        assert!(accepted(response.clone(), None).is_ok());
-        assert!(accepted(response.clone(), Some(id(1))).is_ok());
-        assert!(accepted(response, Some(id(2))).is_err());
+        assert!(check_cluster_id(response.clone(), None).is_ok());
+        assert!(check_cluster_id(response.clone(), Some(id(1))).is_ok());
+        assert!(check_cluster_id(response, Some(id(2))).is_err());
     }
 
     #[test]

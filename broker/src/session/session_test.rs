@@ -1,4 +1,4 @@
-//! A session against a controller that says what the test wants.
+//! Tests of the session against a scripted mock controller.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -26,7 +26,7 @@ use trimaran_types::{
 };
 
 use super::{
-    BrokerIdentity, DamageReport, Lease, Session, SessionStart, SessionState, SessionWants,
+    BrokerIdentity, DamageReport, Lease, Session, SessionStart, SessionState, SessionIntent,
 };
 use crate::config::SessionConfig;
 use crate::controller_link::ControllerLink;
@@ -35,24 +35,24 @@ use crate::metadata_follower::FeedStatus;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Default)]
-struct Controller {
-    /// The next heartbeat gets no answer at all.
+struct MockController {
+    /// If set, the next heartbeat gets no response.
     hangs: AtomicBool,
-    refusals: Mutex<VecDeque<KafkaError>>,
-    heard: Mutex<Vec<HeartbeatRequest>>,
+    errors: Mutex<VecDeque<KafkaError>>,
+    received: Mutex<Vec<HeartbeatRequest>>,
     next_epoch: AtomicU64,
     sessions: Mutex<Vec<u64>>,
 }
 
-impl Controller {
-    /// Waits until a heartbeat says what is looked for, behind the first `known` ones.
-    async fn hears(&self, known: usize, is_said: impl Fn(&HeartbeatRequest) -> bool) {
-        let said = async {
-            while !self.heard.lock().unwrap()[known..].iter().any(&is_said) {
+impl MockController {
+    /// Waits for a heartbeat that satisfies `predicate`, ignoring the first `skip` heartbeats.
+    async fn wait_for_heartbeat(&self, skip: usize, predicate: impl Fn(&HeartbeatRequest) -> bool) {
+        let matched = async {
+            while !self.received.lock().unwrap()[skip..].iter().any(&predicate) {
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
         };
-        tokio::time::timeout(TIMEOUT, said).await.unwrap();
+        tokio::time::timeout(TIMEOUT, matched).await.unwrap();
     }
 }
 
@@ -65,16 +65,16 @@ fn cluster_id() -> ClusterId {
 }
 
 async fn heartbeat(
-    State(controller): State<Arc<Controller>>,
+    State(controller): State<Arc<MockController>>,
     Json(request): Json<HeartbeatRequest>,
 ) -> Response {
     if controller.hangs.swap(false, Ordering::Relaxed) {
         std::future::pending::<()>().await;
     }
-    let refusal = controller.refusals.lock().unwrap().pop_front();
-    if let Some(error) = refusal {
-        let refusal = ApiError::kafka(error, "no");
-        return (refusal.status, Json(refusal.body)).into_response();
+    let rejection = controller.errors.lock().unwrap().pop_front();
+    if let Some(error) = rejection {
+        let rejection = ApiError::kafka(error, "no");
+        return (rejection.status, Json(rejection.body)).into_response();
     }
     let response = HeartbeatResponse {
         is_caught_up: true,
@@ -86,12 +86,12 @@ async fn heartbeat(
             metadata_end: MetadataOffset(0),
         }),
     };
-    controller.heard.lock().unwrap().push(request);
+    controller.received.lock().unwrap().push(request);
     Json(response).into_response()
 }
 
 async fn register(
-    State(controller): State<Arc<Controller>>,
+    State(controller): State<Arc<MockController>>,
     Json(_): Json<RegisterBrokerRequest>,
 ) -> Json<RegisterBrokerResponse> {
     let broker_epoch = BrokerEpoch(controller.next_epoch.fetch_add(1, Ordering::Relaxed));
@@ -102,7 +102,7 @@ async fn register(
 }
 
 async fn session(
-    State(controller): State<Arc<Controller>>,
+    State(controller): State<Arc<MockController>>,
     axum::extract::Query(query): axum::extract::Query<Vec<(String, u64)>>,
 ) -> (StatusCode, Body) {
     controller.sessions.lock().unwrap().push(query[0].1);
@@ -110,24 +110,24 @@ async fn session(
     (StatusCode::OK, Body::from_stream(endless))
 }
 
-struct Started {
+struct TestSession {
     state: watch::Receiver<SessionState>,
-    wants: watch::Sender<SessionWants>,
+    intent: watch::Sender<SessionIntent>,
     lease: watch::Receiver<Option<Lease>>,
-    running: Running,
+    running: SessionTask,
     _image: watch::Sender<Arc<MetadataImage>>,
     _offline: watch::Sender<Vec<DirectoryId>>,
     damage: watch::Sender<Arc<DamageReport>>,
     feed: watch::Sender<FeedStatus>,
 }
 
-async fn started(controller: &Arc<Controller>) -> Started {
+async fn start_session(controller: &Arc<MockController>) -> TestSession {
     let address = serve(controller).await;
-    started_with(address, TIMEOUT, |session| tokio::spawn(session.run()))
+    start_session_with(address, TIMEOUT, |session| tokio::spawn(session.run()))
 }
 
-/// Serves on the runtime that this is called on; tells where.
-async fn serve(controller: &Arc<Controller>) -> String {
+/// Serves the mock controller on the current runtime and returns its address.
+async fn serve(controller: &Arc<MockController>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let router = Router::new()
@@ -143,13 +143,13 @@ async fn serve(controller: &Arc<Controller>) -> String {
     address
 }
 
-type Running = tokio::task::JoinHandle<Result<(), super::SessionError>>;
+type SessionTask = tokio::task::JoinHandle<Result<(), super::SessionError>>;
 
-fn started_with(
+fn start_session_with(
     address: String,
     session_timeout: Duration,
-    run: impl FnOnce(Session) -> Running,
-) -> Started {
+    run: impl FnOnce(Session) -> SessionTask,
+) -> TestSession {
     let http = reqwest::Client::builder().no_proxy().build().unwrap();
     let (image_sender, image) = watch::channel(Arc::new(MetadataImage::default().advance(3, 1)));
     let (offline_sender, offline_directories) = watch::channel(Vec::new());
@@ -182,9 +182,9 @@ fn started_with(
         lag_time_max: TIMEOUT,
         stop: CancellationToken::new(),
     });
-    Started {
+    TestSession {
         state: session.state(),
-        wants: session.wants(),
+        intent: session.intent_sender(),
         lease: session.lease(),
         running: run(session),
         _image: image_sender,
@@ -194,7 +194,7 @@ fn started_with(
     }
 }
 
-async fn until(
+async fn wait_for_state(
     state: &mut watch::Receiver<SessionState>,
     reached: impl Fn(&SessionState) -> bool,
 ) -> SessionState {
@@ -203,42 +203,42 @@ async fn until(
 }
 
 #[tokio::test]
-async fn it_says_what_the_broker_wants_and_hears_what_was_decided() {
-    let controller = Arc::new(Controller::default());
-    let mut session = started(&controller).await;
-    until(&mut session.state, |state| state.is_caught_up).await;
+async fn heartbeats_carry_the_intent_and_update_the_state() {
+    let controller = Arc::new(MockController::default());
+    let mut session = start_session(&controller).await;
+    wait_for_state(&mut session.state, |state| state.is_caught_up).await;
     assert!(session.state.borrow().is_fenced);
-    session.wants.send_replace(SessionWants::SERVING);
-    until(&mut session.state, |state| !state.is_fenced).await;
-    session.wants.send_replace(SessionWants::STOPPING);
-    until(&mut session.state, |state| state.should_shut_down).await;
-    let heard = controller.heard.lock().unwrap();
+    session.intent.send_replace(SessionIntent::SERVING);
+    wait_for_state(&mut session.state, |state| !state.is_fenced).await;
+    session.intent.send_replace(SessionIntent::STOPPING);
+    wait_for_state(&mut session.state, |state| state.should_shut_down).await;
+    let received = controller.received.lock().unwrap();
     assert!(
-        heard
+        received
             .iter()
             .all(|request| request.broker_epoch == BrokerEpoch(5))
     );
     assert_eq!(
-        heard.last().map(|request| request.want_shutdown),
+        received.last().map(|request| request.want_shutdown),
         Some(true)
     );
 }
 
 #[tokio::test]
-async fn a_lost_registration_is_made_again_and_the_connection_follows_it() {
-    let controller = Arc::new(Controller::default());
+async fn lost_registration_is_renewed_and_the_connection_uses_the_new_epoch() {
+    let controller = Arc::new(MockController::default());
     controller.next_epoch.store(40, Ordering::Relaxed);
     controller
-        .refusals
+        .errors
         .lock()
         .unwrap()
         .extend([KafkaError::NotController, KafkaError::StaleBrokerEpoch]);
-    let mut session = started(&controller).await;
-    let again = until(&mut session.state, |state| {
+    let mut session = start_session(&controller).await;
+    let again = wait_for_state(&mut session.state, |state| {
         state.broker_epoch == BrokerEpoch(40) && state.is_caught_up
     })
     .await;
-    assert!(again.is_heard);
+    assert!(again.is_connected);
     let follows = async {
         while controller.sessions.lock().unwrap().last() != Some(&40) {
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -248,13 +248,13 @@ async fn a_lost_registration_is_made_again_and_the_connection_follows_it() {
 }
 
 #[tokio::test]
-async fn a_heartbeat_without_an_answer_is_given_up_while_the_session_lasts() {
-    let controller = Arc::new(Controller::default());
+async fn hanging_heartbeat_is_retried_within_the_session_timeout() {
+    let controller = Arc::new(MockController::default());
     let address = serve(&controller).await;
     let session_timeout = Duration::from_secs(3);
     let run = |session: Session| tokio::spawn(session.run());
-    let mut session = started_with(address, session_timeout, run);
-    until(&mut session.state, |state| state.is_caught_up).await;
+    let mut session = start_session_with(address, session_timeout, run);
+    wait_for_state(&mut session.state, |state| state.is_caught_up).await;
     controller.hangs.store(true, Ordering::Relaxed);
     let hangs = async {
         while controller.hangs.load(Ordering::Relaxed) {
@@ -262,52 +262,52 @@ async fn a_heartbeat_without_an_answer_is_given_up_while_the_session_lasts() {
         }
     };
     tokio::time::timeout(TIMEOUT, hangs).await.unwrap();
-    let heard = controller.heard.lock().unwrap().len();
+    let heartbeat_count = controller.received.lock().unwrap().len();
     let next = async {
-        while controller.heard.lock().unwrap().len() == heard {
+        while controller.received.lock().unwrap().len() == heartbeat_count {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     };
-    // KAFKA-14392: the session ends that long after the last heartbeat that was heard.
+    // KAFKA-14392: the retry must arrive within a session timeout of the last received heartbeat.
     tokio::time::timeout(session_timeout, next).await.unwrap();
 }
 
 #[tokio::test]
-async fn a_broker_whose_registration_is_gone_has_no_lease() {
-    let controller = Arc::new(Controller::default());
-    let mut session = started(&controller).await;
-    until(&mut session.state, |state| state.is_caught_up).await;
+async fn losing_the_registration_drops_the_lease() {
+    let controller = Arc::new(MockController::default());
+    let mut session = start_session(&controller).await;
+    wait_for_state(&mut session.state, |state| state.is_caught_up).await;
     assert_eq!(*session.lease.borrow(), None, "fenced brokers lead nothing");
-    session.wants.send_replace(SessionWants::SERVING);
-    let given = session.lease.wait_for(Option::is_some);
-    tokio::time::timeout(TIMEOUT, given).await.unwrap().unwrap();
-    // No heartbeat is answered afterwards, so nothing else can take it away.
+    session.intent.send_replace(SessionIntent::SERVING);
+    let granted = session.lease.wait_for(Option::is_some);
+    tokio::time::timeout(TIMEOUT, granted).await.unwrap().unwrap();
+    // All later heartbeats fail too, so only the lost registration can clear the lease.
     let lost = [KafkaError::StaleBrokerEpoch];
     let silence = std::iter::repeat_n(KafkaError::NotController, 10_000);
-    let refusals = lost.into_iter().chain(silence);
-    controller.refusals.lock().unwrap().extend(refusals);
+    let errors = lost.into_iter().chain(silence);
+    controller.errors.lock().unwrap().extend(errors);
     let ended = session.lease.wait_for(Option::is_none);
     tokio::time::timeout(TIMEOUT, ended).await.unwrap().unwrap();
 }
 
 #[tokio::test]
-async fn another_cluster_s_controller_does_not_end_it() {
-    let controller = Arc::new(Controller::default());
+async fn controller_of_another_cluster_does_not_end_the_session() {
+    let controller = Arc::new(MockController::default());
     controller
-        .refusals
+        .errors
         .lock()
         .unwrap()
         .push_back(KafkaError::InconsistentClusterId);
-    let mut session = started(&controller).await;
-    until(&mut session.state, |state| state.is_caught_up).await;
-    assert!(controller.refusals.lock().unwrap().is_empty());
+    let mut session = start_session(&controller).await;
+    wait_for_state(&mut session.state, |state| state.is_caught_up).await;
+    assert!(controller.errors.lock().unwrap().is_empty());
     assert!(!session.running.is_finished());
 }
 
 #[tokio::test]
-async fn a_broker_asks_for_service_only_with_all_of_its_damage_told() {
-    let controller = Arc::new(Controller::default());
-    let mut session = started(&controller).await;
+async fn broker_stays_fenced_until_all_corrupt_replicas_are_reported() {
+    let controller = Arc::new(MockController::default());
+    let mut session = start_session(&controller).await;
     let replica = |number| DamagedReplica {
         partition: TopicIdPartition {
             topic_id: TopicId::from_uuid(uuid(number)),
@@ -324,111 +324,111 @@ async fn a_broker_asks_for_service_only_with_all_of_its_damage_told() {
         })
     };
     session.damage.send_replace(report(7, true));
-    session.wants.send_replace(SessionWants::SERVING);
-    let told = |number| {
+    session.intent.send_replace(SessionIntent::SERVING);
+    let wait_for_report = |number| {
         let controller = Arc::clone(&controller);
         async move {
-            let is_told =
+            let is_reported =
                 |request: &HeartbeatRequest| request.damaged_replicas == [replica(number)];
-            while !controller.heard.lock().unwrap().iter().any(is_told) {
+            while !controller.received.lock().unwrap().iter().any(is_reported) {
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
         }
     };
-    tokio::time::timeout(TIMEOUT, told(7)).await.unwrap();
+    tokio::time::timeout(TIMEOUT, wait_for_report(7)).await.unwrap();
     session.damage.send_replace(report(8, false));
-    until(&mut session.state, |state| !state.is_fenced).await;
-    for request in controller.heard.lock().unwrap().iter() {
+    wait_for_state(&mut session.state, |state| !state.is_fenced).await;
+    for request in controller.received.lock().unwrap().iter() {
         let is_first_part = request.damaged_replicas == [replica(7)];
         assert!(request.want_fence || !is_first_part, "{request:?}");
     }
-    // In service, the length of the list is no reason to leave it.
+    // An incomplete report does not fence a broker that is already unfenced.
     session.damage.send_replace(report(9, true));
-    tokio::time::timeout(TIMEOUT, told(9)).await.unwrap();
+    tokio::time::timeout(TIMEOUT, wait_for_report(9)).await.unwrap();
     assert!(!session.state.borrow().is_fenced);
 }
 
 #[tokio::test]
-async fn it_says_which_replicas_lack_free_space_until_they_have_some() {
-    let controller = Arc::new(Controller::default());
-    let session = started(&controller).await;
-    session.wants.send_replace(SessionWants::SERVING);
+async fn heartbeats_report_replicas_on_full_disks_until_space_is_freed() {
+    let controller = Arc::new(MockController::default());
+    let session = start_session(&controller).await;
+    session.intent.send_replace(SessionIntent::SERVING);
     let partition = TopicIdPartition {
         topic_id: TopicId::from_uuid(uuid(7)),
         partition: PartitionIndex(3),
     };
     for lacking_space in [vec![partition], Vec::new()] {
-        let heard = controller.heard.lock().unwrap().len();
+        let heartbeat_count = controller.received.lock().unwrap().len();
         let report = DamageReport {
             lacking_space: lacking_space.clone(),
             ..DamageReport::default()
         };
         session.damage.send_replace(Arc::new(report));
-        let is_said = |request: &HeartbeatRequest| request.replicas_lacking_space == lacking_space;
-        controller.hears(heard, is_said).await;
+        let predicate = |request: &HeartbeatRequest| request.replicas_lacking_space == lacking_space;
+        controller.wait_for_heartbeat(heartbeat_count, predicate).await;
     }
     assert!(!session.state.borrow().is_fenced);
     assert!(session.lease.borrow().is_some(), "it stays in every ISR");
 }
 
 #[tokio::test]
-async fn it_says_why_it_does_not_follow_the_metadata_log() {
-    let controller = Arc::new(Controller::default());
-    let session = started(&controller).await;
+async fn heartbeats_report_metadata_feed_problems() {
+    let controller = Arc::new(MockController::default());
+    let session = start_session(&controller).await;
     for problem in [None, Some("another metadata history"), None] {
-        let heard = controller.heard.lock().unwrap().len();
+        let heartbeat_count = controller.received.lock().unwrap().len();
         session.feed.send_replace(FeedStatus {
-            other_history: problem.map(str::to_owned),
+            diverged_history: problem.map(str::to_owned),
             ..FeedStatus::default()
         });
-        let is_said = |request: &HeartbeatRequest| request.metadata_problem.as_deref() == problem;
-        controller.hears(heard, is_said).await;
+        let predicate = |request: &HeartbeatRequest| request.metadata_problem.as_deref() == problem;
+        controller.wait_for_heartbeat(heartbeat_count, predicate).await;
     }
 }
 
-/// Holds its thread, as a write to a file does while the system is busy with the disk, until `is_done`.
-fn hold_thread_until(what: &str, mut is_done: impl FnMut() -> bool) {
-    let began = std::time::Instant::now();
+/// Blocks the current thread until `is_done`, like a file write while the disk is busy.
+fn block_thread_until(what: &str, mut is_done: impl FnMut() -> bool) {
+    let started_at = std::time::Instant::now();
     while !is_done() {
-        assert!(began.elapsed() < TIMEOUT, "in vain: {what}");
+        assert!(started_at.elapsed() < TIMEOUT, "timed out waiting for {what}");
         std::thread::sleep(Duration::from_millis(1));
     }
 }
 
 #[test]
-fn a_held_thread_holds_no_heartbeat_but_one_that_stands_still_ends_them() {
-    let controller = Arc::new(Controller::default());
-    let elsewhere = tokio::runtime::Runtime::new().unwrap();
-    let address = elsewhere.block_on(serve(&controller));
-    let heard = || controller.heard.lock().unwrap().len();
+fn heartbeats_survive_a_blocked_runtime_for_one_session_timeout() {
+    let controller = Arc::new(MockController::default());
+    let controller_runtime = tokio::runtime::Runtime::new().unwrap();
+    let address = controller_runtime.block_on(serve(&controller));
+    let heartbeat_count = || controller.received.lock().unwrap().len();
     let broker = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .unwrap();
     broker.block_on(async {
-        let apart = |session: Session| tokio::spawn(session.run_on_own_thread());
-        let mut session = started_with(address, Duration::from_secs(1), apart);
-        until(&mut session.state, |state| state.is_caught_up).await;
-        let before = heard();
-        hold_thread_until("more heartbeats", || heard() > before + 3);
-        let (mut last, mut since) = (heard(), std::time::Instant::now());
-        hold_thread_until("the heartbeats to end", || {
-            if heard() != last {
-                (last, since) = (heard(), std::time::Instant::now());
+        let spawn_on_own_thread = |session: Session| tokio::spawn(session.run_on_own_thread());
+        let mut session = start_session_with(address, Duration::from_secs(1), spawn_on_own_thread);
+        wait_for_state(&mut session.state, |state| state.is_caught_up).await;
+        let before = heartbeat_count();
+        block_thread_until("more heartbeats", || heartbeat_count() > before + 3);
+        let (mut last, mut since) = (heartbeat_count(), std::time::Instant::now());
+        block_thread_until("the heartbeats to end", || {
+            if heartbeat_count() != last {
+                (last, since) = (heartbeat_count(), std::time::Instant::now());
             }
             since.elapsed() > Duration::from_millis(400)
         });
-        let goes_on = async {
-            while heard() == last {
+        let resumes = async {
+            while heartbeat_count() == last {
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
         };
-        tokio::time::timeout(TIMEOUT, goes_on).await.unwrap();
+        tokio::time::timeout(TIMEOUT, resumes).await.unwrap();
     });
 }
 
 #[test]
-fn a_heartbeat_of_a_broker_that_knows_nothing_of_free_space_is_understood() {
+fn heartbeat_without_the_disk_space_field_is_accepted() {
     let text = r#"{"broker_id":1,"broker_epoch":5,"metadata_end":3,"want_fence":false,"want_shutdown":false}"#;
     let request: HeartbeatRequest = serde_json::from_str(text).unwrap();
     assert_eq!(request.replicas_lacking_space, []);

@@ -1,31 +1,32 @@
-//! [`SessionState`]: what the controllers last said.
+//! [`SessionState`]: the broker's state according to the latest heartbeat response.
 
 use trimaran_types::BrokerEpoch;
 
-/// Where this broker stands with the controllers.
+/// The broker's state according to the latest heartbeat response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SessionState {
-    /// The registration in force.
+    /// The epoch of the current registration.
     pub broker_epoch: BrokerEpoch,
-    /// They hold it out of service.
+    /// Whether the controllers have fenced the broker.
     pub is_fenced: bool,
-    /// It has applied its own registration.
+    /// Whether the broker has applied its own registration record.
     pub is_caught_up: bool,
-    /// It may stop now.
+    /// Whether the broker may shut down now.
     pub should_shut_down: bool,
-    /// The last heartbeat was answered.
-    pub is_heard: bool,
+    /// Whether the last heartbeat succeeded.
+    pub is_connected: bool,
 }
 
 impl SessionState {
-    /// A broker that has just been registered: fenced until its heartbeats say that it is ready.
+    /// Returns the state of a newly registered broker, which is fenced until its heartbeats report
+    /// that it is ready.
     pub const fn registered(broker_epoch: BrokerEpoch) -> Self {
         Self {
             broker_epoch,
             is_fenced: true,
             is_caught_up: false,
             should_shut_down: false,
-            is_heard: true,
+            is_connected: true,
         }
     }
 }

@@ -1,17 +1,17 @@
-//! [`TransactionsConfig`]: how transactions are kept.
+//! [`TransactionsConfig`]: the configuration of the transaction coordinator.
 
 use trimaran_coordinator::TransactionSettings;
 
 use super::TRANSACTIONS_TOPIC;
 use crate::coordination::InternalTopicConfig;
 
-/// How transactions are kept.
+/// The configuration of the transaction coordinator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TransactionsConfig {
-    /// The topic that holds them: `transaction.state.log.num.partitions`,
-    /// `transaction.state.log.replication.factor`, `transaction.state.log.segment.bytes`.
+    /// The settings of `__transaction_state`: `transaction.state.log.num.partitions`,
+    /// `transaction.state.log.replication.factor` and `transaction.state.log.segment.bytes`.
     pub topic: InternalTopicConfig,
-    /// The bounds of transactions.
+    /// The timeouts of transactions and transactional ids.
     pub transactions: TransactionSettings,
 }
 

@@ -1,4 +1,4 @@
-//! [`MarkerWriter`]: writes the end of a transaction into each of its partitions, wherever they are led.
+//! [`MarkerWriter`]: writes a transaction's commit or abort marker to each of its partitions, on any broker.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use trimaran_api::replica::RequiredAcks;
-use trimaran_coordinator::{Ending, ProducerIdentity};
+use trimaran_coordinator::{PendingMarkers, ProducerIdentity};
 use trimaran_metadata::MetadataImage;
 use trimaran_records::{EndMarker, RecordBatch};
 use trimaran_types::{Backoff, KafkaError, LeaderEpoch, TopicIdPartition, TopicPartition};
@@ -17,11 +17,11 @@ use crate::coordination::{CoordinationError, Handle};
 use crate::routing::PartitionRouter;
 use crate::wall_clock;
 
-/// How long one try may take, the search for a leader included.
+/// Timeout of one attempt, including the search for the leader.
 const TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
 
-/// Writes the ends of transactions. Clones share all of it.
+/// Writes transaction markers. Clones share the same state.
 #[derive(Debug, Clone)]
 pub struct MarkerWriter {
     images: watch::Receiver<Arc<MetadataImage>>,
@@ -29,39 +29,40 @@ pub struct MarkerWriter {
 }
 
 impl MarkerWriter {
-    /// Over the partitions of the whole cluster.
+    /// Creates a writer that reaches all partitions of the cluster through `router`.
     pub const fn new(images: watch::Receiver<Arc<MetadataImage>>, router: PartitionRouter) -> Self {
         Self { images, router }
     }
 
-    /// Writes all markers of a transaction, however long that takes, and reports it to its coordinator.
-    pub(super) async fn carry_out(
+    /// Writes all markers of a transaction, retrying indefinitely, and then reports completion to
+    /// its coordinator.
+    pub(super) async fn complete_transaction(
         self,
-        ending: Ending,
+        pending: PendingMarkers,
         epoch: LeaderEpoch,
         coordinator: Handle<TransactionShard>,
     ) {
         let ProducerIdentity {
             producer,
-            epoch: of_producer,
-        } = ending.identity;
+            epoch: producer_epoch,
+        } = pending.identity;
         let marker = EndMarker {
-            end: ending.end,
+            end: pending.end,
             coordinator_epoch: epoch.0,
             timestamp: wall_clock::now(),
         };
-        let batch = marker.to_batch(producer, of_producer);
-        let written = ending.partitions.iter();
-        join_all(written.map(|partition| self.write(partition, &batch))).await;
+        let batch = marker.to_batch(producer, producer_epoch);
+        let partitions = pending.partitions.iter();
+        join_all(partitions.map(|partition| self.write(partition, &batch))).await;
         let mut backoff = RETRY_BACKOFF;
         loop {
-            let (id, identity) = (ending.id.clone(), ending.identity);
-            let reported = coordinator.call(move |shard| shard.marked(&id, identity));
+            let (id, identity) = (pending.id.clone(), pending.identity);
+            let reported = coordinator.call(move |shard| shard.markers_written(&id, identity));
             match reported.await {
                 Ok(()) | Err(CoordinationError::NotCoordinator) => return,
                 Err(error) => {
                     tracing::debug!(
-                        id = %ending.id, %error,
+                        id = %pending.id, %error,
                         "cannot record the end of a transaction yet; trying again"
                     );
                     tokio::time::sleep(backoff.next_delay()).await;
@@ -72,7 +73,8 @@ impl MarkerWriter {
 
     async fn write(&self, partition: &TopicPartition, marker: &RecordBatch) {
         let mut backoff = RETRY_BACKOFF;
-        // What is part of a transaction was known here when it was added: who is unknown now is deleted.
+        // This broker knew each partition when it was added to the transaction, so an unknown
+        // partition has been deleted.
         while let Some(id) = self.id_of(partition) {
             let deadline = Instant::now() + TIMEOUT;
             let appended =
@@ -88,7 +90,8 @@ impl MarkerWriter {
                     return;
                 }
                 KafkaError::TransactionCoordinatorFenced => {
-                    // The next coordinator is at it; this one ends in a moment.
+                    // A newer coordinator is writing the markers, and this task is about to be
+                    // aborted.
                     std::future::pending::<()>().await;
                 }
                 _ => tracing::debug!(
@@ -101,6 +104,6 @@ impl MarkerWriter {
     }
 
     fn id_of(&self, partition: &TopicPartition) -> Option<TopicIdPartition> {
-        self.images.borrow().id_of(partition)
+        self.images.borrow().resolve_partition_id(partition)
     }
 }

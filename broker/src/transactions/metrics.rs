@@ -1,4 +1,4 @@
-//! [`TransactionCounts`] and [`TransactionMetrics`]: what the metrics page shows of transactions.
+//! [`TransactionCounts`] and [`TransactionMetrics`]: the transaction metrics.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -6,7 +6,7 @@ use prometheus_client::registry::Registry;
 use trimaran_coordinator::TransactionState;
 use trimaran_records::TransactionEnd;
 
-/// How transactions have ended here. Cheap to clone; clones count together.
+/// Counters of transaction outcomes on this broker. Clones are cheap and share the same counters.
 #[derive(Debug, Clone, Default)]
 pub struct TransactionCounts {
     committed: Counter,
@@ -14,15 +14,15 @@ pub struct TransactionCounts {
     timed_out: Counter,
 }
 
-/// Ends that are decided, and count once that is committed.
+/// The outcomes of one round, which are added to the counters once their records are committed.
 #[derive(Debug, Default)]
-pub(super) struct Ends {
+pub(super) struct OutcomeCounts {
     committed: u64,
     aborted: u64,
     timed_out: u64,
 }
 
-impl Ends {
+impl OutcomeCounts {
     pub(super) const fn add(&mut self, end: TransactionEnd) {
         match end {
             TransactionEnd::Commit => self.committed += 1,
@@ -30,71 +30,71 @@ impl Ends {
         }
     }
 
-    /// One of those that were aborted had taken too long.
+    /// Counts an abort as a timeout too.
     pub(super) const fn add_timeout(&mut self) {
         self.timed_out += 1;
     }
 }
 
 impl TransactionCounts {
-    pub(super) fn add(&self, ends: &Ends) {
-        self.committed.inc_by(ends.committed);
-        self.aborted.inc_by(ends.aborted);
-        self.timed_out.inc_by(ends.timed_out);
+    pub(super) fn add(&self, outcomes: &OutcomeCounts) {
+        self.committed.inc_by(outcomes.committed);
+        self.aborted.inc_by(outcomes.aborted);
+        self.timed_out.inc_by(outcomes.timed_out);
     }
 }
 
-/// The transactions of this moment, and what was counted.
+/// The transaction metrics of one scrape: the current states and the counters.
 #[derive(Debug)]
 pub struct TransactionMetrics {
     counts: TransactionCounts,
-    now: Option<Now>,
+    gauges: Option<StateGauges>,
 }
 
 #[derive(Debug, Default)]
-struct Now {
+struct StateGauges {
     open: Gauge,
     ending: Gauge,
 }
 
 impl TransactionMetrics {
-    /// Without those of this moment, where a coordinator has not told of its own: a part of them would look
-    /// as if the others had ended.
+    /// Creates the metrics. `states` is `None` if a coordinator did not respond. The gauges are
+    /// then omitted, because a partial count would suggest that the other transactions had ended.
     pub fn new(counts: TransactionCounts, states: Option<&[TransactionState]>) -> Self {
-        let now = states.map(|states| {
-            let now = Now::default();
+        let gauges = states.map(|states| {
+            let gauges = StateGauges::default();
             for state in states {
                 match state {
                     TransactionState::Ongoing => {
-                        now.open.inc();
+                        gauges.open.inc();
                     }
                     TransactionState::PrepareCommit | TransactionState::PrepareAbort => {
-                        now.ending.inc();
+                        gauges.ending.inc();
                     }
                     _ => {}
                 }
             }
-            now
+            gauges
         });
-        Self { counts, now }
+        Self { counts, gauges }
     }
 
-    /// Puts all of it on a page, under its full names.
-    pub fn register(self, page: &mut Registry) {
-        let own = page.sub_registry_with_prefix("trimaran_broker");
-        if let Some(Now { open, ending }) = self.now {
-            let help = "Transactions that this broker coordinates and nobody has ended: readers of \
-             committed records wait for them";
-            own.register("transactions_open", help, open);
-            let help = "Transactions that have ended, and not all of their partitions know it yet";
-            own.register("transactions_ending", help, ending);
+    /// Registers all metrics under their full names.
+    pub fn register(self, registry: &mut Registry) {
+        let broker_registry = registry.sub_registry_with_prefix("trimaran_broker");
+        if let Some(StateGauges { open, ending }) = self.gauges {
+            let help = "Open transactions that this broker coordinates; read_committed consumers wait \
+                 for them";
+            broker_registry.register("transactions_open", help, open);
+            let help = "Transactions whose commit or abort markers are still being written";
+            broker_registry.register("transactions_ending", help, ending);
         }
         let help = "Transactions that were committed";
-        own.register("transactions_committed", help, self.counts.committed);
-        let help = "Transactions that were aborted, by whatever cause";
-        own.register("transactions_aborted", help, self.counts.aborted);
+        broker_registry.register("transactions_committed", help, self.counts.committed);
+        let help = "Transactions that were aborted, for any reason";
+        broker_registry.register("transactions_aborted", help, self.counts.aborted);
         let help = "Transactions that were aborted because they took longer than \
          transaction.timeout.ms of their producer";
-        own.register("transactions_timed_out", help, self.counts.timed_out);
+        broker_registry.register("transactions_timed_out", help, self.counts.timed_out);
     }
 }

@@ -4,12 +4,12 @@
 //! whose partitions have the tasks of `coordination`, and the markers that end a transaction in each of its
 //! partitions.
 //!
-//! Reading order: `shard` (the transactional ids of a partition), `markers`, `membership`, `connection_order`.
+//! Reading order: `shard` (the transactional ids of a partition), `markers`, `verification`, `connection_order`.
 
 mod config;
 mod connection_order;
 mod markers;
-mod membership;
+mod verification;
 mod metrics;
 mod shard;
 
@@ -18,11 +18,11 @@ use crate::coordination;
 pub use config::TransactionsConfig;
 pub use connection_order::ConnectionId;
 pub use markers::MarkerWriter;
-pub(crate) use membership::{answer, patiently, take_part};
+pub(crate) use verification::{handle_verification, retry_concurrent_transactions, verify_partition};
 pub use metrics::{TransactionCounts, TransactionMetrics};
-pub use shard::{SharedByTransactions, TransactionShard};
+pub use shard::{TransactionsContext, TransactionShard};
 
-/// Kafka's name of the topic that holds the transactional ids.
+/// The name of the internal topic that stores the transactional ids.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
 /// The coordinators of transactions on this broker.

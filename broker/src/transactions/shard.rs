@@ -1,5 +1,4 @@
-//! [`TransactionShard`]: the transactional ids of one partition, and the markers of theirs that are being
-//! written.
+//! [`TransactionShard`]: the transactional ids of one partition, and the tasks that write their markers.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 use trimaran_coordinator::{
-    EndTransaction, Ending, Initialize, ProducerIdentity, Protocol, Step, Transaction,
+    EndTransaction, PendingMarkers, Initialize, ProducerIdentity, TransactionVersion, TransactionDecision, Transaction,
     TransactionError, TransactionState, TransactionalId, Transactions,
 };
 use trimaran_metadata::MetadataImage;
@@ -16,24 +15,24 @@ use trimaran_types::{LeaderEpoch, MonotonicTime, ProducerId, Timestamp, TopicPar
 use super::config::TransactionsConfig;
 use super::connection_order::{ConnectionId, ConnectionOrder};
 use super::markers::MarkerWriter;
-use super::metrics::{Ends, TransactionCounts};
+use super::metrics::{OutcomeCounts, TransactionCounts};
 use crate::coordination::{
-    CoordinatedState, CoordinationError, Handle, InternalTopicConfig, LogRecord, Place, Written,
+    CoordinatedState, CoordinationError, Handle, InternalTopicConfig, LogRecord, ShardContext, PendingWrite,
 };
 
-/// What the transactions of all partitions have in common.
+/// The configuration, marker writer and counters that the shards of all partitions share.
 #[derive(Debug, Clone)]
-pub struct SharedByTransactions {
-    /// How they are kept.
+pub struct TransactionsContext {
+    /// The transaction configuration.
     pub config: TransactionsConfig,
-    /// Who writes their ends.
+    /// The writer of transaction markers.
     pub markers: MarkerWriter,
-    /// What has happened here.
+    /// This broker's transaction counters.
     pub counts: TransactionCounts,
 }
 
-impl SharedByTransactions {
-    /// Nothing has happened yet.
+impl TransactionsContext {
+    /// Creates the context with zeroed counters.
     pub fn new(config: TransactionsConfig, markers: MarkerWriter) -> Self {
         Self {
             config,
@@ -51,49 +50,51 @@ pub struct TransactionShard {
     /// Orders after every connection that was open before this state began to load.
     load_start: ConnectionId,
     now: MonotonicTime,
-    wall: Timestamp,
-    written: Vec<Written>,
-    /// Markers to write once what was decided is committed.
-    decided: Vec<Ending>,
-    /// The same without those that an earlier coordinator has counted.
-    ends: Ends,
+    wall_time: Timestamp,
+    pending_writes: Vec<PendingWrite>,
+    /// The markers to write once the current round is committed.
+    pending_markers: Vec<PendingMarkers>,
+    /// The outcomes of the current round. Transactions prepared by an earlier coordinator are
+    /// excluded, because it counted them.
+    outcomes: OutcomeCounts,
     counts: TransactionCounts,
-    /// They end with this state: the next coordinator writes all markers again.
-    writing: JoinSet<()>,
+    /// The tasks that write markers. They are aborted with this state, and the next coordinator
+    /// writes all markers again.
+    marker_tasks: JoinSet<()>,
     markers: MarkerWriter,
     epoch: LeaderEpoch,
-    own: Handle<Self>,
+    handle: Handle<Self>,
 }
 
 impl CoordinatedState for TransactionShard {
-    type Shared = SharedByTransactions;
+    type Shared = TransactionsContext;
 
-    const KEEPS: &'static str = "transactions";
+    const STATE_NAME: &'static str = "transactions";
 
-    fn topic(shared: &SharedByTransactions) -> &InternalTopicConfig {
+    fn topic(shared: &TransactionsContext) -> &InternalTopicConfig {
         &shared.config.topic
     }
 
-    fn new(place: Place<'_, Self>) -> Self {
-        let SharedByTransactions {
+    fn new(context: ShardContext<'_, Self>) -> Self {
+        let TransactionsContext {
             config,
             markers,
             counts,
-        } = place.shared;
+        } = context.shared;
         Self {
             transactions: Transactions::new(config.transactions.clone()),
             connections: ConnectionOrder::default(),
             load_start: ConnectionId(Instant::now()),
             now: MonotonicTime(0),
-            wall: Timestamp(0),
-            written: Vec::new(),
-            decided: Vec::new(),
-            ends: Ends::default(),
+            wall_time: Timestamp(0),
+            pending_writes: Vec::new(),
+            pending_markers: Vec::new(),
+            outcomes: OutcomeCounts::default(),
             counts: counts.clone(),
-            writing: JoinSet::new(),
+            marker_tasks: JoinSet::new(),
             markers: markers.clone(),
-            epoch: place.epoch,
-            own: place.own.clone(),
+            epoch: context.epoch,
+            handle: context.handle.clone(),
         }
     }
 
@@ -101,13 +102,13 @@ impl CoordinatedState for TransactionShard {
         if let Err(skipped) = self.transactions.replay(record.key, record.value) {
             tracing::warn!(
                 %skipped,
-                "a record of __transaction_state cannot be read and is left out"
+                "skipped an unreadable record of __transaction_state"
             );
         }
     }
 
     fn start(&mut self) {
-        self.decided = self.transactions.endings().collect();
+        self.pending_markers = self.transactions.pending_markers().collect();
         // The log does not record connections, so any that is already open may hold a delayed request.
         for (id, transaction) in self.transactions.iter() {
             if transaction.state == TransactionState::Ongoing {
@@ -116,71 +117,71 @@ impl CoordinatedState for TransactionShard {
         }
     }
 
-    fn set_time(&mut self, now: MonotonicTime, wall: Timestamp) {
+    fn set_time(&mut self, now: MonotonicTime, wall_time: Timestamp) {
         self.now = now;
-        self.wall = wall;
+        self.wall_time = wall_time;
     }
 
-    fn follow(&mut self, _: &Arc<MetadataImage>) {}
+    fn apply_image(&mut self, _: &Arc<MetadataImage>) {}
 
     fn tick(&mut self) {
-        for step in self.transactions.tick(self.wall) {
-            if step.ending.is_some() {
-                self.ends.add_timeout();
+        for decision in self.transactions.tick(self.wall_time) {
+            if decision.markers.is_some() {
+                self.outcomes.add_timeout();
             }
-            // What happens by itself has no caller to refuse.
-            let _ = self.take(step);
+            // A timeout has no caller to reply to.
+            let _ = self.apply_decision(decision);
         }
     }
 
     fn next_deadline(&self) -> Option<MonotonicTime> {
-        let due = self.transactions.next_due()?;
-        let left = u64::try_from(due.0.saturating_sub(self.wall.0)).unwrap_or(0);
-        Some(self.now.plus_ms(left))
+        let deadline = self.transactions.next_deadline()?;
+        let remaining_ms = u64::try_from(deadline.0.saturating_sub(self.wall_time.0)).unwrap_or(0);
+        Some(self.now.plus_ms(remaining_ms))
     }
 
-    fn take_written(&mut self) -> Vec<Written> {
-        std::mem::take(&mut self.written)
+    fn take_pending_writes(&mut self) -> Vec<PendingWrite> {
+        std::mem::take(&mut self.pending_writes)
     }
 
-    fn has_answers(&self) -> bool {
+    fn has_pending_responses(&self) -> bool {
         false
     }
 
-    fn settled(&mut self, outcome: &Result<(), CoordinationError>, _: Option<Duration>) {
+    fn on_round_finished(&mut self, outcome: &Result<(), CoordinationError>, _: Option<Duration>) {
         if outcome.is_err() {
             return;
         }
-        self.counts.add(&std::mem::take(&mut self.ends));
-        while self.writing.try_join_next().is_some() {}
-        for ending in std::mem::take(&mut self.decided) {
-            let (markers, own) = (self.markers.clone(), self.own.clone());
-            self.writing
-                .spawn(markers.carry_out(ending, self.epoch, own));
+        self.counts.add(&std::mem::take(&mut self.outcomes));
+        while self.marker_tasks.try_join_next().is_some() {}
+        for pending in std::mem::take(&mut self.pending_markers) {
+            let (markers, handle) = (self.markers.clone(), self.handle.clone());
+            self.marker_tasks
+                .spawn(markers.complete_transaction(pending, self.epoch, handle));
         }
     }
 }
 
 impl TransactionShard {
-    fn take<T>(&mut self, step: Step<T>) -> Result<T, CoordinationError> {
-        let record = step.record.map(|record| Written::Records(vec![record]));
-        self.written.extend(record);
-        if let Some(ending) = step.ending {
-            self.connections.remove(&ending.id);
-            self.ends.add(ending.end);
-            self.decided.push(ending);
+    fn apply_decision<T>(&mut self, decision: TransactionDecision<T>) -> Result<T, CoordinationError> {
+        let record = decision.record.map(|record| PendingWrite::Records(vec![record]));
+        self.pending_writes.extend(record);
+        if let Some(pending) = decision.markers {
+            self.connections.remove(&pending.id);
+            self.outcomes.add(pending.end);
+            self.pending_markers.push(pending);
         }
-        Ok(step.reply?)
+        Ok(decision.reply?)
     }
 
-    /// A producer takes over a transactional id; see [`Transactions::initialize`].
-    pub fn initialize(
+    /// Handles an InitProducerId request; see [`Transactions::init_producer_id`].
+    pub fn init_producer_id(
         &mut self,
         request: &Initialize,
-        fresh: Option<ProducerId>,
+        new_producer_id: Option<ProducerId>,
     ) -> Result<ProducerIdentity, CoordinationError> {
-        let step = self.transactions.initialize(self.wall, request, fresh);
-        self.take(step)
+        let decision = self.transactions.init_producer_id(self.wall_time, request, new_producer_id);
+        self.apply_decision(decision)
     }
 
     /// Adds partitions to a transaction.
@@ -189,12 +190,12 @@ impl TransactionShard {
         id: &TransactionalId,
         sender: ProducerIdentity,
         partitions: BTreeSet<TopicPartition>,
-        protocol: Protocol,
+        protocol: TransactionVersion,
     ) -> Result<(), CoordinationError> {
-        let step = self
+        let decision = self
             .transactions
-            .add_partitions(self.wall, id, sender, partitions, protocol);
-        self.take(step)
+            .add_partitions(self.wall_time, id, sender, partitions, protocol);
+        self.apply_decision(decision)
     }
 
     /// Adds partitions for a producer that does not bump its epoch with each transaction, and records the connection
@@ -207,7 +208,7 @@ impl TransactionShard {
         partitions: BTreeSet<TopicPartition>,
     ) -> Result<(), CoordinationError> {
         let state_before = self.transactions.get(id).map(|known| known.state);
-        self.add_partitions(id, sender, partitions, Protocol(1))?;
+        self.add_partitions(id, sender, partitions, TransactionVersion(1))?;
         match state_before {
             Some(TransactionState::CompleteCommit | TransactionState::CompleteAbort) => {
                 self.connections.track(id.clone(), connection);
@@ -218,10 +219,10 @@ impl TransactionShard {
         Ok(())
     }
 
-    /// Whether a partition is part of a transaction.
+    /// Checks that a partition is part of the sender's transaction.
     ///
     /// # Errors
-    /// It is not.
+    /// Fails if the sender has no ongoing transaction that includes the partition.
     pub fn check_partition(
         &self,
         id: &TransactionalId,
@@ -236,12 +237,12 @@ impl TransactionShard {
         &mut self,
         connection: ConnectionId,
         request: &EndTransaction,
-        fresh: Option<ProducerId>,
+        new_producer_id: Option<ProducerId>,
     ) -> Result<ProducerIdentity, CoordinationError> {
         let id = &request.id;
         let producer = self.transactions.get(id).map(Transaction::identity);
         // With KIP-890, a delayed request has an old epoch.
-        if request.protocol < Protocol::EPOCH_EACH
+        if request.protocol < TransactionVersion::V2
             && producer == Some(request.sender)
             && !self.connections.admit_end(id, connection)
         {
@@ -249,44 +250,44 @@ impl TransactionShard {
             tracing::info!(%error, "rejected an EndTxn request");
             return Err(error.into());
         }
-        let step = self.transactions.end(self.wall, request, fresh);
-        self.take(step)
+        let decision = self.transactions.end(self.wall_time, request, new_producer_id);
+        self.apply_decision(decision)
     }
 
-    /// Every partition of a transaction has its marker.
+    /// Completes a transaction after all its markers are written.
     ///
     /// # Errors
-    /// None of the coordinator's own.
-    pub(super) fn marked(
+    /// Never fails. It returns a `Result` to fit `Handle::call`.
+    pub(super) fn markers_written(
         &mut self,
         id: &TransactionalId,
         identity: ProducerIdentity,
     ) -> Result<(), CoordinationError> {
-        let step = self.transactions.marked(self.wall, id, identity);
-        self.take(step)
+        let decision = self.transactions.markers_written(self.wall_time, id, identity);
+        self.apply_decision(decision)
     }
 
-    /// What is known of an id.
+    /// Returns the state of a transactional id.
     pub fn get(&self, id: &TransactionalId) -> Option<Transaction> {
         self.transactions.get(id).cloned()
     }
 
-    /// Every id, with what `wanted` takes of it.
-    pub fn all<T>(&self, wanted: impl Fn(&TransactionalId, &Transaction) -> Option<T>) -> Vec<T> {
-        let all = self.transactions.iter();
-        all.filter_map(|(id, transaction)| wanted(id, transaction))
+    /// Applies `select` to every transactional id and collects the results that are `Some`.
+    pub fn filter_map<T>(&self, select: impl Fn(&TransactionalId, &Transaction) -> Option<T>) -> Vec<T> {
+        let entries = self.transactions.iter();
+        entries.filter_map(|(id, transaction)| select(id, transaction))
             .collect()
     }
 }
 
 impl CoordinationError {
-    /// Whether a new producer id is to be brought along.
+    /// Returns whether the request must be retried with a new producer id.
     pub(crate) const fn needs_producer_id(&self) -> bool {
         matches!(self, Self::Transaction(TransactionError::NeedsProducerId))
     }
 
-    /// Whether the same request may succeed as soon as the last transaction has its markers.
-    pub(crate) const fn is_about_ending(&self) -> bool {
-        matches!(self, Self::Transaction(TransactionError::Ending { .. }))
+    /// Returns whether a retry may succeed once the previous transaction's markers are written.
+    pub(crate) const fn is_concurrent_transactions(&self) -> bool {
+        matches!(self, Self::Transaction(TransactionError::ConcurrentTransactions { .. }))
     }
 }

@@ -1,43 +1,45 @@
-//! `trimaran broker drain`: one broker is emptied, or stays after all.
+//! `trimaran broker drain`: moves all replicas off a broker, or cancels a drain.
 
 use trimaran_api::controller::ConfigEntry;
 use trimaran_api::rest::ReassignmentData;
 use trimaran_metadata::settings::CORDONED;
 use trimaran_types::{BrokerId, KafkaError, TopicPartition};
 
-use super::all;
-use crate::config::Owner;
+use super::fetch_brokers;
+use crate::config::ConfigResource;
 use crate::connection::Connection;
-use crate::elect::of_each;
+use crate::elect::for_each_partition;
 use crate::failure::{Failure, Result};
 use crate::output::notice;
 use crate::{reassign, rebalance};
 
-/// Empties a broker, and tells how many partitions moved. Where not all of it could go, nothing is begun.
+/// Drains a broker and returns the number of partitions moved. Starts nothing unless every replica
+/// can be moved.
 ///
 /// # Errors
-/// Also when somebody cancels the drain meanwhile.
+/// Fails if a request fails or if the drain is cancelled while it runs.
 pub(super) async fn drain(connection: &Connection, broker: BrokerId) -> Result<usize> {
-    rebalance::plan_of_all(connection, Some(broker)).await?;
+    rebalance::fetch_feasible_plan(connection, Some(broker)).await?;
     set_cordon(connection, broker, Some("*")).await?;
     notice(&format!(
-        "new partitions stay off broker {broker}; to take that back: trimaran broker drain {broker} --cancel"
+        "broker {broker} gets no new partitions; to undo: trimaran broker drain {broker} --cancel"
     ));
     let mut moved = 0;
     loop {
-        let next = rebalance::plan_of_all(connection, Some(broker)).await?;
+        let next = rebalance::fetch_feasible_plan(connection, Some(broker)).await?;
         if next.plan.data.is_empty() {
-            // An earlier call may have begun some that are still on their way.
-            let earlier = leaving(connection, broker).await?.len();
+            // Reassignments started by an earlier run may still be in progress.
+            let earlier = outgoing_partitions(connection, broker).await?.len();
             if earlier == 0 {
                 return Ok(moved);
             }
-            rebalance::arrived(connection, earlier, |it| leaves(it, broker)).await?;
+            rebalance::wait_for_reassignments(connection, earlier, |reassignment| removes_broker(reassignment, broker)).await?;
             moved += earlier;
         } else {
-            moved += rebalance::carry_out(connection, &next.plan).await?;
+            moved += rebalance::execute_plan(connection, &next.plan).await?;
         }
-        // Moves that were taken back are gone as those are that have arrived.
+        // Cancelled and completed reassignments both disappear from the list, so check the cordon
+        // to distinguish them.
         if !is_cordoned(connection, broker).await? {
             let message = format!("the drain was cancelled: broker {broker} gets new partitions");
             return Err(Failure::failed(message));
@@ -45,35 +47,37 @@ pub(super) async fn drain(connection: &Connection, broker: BrokerId) -> Result<u
     }
 }
 
-/// What came of taking a drain back.
+/// The result of cancelling a drain.
 #[derive(Debug)]
-pub(super) struct Cancelled {
-    /// Whether there was one. What leaves a broker otherwise was begun by hand, and goes on.
+pub(super) struct CancelOutcome {
+    /// Whether a drain was active. If not, any reassignments off the broker were started manually
+    /// and continue.
     pub(super) was_draining: bool,
-    /// Moves that were taken back.
+    /// The number of reassignments that were cancelled.
     pub(super) moves: usize,
-    /// Why others were not.
+    /// The errors of reassignments that could not be cancelled.
     pub(super) failed: Vec<Failure>,
 }
 
-pub(super) async fn cancel(connection: &Connection, broker: BrokerId) -> Result<Cancelled> {
+pub(super) async fn cancel(connection: &Connection, broker: BrokerId) -> Result<CancelOutcome> {
     let was_draining = is_cordoned(connection, broker).await?;
-    // First, so that a drain that is waited for elsewhere begins no others.
+    // Remove the cordon first, so that a drain running in another process starts no further
+    // reassignments.
     set_cordon(connection, broker, None).await?;
     let moves = match was_draining {
-        true => leaving(connection, broker).await?,
+        true => outgoing_partitions(connection, broker).await?,
         false => Vec::new(),
     };
-    let (ended, failed) = of_each(&moves, |it| take_back(connection, it)).await;
-    Ok(Cancelled {
+    let (ended, failed) = for_each_partition(&moves, |it| cancel_reassignment(connection, it)).await;
+    Ok(CancelOutcome {
         was_draining,
         moves: ended.into_iter().filter(|was_moving| *was_moving).count(),
         failed,
     })
 }
 
-/// Whether it was still under way.
-async fn take_back(connection: &Connection, partition: &TopicPartition) -> Result<bool> {
+/// Cancels a reassignment and returns whether it was still in progress.
+async fn cancel_reassignment(connection: &Connection, partition: &TopicPartition) -> Result<bool> {
     match reassign::cancel(connection, partition).await {
         Err(failure) if failure.is_kafka(KafkaError::NoReassignmentInProgress) => Ok(false),
         Err(failure) => Err(failure.try_next(format!("trimaran reassign cancel {partition}"))),
@@ -81,26 +85,26 @@ async fn take_back(connection: &Connection, partition: &TopicPartition) -> Resul
     }
 }
 
-/// The partitions that are on their way off a broker.
-async fn leaving(connection: &Connection, broker: BrokerId) -> Result<Vec<TopicPartition>> {
+/// Returns the partitions that are being reassigned off a broker.
+async fn outgoing_partitions(connection: &Connection, broker: BrokerId) -> Result<Vec<TopicPartition>> {
     let moves = reassign::under_way(connection).await?.into_iter();
-    let leaving = moves.filter(|it| leaves(it, broker));
-    let partition = |it: ReassignmentData| TopicPartition {
-        topic: it.topic_name,
-        partition: it.partition_id,
+    let leaving = moves.filter(|reassignment| removes_broker(reassignment, broker));
+    let partition = |reassignment: ReassignmentData| TopicPartition {
+        topic: reassignment.topic_name,
+        partition: reassignment.partition_id,
     };
     Ok(leaving.map(partition).collect())
 }
 
-fn leaves(it: &ReassignmentData, broker: BrokerId) -> bool {
-    it.removing_replicas.contains(&broker)
+fn removes_broker(reassignment: &ReassignmentData, broker: BrokerId) -> bool {
+    reassignment.removing_replicas.contains(&broker)
 }
 
 async fn is_cordoned(connection: &Connection, broker: BrokerId) -> Result<bool> {
-    let brokers = all(connection).await?.brokers;
-    let found = brokers.iter().find(|it| it.broker_id == broker);
-    // Controllers of earlier releases know one word for both.
-    Ok(found.is_some_and(|it| it.cordoned || it.drained))
+    let brokers = fetch_brokers(connection).await?.brokers;
+    let broker_status = brokers.iter().find(|status| status.broker_id == broker);
+    // Controllers of earlier releases report a cordoned broker as `drained`.
+    Ok(broker_status.is_some_and(|status| status.cordoned || status.drained))
 }
 
 async fn set_cordon(connection: &Connection, broker: BrokerId, value: Option<&str>) -> Result {
@@ -108,8 +112,8 @@ async fn set_cordon(connection: &Connection, broker: BrokerId, value: Option<&st
         name: CORDONED.name.to_owned(),
         value: value.map(str::to_owned),
     };
-    let owner = Owner::Broker(broker);
-    owner.change(connection, &[entry], false).await
+    let owner = ConfigResource::Broker(broker);
+    owner.alter(connection, &[entry], false).await
 }
 
 #[cfg(test)]
@@ -125,14 +129,15 @@ mod tests {
 
     const DRAINED: BrokerId = BrokerId(3);
 
-    /// A cluster that would move a partition off broker 3, and moves these.
+    /// A fake cluster that plans to move one partition off broker 3 and reports `moves` as in
+    /// progress.
     #[derive(Debug, Clone, Copy)]
-    struct Fake {
+    struct FakeCluster {
         is_cordoned: bool,
         moves: &'static [&'static str],
     }
 
-    impl Fake {
+    impl FakeCluster {
         async fn connect(self) -> Connection {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let address = listener.local_addr().unwrap().to_string();
@@ -144,26 +149,26 @@ mod tests {
             Connection::open(vec![address]).unwrap()
         }
 
-        /// One request, of which the first line says enough.
+        /// Serves one request, using only its request line.
         async fn serve(self, mut stream: TcpStream) {
             let mut request = vec![0; 16 * 1024];
             let read = stream.read(&mut request).await.unwrap();
             let text = String::from_utf8_lossy(&request[..read]);
             let mut head = text.split([' ', '?']);
             let (method, path) = (head.next().unwrap(), head.next().unwrap());
-            let (status, body) = self.answer(method, path);
+            let (status, body) = self.handle(method, path);
             let body = body.to_string();
             let length = body.len();
-            let answer = format!(
+            let response = format!(
                 "HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
             );
-            stream.write_all(answer.as_bytes()).await.unwrap();
+            stream.write_all(response.as_bytes()).await.unwrap();
             stream.shutdown().await.unwrap();
-            // Whoever closes before the whole request is read may take the answer back.
+            // Closing with unread request data could reset the connection and discard the response.
             while stream.read(&mut request).await.is_ok_and(|read| read > 0) {}
         }
 
-        fn answer(self, method: &str, path: &str) -> (u16, Value) {
+        fn handle(self, method: &str, path: &str) -> (u16, Value) {
             let (link, cluster) = (json!({ "related": "x" }), "AAAAAAAAAAAAAAAAAAAAAg");
             let list = |data: Vec<Value>| {
                 let metadata = json!({ "self": "x" });
@@ -204,8 +209,8 @@ mod tests {
                 }
                 ("GET", "reassignment") => list(self.moves.iter().map(moving).collect()),
                 ("DELETE", _) if path.contains("/a/") => {
-                    let refusal = ApiError::kafka(KafkaError::NotEnoughReplicas, "a-0 needs it");
-                    (409, serde_json::to_value(&refusal.body).unwrap())
+                    let error = ApiError::kafka(KafkaError::NotEnoughReplicas, "a-0 needs it");
+                    (409, serde_json::to_value(&error.body).unwrap())
                 }
                 _ => (200, Value::Null),
             }
@@ -213,21 +218,21 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_drain_that_is_cancelled_elsewhere_begins_no_more_moves() {
-        let cancelled = Fake {
+    async fn drain_stops_when_cancelled_by_another_process() {
+        let cancelled = FakeCluster {
             is_cordoned: false,
             moves: &[],
         };
         let connection = cancelled.connect().await;
         let drained = tokio::time::timeout(Duration::from_secs(20), drain(&connection, DRAINED));
-        let failure = drained.await.expect("it goes on").unwrap_err();
+        let failure = drained.await.expect("the drain should stop").unwrap_err();
         assert!(failure.message().contains("was cancelled"), "{failure:?}");
     }
 
     #[tokio::test]
-    async fn only_a_drain_is_cancelled_and_all_of_it_that_can_be() {
+    async fn cancel_requires_an_active_drain_and_continues_after_errors() {
         for (is_cordoned, moves, failed) in [(true, 2, 1), (false, 0, 0)] {
-            let fake = Fake {
+            let fake = FakeCluster {
                 is_cordoned,
                 moves: &["b", "a", "c"],
             };

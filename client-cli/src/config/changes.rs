@@ -1,15 +1,16 @@
-//! [`SettingChange`]: what became of settings, or would, for people and programs.
+//! [`SettingChange`]: applies or previews setting changes and reports the old and new values.
 
 use serde::Serialize;
 use trimaran_api::controller::ConfigEntry;
 use trimaran_api::rest::SettingData;
 
-use super::owner::{Owner, default_of_topics};
+use super::owner::{ConfigResource, topic_default};
 use crate::connection::Connection;
 use crate::failure::Result;
 use crate::output::table;
 
-/// One setting before and after; nothing stands for "no bound", or for what the brokers' files say.
+/// The value of a setting before and after a change. `None` means unlimited, or that the brokers'
+/// configuration files decide.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct SettingChange {
     name: String,
@@ -17,18 +18,18 @@ pub(crate) struct SettingChange {
     after: Option<String>,
 }
 
-/// Changes settings, or only checks that it could, and tells what they were and are.
-pub(crate) async fn change(
+/// Applies or validates setting changes and returns the old and new values.
+pub(crate) async fn alter_settings(
     connection: &Connection,
-    owner: &Owner,
+    owner: &ConfigResource,
     entries: &[ConfigEntry],
     is_dry_run: bool,
 ) -> Result<Vec<SettingChange>> {
-    let before = owner.known_settings(connection).await?;
-    owner.change(connection, entries, is_dry_run).await?;
+    let before = owner.all_settings(connection).await?;
+    owner.alter(connection, entries, is_dry_run).await?;
     let after = match is_dry_run {
-        true => expected(owner, &before, entries),
-        false => owner.known_settings(connection).await?,
+        true => predict_settings(owner, &before, entries),
+        false => owner.all_settings(connection).await?,
     };
     for setting in &after {
         if let Some(warning) = warning(setting)
@@ -45,20 +46,21 @@ pub(crate) async fn change(
     Ok(entries.iter().map(changed).collect())
 }
 
-/// The settings as they would be: what is taken back falls to the next value behind it.
-fn expected(owner: &Owner, before: &[SettingData], entries: &[ConfigEntry]) -> Vec<SettingData> {
+/// Predicts the settings after a change. A reset setting falls back to the source with the next
+/// lower precedence.
+fn predict_settings(owner: &ConfigResource, before: &[SettingData], entries: &[ConfigEntry]) -> Vec<SettingData> {
     let after = |setting: &SettingData| {
-        let asked = entries.iter().find(|entry| entry.name == setting.name);
+        let requested = entries.iter().find(|entry| entry.name == setting.name);
         let mut after = setting.clone();
-        after.value = match asked {
+        after.value = match requested {
             None => after.value,
             Some(ConfigEntry {
                 value: Some(new), ..
             }) => Some(new.trim().to_owned()),
             Some(_) if setting.source != owner.source() => after.value,
             Some(_) => match setting.synonyms.get(1) {
-                Some(behind) => behind.value.clone(),
-                None => default_of_topics(&setting.name),
+                Some(fallback) => fallback.value.clone(),
+                None => topic_default(&setting.name),
             },
         };
         after
@@ -67,11 +69,11 @@ fn expected(owner: &Owner, before: &[SettingData], entries: &[ConfigEntry]) -> V
 }
 
 fn value(settings: &[SettingData], name: &str) -> Option<String> {
-    let found = settings.iter().find(|setting| setting.name == name)?;
-    found.value.clone()
+    let matching = settings.iter().find(|setting| setting.name == name)?;
+    matching.value.clone()
 }
 
-/// What was taken, as Kafka takes it, and cannot be done in full.
+/// Returns a warning if a value was accepted for Kafka compatibility but cannot be fully honoured.
 pub(crate) fn warning(setting: &SettingData) -> Option<String> {
     let (value, honoured) = (setting.value.as_ref()?, setting.honoured_value.as_ref()?);
     let name = &setting.name;
@@ -80,7 +82,7 @@ pub(crate) fn warning(setting: &SettingData) -> Option<String> {
     ))
 }
 
-/// The changes as a table.
+/// Formats the changes as a table.
 pub(crate) fn text(changes: &[SettingChange]) -> String {
     let cell = |value: &Option<String>| value.clone().unwrap_or_else(|| "-".to_owned());
     let row = |change: &SettingChange| {
@@ -114,30 +116,30 @@ mod tests {
     }
 
     #[test]
-    fn a_dry_run_tells_what_would_be() {
+    fn dry_run_predicts_the_new_values() {
         let set = setting(&[
             ("5", ConfigSource::DynamicTopicConfig),
             ("7", ConfigSource::DefaultConfig),
         ]);
         let unset = setting(&[("7", ConfigSource::DefaultConfig)]);
-        let asked = |value: Option<&str>| ConfigEntry {
+        let requested = |value: Option<&str>| ConfigEntry {
             name: "retention.ms".to_owned(),
             value: value.map(str::to_owned),
         };
-        for (before, asked, after) in [
-            (&set, asked(Some("6")), "6"),
-            (&set, asked(None), "7"),
-            (&unset, asked(None), "7"),
-            (&unset, asked(Some("6")), "6"),
+        for (before, requested, after) in [
+            (&set, requested(Some("6")), "6"),
+            (&set, requested(None), "7"),
+            (&unset, requested(None), "7"),
+            (&unset, requested(Some("6")), "6"),
         ] {
-            let owner = Owner::Topic("t".parse().unwrap());
-            let expected = expected(&owner, std::slice::from_ref(before), &[asked]);
+            let owner = ConfigResource::Topic("t".parse().unwrap());
+            let expected = predict_settings(&owner, std::slice::from_ref(before), &[requested]);
             assert_eq!(value(&expected, "retention.ms").as_deref(), Some(after));
         }
     }
 
     #[test]
-    fn what_cannot_be_done_in_full_is_warned_of() {
+    fn value_that_cannot_be_honoured_produces_a_warning() {
         let mut setting = setting(&[("5", ConfigSource::DynamicTopicConfig)]);
         assert_eq!(warning(&setting), None);
         setting.honoured_value = Some("4".to_owned());

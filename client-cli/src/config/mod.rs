@@ -1,4 +1,4 @@
-//! `trimaran config`: what topics, brokers and the cluster are told while they run.
+//! `trimaran config`: reads and changes the dynamic settings of topics, brokers and the cluster.
 
 mod changes;
 mod owner;
@@ -6,62 +6,62 @@ mod owner;
 use clap::{Args, Subcommand};
 use trimaran_api::controller::ConfigEntry;
 use trimaran_api::rest::{ConfigSource, SettingData};
-use trimaran_metadata::settings::{about, topic_setting, topic_setting_of_cluster};
+use trimaran_metadata::settings::{about, topic_setting, topic_setting_by_cluster_name};
 
-pub(crate) use changes::{SettingChange, change, text as changes_text, warning};
-pub(crate) use owner::{Owner, OwnerArguments, config_entry};
+pub(crate) use changes::{SettingChange, alter_settings, text as changes_text, warning};
+pub(crate) use owner::{ConfigResource, ResourceArguments, config_entry};
 
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 use crate::output::{Printer, notice, table};
 
-/// What to do with settings.
+/// The `config` subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
-    /// List what is set.
+    /// List the settings that have been set.
     #[command(visible_alias = "ls")]
     List {
         #[command(flatten)]
-        owner: OwnerArguments,
-        /// Also what has its default.
+        owner: ResourceArguments,
+        /// Include settings that have their default value.
         #[arg(short, long)]
         all: bool,
     },
-    /// Show one setting: its value, what it is for, and every place where it has a value.
+    /// Show one setting: its value, its description and every source that defines it.
     Get {
-        /// Its name, such as log.retention.ms.
+        /// The setting name, such as log.retention.ms.
         name: String,
         #[command(flatten)]
-        owner: OwnerArguments,
+        owner: ResourceArguments,
     },
-    /// Set values, all or none; brokers take them up at once.
+    /// Set values atomically; brokers apply them immediately.
     Set(SetArguments),
-    /// Reset settings to their defaults, all or none.
+    /// Reset settings to their defaults atomically.
     Unset(UnsetArguments),
 }
 
-/// What to set.
+/// Arguments of `trimaran config set`.
 #[derive(Debug, Args)]
 pub(crate) struct SetArguments {
     /// Settings, such as log.retention.ms=3600000 or =7d.
     #[arg(required = true, value_name = "NAME=VALUE", value_parser = config_entry)]
     settings: Vec<ConfigEntry>,
     #[command(flatten)]
-    owner: OwnerArguments,
-    /// Check, and show what would change.
+    owner: ResourceArguments,
+    /// Validate and show the changes without applying them.
     #[arg(long)]
     dry_run: bool,
 }
 
-/// What to take back.
+/// Arguments of `trimaran config unset`.
 #[derive(Debug, Args)]
 pub(crate) struct UnsetArguments {
     /// Settings, such as log.retention.ms.
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
     #[command(flatten)]
-    owner: OwnerArguments,
-    /// Check, and show what would change.
+    owner: ResourceArguments,
+    /// Validate and show the changes without applying them.
     #[arg(long)]
     dry_run: bool,
 }
@@ -70,30 +70,31 @@ impl ConfigCommand {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         let (owner, entries, is_dry_run) = match self {
             Self::List { owner, all } => {
-                let owner = Owner::from(owner);
-                let mut settings = owner.known_settings(connection).await?;
+                let owner = ConfigResource::from(owner);
+                let mut settings = owner.all_settings(connection).await?;
                 let has_file = |setting: &SettingData| {
                     matches!(setting.source, ConfigSource::StaticBrokerConfig)
                 };
-                if matches!(owner, Owner::Broker(_)) && !settings.iter().any(has_file) {
+                if matches!(owner, ConfigResource::Broker(_)) && !settings.iter().any(has_file) {
                     notice(
-                        "note: the broker does not answer, so the settings in its file are not shown",
+                        "note: the broker is not responding, so the settings in its file are not \
+                         shown",
                     );
                 }
                 settings.retain(|setting| all || !setting.is_default);
                 return printer.result(&settings, |settings| list_text(settings));
             }
             Self::Get { name, owner } => {
-                let owner = Owner::from(owner);
-                let settings = owner.known_settings(connection).await?;
-                let mut found = settings.into_iter().filter(|setting| setting.name == name);
-                let setting = found.next().ok_or_else(|| missing(&owner, &name))?;
+                let owner = ConfigResource::from(owner);
+                let settings = owner.all_settings(connection).await?;
+                let mut matching = settings.into_iter().filter(|setting| setting.name == name);
+                let setting = matching.next().ok_or_else(|| unknown_setting(&owner, &name))?;
                 return printer.result(&setting, setting_text);
             }
             Self::Set(set) => (set.owner, set.settings, set.dry_run),
-            Self::Unset(unset) => (unset.owner, taken_back(unset.names), unset.dry_run),
+            Self::Unset(unset) => (unset.owner, reset_entries(unset.names), unset.dry_run),
         };
-        let changes = change(connection, &owner.into(), &entries, is_dry_run).await?;
+        let changes = alter_settings(connection, &owner.into(), &entries, is_dry_run).await?;
         if is_dry_run {
             notice("only checked: nothing is changed");
         }
@@ -101,21 +102,22 @@ impl ConfigCommand {
     }
 }
 
-/// Entries that take these settings back.
-pub(crate) fn taken_back(names: Vec<String>) -> Vec<ConfigEntry> {
+/// Builds the entries that reset these settings.
+pub(crate) fn reset_entries(names: Vec<String>) -> Vec<ConfigEntry> {
     let entry = |name| ConfigEntry { name, value: None };
     names.into_iter().map(entry).collect()
 }
 
-/// What is said of a name that the owner does not know: the one of the same setting here, if there is one.
-fn missing(owner: &Owner, name: &str) -> Failure {
+/// Builds the error for an unknown setting, suggesting the equivalent topic or cluster setting if
+/// there is one.
+fn unknown_setting(owner: &ConfigResource, name: &str) -> Failure {
     let failure = Failure::failed(format!("there is no setting '{name}' here"));
-    let same = match owner {
-        Owner::Topic(_) => topic_setting_of_cluster(name).map(|setting| setting.name),
+    let equivalent = match owner {
+        ConfigResource::Topic(_) => topic_setting_by_cluster_name(name).map(|setting| setting.name),
         _ => topic_setting(name).and_then(|setting| setting.cluster_name),
     };
-    match same {
-        Some(same) => failure.try_next(format!("{same}, as it is called here")),
+    match equivalent {
+        Some(equivalent) => failure.try_next(format!("{equivalent}, the name of this setting at this level")),
         None => failure.try_next("trimaran config list --all   (--topic or --broker for theirs)"),
     }
 }
@@ -127,7 +129,7 @@ fn list_text(settings: &[SettingData]) -> String {
     let row = |setting: &SettingData| {
         vec![
             setting.name.clone(),
-            shown(setting.value.as_ref()),
+            display_value(setting.value.as_ref()),
             source(setting.source).to_owned(),
         ]
     };
@@ -136,11 +138,11 @@ fn list_text(settings: &[SettingData]) -> String {
 }
 
 fn setting_text(setting: &SettingData) -> String {
-    let mut text = format!("{}={}", setting.name, shown(setting.value.as_ref()));
+    let mut text = format!("{}={}", setting.name, display_value(setting.value.as_ref()));
     if let Some(honoured) = &setting.honoured_value {
         text.push_str(&format!("  (counts as {honoured})"));
     }
-    if let Some(about) = about::of(&setting.name) {
+    if let Some(about) = about::description(&setting.name) {
         text.push_str(&format!("\n  {about}"));
     }
     for synonym in &setting.synonyms {
@@ -148,13 +150,13 @@ fn setting_text(setting: &SettingData) -> String {
             "\n  {}: {}={}",
             source(synonym.source),
             synonym.name,
-            shown(synonym.value.as_ref())
+            display_value(synonym.value.as_ref())
         ));
     }
     text
 }
 
-fn shown(value: Option<&String>) -> String {
+fn display_value(value: Option<&String>) -> String {
     value.map_or_else(|| "-".to_owned(), Clone::clone)
 }
 
@@ -175,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_setting_tells_where_its_value_comes_from() {
+    fn output_shows_the_source_of_each_value() {
         let synonym = |name: &str, value: &str, source| ConfigSynonym {
             name: name.to_owned(),
             value: Some(value.to_owned()),

@@ -1,4 +1,4 @@
-//! [`Owner`]: whose settings are read or changed, and how to reach them.
+//! [`ConfigResource`]: the cluster, broker or topic whose settings are read or changed.
 
 use clap::Args;
 use reqwest::Method;
@@ -14,34 +14,34 @@ use trimaran_types::{BrokerId, ClusterId, TopicName};
 use crate::connection::Connection;
 use crate::failure::Result;
 
-/// Whose settings; without either, those that hold for all brokers.
+/// Selects a broker or a topic. Without either, the cluster-wide settings are selected.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct OwnerArguments {
-    /// Those of one broker, by its node.id, which count before those of all.
+pub(crate) struct ResourceArguments {
+    /// Use the settings of one broker, by node.id. They override the cluster-wide settings.
     #[arg(short, long, value_name = "N")]
     broker: Option<u32>,
-    /// Those of one topic.
+    /// Use the settings of one topic.
     #[arg(short, long, value_name = "TOPIC", conflicts_with = "broker")]
     topic: Option<TopicName>,
 }
 
-/// Whose settings.
+/// A resource that has settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Owner {
+pub(crate) enum ConfigResource {
     Cluster,
     Broker(BrokerId),
     Topic(TopicName),
 }
 
-/// An entry of each list of settings; the rest of it is links.
+/// An entry of a settings list, without its links.
 #[derive(Debug, Serialize, Deserialize)]
-struct Listed {
+struct ListedSetting {
     #[serde(flatten)]
     setting: SettingData,
 }
 
-impl From<OwnerArguments> for Owner {
-    fn from(arguments: OwnerArguments) -> Self {
+impl From<ResourceArguments> for ConfigResource {
+    fn from(arguments: ResourceArguments) -> Self {
         match (arguments.broker, arguments.topic) {
             (Some(broker), _) => Self::Broker(BrokerId(broker)),
             (None, Some(topic)) => Self::Topic(topic),
@@ -50,23 +50,23 @@ impl From<OwnerArguments> for Owner {
     }
 }
 
-impl Owner {
-    /// Its settings with the values in force; of the cluster, those that are set.
+impl ConfigResource {
+    /// Fetches the effective settings. For the cluster, returns only those that are set.
     pub(crate) async fn settings(&self, connection: &Connection) -> Result<Vec<SettingData>> {
         let path = self.path(connection.cluster_id().await?);
-        let list: ResourceList<Listed> = connection.get(&path, &[]).await?;
+        let list: ResourceList<ListedSetting> = connection.get(&path, &[]).await?;
         Ok(list.data.into_iter().map(|listed| listed.setting).collect())
     }
 
-    /// The same with all that could be set. What brokers may have in their files has no value here until
-    /// one is set for the cluster.
-    pub(crate) async fn known_settings(&self, connection: &Connection) -> Result<Vec<SettingData>> {
+    /// Fetches every setting, including unset ones. A setting that brokers may define in their
+    /// files has no value until it is set for the cluster.
+    pub(crate) async fn all_settings(&self, connection: &Connection) -> Result<Vec<SettingData>> {
         let mut settings = self.settings(connection).await?;
         if !matches!(self, Self::Topic(_)) {
             for setting in broker_settings() {
-                if settings.iter().all(|known| known.name != setting.name) {
+                if settings.iter().all(|existing| existing.name != setting.name) {
                     let (name, default) =
-                        (setting.name.to_owned(), default_of_topics(setting.name));
+                        (setting.name.to_owned(), topic_default(setting.name));
                     settings.push(SettingData::new(name, default, false, Vec::new()));
                 }
             }
@@ -75,7 +75,7 @@ impl Owner {
         Ok(settings)
     }
 
-    /// Where a value comes from that is set here.
+    /// Returns the source reported for values set on this resource.
     pub(super) const fn source(&self) -> ConfigSource {
         match self {
             Self::Cluster => ConfigSource::DynamicDefaultBrokerConfig,
@@ -84,8 +84,8 @@ impl Owner {
         }
     }
 
-    /// Changes settings, all or none; an entry without a value takes one back.
-    pub(crate) async fn change(
+    /// Changes settings atomically. An entry without a value resets the setting.
+    pub(crate) async fn alter(
         &self,
         connection: &Connection,
         entries: &[ConfigEntry],
@@ -104,7 +104,7 @@ impl Owner {
             data: entries.iter().map(change).collect(),
             validate_only,
         };
-        connection.change(Method::POST, &path, Some(&body)).await
+        connection.send_mutation(Method::POST, &path, Some(&body)).await
     }
 
     fn path(&self, cluster: ClusterId) -> String {
@@ -116,13 +116,13 @@ impl Owner {
     }
 }
 
-/// The built-in default of a topic's setting, by the name that brokers have for it.
-pub(super) fn default_of_topics(name: &str) -> Option<String> {
+/// Returns the built-in default of a topic setting, given its broker-level name.
+pub(super) fn topic_default(name: &str) -> Option<String> {
     let setting = broker_setting(name)?.topic_setting?;
     setting.default.map(str::to_owned)
 }
 
-/// `NAME=VALUE`, of which the value may hold more of both, and a time or a size its unit.
+/// Parses `NAME=VALUE`. The value may contain `=`, and a duration or size may have a unit.
 pub(crate) fn config_entry(text: &str) -> Result<ConfigEntry, String> {
     match text.split_once('=') {
         Some((name, value)) if !name.trim().is_empty() => Ok(ConfigEntry {

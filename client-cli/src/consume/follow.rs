@@ -1,4 +1,4 @@
-//! `trimaran consume --follow`: one long poll a partition, records as they come.
+//! `trimaran consume --follow`: runs one long poll per partition and prints records as they arrive.
 
 use std::time::Duration;
 
@@ -16,19 +16,19 @@ const PARTITIONS_MAX: usize = 256;
 /// How long one poll waits for a record.
 const POLL_WAIT: Duration = Duration::from_secs(20);
 
-/// Pages that may wait to be written; a full channel stops the readers.
+/// Maximum number of pages queued for printing. A full channel blocks the readers.
 const PAGES_WAITING_MAX: usize = 16;
 
 type Page = Result<Vec<ReadRecord>>;
 
-/// Writes records until the sink has enough or a partition fails.
+/// Prints records until the requested count is reached or a partition fails.
 pub(super) async fn run(
     connection: &Connection,
-    wanted: &ConsumeArguments,
+    arguments: &ConsumeArguments,
     partitions: &[PartitionIndex],
     sink: &mut Sink,
 ) -> Result {
-    let topic = &wanted.topic;
+    let topic = &arguments.topic;
     if partitions.len() > PARTITIONS_MAX {
         return Err(Failure::usage(format!(
             "topic '{topic}' has {} partitions, at most {PARTITIONS_MAX} can be followed at once",
@@ -39,12 +39,12 @@ pub(super) async fn run(
     let (pages, mut received) = mpsc::channel(PAGES_WAITING_MAX);
     let readers = partitions
         .iter()
-        .map(|partition| read(connection, wanted, *partition, pages.clone()));
+        .map(|partition| read(connection, arguments, *partition, pages.clone()));
     let readers = futures_util::future::join_all(readers);
     // Each reader owns a sender: when all have ended, the channel closes and ends the writing.
     drop(pages);
     let write = async {
-        while sink.left > 0 {
+        while sink.remaining > 0 {
             let Some(page) = received.recv().await else {
                 break;
             };
@@ -53,20 +53,20 @@ pub(super) async fn run(
         Ok(())
     };
     tokio::select! {
-        ended = write => ended,
+        result = write => result,
         () = async { readers.await; std::future::pending().await } => Ok(()),
     }
 }
 
 async fn read(
     connection: &Connection,
-    wanted: &ConsumeArguments,
+    arguments: &ConsumeArguments,
     partition: PartitionIndex,
     pages: mpsc::Sender<Page>,
 ) {
-    let (topic, isolation) = (&wanted.topic, wanted.isolation.into());
-    let finding = wanted.start().find(connection, topic, partition, isolation);
-    let first = match finding.await {
+    let (topic, isolation) = (&arguments.topic, arguments.isolation.into());
+    let lookup = arguments.start().resolve(connection, topic, partition, isolation);
+    let first = match lookup.await {
         Ok((_, first)) => first,
         Err(failure) => return drop(pages.send(Err(failure)).await),
     };
@@ -74,9 +74,9 @@ async fn read(
         PartitionReader::new(connection, topic, partition, first).with_isolation(isolation);
     loop {
         let page = reader.read(POLL_WAIT).await;
-        let is_over = page.is_err();
+        let has_failed = page.is_err();
         let is_empty = page.as_ref().is_ok_and(Vec::is_empty);
-        if !is_empty && pages.send(page).await.is_err() || is_over {
+        if !is_empty && pages.send(page).await.is_err() || has_failed {
             return;
         }
     }

@@ -1,54 +1,56 @@
-//! `trimaran consume --group`: as a member of a consumer group. What is written is committed.
+//! `trimaran consume --group`: reads as a member of a consumer group and commits the records that
+//! it prints.
 
 use std::time::Duration;
 
 use super::{ConsumeArguments, Sink, Start};
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
-use crate::group_member::{GroupMember, ends};
+use crate::group_member::{GroupMember, end_offsets};
 
-/// How long one read waits. Without `--follow`, a read that gives nothing is the end.
+/// The wait of one read. Without `--follow`, an empty read ends the command.
 const READ_WAIT: Duration = Duration::from_secs(1);
-/// How long the group waits for this member when it dies; it reads far more often.
-const SESSION: Duration = Duration::from_secs(10);
+/// The session timeout of this member, which is much longer than the interval between its reads.
+const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Writes records until the sink has enough, or nothing is left to read; with `--follow`, until it is
-/// interrupted.
+/// Prints records until the requested count is reached or none are left. With `--follow`, waits for
+/// more until interrupted.
 pub(super) async fn run(
     connection: &Connection,
-    wanted: &ConsumeArguments,
+    arguments: &ConsumeArguments,
     group: &str,
     sink: &mut Sink,
 ) -> Result {
-    let (topic, isolation) = (&wanted.topic, wanted.isolation.into());
-    let reset = match wanted.from {
+    let (topic, isolation) = (&arguments.topic, arguments.isolation.into());
+    let reset = match arguments.from {
         Start::Earliest => "earliest",
         Start::Latest => "latest",
         Start::At(_) | Start::BeforeEnd(_) | Start::Since(_) => {
-            let message = "a group goes on where it was: --from takes earliest or latest then, for \
-                           partitions that nobody has read";
+            let message = "a group resumes from its committed offsets: with --group, --from must be \
+                 earliest or latest and applies only to partitions without one";
             return Err(Failure::usage(message).try_next(format!(
                 "trimaran group seek {group} --topic {topic} --to OFFSET"
             )));
         }
     };
-    let joining = GroupMember::join(connection, group, topic, reset, isolation, SESSION);
+    let joining = GroupMember::join(connection, group, topic, reset, isolation, SESSION_TIMEOUT);
     let mut member = joining.await?;
-    let ended = tokio::select! {
-        ended = read(&mut member, wanted.follow, sink) => ended,
+    let result = tokio::select! {
+        result = read(&mut member, arguments.follow, sink) => result,
         _ = tokio::signal::ctrl_c() => Err(Failure::interrupted("interrupted")),
     };
-    let left = member.leave().await;
-    ended.and(left)
+    let leave_result = member.leave().await;
+    result.and(leave_result)
 }
 
 async fn read(member: &mut GroupMember<'_>, follow: bool, sink: &mut Sink) -> Result {
     let mut has_read = false;
-    while sink.left > 0 {
+    while sink.remaining > 0 {
         let records = member.read(READ_WAIT).await?;
         if records.is_empty() {
             if std::mem::take(&mut has_read) {
-                // What has nothing to show behind the last record, such as the end of a transaction, is read, too.
+                // Also commit past trailing offsets that have no visible record, such as
+                // transaction markers.
                 member.commit_all().await?;
             }
             if follow {
@@ -56,10 +58,10 @@ async fn read(member: &mut GroupMember<'_>, follow: bool, sink: &mut Sink) -> Re
             }
             return Ok(());
         }
-        let wanted = usize::try_from(sink.left).unwrap_or(usize::MAX);
-        let written = records.get(..wanted.min(records.len())).unwrap_or_default();
+        let limit = usize::try_from(sink.remaining).unwrap_or(usize::MAX);
+        let written = records.get(..limit.min(records.len())).unwrap_or_default();
         sink.write(written)?;
-        member.commit(ends(written)).await?;
+        member.commit(end_offsets(written)).await?;
         has_read = true;
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! `trimaran consume`: records of a topic, to standard output.
+//! `trimaran consume`: writes the records of a topic to standard output.
 
 mod follow;
 mod group;
@@ -14,7 +14,7 @@ use trimaran_api::replica::Isolation;
 use trimaran_api::rest::{OffsetsV2, TopicV2};
 use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicName};
 
-pub(crate) use start::{Start, time};
+pub(crate) use start::{Start, parse_time};
 
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
@@ -22,17 +22,17 @@ use crate::output::{OutputFormat, Printer, notice};
 use crate::partition_reader::{PartitionReader, ReadRecord};
 use crate::record_json::{self, DataFormat, DataFormats};
 
-/// How long one read below the end waits; data is there, so this only bounds a leader change.
+/// The wait of a read before the end offset. The data exists, so this only covers a leader change.
 const READ_WAIT: Duration = Duration::from_secs(1);
 
-/// Reads in a row that may give nothing below the end before we say that something is wrong.
+/// The number of consecutive empty reads before the end offset after which the command fails.
 const EMPTY_READS_MAX: usize = 5;
 
-/// Partitions whose bounds are asked for at once: most of thousands may be empty. A broker may have to ask the
-/// controllers about each, and asks 64 questions at a time.
-pub(crate) const QUESTIONS_AT_ONCE: usize = 16;
+/// The number of partitions whose offsets are requested concurrently, since most of thousands may
+/// be empty. A broker may query the controllers for each, and allows 64 concurrent queries.
+pub(crate) const CONCURRENT_OFFSET_REQUESTS: usize = 16;
 
-/// What to read, and how to show it.
+/// Arguments of `trimaran consume`.
 #[derive(Debug, Args)]
 pub(crate) struct ConsumeArguments {
     /// The topic.
@@ -50,7 +50,7 @@ pub(crate) struct ConsumeArguments {
     #[arg(
         long,
         value_name = "TIME",
-        value_parser = time,
+        value_parser = parse_time,
         allow_hyphen_values = true,
         conflicts_with = "from"
     )]
@@ -61,8 +61,8 @@ pub(crate) struct ConsumeArguments {
     /// Keep reading at the end, and wait for new records; order holds within a partition.
     #[arg(long)]
     pub(crate) follow: bool,
-    /// Read as a member of this consumer group: it goes on where the group was, shares the partitions
-    /// with the other members, and commits what it has written.
+    /// Read as a member of this consumer group: resume from its committed offsets, share partitions
+    /// with other members, and commit the records that were printed.
     #[arg(short, long, value_name = "GROUP", conflicts_with_all = ["partition", "from_time"])]
     pub(crate) group: Option<String>,
     /// Which records of transactions to read.
@@ -85,9 +85,9 @@ pub(crate) struct ConsumeArguments {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "snake_case")]
 pub(crate) enum IsolationLevel {
-    /// All of them.
+    /// All records.
     ReadUncommitted,
-    /// Those that were committed, up to the first transaction that has not ended.
+    /// Only committed records, up to the first open transaction.
     ReadCommitted,
 }
 
@@ -106,14 +106,15 @@ pub(crate) enum RecordFormat {
     /// The value's bytes as they are, and a newline.
     Value,
     /// One line of JSON with partition, offset, timestamp, key, value and headers. key_type and
-    /// value_type say what the bytes are: JSON, STRING (stored without quotes), BINARY (in base64), or
-    /// null where there are none; a value without type is a tombstone. `trimaran produce` reads it back.
+    /// value_type give the encoding: JSON, STRING (stored without quotes), BINARY (in base64), or
+    /// null if absent; a value without a type is a tombstone. `trimaran produce` accepts this
+    /// format.
     Json,
 }
 
 impl ConsumeArguments {
     pub(crate) async fn run(self, connection: &Connection, printer: Printer) -> Result {
-        // `-o json` asks for JSON everywhere, so it does here.
+        // The global `-o json` option also selects JSON records.
         let is_json = self.format == RecordFormat::Json || printer.format() == OutputFormat::Json;
         let format = if is_json {
             RecordFormat::Json
@@ -132,7 +133,7 @@ impl ConsumeArguments {
                 value: self.value_format,
             },
             has_reported_mismatch: false,
-            left: self.count.unwrap_or(u64::MAX),
+            remaining: self.count.unwrap_or(u64::MAX),
         };
         if let Some(group) = &self.group {
             return group::run(connection, &self, group, &mut sink).await;
@@ -151,33 +152,34 @@ impl ConsumeArguments {
         partitions: &[PartitionIndex],
         sink: &mut Sink,
     ) -> Result {
-        let (mut beyond, mut some_reach) = (None, false);
-        for partitions in partitions.chunks(QUESTIONS_AT_ONCE) {
+        let (mut out_of_range, mut any_in_range) = (None, false);
+        for partitions in partitions.chunks(CONCURRENT_OFFSET_REQUESTS) {
             let find = |partition: &PartitionIndex| {
                 let isolation = self.isolation.into();
                 self.start()
-                    .find(connection, &self.topic, *partition, isolation)
+                    .resolve(connection, &self.topic, *partition, isolation)
             };
             let starts = join_all(partitions.iter().map(find)).await;
             for (partition, start) in partitions.iter().zip(starts) {
-                if sink.left == 0 {
+                if sink.remaining == 0 {
                     return Ok(());
                 }
                 let (bounds, from) = start?;
                 let end = bounds.end_offset;
                 if from > end {
-                    beyond.get_or_insert_with(|| {
-                        beyond_the_end(&self.topic, *partition, from, &bounds)
+                    out_of_range.get_or_insert_with(|| {
+                        offset_out_of_range(&self.topic, *partition, from, &bounds)
                     });
                     continue;
                 }
-                some_reach = true;
+                any_in_range = true;
                 self.read_to_end(connection, (*partition, from, end), sink)
                     .await?;
             }
         }
-        // Nothing at all would look as if everything had been read.
-        beyond.filter(|_| !some_reach).map_or(Ok(()), Err)
+        // Fail if the offset is out of range in every partition, because empty output would look
+        // like success.
+        out_of_range.filter(|_| !any_in_range).map_or(Ok(()), Err)
     }
 
     fn start(&self) -> Start {
@@ -198,7 +200,7 @@ impl ConsumeArguments {
             .collect())
     }
 
-    /// Reads a partition from an offset up to where it ended when we came.
+    /// Reads a partition from an offset up to the end offset observed at the start.
     async fn read_to_end(
         &self,
         connection: &Connection,
@@ -208,8 +210,8 @@ impl ConsumeArguments {
         let mut reader = PartitionReader::new(connection, &self.topic, partition, from)
             .with_isolation(self.isolation.into());
         let mut empty_reads = 0;
-        while reader.position() < end && sink.left > 0 {
-            // What may come behind the end is not waited for.
+        while reader.position() < end && sink.remaining > 0 {
+            // Do not wait for records after the end offset.
             let wait = if empty_reads == 0 {
                 Duration::ZERO
             } else {
@@ -222,7 +224,7 @@ impl ConsumeArguments {
                 0
             };
             if empty_reads == EMPTY_READS_MAX {
-                return Err(stuck(&self.topic, partition, reader.position(), end));
+                return Err(no_progress_error(&self.topic, partition, reader.position(), end));
             }
             sink.write(records.iter().filter(|record| record.offset < end))?;
         }
@@ -230,8 +232,8 @@ impl ConsumeArguments {
     }
 }
 
-/// Where records are, for one who asked for what is not there yet.
-fn beyond_the_end(
+/// Builds the error for a start offset beyond the end of the partition.
+fn offset_out_of_range(
     topic: &TopicName,
     partition: PartitionIndex,
     from: Offset,
@@ -249,30 +251,31 @@ fn beyond_the_end(
     ))
 }
 
-fn stuck(topic: &TopicName, partition: PartitionIndex, at: Offset, end: Offset) -> Failure {
+fn no_progress_error(topic: &TopicName, partition: PartitionIndex, at: Offset, end: Offset) -> Failure {
     Failure::failed(format!(
-        "{topic}-{partition} gave nothing at offset {at} in {EMPTY_READS_MAX} reads, though it ends at {end}"
+        "{topic}-{partition} returned no records at offset {at} in {EMPTY_READS_MAX} reads, \
+         although it ends at {end}"
     ))
     .try_next(format!("trimaran topic describe {topic}"))
 }
 
-/// Where records go, until there have been enough.
+/// Prints records until the requested count is reached.
 #[derive(Debug)]
 struct Sink {
     printer: Printer,
     format: RecordFormat,
     data_formats: DataFormats,
     has_reported_mismatch: bool,
-    left: u64,
+    remaining: u64,
 }
 
 impl Sink {
     fn write<'a>(&mut self, records: impl IntoIterator<Item = &'a ReadRecord>) -> Result {
         for record in records {
-            if self.left == 0 {
+            if self.remaining == 0 {
                 break;
             }
-            self.left -= 1;
+            self.remaining -= 1;
             match self.format {
                 RecordFormat::Json => self.write_json(record)?,
                 RecordFormat::Value => self.write_value(record)?,
@@ -310,13 +313,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_offset_beyond_the_end_is_answered_with_the_bounds() {
+    fn out_of_range_error_reports_the_offset_bounds() {
         let bounds = OffsetsV2 {
             beginning_offset: Offset(3),
             end_offset: Offset(9),
         };
         let topic = TopicName::new("t").unwrap();
-        let failure = beyond_the_end(&topic, PartitionIndex(1), Offset(999), &bounds);
+        let failure = offset_out_of_range(&topic, PartitionIndex(1), Offset(999), &bounds);
         assert_eq!(
             failure.message(),
             "t-1 has records from offset 3 up to 9 (excluded), none at 999"

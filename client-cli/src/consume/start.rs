@@ -12,24 +12,24 @@ use crate::connection::Connection;
 use crate::failure::Result;
 use crate::partition_reader::{offsets, offsets_at_time};
 
-/// A place to begin, as typed.
+/// A start position from the command line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Start {
-    /// The first record kept.
+    /// The log start offset.
     Earliest,
-    /// Behind the last record.
+    /// The end offset.
     Latest,
     /// This offset, in each partition.
     At(Offset),
-    /// So many offsets before the end of each partition, or the first record kept.
+    /// This many offsets before the end of each partition, but not before the log start offset.
     BeforeEnd(u64),
-    /// The first record of this time or later; behind the last record where there is none.
+    /// The first record at or after this time, or the end offset if there is none.
     Since(Timestamp),
 }
 
 impl Start {
-    /// The bounds of a partition, and the offset to begin at.
-    pub(crate) async fn find(
+    /// Returns the offset bounds of a partition and the offset to start at.
+    pub(crate) async fn resolve(
         self,
         connection: &Connection,
         topic: &TopicName,
@@ -37,17 +37,17 @@ impl Start {
         isolation: Isolation,
     ) -> Result<(OffsetsV2, Offset)> {
         if let Self::Since(time) = self {
-            let told = offsets_at_time(connection, topic, partition, isolation, time).await?;
-            let first = told.offset.unwrap_or(told.bounds.end_offset);
-            return Ok((told.bounds, first));
+            let response = offsets_at_time(connection, topic, partition, isolation, time).await?;
+            let first = response.offset.unwrap_or(response.bounds.end_offset);
+            return Ok((response.bounds, first));
         }
         let bounds = offsets(connection, topic, partition, isolation).await?;
-        let first = self.in_bounds(&bounds);
+        let first = self.resolve_from_bounds(&bounds);
         Ok((bounds, first))
     }
 
-    /// The offset to begin at in a partition with these bounds, which say nothing of times.
-    fn in_bounds(self, bounds: &OffsetsV2) -> Offset {
+    /// Resolves the position from the offset bounds alone. A timestamp resolves to the end offset.
+    fn resolve_from_bounds(self, bounds: &OffsetsV2) -> Offset {
         match self {
             Self::Earliest => bounds.beginning_offset,
             Self::Latest | Self::Since(_) => bounds.end_offset,
@@ -75,7 +75,7 @@ impl FromStr for Start {
         if let Ok(offset) = text.parse() {
             return Ok(Self::At(Offset(offset)));
         }
-        time(text).map(Self::Since).map_err(|_| {
+        parse_time(text).map(Self::Since).map_err(|_| {
             "expected earliest, latest, an offset, -10 for ten records before the end, or a time such as \
              2026-11-21T10:00:00Z or -1h"
                 .to_owned()
@@ -83,14 +83,14 @@ impl FromStr for Start {
     }
 }
 
-/// A time as typed for `--from-time`, on this machine's clock where it is told by its distance.
-pub(crate) fn time(text: &str) -> Result<Timestamp, String> {
+/// Parses a `--from-time` value. Relative times use this machine's clock.
+pub(crate) fn parse_time(text: &str) -> Result<Timestamp, String> {
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
-    time_at(text, since_1970.unwrap_or_default())
+    parse_time_at(text, since_1970.unwrap_or_default())
         .map_err(|cause| format!("{cause}; or how long ago, such as -1h or -90s"))
 }
 
-fn time_at(text: &str, now: Duration) -> Result<Timestamp, String> {
+fn parse_time_at(text: &str, now: Duration) -> Result<Timestamp, String> {
     let ago = text
         .strip_prefix('-')
         .and_then(|ago| humantime::parse_duration(ago).ok());
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_and_numbers() {
+    fn start_positions_parse_from_keywords_offsets_and_times() {
         let bounds = OffsetsV2 {
             beginning_offset: Offset(3),
             end_offset: Offset(9),
@@ -123,7 +123,7 @@ mod tests {
             ("-18446744073709551615", 3),
         ] {
             assert_eq!(
-                text.parse::<Start>().unwrap().in_bounds(&bounds),
+                text.parse::<Start>().unwrap().resolve_from_bounds(&bounds),
                 Offset(offset)
             );
         }
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn times_and_how_long_ago() {
+    fn absolute_and_relative_times_are_parsed() {
         let now = Duration::from_millis(1_795_255_200_123);
         for (text, ms) in [
             ("0", 0),
@@ -155,7 +155,7 @@ mod tests {
             ("-0s", 1_795_255_200_123),
             ("-99999days", 0),
         ] {
-            assert_eq!(time_at(text, now), Ok(Timestamp(ms)), "{text}");
+            assert_eq!(parse_time_at(text, now), Ok(Timestamp(ms)), "{text}");
         }
         for text in [
             "",
@@ -169,8 +169,8 @@ mod tests {
             "18446744073709551615",
             "é026-11-2",
         ] {
-            assert!(time_at(text, now).is_err(), "{text}");
+            assert!(parse_time_at(text, now).is_err(), "{text}");
         }
-        assert!(time("soon").unwrap_err().contains("-1h"));
+        assert!(parse_time("soon").unwrap_err().contains("-1h"));
     }
 }

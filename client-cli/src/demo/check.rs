@@ -1,4 +1,4 @@
-//! Compares what was sent, and what was answered, with what is in the log. Pure.
+//! Compares the produced rows and their outcomes with the contents of the log. Performs no I/O.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -7,22 +7,22 @@ use trimaran_types::{Offset, PartitionIndex};
 use crate::partition_reader::ReadRecord;
 use crate::produce::{Outcome, ProduceRecord};
 
-/// Every record of a topic by partition, each in the order of its reading.
+/// The records of a topic by partition, in read order.
 pub(super) type Log = BTreeMap<PartitionIndex, Vec<ReadRecord>>;
 
-/// Examples of what is wrong that are kept.
+/// Maximum number of example violations to keep.
 const EXAMPLES_MAX: usize = 5;
 
-/// What the comparison found.
+/// The result of the comparison.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Findings {
     /// Rows that were acknowledged.
     pub(super) acknowledged: usize,
-    /// Of these, the ones whose offset is not in the log.
+    /// Acknowledged rows whose offset is not in the log.
     pub(super) lost: usize,
-    /// Of these, the ones with another key or value at their offset.
+    /// Acknowledged rows with a different key or value at their offset.
     pub(super) differing: usize,
-    /// Acknowledged rows that stand before an earlier row of their key.
+    /// Acknowledged rows that precede an earlier row with the same key.
     pub(super) reordered: usize,
     /// Records in the log beyond one for each row.
     pub(super) duplicated: usize,
@@ -32,71 +32,73 @@ pub(super) struct Findings {
     pub(super) gaps: usize,
     /// Rows that were not acknowledged and are in the log.
     pub(super) unacknowledged_written: usize,
-    /// Places of the rows that are not in the log.
+    /// Indexes of the rows that are not in the log.
     pub(super) absent: Vec<usize>,
-    /// The first things that are wrong, in words.
+    /// Descriptions of the first violations.
     pub(super) examples: Vec<String>,
 }
 
 impl Findings {
-    /// Whether every promise held.
+    /// Returns whether no guarantee was violated.
     pub(super) fn is_clean(&self) -> bool {
         self.lost + self.differing + self.reordered + self.foreign + self.gaps == 0
     }
 
-    fn wrong(&mut self, what: impl FnOnce() -> String) {
+    fn add_example(&mut self, what: impl FnOnce() -> String) {
         if self.examples.len() < EXAMPLES_MAX {
             self.examples.push(what());
         }
     }
 }
 
-/// Compares. A duplicate is no broken promise where a row's outcome was unknown; who calls judges it.
+/// Runs all checks. Duplicates are legitimate for rows with an unknown outcome, so the caller
+/// evaluates them.
 pub(super) fn check(rows: &[ProduceRecord], outcomes: &[Outcome], log: &Log) -> Findings {
-    let mut findings = check_again(rows, outcomes, log);
-    order(rows, outcomes, &mut findings);
+    let mut findings = check_unordered(rows, outcomes, log);
+    check_order(rows, outcomes, &mut findings);
     findings
 }
 
-/// The same after rows were sent again: these stand behind later rows of their key, rightly.
-pub(super) fn check_again(rows: &[ProduceRecord], outcomes: &[Outcome], log: &Log) -> Findings {
+/// Runs all checks except ordering, because resent rows legitimately follow later rows with the
+/// same key.
+pub(super) fn check_unordered(rows: &[ProduceRecord], outcomes: &[Outcome], log: &Log) -> Findings {
     let mut findings = Findings::default();
-    let at: HashMap<(PartitionIndex, Offset), &ReadRecord> = log
+    let by_offset: HashMap<(PartitionIndex, Offset), &ReadRecord> = log
         .values()
         .flatten()
         .map(|record| ((record.partition, record.offset), record))
         .collect();
-    acknowledged(rows, outcomes, &at, &mut findings);
-    content(rows, outcomes, log, &mut findings);
-    gaps(log, &mut findings);
+    check_acknowledged(rows, outcomes, &by_offset, &mut findings);
+    check_content(rows, outcomes, log, &mut findings);
+    check_gaps(log, &mut findings);
     findings
 }
 
-fn acknowledged(
+fn check_acknowledged(
     rows: &[ProduceRecord],
     outcomes: &[Outcome],
-    at: &HashMap<(PartitionIndex, Offset), &ReadRecord>,
+    by_offset: &HashMap<(PartitionIndex, Offset), &ReadRecord>,
     findings: &mut Findings,
 ) {
-    for (place, (row, outcome)) in rows.iter().zip(outcomes).enumerate() {
+    for (index, (row, outcome)) in rows.iter().zip(outcomes).enumerate() {
         let Outcome::Acknowledged { partition, offset } = outcome else {
             continue;
         };
         findings.acknowledged += 1;
-        match at.get(&(*partition, *offset)) {
+        match by_offset.get(&(*partition, *offset)) {
             None => {
                 findings.lost += 1;
-                findings.wrong(|| {
-                    format!("row {place}: offset {offset} of partition {partition} is lost")
+                findings.add_example(|| {
+                    format!("row {index}: offset {offset} of partition {partition} is lost")
                 });
             }
             Some(record)
                 if key(row) != record.key.as_deref() || value(row) != record.value.as_deref() =>
             {
                 findings.differing += 1;
-                findings.wrong(|| {
+                findings.add_example(|| {
                     format!(
-                        "row {place}: offset {offset} of partition {partition} holds another record"
+                        "row {index}: offset {offset} of partition {partition} holds another record"
                     )
                 });
             }
@@ -105,9 +107,9 @@ fn acknowledged(
     }
 }
 
-fn order(rows: &[ProduceRecord], outcomes: &[Outcome], findings: &mut Findings) {
+fn check_order(rows: &[ProduceRecord], outcomes: &[Outcome], findings: &mut Findings) {
     let mut last_of_key: HashMap<&str, Offset> = HashMap::new();
-    for (place, (row, outcome)) in rows.iter().zip(outcomes).enumerate() {
+    for (index, (row, outcome)) in rows.iter().zip(outcomes).enumerate() {
         let (Outcome::Acknowledged { offset, .. }, Some(key)) = (outcome, row.key.as_deref())
         else {
             continue;
@@ -117,32 +119,32 @@ fn order(rows: &[ProduceRecord], outcomes: &[Outcome], findings: &mut Findings) 
             .is_some_and(|last| last >= *offset)
         {
             findings.reordered += 1;
-            findings.wrong(|| {
-                format!("row {place}: offset {offset} comes before an earlier row of its key")
+            findings.add_example(|| {
+                format!("row {index}: offset {offset} comes before an earlier row of its key")
             });
         }
     }
 }
 
-fn content(rows: &[ProduceRecord], outcomes: &[Outcome], log: &Log, findings: &mut Findings) {
+fn check_content(rows: &[ProduceRecord], outcomes: &[Outcome], log: &Log, findings: &mut Findings) {
     let mut in_log: HashMap<Option<&[u8]>, usize> = HashMap::new();
     for record in log.values().flatten() {
         *in_log.entry(record.value.as_deref()).or_default() += 1;
     }
-    // Rows of equal content stand for each other; the acknowledged ones take theirs first.
+    // Rows with equal content are interchangeable, so match the acknowledged ones first.
     let is_acknowledged =
-        |place: usize| matches!(outcomes.get(place), Some(Outcome::Acknowledged { .. }));
-    for wanted in [true, false] {
-        for (place, row) in rows.iter().enumerate() {
-            if is_acknowledged(place) != wanted {
+        |index: usize| matches!(outcomes.get(index), Some(Outcome::Acknowledged { .. }));
+    for acknowledged_pass in [true, false] {
+        for (index, row) in rows.iter().enumerate() {
+            if is_acknowledged(index) != acknowledged_pass {
                 continue;
             }
             match in_log.get_mut(&value(row)) {
                 Some(count) if *count > 0 => {
                     *count -= 1;
-                    findings.unacknowledged_written += usize::from(!wanted);
+                    findings.unacknowledged_written += usize::from(!acknowledged_pass);
                 }
-                _ => findings.absent.push(place),
+                _ => findings.absent.push(index),
             }
         }
     }
@@ -154,18 +156,18 @@ fn content(rows: &[ProduceRecord], outcomes: &[Outcome], log: &Log, findings: &m
     let foreign: usize = in_log.values().sum();
     findings.foreign = foreign;
     if foreign > 0 {
-        findings.wrong(|| format!("{foreign} records in the log were never sent"));
+        findings.add_example(|| format!("{foreign} records in the log were never sent"));
     }
 }
 
-fn gaps(log: &Log, findings: &mut Findings) {
+fn check_gaps(log: &Log, findings: &mut Findings) {
     for (partition, records) in log {
         for pair in records.windows(2) {
             let [before, after] = pair else { continue };
             let missing = after.offset.distance_from(before.offset.next());
             if missing > 0 {
                 findings.gaps += usize::try_from(missing).unwrap_or(usize::MAX);
-                findings.wrong(|| {
+                findings.add_example(|| {
                     format!(
                         "partition {partition} has nothing between {} and {}",
                         before.offset, after.offset
@@ -230,24 +232,24 @@ mod tests {
     const C: &str = r#"{"k":"c"}"#;
 
     #[test]
-    fn a_whole_log_is_clean() {
-        let found = check(
+    fn complete_log_is_clean() {
+        let findings = check(
             &rows(&[A, B]),
             &[acked(0), acked(1)],
             &log(&[(0, A), (1, B)]),
         );
         assert_eq!(
-            found,
+            findings,
             Findings {
                 acknowledged: 2,
                 ..Findings::default()
             }
         );
-        assert!(found.is_clean());
+        assert!(findings.is_clean());
     }
 
     #[test]
-    fn each_kind_of_harm_is_seen() {
+    fn each_kind_of_violation_is_detected() {
         let both = rows(&[A, B]);
         let deliveries = [acked(0), acked(1)];
         let lost = check(&both, &deliveries, &log(&[(0, A)]));
@@ -268,24 +270,24 @@ mod tests {
     }
 
     #[test]
-    fn the_unknown_is_resolved_by_what_is_there() {
+    fn unknown_outcomes_are_resolved_from_the_log() {
         let all = rows(&[A, B, C]);
-        let found = check(
+        let findings = check(
             &all,
             &[acked(0), unknown(), unknown()],
             &log(&[(0, A), (1, B)]),
         );
         assert_eq!(
-            (found.unacknowledged_written, found.absent.as_slice()),
+            (findings.unacknowledged_written, findings.absent.as_slice()),
             (1, &[2][..])
         );
-        assert!(found.is_clean());
+        assert!(findings.is_clean());
     }
 
     #[test]
-    fn equal_rows_stand_for_each_other() {
+    fn acknowledged_row_is_matched_first_among_equal_rows() {
         let twice = rows(&[A, A]);
-        let found = check(&twice, &[unknown(), acked(0)], &log(&[(0, A)]));
-        assert_eq!((found.duplicated, found.absent.as_slice()), (0, &[0][..]));
+        let findings = check(&twice, &[unknown(), acked(0)], &log(&[(0, A)]));
+        assert_eq!((findings.duplicated, findings.absent.as_slice()), (0, &[0][..]));
     }
 }

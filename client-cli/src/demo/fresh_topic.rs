@@ -1,4 +1,4 @@
-//! Makes the demonstration's topic anew, so that what is in it is of this run.
+//! Recreates the demo topic, so that it contains only records of this run.
 
 use std::time::{Duration, Instant};
 
@@ -10,13 +10,12 @@ use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 use crate::topic::{self, CreateArguments};
 
-/// How long the brokers may take to hear of a deletion.
+/// How long to wait for the brokers to apply a deletion.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Pause between two looks.
-const LOOK_PAUSE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Creates the topic; an earlier demonstration's is deleted first.
+/// Creates the topic, first deleting the one left by an earlier demo.
 pub(super) async fn create(
     connection: &Connection,
     topic: &TopicName,
@@ -32,7 +31,7 @@ pub(super) async fn create(
     match arguments.create(connection).await {
         Err(failure) if failure.is_kafka(KafkaError::TopicAlreadyExists) => {
             topic::delete(connection, topic).await?;
-            forgotten(connection, topic).await?;
+            wait_for_deletion(connection, topic).await?;
             arguments.create(connection).await?;
         }
         created => drop(created?),
@@ -40,8 +39,9 @@ pub(super) async fn create(
     topic::describe_created(connection, topic).await
 }
 
-/// Waits until no broker knows the topic: one that still did would take records for the deleted one.
-async fn forgotten(connection: &Connection, topic: &TopicName) -> Result {
+/// Waits until every broker has applied the deletion, so that none accepts records for the deleted
+/// topic.
+async fn wait_for_deletion(connection: &Connection, topic: &TopicName) -> Result {
     let deadline = Instant::now() + TIMEOUT;
     for address in connection.addresses() {
         let broker = Connection::open(vec![address.clone()])?;
@@ -51,11 +51,12 @@ async fn forgotten(connection: &Connection, topic: &TopicName) -> Result {
                 Err(failure) => return Err(failure),
                 Ok(_) if Instant::now() >= deadline => {
                     return Err(Failure::failed(format!(
-                        "the broker at {address} knows topic '{topic}' {} s after its deletion",
+                        "the broker at {address} still lists topic '{topic}' {} s after its \
+                         deletion",
                         TIMEOUT.as_secs()
                     )));
                 }
-                Ok(_) => tokio::time::sleep(LOOK_PAUSE).await,
+                Ok(_) => tokio::time::sleep(POLL_INTERVAL).await,
             }
         }
     }

@@ -1,5 +1,5 @@
-//! `trimaran demo`: a cluster of six processes, real data, a killed leader, a group that reads along, and
-//! the count afterwards.
+//! `trimaran demo`: starts a six-process cluster, kills a leader while real data is produced and
+//! consumed by a group, and then verifies the records.
 
 mod check;
 mod fresh_topic;
@@ -14,24 +14,25 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::dev::{self, Cluster, Layout, Programs, Signals, Wanted};
+use crate::dev::{self, Cluster, Layout, Programs, Signals, LayoutOptions};
 use crate::failure::{Failure, Result};
 use crate::output::Printer;
 
-/// Where the demonstration's cluster lies when nobody says otherwise.
-pub(crate) const FOLDER_DEFAULT: &str = ".trimaran-demo";
+/// The default directory of the demo cluster.
+pub(crate) const DEFAULT_DIRECTORY: &str = ".trimaran-demo";
 
-/// What to show it on.
+/// Arguments of `trimaran demo`.
 #[derive(Debug, Args)]
 pub(crate) struct DemoArguments {
-    /// The records: one JSON object a line, with a field `tailnum` that becomes the key.
+    /// The input: one JSON object per line, with a `tailnum` field that becomes the key.
     #[arg(long, value_name = "FILE")]
     data: PathBuf,
-    /// Stop the cluster and end when the result stands, instead of leaving it to be used.
+    /// Stop the cluster and exit after the result, instead of leaving it running.
     #[arg(long)]
     once: bool,
-    /// Where the cluster's data, configuration and logs lie. Its topic `flights` is created again.
-    #[arg(long, value_name = "DIR", default_value = FOLDER_DEFAULT)]
+    /// The directory for the cluster's data, configuration and logs. Its `flights` topic is
+    /// recreated.
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_DIRECTORY)]
     dir: PathBuf,
 }
 
@@ -39,21 +40,21 @@ impl DemoArguments {
     pub(crate) async fn run(self, mut printer: Printer) -> Result {
         let rows = rows::read(&self.data)?;
         let programs = Programs::find()?;
-        let layout = Layout::open_or_create(&self.dir, Wanted::default())?;
+        let layout = Layout::open_or_create(&self.dir, LayoutOptions::default())?;
         let mut signals = Signals::catch()?;
         let cluster = Cluster::start(layout, programs).await?;
-        let told = tokio::select! {
-            told = steps::tell(&cluster, &rows, &mut printer) => told,
-            () = signals.next() => Err(Failure::failed("interrupted before the result stood")),
+        let result = tokio::select! {
+            result = steps::run(&cluster, &rows, &mut printer) => result,
+            () = signals.next() => Err(Failure::failed("interrupted before the demo finished")),
         };
-        if told.is_ok() && !self.once {
-            if let Err(failure) = steps::leave_running(&cluster, &self.dir, &mut printer) {
+        if result.is_ok() && !self.once {
+            if let Err(failure) = steps::print_next_steps(&cluster, &self.dir, &mut printer) {
                 dev::stop(&cluster, &mut signals).await;
                 return Err(failure);
             }
-            dev::stay(&cluster, &mut signals).await;
+            dev::supervise(&cluster, &mut signals).await;
         }
         dev::stop(&cluster, &mut signals).await;
-        told
+        result
     }
 }

@@ -1,4 +1,5 @@
-//! A group of two members that read along. One of them dies, and the other goes on for it.
+//! The demo's consumer group of two members. One stops polling, and the other takes over its
+//! partitions.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -9,43 +10,43 @@ use trimaran_types::{Offset, PartitionIndex, TopicName};
 
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
-use crate::group_member::{GroupMember, ends};
+use crate::group_member::{GroupMember, end_offsets};
 use crate::partition_reader::offsets;
 
-/// The group.
+/// The group id.
 pub(super) const GROUP: &str = "arrivals";
 
 /// How long one read waits.
 const READ_WAIT: Duration = Duration::from_millis(200);
-/// How long the group waits for a member that is silent.
+/// The session timeout of the member that fails.
 const SESSION: Duration = Duration::from_secs(2);
-/// The same for the one that stays: it may be held up by all that goes on here.
+/// The session timeout of the surviving member, long enough to tolerate delays caused by the demo.
 const LONG_SESSION: Duration = Duration::from_secs(30);
-/// How long the one that is left may take to read the rest.
+/// How long the surviving member may take to read the remaining records.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Two members, and what they have read.
 pub(super) struct Readers<'a> {
     connection: &'a Connection,
     topic: &'a TopicName,
-    staying: GroupMember<'a>,
+    survivor: GroupMember<'a>,
     dying: GroupMember<'a>,
     read: RefCell<BTreeSet<(PartitionIndex, Offset)>>,
 }
 
-/// How the group did.
+/// Measurements of the group's failover.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct GroupFacts {
-    /// Records of the topic when the second member had died.
+pub(super) struct GroupStats {
+    /// The number of records in the topic after the member failed.
     pub(super) records: usize,
-    /// Of these, the ones that no member was given.
+    /// The number of records that no member received.
     pub(super) missed: usize,
-    /// From the dead member's last read until the other had its partitions.
+    /// The time from the failed member's last read until the survivor had its partitions.
     pub(super) taken_over_after: Duration,
 }
 
 impl<'a> Readers<'a> {
-    /// Joins twice.
+    /// Joins the group with both members.
     pub(super) async fn join(connection: &'a Connection, topic: &'a TopicName) -> Result<Self> {
         let isolation = Isolation::ReadUncommitted;
         let join =
@@ -53,24 +54,26 @@ impl<'a> Readers<'a> {
         Ok(Self {
             connection,
             topic,
-            staying: join(LONG_SESSION).await?,
+            survivor: join(LONG_SESSION).await?,
             dying: join(SESSION).await?,
             read: RefCell::default(),
         })
     }
 
-    /// Both read until `is_over`; then one of them is not heard of again. The other reads what is left.
+    /// Reads with both members until `is_over` is set. Then one stops polling and the other reads
+    /// the remaining records.
     pub(super) async fn follow(
         mut self,
         partitions: usize,
         is_over: &Cell<bool>,
-    ) -> Result<GroupFacts> {
+    ) -> Result<GroupStats> {
         let died_at = Cell::new(Instant::now());
         let read = &self.read;
         let dying = async {
             while !is_over.get() {
                 died_at.set(Instant::now());
-                // Where the machine is so slow that it was given up already, it is dead by then.
+                // On a slow machine the session may already have expired, which counts as the
+                // member's failure.
                 if read_once(&mut self.dying, read).await.is_err() {
                     return;
                 }
@@ -78,40 +81,40 @@ impl<'a> Readers<'a> {
         };
         let staying = async {
             while !is_over.get() {
-                read_once(&mut self.staying, read).await?;
+                read_once(&mut self.survivor, read).await?;
             }
             Ok::<_, Failure>(())
         };
         let ((), stayed) = tokio::join!(dying, staying);
         stayed?;
         let (connection, topic) = (self.connection, self.topic);
-        let wanted = everything(connection, topic, partitions).await?;
+        let expected = all_offsets(connection, topic, partitions).await?;
         let mut taken_over_after = None;
         loop {
-            read_once(&mut self.staying, read).await?;
-            if taken_over_after.is_none() && self.staying.partition_count().await? == partitions {
+            read_once(&mut self.survivor, read).await?;
+            if taken_over_after.is_none() && self.survivor.partition_count().await? == partitions {
                 taken_over_after = Some(died_at.get().elapsed());
             }
-            let missed = wanted.difference(&read.borrow()).count();
+            let missed = expected.difference(&read.borrow()).count();
             let is_late = died_at.get().elapsed() > TIMEOUT;
             if let Some(taken_over_after) = taken_over_after.filter(|_| missed == 0 || is_late) {
-                self.staying.leave().await?;
-                return Ok(GroupFacts {
-                    records: wanted.len(),
+                self.survivor.leave().await?;
+                return Ok(GroupStats {
+                    records: expected.len(),
                     missed,
                     taken_over_after,
                 });
             }
             if is_late {
-                let message = "a dead member's partitions did not go to the other one";
-                return Err(Failure::failed(message).try_next("look into the brokers' logs"));
+                let message = "the failed member's partitions were not reassigned";
+                return Err(Failure::failed(message).try_next("check the broker logs"));
             }
         }
     }
 }
 
-/// Every record that the topic has now.
-async fn everything(
+/// Returns the partition and offset of every record in the topic.
+async fn all_offsets(
     connection: &Connection,
     topic: &TopicName,
     partitions: usize,
@@ -135,8 +138,9 @@ async fn read_once(
         .map(|record| (record.partition, record.offset));
     read.borrow_mut().extend(seen);
     if !records.is_empty() {
-        // A partition that has just gone to the other member is read there again.
-        let _ = member.commit(ends(&records)).await;
+        // The commit fails if a partition has just been reassigned; its new owner then reads the
+        // records again.
+        let _ = member.commit(end_offsets(&records)).await;
     }
     Ok(())
 }

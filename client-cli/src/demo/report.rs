@@ -1,27 +1,26 @@
-//! [`Report`]: the demonstration in numbers, all of them measured in this run.
+//! [`Report`]: the measurements of one demo run.
 
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
 use super::check::Findings;
-use super::readers::GroupFacts;
+use super::readers::GroupStats;
 use super::senders::Produced;
 use crate::failure::{Failure, Result};
 use crate::output::{grouped, milliseconds};
 use crate::produce::Outcome;
 
-/// The numbers.
+/// The results of the demo.
 #[derive(Debug, Serialize)]
 pub(super) struct Report {
     pub(super) records: usize,
     pub(super) acknowledged: usize,
-    /// Records whose first answer was lost or said "maybe".
+    /// Records whose first attempt had an unknown outcome.
     pub(super) unknown: usize,
-    /// Of these, found in the log.
+    /// Unacknowledged records that were found in the log.
     pub(super) unknown_written: usize,
-    /// Records that were surely not written in time, and the unknown ones that were not there: sent
-    /// again at the end.
+    /// Records that were absent from the log and were resent at the end.
     pub(super) sent_again: usize,
     pub(super) lost: usize,
     pub(super) differing: usize,
@@ -29,38 +28,39 @@ pub(super) struct Report {
     pub(super) duplicated: usize,
     pub(super) killed: String,
     pub(super) killed_led: usize,
-    /// Records without an answer at the moment of the kill.
+    /// Records without a response when the broker was killed.
     pub(super) open_at_kill: usize,
     pub(super) longest_gap_ms: u64,
     pub(super) produce_seconds: f64,
     pub(super) cold_start_ms: u64,
     pub(super) back_in_sync_seconds: f64,
-    /// Records that no member of the reading group was given.
+    /// Records that no member of the consumer group received.
     pub(super) missed_by_group: usize,
-    /// From a member's last request until another had its partitions.
+    /// The time from the failed member's last request until the other member had its partitions.
     pub(super) member_replaced_ms: u64,
-    /// The first things that are wrong, in words.
+    /// Descriptions of the first violations.
     pub(super) examples: Vec<String>,
     #[serde(skip)]
     pub(super) is_clean: bool,
 }
 
-/// What was measured along the way.
-pub(super) struct Measured {
+/// Measurements collected while the demo runs.
+pub(super) struct Measurements {
     pub(super) started: Instant,
     pub(super) killed: String,
     pub(super) killed_led: usize,
     pub(super) killed_at: Instant,
     pub(super) open_at_kill: usize,
     pub(super) back_in_sync: Duration,
-    pub(super) group: GroupFacts,
+    pub(super) group: GroupStats,
 }
 
 impl Report {
-    /// `first` is what the first look at the log found, `last` what the last one did.
+    /// Builds the report from the findings before (`first`) and after (`last`) absent records were
+    /// resent.
     pub(super) fn new(
         produced: &Produced,
-        measured: Measured,
+        measured: Measurements,
         first: &Findings,
         last: Findings,
     ) -> Self {
@@ -110,14 +110,14 @@ impl Report {
         }
     }
 
-    /// The numbers as text.
+    /// Formats the report as text.
     pub(super) fn text(&self) -> String {
         let wide = |name: &str, value: String| format!("  {name:<44}{value}\n");
         let mut text = String::from("Measured in this run:\n");
         text.push_str(&wide("records sent", grouped(self.records)));
         text.push_str(&wide("records acknowledged", grouped(self.acknowledged)));
         text.push_str(&wide(
-            "records of unknown outcome (answer lost)",
+            "records of unknown outcome (response lost)",
             format!(
                 "{} ({} were in the log)",
                 self.unknown, self.unknown_written
@@ -163,7 +163,7 @@ impl Report {
             self.missed_by_group.to_string(),
         ));
         if cfg!(debug_assertions) {
-            text.push_str("  (programs without optimisation; `make build` compiles quick ones)\n");
+            text.push_str("  (unoptimised build; `make build` compiles an optimised one)\n");
         }
         for example in &self.examples {
             text.push_str(&format!("  WRONG: {example}\n"));
@@ -176,7 +176,7 @@ impl Report {
         text
     }
 
-    /// Success only if every promise held.
+    /// Fails if any guarantee was violated.
     pub(super) fn verdict(&self) -> Result {
         if self.is_clean {
             return Ok(());
@@ -185,11 +185,11 @@ impl Report {
             "{} lost, {} differing, {} out of order, {} duplicated, {} not read by the group",
             self.lost, self.differing, self.reordered, self.duplicated, self.missed_by_group
         ))
-        .try_next("look into the logs in the cluster's folder; data and logs are kept"))
+        .try_next("check the logs in the cluster's directory; data and logs are kept"))
     }
 }
 
-/// The longest time without an acknowledgement that ends after the kill: the kill's own effect.
+/// Returns the longest interval between acknowledgements that ends after the kill.
 fn longest_gap(times: &[Instant], killed_at: Instant) -> Duration {
     times
         .windows(2)
@@ -210,7 +210,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_gap_is_the_kills_own() {
+    fn longest_gap_ignores_gaps_before_the_kill() {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         let times = [at(0), at(500), at(510), at(590), at(600)];
@@ -228,14 +228,14 @@ mod tests {
             outcomes,
             acknowledged_at: vec![now],
         };
-        let measured = Measured {
+        let measured = Measurements {
             started: now,
             killed: "broker-1".to_owned(),
             killed_led: 2,
             killed_at: now,
             open_at_kill: 1,
             back_in_sync: Duration::ZERO,
-            group: GroupFacts {
+            group: GroupStats {
                 records: 1,
                 missed: 0,
                 taken_over_after: Duration::ZERO,

@@ -1,4 +1,4 @@
-//! After the kill: the broker comes back, and everything is read.
+//! The demo steps after the kill: restarts the broker and reads all records.
 
 use std::time::{Duration, Instant};
 
@@ -15,17 +15,16 @@ use crate::topic;
 /// How long the broker may take to be in every ISR again.
 const IN_SYNC_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Pause between two looks.
-const LOOK_PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long a read below the end may wait.
+/// The wait of a read before the end offset.
 const READ_WAIT: Duration = Duration::from_secs(1);
 
-/// Reads in a row that may give nothing below the end.
+/// Maximum number of consecutive empty reads before the end offset.
 const EMPTY_READS_MAX: usize = 10;
 
-/// Starts `node` and waits until every replica of the topic is in its ISR; tells how long it took.
-pub(super) async fn bring_back(
+/// Starts `node`, waits until all replicas of the topic are in sync, and returns the elapsed time.
+pub(super) async fn restart_broker(
     cluster: &Cluster,
     connection: &Connection,
     topic: &TopicName,
@@ -34,19 +33,19 @@ pub(super) async fn bring_back(
     let started = Instant::now();
     cluster.nodes().start(node).await.map_err(Failure::failed)?;
     cluster.ready().await?;
-    in_sync(connection, topic).await?;
+    wait_until_in_sync(connection, topic).await?;
     Ok(started.elapsed())
 }
 
 /// Waits until every partition has a leader and all its replicas in its ISR.
-pub(super) async fn in_sync(connection: &Connection, topic: &TopicName) -> Result {
+pub(super) async fn wait_until_in_sync(connection: &Connection, topic: &TopicName) -> Result {
     let deadline = Instant::now() + IN_SYNC_TIMEOUT;
     loop {
         let status = topic::describe(connection, topic).await?;
-        let is_whole = status.partitions.iter().all(|partition| {
+        let all_in_sync = status.partitions.iter().all(|partition| {
             partition.leader.is_some() && partition.isr.len() == partition.replicas.len()
         });
-        if is_whole {
+        if all_in_sync {
             return Ok(());
         }
         if Instant::now() >= deadline {
@@ -55,14 +54,14 @@ pub(super) async fn in_sync(connection: &Connection, topic: &TopicName) -> Resul
                 IN_SYNC_TIMEOUT.as_secs(),
                 topic::description(&status)
             ))
-            .try_next("look into the logs in the cluster's folder"));
+            .try_next("check the logs in the cluster's directory"));
         }
-        tokio::time::sleep(LOOK_PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Reads on every partition of the topic from where `log` ends to where the partition ends now.
-pub(super) async fn read_on(connection: &Connection, topic: &TopicName, log: &mut Log) -> Result {
+/// Extends `log` with the records of every partition, up to the current end offsets.
+pub(super) async fn read_remaining(connection: &Connection, topic: &TopicName, log: &mut Log) -> Result {
     let status = topic::describe(connection, topic).await?;
     for partition in status
         .partitions
@@ -81,7 +80,7 @@ pub(super) async fn read_on(connection: &Connection, topic: &TopicName, log: &mu
             empty_reads = if page.is_empty() { empty_reads + 1 } else { 0 };
             if empty_reads == EMPTY_READS_MAX {
                 return Err(Failure::failed(format!(
-                    "{topic}-{partition} gives nothing at offset {}, though it ends at {}",
+                    "{topic}-{partition} returns no records at offset {}, although it ends at {}",
                     reader.position(),
                     bounds.end_offset
                 )));

@@ -1,4 +1,4 @@
-//! The records of the demonstration, from a file.
+//! Loads the demo's records from a file.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -10,7 +10,7 @@ use crate::produce::{ProduceRecord, keyed_values};
 /// The field that becomes the key: a plane's flights stay in order.
 const KEY_FIELD: &str = "tailnum";
 
-/// Larger files are refused: every row is kept in memory to be compared.
+/// Maximum file size. Every row is kept in memory for the comparison.
 const FILE_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// Reads the rows of `path`; blank lines are skipped.
@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_without_key_is_one_and_a_bad_line_is_named() {
+    fn null_keys_are_accepted_and_invalid_lines_are_reported() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("rows");
         std::fs::write(

@@ -1,5 +1,5 @@
-//! Produces all rows over several senders at once, each a request at a time. Rows of one key share a
-//! sender, so their order holds.
+//! Produces all rows with several concurrent senders, each with one request in flight. Rows with
+//! the same key use the same sender, which preserves their order.
 
 use std::cell::RefCell;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -18,15 +18,15 @@ const SENDERS: usize = 4;
 /// Rows in a request.
 const BATCH_ROWS: usize = 50;
 
-/// How long a batch is tried again while it surely has no effect.
+/// How long a batch is retried after errors that certainly wrote nothing.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What became of the rows, and when.
+/// The outcomes of the rows and the times of their acknowledgements.
 #[derive(Debug)]
 pub(super) struct Produced {
-    /// The outcome of each row, by its place.
+    /// The outcome of each row, by index.
     pub(super) outcomes: Vec<Outcome>,
-    /// When requests were answered with acknowledgements, in order.
+    /// The times of the successful responses, in order.
     pub(super) acknowledged_at: Vec<Instant>,
 }
 
@@ -34,28 +34,28 @@ pub(super) struct Produced {
 struct Shared<'a> {
     rows: &'a [ProduceRecord],
     topic: &'a TopicName,
-    record: RefCell<Record>,
-    /// Wakes who waits for a part of the rows to be acknowledged.
-    part: Notify,
-    part_rows: usize,
+    progress: RefCell<SendProgress>,
+    /// Notified once `threshold_rows` rows are acknowledged.
+    threshold_reached: Notify,
+    threshold_rows: usize,
 }
 
-struct Record {
+struct SendProgress {
     outcomes: Vec<Option<Outcome>>,
     acknowledged: usize,
     acknowledged_at: Vec<Instant>,
 }
 
-/// Sends all `rows`; runs `meanwhile` once `part_rows` of them are acknowledged, with the number
-/// that is still to be answered, while the rest flows.
+/// Sends all `rows`. Once `threshold_rows` are acknowledged, runs `on_threshold` concurrently with
+/// the number of rows that have no outcome yet.
 pub(super) async fn produce<T>(
     connection: &Connection,
     topic: &TopicName,
     rows: &[ProduceRecord],
-    part_rows: usize,
-    meanwhile: impl AsyncFnOnce(usize) -> Result<T>,
+    threshold_rows: usize,
+    on_threshold: impl AsyncFnOnce(usize) -> Result<T>,
 ) -> Result<(Produced, T)> {
-    let record = Record {
+    let progress = SendProgress {
         outcomes: vec![None; rows.len()],
         acknowledged: 0,
         acknowledged_at: Vec::new(),
@@ -63,97 +63,97 @@ pub(super) async fn produce<T>(
     let shared = Shared {
         rows,
         topic,
-        record: RefCell::new(record),
-        part: Notify::new(),
-        part_rows,
+        progress: RefCell::new(progress),
+        threshold_reached: Notify::new(),
+        threshold_rows,
     };
     let mut connections = Vec::with_capacity(SENDERS);
-    for place in 0..SENDERS {
-        connections.push(connection.starting_at(place)?);
+    for index in 0..SENDERS {
+        connections.push(connection.starting_at(index)?);
     }
     let senders = connections
         .iter()
         .zip(split(rows))
-        .map(|(connection, places)| sender(connection, &shared, places));
+        .map(|(connection, indexes)| sender(connection, &shared, indexes));
     let senders = async {
         futures_util::future::join_all(senders).await;
-        // Also when fewer were acknowledged: whoever waits must not wait for ever.
-        shared.part.notify_one();
+        // Notify even if the threshold was not reached, so that the callback does not wait forever.
+        shared.threshold_reached.notify_one();
     };
-    let aside = async {
-        shared.part.notified().await;
-        let open = shared
-            .record
+    let callback = async {
+        shared.threshold_reached.notified().await;
+        let pending = shared
+            .progress
             .borrow()
             .outcomes
             .iter()
             .filter(|delivery| delivery.is_none())
             .count();
-        meanwhile(open).await
+        on_threshold(pending).await
     };
-    let ((), aside) = tokio::join!(senders, aside);
-    let record = shared.record.into_inner();
-    let unanswered = || Outcome::Unknown {
-        reason: "never answered".to_owned(),
+    let ((), callback) = tokio::join!(senders, callback);
+    let progress = shared.progress.into_inner();
+    let no_response = || Outcome::Unknown {
+        reason: "no response".to_owned(),
     };
-    let outcomes = record
+    let outcomes = progress
         .outcomes
         .into_iter()
-        .map(|delivery| delivery.unwrap_or_else(unanswered))
+        .map(|delivery| delivery.unwrap_or_else(no_response))
         .collect();
     Ok((
         Produced {
             outcomes,
-            acknowledged_at: record.acknowledged_at,
+            acknowledged_at: progress.acknowledged_at,
         },
-        aside?,
+        callback?,
     ))
 }
 
-async fn sender(connection: &Connection, shared: &Shared<'_>, places: Vec<usize>) {
+async fn sender(connection: &Connection, shared: &Shared<'_>, indexes: Vec<usize>) {
     let sender = Sender::new(connection, shared.topic, TIMEOUT);
-    for batch in places.chunks(BATCH_ROWS) {
+    for batch in indexes.chunks(BATCH_ROWS) {
         let records: Vec<ProduceRecord> = batch
             .iter()
-            .filter_map(|place| shared.rows.get(*place))
+            .filter_map(|index| shared.rows.get(*index))
             .cloned()
             .collect();
         let outcomes = sender.send(&records).await;
-        shared.take(batch, outcomes);
+        shared.record_outcomes(batch, outcomes);
     }
 }
 
 impl Shared<'_> {
-    fn take(&self, batch: &[usize], outcomes: Vec<Outcome>) {
-        let mut record = self.record.borrow_mut();
-        let before = record.acknowledged;
-        for (place, outcome) in batch.iter().zip(outcomes) {
-            record.acknowledged += usize::from(matches!(outcome, Outcome::Acknowledged { .. }));
-            if let Some(delivery) = record.outcomes.get_mut(*place) {
+    fn record_outcomes(&self, batch: &[usize], outcomes: Vec<Outcome>) {
+        let mut progress = self.progress.borrow_mut();
+        let before = progress.acknowledged;
+        for (index, outcome) in batch.iter().zip(outcomes) {
+            progress.acknowledged += usize::from(matches!(outcome, Outcome::Acknowledged { .. }));
+            if let Some(delivery) = progress.outcomes.get_mut(*index) {
                 *delivery = Some(outcome);
             }
         }
-        if record.acknowledged > before {
-            record.acknowledged_at.push(Instant::now());
+        if progress.acknowledged > before {
+            progress.acknowledged_at.push(Instant::now());
         }
-        if before < self.part_rows && record.acknowledged >= self.part_rows {
-            self.part.notify_one();
+        if before < self.threshold_rows && progress.acknowledged >= self.threshold_rows {
+            self.threshold_reached.notify_one();
         }
     }
 }
 
-/// The places of the rows of each sender.
+/// Assigns the row indexes to senders by key hash.
 fn split(rows: &[ProduceRecord]) -> Vec<Vec<usize>> {
     let mut senders = vec![Vec::new(); SENDERS];
-    for (place, row) in rows.iter().enumerate() {
+    for (index, row) in rows.iter().enumerate() {
         let mut hasher = DefaultHasher::new();
         match &row.key {
             Some(key) => key.get().hash(&mut hasher),
-            None => place.hash(&mut hasher),
+            None => index.hash(&mut hasher),
         }
         let sender = usize::try_from(hasher.finish() % SENDERS as u64).unwrap_or(0);
         if let Some(sender) = senders.get_mut(sender) {
-            sender.push(place);
+            sender.push(index);
         }
     }
     senders
@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_row_has_one_sender_and_a_key_keeps_to_its_own() {
+    fn rows_with_the_same_key_use_the_same_sender() {
         let text: String = (0..500)
             .map(|n| format!("{{\"k\":\"plane {}\",\"n\":{n}}}\n", n % 50))
             .collect();
@@ -172,7 +172,7 @@ mod tests {
         let senders = split(&rows);
         assert_eq!(senders.iter().map(Vec::len).sum::<usize>(), 500);
         for plane in 0..50 {
-            let with = |sender: &&Vec<usize>| sender.iter().any(|place| place % 50 == plane);
+            let with = |sender: &&Vec<usize>| sender.iter().any(|index| index % 50 == plane);
             assert_eq!(senders.iter().filter(with).count(), 1);
         }
         assert!(senders.iter().all(|sender| sender.is_sorted()));

@@ -1,4 +1,4 @@
-//! The demonstration, step by step.
+//! The sequence of steps in the demo.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -9,9 +9,9 @@ use trimaran_api::controller::{BrokersResponse, QuorumStatus, TopicStatus};
 use trimaran_api::paths;
 use trimaran_types::TopicName;
 
-use super::check::{Findings, Log, check, check_again};
-use super::readers::{GROUP, GroupFacts, Readers};
-use super::report::{Measured, Report};
+use super::check::{Findings, Log, check, check_unordered};
+use super::readers::{GROUP, GroupStats, Readers};
+use super::report::{Measurements, Report};
 use super::senders::Produced;
 use super::{fresh_topic, restore, senders};
 use crate::connection::Connection;
@@ -30,14 +30,14 @@ const REPLICAS: i64 = 3;
 /// Entries of the metadata log that are shown at the end.
 const LOG_ENTRIES: u64 = 12;
 
-/// Rows sent again in one request.
-const AGAIN_BATCH: usize = 100;
+/// The number of rows per resend request.
+const RESEND_BATCH_ROWS: usize = 100;
 
-/// How long those are tried.
-const AGAIN_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a resend is retried.
+const RESEND_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs the whole demonstration on a cluster that is starting.
-pub(super) async fn tell(
+pub(super) async fn run(
     cluster: &Cluster,
     rows: &[ProduceRecord],
     printer: &mut Printer,
@@ -58,22 +58,23 @@ pub(super) async fn tell(
 
     let joining = Instant::now();
     let readers = Readers::join(&connection, &topic).await?;
-    // No record has to wait for that.
+    // Exclude the time to join the group from the cold start, because producing does not depend on
+    // it.
     let started = cluster.started() + joining.elapsed();
     let (produced, (killed_at, open_at_kill), group) =
         write_and_read(cluster, &connection, &topic, rows, victim, readers).await?;
     step(
         printer,
         &format!(
-            "{victim}, leader of {led} partitions, was killed with SIGKILL while {} of {} records \
-             were still to be answered; the rest went through the survivors",
+            "{victim}, leader of {led} partitions, was killed with SIGKILL while {} of {} \
+             records were still unacknowledged; the rest went through the survivors",
             grouped(open_at_kill),
             grouped(rows.len())
         ),
     )?;
-    step(printer, &in_words(&group))?;
+    step(printer, &format_group_stats(&group))?;
 
-    let back_in_sync = restore::bring_back(cluster, &connection, &topic, victim).await?;
+    let back_in_sync = restore::restart_broker(cluster, &connection, &topic, victim).await?;
     step(
         printer,
         &format!(
@@ -83,7 +84,7 @@ pub(super) async fn tell(
     )?;
 
     let (first, last) = compare(&connection, &topic, rows, &produced.outcomes).await?;
-    let measured = Measured {
+    let measured = Measurements {
         started,
         killed: victim.to_string(),
         killed_led: led,
@@ -96,14 +97,14 @@ pub(super) async fn tell(
         printer,
         "everything was read back and compared, record by record",
     )?;
-    show(&connection, &topic, printer).await?;
+    print_cluster_state(&connection, &topic, printer).await?;
     let report = Report::new(&produced, measured, &first, last);
     printer.result(&report, Report::text)?;
     report.verdict()
 }
 
-/// Sends all rows while the group reads them, and kills `victim` meanwhile: when that was, and how many
-/// records were still to be answered.
+/// Sends all rows while the group reads them, and kills `victim` part of the way through. Also
+/// returns the time of the kill and the number of records pending then.
 async fn write_and_read(
     cluster: &Cluster,
     connection: &Connection,
@@ -111,7 +112,7 @@ async fn write_and_read(
     rows: &[ProduceRecord],
     victim: NodeName,
     readers: Readers<'_>,
-) -> Result<(Produced, (Instant, usize), GroupFacts)> {
+) -> Result<(Produced, (Instant, usize), GroupStats)> {
     let kill = async |open: usize| -> Result<(Instant, usize)> {
         let killed_at = Instant::now();
         cluster
@@ -134,8 +135,8 @@ async fn write_and_read(
     Ok((produced, killed, group?))
 }
 
-/// Says how to go on with the cluster.
-pub(super) fn leave_running(cluster: &Cluster, folder: &Path, printer: &mut Printer) -> Result {
+/// Prints suggestions for using the running cluster.
+pub(super) fn print_next_steps(cluster: &Cluster, directory: &Path, printer: &mut Printer) -> Result {
     if printer.format() == OutputFormat::Json {
         return Ok(());
     }
@@ -153,7 +154,7 @@ pub(super) fn leave_running(cluster: &Cluster, folder: &Path, printer: &mut Prin
          trimaran dev kill broker-1 --data {}\n\
          Kafka clients: bootstrap.servers={}\n\
          From elsewhere: export TRIMARAN_SERVER={}",
-        folder.display(),
+        directory.display(),
         cluster.layout().bootstrap_servers(),
         cluster.layout().broker_addresses().join(","),
     ))?;
@@ -168,7 +169,7 @@ fn step(printer: &mut Printer, text: &str) -> Result {
     Ok(())
 }
 
-fn in_words(group: &GroupFacts) -> String {
+fn format_group_stats(group: &GroupStats) -> String {
     format!(
         "two members of group '{GROUP}' read along; then one of them died, and the other had its \
          partitions {} after its last request: {} of {} records were read",
@@ -182,7 +183,7 @@ fn since(start: Instant) -> String {
     milliseconds(start.elapsed())
 }
 
-/// The broker that leads most partitions, and how many.
+/// Returns the broker that leads the most partitions, and their number.
 fn leader_of_most(status: &TopicStatus) -> Result<(NodeName, usize)> {
     let mut led: BTreeMap<u32, usize> = BTreeMap::new();
     for leader in status
@@ -198,7 +199,8 @@ fn leader_of_most(status: &TopicStatus) -> Result<(NodeName, usize)> {
         .ok_or_else(|| Failure::failed("no partition has a leader"))
 }
 
-/// Reads everything, sends again what is not there, reads on; what the first and last look found.
+/// Checks the log, resends unacknowledged rows that are absent, and checks again. Returns the
+/// findings of both checks.
 async fn compare(
     connection: &Connection,
     topic: &TopicName,
@@ -206,46 +208,46 @@ async fn compare(
     outcomes: &[Outcome],
 ) -> Result<(Findings, Findings)> {
     let mut log = Log::new();
-    restore::read_on(connection, topic, &mut log).await?;
+    restore::read_remaining(connection, topic, &mut log).await?;
     let first = check(rows, outcomes, &log);
     if first.absent.is_empty() {
         return Ok((first.clone(), first));
     }
-    let sender = Sender::new(connection, topic, AGAIN_TIMEOUT);
+    let sender = Sender::new(connection, topic, RESEND_TIMEOUT);
     let mut outcomes = outcomes.to_vec();
     // An acknowledged record that is absent is lost: sending it again would only hide that.
-    let is_open =
-        |place: &usize| !matches!(outcomes.get(*place), Some(Outcome::Acknowledged { .. }));
-    let again: Vec<usize> = first.absent.iter().copied().filter(is_open).collect();
-    for batch in again.chunks(AGAIN_BATCH) {
+    let is_unacknowledged =
+        |index: &usize| !matches!(outcomes.get(*index), Some(Outcome::Acknowledged { .. }));
+    let to_resend: Vec<usize> = first.absent.iter().copied().filter(is_unacknowledged).collect();
+    for batch in to_resend.chunks(RESEND_BATCH_ROWS) {
         let records: Vec<ProduceRecord> = batch
             .iter()
-            .filter_map(|place| rows.get(*place))
+            .filter_map(|index| rows.get(*index))
             .cloned()
             .collect();
-        for (place, outcome) in batch.iter().zip(sender.send(&records).await) {
-            if let Some(delivery) = outcomes.get_mut(*place) {
+        for (index, outcome) in batch.iter().zip(sender.send(&records).await) {
+            if let Some(delivery) = outcomes.get_mut(*index) {
                 *delivery = outcome;
             }
         }
     }
-    restore::read_on(connection, topic, &mut log).await?;
-    let last = check_again(rows, &outcomes, &log);
+    restore::read_remaining(connection, topic, &mut log).await?;
+    let last = check_unordered(rows, &outcomes, &log);
     Ok((first, last))
 }
 
-/// What the cluster says of itself.
-async fn show(connection: &Connection, topic: &TopicName, printer: &mut Printer) -> Result {
+/// Prints the quorum, the brokers, the topic and the end of the metadata log.
+async fn print_cluster_state(connection: &Connection, topic: &TopicName, printer: &mut Printer) -> Result {
     if printer.format() == OutputFormat::Json {
         return Ok(());
     }
     let quorum: QuorumStatus = connection.get(paths::QUORUM, &[]).await?;
-    let brokers: BrokersResponse = broker::all(connection).await?;
+    let brokers: BrokersResponse = broker::fetch_brokers(connection).await?;
     let status = topic::describe(connection, topic).await?;
-    printer.line(&format!("\n$ trimaran quorum\n{}", quorum::text(&quorum)))?;
+    printer.line(&format!("\n$ trimaran quorum\n{}", quorum::format_status(&quorum)))?;
     printer.line(&format!(
         "\n$ trimaran broker list\n{}",
-        broker::text(&brokers)
+        broker::format_brokers(&brokers)
     ))?;
     printer.line(&format!(
         "\n$ trimaran topic describe {topic}\n{}",

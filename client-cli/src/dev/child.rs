@@ -1,4 +1,4 @@
-//! [`Child`]: one running process of a node, from start to end.
+//! [`Child`]: starts, signals and waits for the process of one node.
 
 use std::fs::{File, OpenOptions};
 use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
@@ -16,18 +16,19 @@ use super::layout::Layout;
 use super::node_name::NodeName;
 use super::programs::Programs;
 
-/// How long a node gets to stop by itself; longer than it takes to hand its leaderships over.
+/// How long a node may take to stop before it is killed. It exceeds the time needed to transfer
+/// leadership.
 const STOP_TIMEOUT: Duration = Duration::from_secs(40);
 
-/// A log beyond this is put aside at the next start, in bytes.
+/// A log file larger than this many bytes is rotated at the next start.
 const LOG_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// What to do to a process.
+/// How to stop a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Order {
-    /// Ask it to stop (SIGTERM); after a while, kill it.
+pub(super) enum StopMode {
+    /// Sends SIGTERM, then SIGKILL after a timeout.
     Stop,
-    /// End it now (SIGKILL).
+    /// Sends SIGKILL.
     Kill,
 }
 
@@ -35,11 +36,11 @@ pub(super) enum Order {
 #[derive(Debug)]
 pub(super) struct Child {
     pub(super) pid: u32,
-    orders: mpsc::Sender<Order>,
+    stop_requests: mpsc::Sender<StopMode>,
 }
 
 impl Child {
-    /// Starts the node of `run`; its end comes as [`Event::Exited`].
+    /// Starts the node of `run`. Its exit is reported as [`Event::Exited`].
     pub(super) fn start(
         layout: &Layout,
         programs: &Programs,
@@ -56,47 +57,48 @@ impl Child {
                 &std::process::id().to_string(),
                 "--",
             ])
-            .arg(programs.of(node.role))
+            .arg(programs.for_role(node.role))
             .arg("--config")
             .arg(layout.config_path(node))
-            // A log file is read with other tools than a terminal.
+            // The output goes to a log file, so disable colour codes.
             .env("NO_COLOR", "1")
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)
-            // Ctrl-C in the terminal is ours to answer, in order: brokers first.
+            // Use a separate process group, so that the supervisor handles Ctrl-C and stops the
+            // brokers first.
             .process_group(0)
             .kill_on_drop(true)
             .spawn()?;
         let pid = process.id().unwrap_or(0);
-        let (orders, mut received) = mpsc::channel(4);
+        let (stop_requests, mut received) = mpsc::channel(4);
         tokio::spawn(async move {
-            let status = keep(&mut process, &mut received).await;
-            // Nobody is left to tell once the supervisor is gone.
+            let status = wait_for_exit(&mut process, &mut received).await;
+            // The send fails only if the supervisor has already exited.
             let _ = events.send(Event::Exited(run, status)).await;
         });
-        Ok(Self { pid, orders })
+        Ok(Self { pid, stop_requests })
     }
 
-    /// Passes an order on. A process that has just ended needs none.
-    pub(super) fn order(&self, order: Order) {
-        // A full queue holds orders enough to end it.
-        let _ = self.orders.try_send(order);
+    /// Requests that the process stop. Does nothing if it has already exited.
+    pub(super) fn stop(&self, stop: StopMode) {
+        // A full queue already holds enough requests to stop the process.
+        let _ = self.stop_requests.try_send(stop);
     }
 }
 
-async fn keep(process: &mut tokio::process::Child, orders: &mut mpsc::Receiver<Order>) -> String {
+async fn wait_for_exit(process: &mut tokio::process::Child, stop_requests: &mut mpsc::Receiver<StopMode>) -> String {
     let mut kill_at: Option<Instant> = None;
     loop {
         let deadline = kill_at.unwrap_or_else(Instant::now);
         tokio::select! {
             status = process.wait() => return describe(status),
-            Some(order) = orders.recv() => match order {
-                Order::Stop => {
+            Some(mode) = stop_requests.recv() => match mode {
+                StopMode::Stop => {
                     terminate(process);
                     kill_at = Some(Instant::now() + STOP_TIMEOUT);
                 }
-                Order::Kill => kill(process),
+                StopMode::Kill => kill(process),
             },
             () = tokio::time::sleep_until(deadline), if kill_at.is_some() => {
                 kill(process);
@@ -106,7 +108,7 @@ async fn keep(process: &mut tokio::process::Child, orders: &mut mpsc::Receiver<O
     }
 }
 
-/// The id is the process's own until it is waited for, which only the caller does.
+/// Sends SIGTERM. The pid cannot be reused until the process is reaped, which only the caller does.
 fn terminate(process: &tokio::process::Child) {
     let pid = process
         .id()
@@ -119,14 +121,14 @@ fn terminate(process: &tokio::process::Child) {
 }
 
 fn kill(process: &mut tokio::process::Child) {
-    // Likewise.
+    // This can only fail for a process that has exited.
     let _ = process.start_kill();
 }
 
 fn describe(status: std::io::Result<ExitStatus>) -> String {
     match status {
         Ok(status) => status.to_string(),
-        Err(error) => format!("cannot learn how it ended: {error}"),
+        Err(error) => format!("cannot get the exit status: {error}"),
     }
 }
 
@@ -140,7 +142,7 @@ fn open_log(path: &Path, node: NodeName) -> std::io::Result<File> {
     Ok(log)
 }
 
-/// The last lines of a log, for the report of a death.
+/// Returns the last non-empty lines of a log, for reporting an unexpected exit.
 pub(super) fn last_lines(path: &Path, count: usize) -> Vec<String> {
     const TAIL_BYTES: u64 = 8 * 1024;
     let read = || -> std::io::Result<String> {
@@ -169,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_tail_of_a_log_is_short() {
+    fn last_lines_returns_the_final_non_empty_lines() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("x.log");
         assert!(last_lines(&path, 3).is_empty());

@@ -15,31 +15,31 @@ use super::progress::Progress;
 use super::supervisor::{Nodes, Supervisor};
 use crate::failure::{Failure, Result};
 
-/// How long the nodes get to be ready while none of them has died.
+/// How long to wait for all nodes to become ready.
 pub(super) const READY_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// How long to wait for a connection to a node when asking whether it is ready.
+/// Connect timeout of a readiness probe.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A running development cluster. One process at a time may run the one in a folder.
+/// A running development cluster. Only one process at a time may run the cluster in a directory.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     layout: Layout,
     nodes: Nodes,
     started: Instant,
-    /// Held as long as we live; the kernel lets go of it, however we end.
+    /// The directory lock. The kernel releases it however this process exits.
     _lock: File,
 }
 
 impl Cluster {
     /// Starts every node of `layout`.
     pub(crate) async fn start(layout: Layout, programs: Programs) -> Result<Self> {
-        let lock = lock(layout.folder())?;
+        let lock = lock(layout.directory())?;
         let http = http_client(CONNECT_TIMEOUT)
             .map_err(|error| Failure::failed(format!("cannot make an HTTP client: {error}")))?;
         let started = Instant::now();
         let nodes = Supervisor::spawn(layout.clone(), programs, http);
-        control_server::spawn(layout.folder(), nodes.clone())?;
+        control_server::spawn(layout.directory(), nodes.clone())?;
         for node in layout.nodes() {
             nodes.start(node).await.map_err(Failure::failed)?;
         }
@@ -51,23 +51,23 @@ impl Cluster {
         })
     }
 
-    /// The folder and the addresses.
+    /// Returns the cluster's directory and addresses.
     pub(crate) fn layout(&self) -> &Layout {
         &self.layout
     }
 
-    /// When the first process was started.
+    /// Returns the start time of the first process.
     pub(crate) fn started(&self) -> Instant {
         self.started
     }
 
-    /// The nodes, to watch and to disturb.
+    /// Returns the handle for observing and controlling the nodes.
     pub(crate) fn nodes(&self) -> &Nodes {
         &self.nodes
     }
 
-    /// Waits until every node is ready and shows how far each is. Nodes that someone has stopped
-    /// meanwhile are not waited for.
+    /// Waits until every node is ready, showing progress. Ignores nodes that were stopped in the
+    /// meantime.
     pub(crate) async fn ready(&self) -> Result<Vec<NodeView>> {
         let mut nodes = self.nodes.clone();
         let mut progress = Progress::start();
@@ -85,25 +85,25 @@ impl Cluster {
                 .await
                 .is_err()
             {
-                return Err(too_slow(&views));
+                return Err(startup_timeout_error(&views));
             }
         }
     }
 
-    /// Stops the brokers, then the controllers, each in its own time.
+    /// Gracefully stops the brokers, then the controllers.
     pub(crate) async fn stop(&self) {
         for role in [NodeRole::Broker, NodeRole::Controller] {
             let of_role = self.running().into_iter().filter(|node| node.role == role);
             let stops = of_role.map(|node| self.nodes.stop(node));
-            // One that ended meanwhile is what we want.
+            // Ignore errors for nodes that have already exited.
             let _ = futures_util::future::join_all(stops).await;
         }
     }
 
-    /// Ends every process at once.
+    /// Kills every process immediately.
     pub(crate) async fn kill(&self) {
         let kills = self.running().into_iter().map(|node| self.nodes.kill(node));
-        // Likewise.
+        // Ignore errors for nodes that have already exited.
         let _ = futures_util::future::join_all(kills).await;
     }
 
@@ -117,14 +117,14 @@ impl Cluster {
     }
 }
 
-/// How a node ended, with the way to find out more.
+/// Builds the error for a node that is not running, with a pointer to its log.
 pub(crate) fn not_running(view: &NodeView) -> Failure {
     let detail = view.detail.as_deref().unwrap_or("no reason is known");
     Failure::failed(format!("{} {}: {detail}", view.node, view.state.text()))
         .try_next(format!("tail {}", view.log.display()))
 }
 
-fn too_slow(views: &[NodeView]) -> Failure {
+fn startup_timeout_error(views: &[NodeView]) -> Failure {
     let waiting: Vec<String> = views
         .iter()
         .filter(|view| view.state != NodeState::Ready)
@@ -148,8 +148,8 @@ fn too_slow(views: &[NodeView]) -> Failure {
     .try_next(format!("tail {}/*.log", logs.display()))
 }
 
-fn lock(folder: &Path) -> Result<File> {
-    let path = folder.join("dev.lock");
+fn lock(directory: &Path) -> Result<File> {
+    let path = directory.join("dev.lock");
     let failed =
         |error: std::io::Error| Failure::failed(format!("cannot lock {}: {error}", path.display()));
     let lock = File::options()
@@ -162,11 +162,11 @@ fn lock(folder: &Path) -> Result<File> {
         Ok(()) => Ok(lock),
         Err(TryLockError::WouldBlock) => Err(Failure::failed(format!(
             "a development cluster runs in {} already",
-            folder.display()
+            directory.display()
         ))
         .try_next(format!(
-            "trimaran dev status --data {}, or another folder",
-            folder.display()
+            "trimaran dev status --data {}, or another directory",
+            directory.display()
         ))),
         Err(TryLockError::Error(error)) => Err(failed(error)),
     }

@@ -1,5 +1,5 @@
-//! The talk between `trimaran dev` and the other terminals: one JSON line each way, on a Unix socket
-//! in the cluster's folder.
+//! The control protocol of `trimaran dev`: one JSON line in each direction, over a Unix socket in
+//! the cluster's directory.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,13 +10,13 @@ use super::layout::Layout;
 use super::node_name::NodeName;
 use super::node_view::NodeView;
 
-/// Bytes of one line, at most.
+/// Maximum size of one line, in bytes.
 pub(super) const LINE_BYTES_MAX: u64 = 256 * 1024;
 
-/// How long an answer may take: a stop may take its time.
-pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
+/// The response timeout, long enough for a graceful stop.
+pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What another terminal wants.
+/// A control request from another terminal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "command", rename_all = "kebab-case")]
 pub(super) enum Request {
@@ -27,30 +27,32 @@ pub(super) enum Request {
     Status,
 }
 
-/// What it gets.
+/// The response to a control request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Response {
-    /// The nodes concerned, as they are now.
+    /// The current state of the affected nodes.
     Nodes(Vec<NodeView>),
-    /// Why nothing was done.
-    Refused(String),
+    /// The reason why the request was rejected.
+    #[serde(rename = "refused")]
+    Rejected(String),
 }
 
-/// The socket of the cluster in `folder`.
-pub(super) fn socket_path(folder: &Path) -> PathBuf {
-    folder.join("dev.sock")
+/// Returns the control socket path of the cluster in `directory`.
+pub(super) fn socket_path(directory: &Path) -> PathBuf {
+    directory.join("dev.sock")
 }
 
-/// Every broker of the development cluster that runs in a usual place under `folder`, if one does.
+/// Returns the broker addresses of a development cluster that runs in `directory` or one of its
+/// default subdirectories.
 ///
-/// A folder whose cluster does not run names nobody: its ports may be someone else's by now.
-pub(crate) fn running_brokers(folder: &Path) -> Option<Vec<String>> {
-    ["", super::FOLDER_DEFAULT, crate::demo::FOLDER_DEFAULT]
+/// A stopped cluster is ignored, because another program may now use its ports.
+pub(crate) fn running_brokers(directory: &Path) -> Option<Vec<String>> {
+    ["", super::DEFAULT_DIRECTORY, crate::demo::DEFAULT_DIRECTORY]
         .iter()
-        .map(|place| folder.join(place))
-        .filter(|place| std::os::unix::net::UnixStream::connect(socket_path(place)).is_ok())
-        .find_map(|place| Layout::open(&place).ok().flatten())
+        .map(|candidate| directory.join(candidate))
+        .filter(|candidate| std::os::unix::net::UnixStream::connect(socket_path(candidate)).is_ok())
+        .find_map(|candidate| Layout::open(&candidate).ok().flatten())
         .map(|layout| layout.broker_addresses())
 }
 
@@ -71,18 +73,18 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_that_does_not_run_names_nobody() {
-        let folder = tempfile::tempdir().unwrap();
-        let wanted = super::super::layout::Wanted {
+    fn running_brokers_ignores_a_stopped_cluster() {
+        let directory = tempfile::tempdir().unwrap();
+        let options = super::super::layout::LayoutOptions {
             controllers: Some(1),
             brokers: Some(2),
             base_port: None,
         };
-        let layout = Layout::open_or_create(folder.path(), wanted).unwrap();
-        assert_eq!(running_brokers(folder.path()), None);
-        let _socket = std::os::unix::net::UnixListener::bind(socket_path(folder.path())).unwrap();
+        let layout = Layout::open_or_create(directory.path(), options).unwrap();
+        assert_eq!(running_brokers(directory.path()), None);
+        let _socket = std::os::unix::net::UnixListener::bind(socket_path(directory.path())).unwrap();
         assert_eq!(
-            running_brokers(folder.path()),
+            running_brokers(directory.path()),
             Some(layout.broker_addresses())
         );
     }

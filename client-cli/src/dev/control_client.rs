@@ -1,41 +1,41 @@
-//! Asks a running development cluster from another terminal.
+//! The client of a running development cluster's control socket.
 
 use std::path::Path;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
-use trimaran_api::json_words;
+use trimaran_api::describe_json_error;
 
-use super::control::{ANSWER_TIMEOUT, LINE_BYTES_MAX, Request, Response, socket_path};
+use super::control::{RESPONSE_TIMEOUT, LINE_BYTES_MAX, Request, Response, socket_path};
 use super::node_view::NodeView;
 use crate::failure::{Failure, Result};
 
-/// Asks the cluster in `folder`.
-pub(super) async fn ask(folder: &Path, request: Request) -> Result<Vec<NodeView>> {
-    let stream = UnixStream::connect(socket_path(folder))
+/// Sends a control request to the cluster in `directory`.
+pub(super) async fn send_request(directory: &Path, request: Request) -> Result<Vec<NodeView>> {
+    let stream = UnixStream::connect(socket_path(directory))
         .await
         .map_err(|error| {
             Failure::failed(format!(
                 "no development cluster runs in {} ({error})",
-                folder.display()
+                directory.display()
             ))
-            .try_next(format!("trimaran dev --data {}", folder.display()))
+            .try_next(format!("trimaran dev --data {}", directory.display()))
         })?;
     let lost = |error: std::io::Error| {
         Failure::failed(format!("the cluster closed the connection: {error}"))
     };
-    let answer = tokio::time::timeout(ANSWER_TIMEOUT, exchange(stream, request));
-    let line = answer
+    let response = tokio::time::timeout(RESPONSE_TIMEOUT, exchange(stream, request));
+    let line = response
         .await
-        .map_err(|_| Failure::failed("the cluster did not answer in time"))?
+        .map_err(|_| Failure::failed("the cluster did not respond in time"))?
         .map_err(lost)?;
     match serde_json::from_str(&line) {
         Ok(Response::Nodes(nodes)) => Ok(nodes),
-        Ok(Response::Refused(reason)) => Err(Failure::failed(reason)
-            .try_next(format!("trimaran dev status --data {}", folder.display()))),
+        Ok(Response::Rejected(reason)) => Err(Failure::failed(reason)
+            .try_next(format!("trimaran dev status --data {}", directory.display()))),
         Err(error) => Err(Failure::failed(format!(
-            "the answer is not understood: {}",
-            json_words(&error)
+            "invalid control response: {}",
+            describe_json_error(&error)
         ))),
     }
 }

@@ -7,27 +7,27 @@ use std::sync::Arc;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::Semaphore;
-use trimaran_api::json_words;
+use trimaran_api::describe_json_error;
 
-use super::control::{ANSWER_TIMEOUT, LINE_BYTES_MAX, Request, Response, socket_path};
+use super::control::{RESPONSE_TIMEOUT, LINE_BYTES_MAX, Request, Response, socket_path};
 use super::event::ActionResult;
 use super::supervisor::Nodes;
 use crate::failure::{Failure, Result};
 
-/// Terminals served at once.
+/// Maximum number of concurrent connections.
 const CONNECTIONS_MAX: usize = 16;
 
-/// Opens the socket in `folder` and serves it until the runtime ends.
+/// Opens the socket in `directory` and serves it until the runtime shuts down.
 ///
-/// The caller holds the folder's lock, so a socket found there is left over from a dead process.
-pub(super) fn spawn(folder: &Path, nodes: Nodes) -> Result {
-    let path = socket_path(folder);
+/// The caller holds the directory lock, so an existing socket is left over from a dead process.
+pub(super) fn spawn(directory: &Path, nodes: Nodes) -> Result {
+    let path = socket_path(directory);
     let failed = |error: std::io::Error| {
         Failure::failed(format!(
             "cannot open the control socket {}: {error}",
             path.display()
         ))
-        .try_next("a folder with a shorter path: --data DIR")
+        .try_next("a directory with a shorter path: --data DIR")
     };
     match std::fs::remove_file(&path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(failed(error)),
@@ -36,18 +36,18 @@ pub(super) fn spawn(folder: &Path, nodes: Nodes) -> Result {
     let listener = UnixListener::bind(&path).map_err(failed)?;
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).map_err(failed)?;
     tokio::spawn(async move {
-        let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
         loop {
-            let Ok(place) = Arc::clone(&places).acquire_owned().await else {
+            let Ok(permit) = Arc::clone(&permits).acquire_owned().await else {
                 return;
             };
             match listener.accept().await {
                 Ok((stream, _)) => {
                     let nodes = nodes.clone();
                     tokio::spawn(async move {
-                        // A terminal that leaves needs no answer.
-                        let _ = tokio::time::timeout(ANSWER_TIMEOUT, answer(stream, nodes)).await;
-                        drop(place);
+                        // Errors are ignored, because a disconnected client needs no response.
+                        let _ = tokio::time::timeout(RESPONSE_TIMEOUT, handle_connection(stream, nodes)).await;
+                        drop(permit);
                     });
                 }
                 Err(_) => tokio::time::sleep(std::time::Duration::from_millis(50)).await,
@@ -57,7 +57,7 @@ pub(super) fn spawn(folder: &Path, nodes: Nodes) -> Result {
     Ok(())
 }
 
-async fn answer(stream: UnixStream, nodes: Nodes) -> std::io::Result<()> {
+async fn handle_connection(stream: UnixStream, nodes: Nodes) -> std::io::Result<()> {
     let mut stream = BufReader::new(stream);
     let mut line = String::new();
     (&mut stream)
@@ -65,8 +65,8 @@ async fn answer(stream: UnixStream, nodes: Nodes) -> std::io::Result<()> {
         .read_line(&mut line)
         .await?;
     let response = match serde_json::from_str::<Request>(&line) {
-        Ok(request) => carry_out(request, &nodes).await,
-        Err(error) => Response::Refused(format!("not understood: {}", json_words(&error))),
+        Ok(request) => handle_request(request, &nodes).await,
+        Err(error) => Response::Rejected(format!("invalid control request: {}", describe_json_error(&error))),
     };
     let mut bytes = serde_json::to_vec(&response)?;
     bytes.push(b'\n');
@@ -74,16 +74,16 @@ async fn answer(stream: UnixStream, nodes: Nodes) -> std::io::Result<()> {
     stream.shutdown().await
 }
 
-async fn carry_out(request: Request, nodes: &Nodes) -> Response {
-    let one = |result: ActionResult| match result {
+async fn handle_request(request: Request, nodes: &Nodes) -> Response {
+    let to_response = |result: ActionResult| match result {
         Ok(view) => Response::Nodes(vec![view]),
-        Err(reason) => Response::Refused(reason),
+        Err(reason) => Response::Rejected(reason),
     };
     match request {
-        Request::Kill { node } => one(nodes.kill(node).await),
-        Request::Stop { node } => one(nodes.stop(node).await),
-        Request::Start { node } => one(nodes.start(node).await),
-        Request::AddBroker => one(nodes.add_broker().await),
+        Request::Kill { node } => to_response(nodes.kill(node).await),
+        Request::Stop { node } => to_response(nodes.stop(node).await),
+        Request::Start { node } => to_response(nodes.start(node).await),
+        Request::AddBroker => to_response(nodes.add_broker().await),
         Request::Status => Response::Nodes(nodes.views()),
     }
 }

@@ -1,4 +1,4 @@
-//! [`Event`]: what the supervisor hears.
+//! [`Event`]: the inputs of the supervisor.
 
 use tokio::sync::oneshot;
 
@@ -6,7 +6,7 @@ use super::node_name::NodeName;
 use super::node_view::NodeView;
 use super::readiness::Readiness;
 
-/// One life of a node's process; what belongs to an earlier life is ignored.
+/// One run of a node's process. Events from earlier runs are ignored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Run {
     pub(super) node: NodeName,
@@ -17,24 +17,24 @@ pub(super) struct Run {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
     Start,
-    /// SIGTERM; answered when it has ended.
+    /// Sends SIGTERM and replies when the process has exited.
     Stop,
-    /// SIGKILL; answered when it has ended.
+    /// Sends SIGKILL and replies when the process has exited.
     Kill,
 }
 
-/// The node as it is after an action, or why the action makes no sense.
+/// The state of the node after an action, or the reason why the action was rejected.
 pub(super) type ActionResult = Result<NodeView, String>;
 
-/// What the supervisor hears.
+/// An input of the supervisor.
 #[derive(Debug)]
 pub(super) enum Event {
-    /// Someone wants something done.
-    Wanted(NodeName, Action, oneshot::Sender<ActionResult>),
-    /// Someone wants another broker, started.
-    BrokerWanted(oneshot::Sender<ActionResult>),
+    /// A request to start, stop or kill a node.
+    ActionRequested(NodeName, Action, oneshot::Sender<ActionResult>),
+    /// A request to add and start a broker.
+    AddBrokerRequested(oneshot::Sender<ActionResult>),
     /// A process ended, with this status.
     Exited(Run, String),
-    /// A node's own word on itself changed.
+    /// The readiness reported by a node changed.
     Readiness(Run, Readiness),
 }

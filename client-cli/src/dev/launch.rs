@@ -1,8 +1,8 @@
-//! The step between `trimaran dev` and a node: asks the kernel to kill the node when `trimaran dev`
-//! is gone, however it went, and becomes the node.
+//! The launcher between `trimaran dev` and a node. It sets the parent-death signal, so that the
+//! kernel kills the node however `trimaran dev` exits, and then executes the node.
 //!
-//! A program can ask that only for itself and keeps it when it becomes another program. The kernel
-//! watches the *thread* that started the node; `trimaran dev` starts nodes on its only one.
+//! A process can set this signal only for itself, and it survives `exec`. The kernel watches the
+//! parent *thread*, so `trimaran dev` starts nodes on its only thread.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
@@ -12,14 +12,15 @@ use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 
 use crate::failure::{Failure, Result};
 
-/// Becomes `program`, to live no longer than the process `parent`. Returns only on failure.
-pub(super) fn become_node(parent: u32, program: &[OsString]) -> Result {
+/// Executes `program` so that it is killed when the process `parent` exits. Returns only on
+/// failure.
+pub(super) fn exec_node(parent: u32, program: &[OsString]) -> Result {
     let [path, arguments @ ..] = program else {
         return Err(Failure::usage("no program to run"));
     };
     set_parent_process_death_signal(Some(Signal::KILL))
-        .map_err(|error| Failure::failed(format!("cannot tie the node's life to ours: {error}")))?;
-    // It may have died before the kernel knew our wish.
+        .map_err(|error| Failure::failed(format!("cannot set the parent-death signal: {error}")))?;
+    // The parent may have exited before the signal was set.
     let is_parent = |pid: Pid| u32::try_from(pid.as_raw_nonzero().get()) == Ok(parent);
     if !getppid().is_some_and(is_parent) {
         return Err(Failure::failed(

@@ -1,85 +1,84 @@
-//! [`Layout`]: a development cluster's folder: which nodes, on which ports, and where their files
-//! lie. Written once, at the first start; every later start finds the same cluster.
+//! [`Layout`]: the nodes, ports and file paths of a development cluster. It is saved at the first start, so that later starts resume the same cluster.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use trimaran_api::json_words;
+use trimaran_api::describe_json_error;
 
 use super::node_name::{NodeName, NodeRole};
 use super::{node_config, ports};
 use crate::failure::{Failure, Result};
 
-/// The version of the file's form.
+/// The version of the layout file format.
 const FORMAT: u32 = 1;
 
-/// Nodes of one kind in a development cluster, at most.
+/// Maximum number of nodes per role.
 pub(super) const NODES_MAX: u32 = 20;
 
-/// Where the layout is kept, in the folder.
+/// The name of the layout file in the cluster's directory.
 const FILE: &str = "dev.json";
 
-/// What a start asks for; `None` takes what is there, or the default.
+/// The requested cluster shape. `None` uses the existing value or the default.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Wanted {
+pub(crate) struct LayoutOptions {
     pub(crate) controllers: Option<u32>,
     pub(crate) brokers: Option<u32>,
     pub(crate) base_port: Option<u16>,
 }
 
-/// A development cluster's folder.
+/// The directory, nodes and ports of a development cluster.
 #[derive(Debug, Clone)]
 pub(crate) struct Layout {
-    folder: PathBuf,
-    file: File,
+    directory: PathBuf,
+    file: LayoutFile,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct File {
+struct LayoutFile {
     format: u32,
-    controllers: Vec<ControllerPlace>,
-    brokers: Vec<BrokerPlace>,
+    controllers: Vec<ControllerEntry>,
+    brokers: Vec<BrokerEntry>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct ControllerPlace {
+struct ControllerEntry {
     id: u32,
     port: u16,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct BrokerPlace {
+struct BrokerEntry {
     id: u32,
     client_port: u16,
     inter_node_port: u16,
-    /// For Kafka's protocol; absent in the file of an earlier release, until the next start.
+    /// The Kafka listener port. Files of earlier releases get one at the next start.
     #[serde(default)]
     kafka_port: Option<u16>,
-    /// It joined while the cluster ran, so the command that made the cluster does not count it.
+    /// Whether `add-broker` added this broker, so that the original `--brokers` count excludes it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     added: bool,
 }
 
 impl Layout {
-    /// The layout in `folder`: as it is there, or made for a new cluster.
-    pub(crate) fn open_or_create(folder: &Path, wanted: Wanted) -> Result<Self> {
-        fs::create_dir_all(folder.join("logs"))
-            .and_then(|()| fs::create_dir_all(folder.join("config")))
+    /// Opens the layout in `directory`, or creates one for a new cluster.
+    pub(crate) fn open_or_create(directory: &Path, options: LayoutOptions) -> Result<Self> {
+        fs::create_dir_all(directory.join("logs"))
+            .and_then(|()| fs::create_dir_all(directory.join("config")))
             .map_err(|error| {
-                Failure::failed(format!("cannot make {}: {error}", folder.display()))
+                Failure::failed(format!("cannot create {}: {error}", directory.display()))
             })?;
-        let layout = match Self::open(folder)? {
-            Some(layout) => layout.checked(wanted)?.with_kafka_ports()?,
-            None => Self::create(folder, wanted)?,
+        let layout = match Self::open(directory)? {
+            Some(layout) => layout.validate_options(options)?.with_kafka_ports()?,
+            None => Self::create(directory, options)?,
         };
         layout.write_configs()?;
         Ok(layout)
     }
 
-    /// The layout in `folder`, if there is one.
-    pub(crate) fn open(folder: &Path) -> Result<Option<Self>> {
-        let path = folder.join(FILE);
+    /// Opens the layout in `directory`, if there is one.
+    pub(crate) fn open(directory: &Path) -> Result<Option<Self>> {
+        let path = directory.join(FILE);
         let text = match fs::read_to_string(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
@@ -92,35 +91,35 @@ impl Layout {
         };
         let unusable = |cause: String| {
             Failure::failed(format!("{} is not usable: {cause}", path.display()))
-                .try_next("another folder: --data DIR")
+                .try_next("another directory: --data DIR")
         };
-        let file: File =
-            serde_json::from_str(&text).map_err(|error| unusable(json_words(&error)))?;
+        let file: LayoutFile =
+            serde_json::from_str(&text).map_err(|error| unusable(describe_json_error(&error)))?;
         if file.format != FORMAT {
             return Err(unusable(format!("format {} is not known", file.format)));
         }
-        let folder = std::path::absolute(folder).map_err(|error| unusable(error.to_string()))?;
-        Ok(Some(Self { folder, file }))
+        let directory = std::path::absolute(directory).map_err(|error| unusable(error.to_string()))?;
+        Ok(Some(Self { directory, file }))
     }
 
-    fn create(folder: &Path, wanted: Wanted) -> Result<Self> {
-        let controllers = wanted.controllers.unwrap_or(3).min(NODES_MAX);
-        let brokers = wanted.brokers.unwrap_or(3).min(NODES_MAX);
+    fn create(directory: &Path, options: LayoutOptions) -> Result<Self> {
+        let controllers = options.controllers.unwrap_or(3).min(NODES_MAX);
+        let brokers = options.brokers.unwrap_or(3).min(NODES_MAX);
         let count = u16::try_from(controllers + 2 * brokers).unwrap_or(u16::MAX);
-        let mut ports = ports::choose(count, wanted.base_port)?.into_iter();
+        let mut ports = ports::choose(count, options.base_port)?.into_iter();
         let mut take = |count: u32| -> Vec<u16> { ports.by_ref().take(count as usize).collect() };
         let client_ports = take(brokers);
         let inter_node_ports = take(brokers);
         let controller_ports = take(controllers);
-        let file = File {
+        let file = LayoutFile {
             format: FORMAT,
             controllers: (1..)
                 .zip(controller_ports)
-                .map(|(id, port)| ControllerPlace { id, port })
+                .map(|(id, port)| ControllerEntry { id, port })
                 .collect(),
             brokers: (1..)
                 .zip(client_ports.into_iter().zip(inter_node_ports))
-                .map(|(id, (client_port, inter_node_port))| BrokerPlace {
+                .map(|(id, (client_port, inter_node_port))| BrokerEntry {
                     id,
                     client_port,
                     inter_node_port,
@@ -129,35 +128,35 @@ impl Layout {
                 })
                 .collect(),
         };
-        let folder = std::path::absolute(folder)
-            .map_err(|error| Failure::failed(format!("{}: {error}", folder.display())))?;
-        let layout = Self { folder, file };
-        layout.check_folder()?;
+        let directory = std::path::absolute(directory)
+            .map_err(|error| Failure::failed(format!("{}: {error}", directory.display())))?;
+        let layout = Self { directory, file };
+        layout.validate_directory()?;
         layout.save()?;
         layout.with_kafka_ports()
     }
 
-    /// Makes room for another broker, for now and for later starts.
+    /// Allocates an id and ports for a new broker and saves them for later starts.
     pub(super) fn add_broker(&mut self) -> Result<NodeName> {
         if self.file.brokers.len() >= NODES_MAX as usize {
             return Err(Failure::failed(format!(
                 "a development cluster has {NODES_MAX} brokers at most"
             )));
         }
-        let id = self.file.brokers.iter().map(|place| place.id).max();
+        let id = self.file.brokers.iter().map(|entry| entry.id).max();
         let id = id.unwrap_or(0) + 1;
         let (mut taken, kafka) = (self.http_ports(), self.kafka_ports());
         let last = taken.iter().copied().max().unwrap_or_default();
         let last_of_kafka = kafka.iter().copied().max().unwrap_or(last);
         taken.extend(kafka);
-        let own = ports::choose_behind(last, 2, &taken)?;
+        let own = ports::choose_after(last, 2, &taken)?;
         taken.extend(&own);
-        let kafka = ports::choose_behind(last_of_kafka, 1, &taken)?;
+        let kafka = ports::choose_after(last_of_kafka, 1, &taken)?;
         let (&[client_port, inter_node_port], &[kafka_port]) = (own.as_slice(), kafka.as_slice())
         else {
             return Err(Failure::failed("no ports are free"));
         };
-        let place = BrokerPlace {
+        let entry = BrokerEntry {
             id,
             client_port,
             inter_node_port,
@@ -165,7 +164,7 @@ impl Layout {
             added: true,
         };
         let mut grown = self.clone();
-        grown.file.brokers.push(place);
+        grown.file.brokers.push(entry);
         let node = NodeName::broker(id);
         grown.write_config(node)?;
         grown.save()?;
@@ -173,21 +172,21 @@ impl Layout {
         Ok(node)
     }
 
-    /// Every port for Kafka's protocol, in use or not.
+    /// Returns all allocated Kafka ports, whether or not they are bound.
     fn kafka_ports(&self) -> Vec<u16> {
         let brokers = self.file.brokers.iter();
-        brokers.filter_map(|place| place.kafka_port).collect()
+        brokers.filter_map(|entry| entry.kafka_port).collect()
     }
 
-    /// Every port for HTTP, likewise.
+    /// Returns all allocated HTTP ports, whether or not they are bound.
     fn http_ports(&self) -> Vec<u16> {
-        let controllers = self.file.controllers.iter().map(|place| place.port);
+        let controllers = self.file.controllers.iter().map(|entry| entry.port);
         let brokers = self.file.brokers.iter();
-        let brokers = brokers.flat_map(|place| [place.client_port, place.inter_node_port]);
+        let brokers = brokers.flat_map(|entry| [entry.client_port, entry.inter_node_port]);
         controllers.chain(brokers).collect()
     }
 
-    /// Gives each broker a port for Kafka's protocol, once.
+    /// Allocates Kafka ports unless every broker already has one.
     fn with_kafka_ports(mut self) -> Result<Self> {
         if self.file.brokers.iter().all(|it| it.kafka_port.is_some()) {
             return Ok(self);
@@ -195,59 +194,60 @@ impl Layout {
         let others = self.http_ports();
         let count = u16::try_from(self.file.brokers.len()).unwrap_or(u16::MAX);
         let ports = ports::choose_for_kafka(count, &others)?;
-        for (place, port) in self.file.brokers.iter_mut().zip(ports) {
-            place.kafka_port = Some(port);
+        for (entry, port) in self.file.brokers.iter_mut().zip(ports) {
+            entry.kafka_port = Some(port);
         }
         self.save()?;
         Ok(self)
     }
 
-    /// A node's configuration takes lists apart at commas, so its folder may not have one.
-    fn check_folder(&self) -> Result {
-        match self.folder.to_str() {
+    /// Rejects a directory path that a node's configuration cannot hold, where commas separate list
+    /// items.
+    fn validate_directory(&self) -> Result {
+        match self.directory.to_str() {
             Some(text) if !text.contains(',') && !text.chars().any(char::is_control) => Ok(()),
             _ => Err(Failure::failed(format!(
                 "{} has a comma, a control character or no Unicode name",
-                self.folder.display()
+                self.directory.display()
             ))
-            .try_next("another folder: --data DIR")),
+            .try_next("another directory: --data DIR")),
         }
     }
 
-    fn checked(self, wanted: Wanted) -> Result<Self> {
-        let there = (self.file.controllers.len(), self.file.brokers.len());
-        let made_with = self.file.brokers.iter().filter(|place| !place.added);
-        let made_with = made_with.count();
-        let asked = (
-            wanted.controllers.map_or(there.0, |count| count as usize),
-            match wanted.brokers.map(|count| count as usize) {
-                Some(count) if count != made_with => count,
-                _ => there.1,
+    fn validate_options(self, options: LayoutOptions) -> Result<Self> {
+        let existing = (self.file.controllers.len(), self.file.brokers.len());
+        let initial_brokers = self.file.brokers.iter().filter(|entry| !entry.added);
+        let initial_brokers = initial_brokers.count();
+        let requested = (
+            options.controllers.map_or(existing.0, |count| count as usize),
+            match options.brokers.map(|count| count as usize) {
+                Some(count) if count != initial_brokers => count,
+                _ => existing.1,
             },
         );
         let base_port = self.file.brokers.first().map(|broker| broker.client_port);
-        let is_other_port = wanted.base_port.is_some() && wanted.base_port != base_port;
-        if asked != there || is_other_port {
+        let is_other_port = options.base_port.is_some() && options.base_port != base_port;
+        if requested != existing || is_other_port {
             return Err(Failure::failed(format!(
                 "{} holds a cluster of {} controllers and {} brokers from port {} on",
-                self.folder.display(),
-                there.0,
-                there.1,
+                self.directory.display(),
+                existing.0,
+                existing.1,
                 base_port.unwrap_or(0)
             ))
             .try_next(
-                "the same without these options; `trimaran dev add-broker` while it runs; or another folder: \
-                 --data DIR",
+                "the same command without these options; `trimaran dev add-broker` while it \
+                 runs; or another directory: --data DIR",
             ));
         }
         Ok(self)
     }
 
     fn save(&self) -> Result {
-        let path = self.folder.join(FILE);
+        let path = self.directory.join(FILE);
         let written = serde_json::to_vec_pretty(&self.file)
             .map_err(std::io::Error::from)
-            .and_then(|bytes| replace(&path, &bytes));
+            .and_then(|bytes| write_atomically(&path, &bytes));
         written
             .map_err(|error| Failure::failed(format!("cannot write {}: {error}", path.display())))
     }
@@ -259,7 +259,7 @@ impl Layout {
 
     fn write_config(&self, node: NodeName) -> Result {
         let path = self.config_path(node);
-        let written = replace(&path, node_config::text(self, node).as_bytes());
+        let written = write_atomically(&path, node_config::text(self, node).as_bytes());
         written
             .map_err(|error| Failure::failed(format!("cannot write {}: {error}", path.display())))
     }
@@ -270,56 +270,56 @@ impl Layout {
             .file
             .controllers
             .iter()
-            .map(|place| NodeName::controller(place.id));
+            .map(|entry| NodeName::controller(entry.id));
         controllers
             .chain(
                 self.file
                     .brokers
                     .iter()
-                    .map(|place| NodeName::broker(place.id)),
+                    .map(|entry| NodeName::broker(entry.id)),
             )
             .collect()
     }
 
-    /// Where people and programs reach the node, `host:port`: its client listener, or a
-    /// controller's only one. Empty for a node that is not here.
+    /// Returns the `host:port` of a broker's client listener or a controller's listener. Empty for
+    /// an unknown node.
     pub(crate) fn address(&self, node: NodeName) -> String {
         let port = match node.role {
             NodeRole::Controller => self
                 .file
                 .controllers
                 .iter()
-                .find(|place| place.id == node.id)
+                .find(|entry| entry.id == node.id)
                 .map(|p| p.port),
             NodeRole::Broker => self
                 .file
                 .brokers
                 .iter()
-                .find(|place| place.id == node.id)
+                .find(|entry| entry.id == node.id)
                 .map(|p| p.client_port),
         };
         port.map(on_loopback).unwrap_or_default()
     }
 
-    /// Where brokers reach the broker.
+    /// Returns the address of a broker's inter-node listener.
     pub(super) fn inter_node_address(&self, id: u32) -> String {
-        let place = self.file.brokers.iter().find(|place| place.id == id);
-        place
-            .map(|place| on_loopback(place.inter_node_port))
+        let entry = self.file.brokers.iter().find(|entry| entry.id == id);
+        entry
+            .map(|entry| on_loopback(entry.inter_node_port))
             .unwrap_or_default()
     }
 
-    /// Where Kafka's clients reach the broker.
+    /// Returns the address of a broker's Kafka listener.
     pub(super) fn kafka_address(&self, id: u32) -> String {
-        let place = self.file.brokers.iter().find(|place| place.id == id);
-        let port = place.and_then(|place| place.kafka_port);
+        let entry = self.file.brokers.iter().find(|entry| entry.id == id);
+        let port = entry.and_then(|entry| entry.kafka_port);
         port.map(on_loopback).unwrap_or_default()
     }
 
-    /// Where Kafka's clients reach all brokers, as `bootstrap.servers` wants it.
+    /// Returns the `bootstrap.servers` value for Kafka clients.
     pub(crate) fn bootstrap_servers(&self) -> String {
         let addresses = self.file.brokers.iter();
-        let addresses = addresses.map(|place| self.kafka_address(place.id));
+        let addresses = addresses.map(|entry| self.kafka_address(entry.id));
         addresses.collect::<Vec<_>>().join(",")
     }
 
@@ -328,28 +328,28 @@ impl Layout {
         self.file
             .brokers
             .iter()
-            .map(|place| on_loopback(place.client_port))
+            .map(|entry| on_loopback(entry.client_port))
             .collect()
     }
 
-    /// The folder, absolute.
-    pub(crate) fn folder(&self) -> &Path {
-        &self.folder
+    /// Returns the absolute path of the cluster's directory.
+    pub(crate) fn directory(&self) -> &Path {
+        &self.directory
     }
 
-    /// The node's configuration.
+    /// Returns the path of the node's configuration file.
     pub(super) fn config_path(&self, node: NodeName) -> PathBuf {
-        self.folder.join("config").join(format!("{node}.toml"))
+        self.directory.join("config").join(format!("{node}.toml"))
     }
 
-    /// Where the node's data lies.
+    /// Returns the node's data directory.
     pub(super) fn data_path(&self, node: NodeName) -> PathBuf {
-        self.folder.join(node.to_string())
+        self.directory.join(node.to_string())
     }
 
-    /// What the node says.
+    /// Returns the path of the node's log file.
     pub(super) fn log_path(&self, node: NodeName) -> PathBuf {
-        self.folder.join("logs").join(format!("{node}.log"))
+        self.directory.join("logs").join(format!("{node}.log"))
     }
 }
 
@@ -357,12 +357,12 @@ fn on_loopback(port: u16) -> String {
     format!("127.0.0.1:{port}")
 }
 
-/// Writes a file whole or not at all.
-fn replace(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
-    let mut beside = path.as_os_str().to_owned();
-    beside.push(".new");
-    fs::write(&beside, bytes)?;
-    fs::rename(&beside, path)
+/// Replaces a file atomically.
+fn write_atomically(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
+    let mut temporary = path.as_os_str().to_owned();
+    temporary.push(".new");
+    fs::write(&temporary, bytes)?;
+    fs::rename(&temporary, path)
 }
 
 #[cfg(test)]

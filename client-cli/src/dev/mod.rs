@@ -1,4 +1,4 @@
-//! `trimaran dev`: a cluster of real processes on this machine, to try and to disturb.
+//! `trimaran dev`: runs a local multi-process cluster for experiments and fault injection.
 
 mod add_broker;
 mod child;
@@ -27,21 +27,21 @@ use clap::{Args, Subcommand};
 
 pub(crate) use cluster::Cluster;
 pub(crate) use control::running_brokers;
-pub(crate) use layout::{Layout, Wanted};
+pub(crate) use layout::{Layout, LayoutOptions};
 pub(crate) use node_name::NodeName;
 pub(crate) use programs::{Programs, controller_program};
 pub(crate) use signals::Signals;
-pub(crate) use up::{stay, stop};
+pub(crate) use up::{supervise, stop};
 
 use crate::failure::{Failure, Result};
 use crate::output::{Printer, table};
 use control::Request;
 use node_view::{HEADER, NodeView, row};
 
-/// Where a development cluster lies when nobody says otherwise.
-pub(crate) const FOLDER_DEFAULT: &str = ".trimaran-dev";
+/// The default directory of a development cluster.
+pub(crate) const DEFAULT_DIRECTORY: &str = ".trimaran-dev";
 
-/// Start a cluster, or disturb the one that runs.
+/// Start a cluster, or control the running one.
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct DevArguments {
@@ -51,24 +51,24 @@ pub(crate) struct DevArguments {
     up: UpArguments,
 }
 
-/// What to start.
+/// Options for starting a cluster.
 #[derive(Debug, Args)]
 pub(crate) struct UpArguments {
-    /// Controllers; default 3, or what the folder holds.
+    /// Number of controllers. Default: 3, or that of the existing cluster in the directory.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=i64::from(layout::NODES_MAX)))]
     controllers: Option<u32>,
-    /// Brokers; default 3, or what the folder holds.
+    /// Number of brokers. Default: 3, or that of the existing cluster in the directory.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=i64::from(layout::NODES_MAX)))]
     brokers: Option<u32>,
-    /// Where data, configuration and logs lie; the same folder resumes the same cluster.
-    #[arg(long, value_name = "DIR", default_value = FOLDER_DEFAULT)]
+    /// Directory for data, configuration and logs. An existing cluster there is resumed.
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_DIRECTORY)]
     data: PathBuf,
-    /// First of the consecutive ports to use; default: free ones, from 8082 on if those are.
+    /// First of the consecutive ports to use. Default: free ports, starting at 8082 if possible.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     base_port: Option<u16>,
 }
 
-/// What to do to a running cluster, from another terminal.
+/// Commands that control a running cluster from another terminal.
 #[derive(Debug, Subcommand)]
 enum DevCommand {
     /// Kill a node with SIGKILL, as a crash would.
@@ -77,19 +77,19 @@ enum DevCommand {
     Stop(NodeArguments),
     /// Start a node again.
     Start(NodeArguments),
-    /// Add a broker, which stays with the cluster; 'trimaran rebalance --execute' fills it.
+    /// Add a broker permanently; 'trimaran rebalance --execute' moves replicas to it.
     AddBroker {
-        /// The cluster's folder.
-        #[arg(long, value_name = "DIR", default_value = FOLDER_DEFAULT)]
+        /// The cluster's directory.
+        #[arg(long, value_name = "DIR", default_value = DEFAULT_DIRECTORY)]
         data: PathBuf,
     },
     /// Show the nodes and their processes.
     Status {
-        /// The cluster's folder.
-        #[arg(long, value_name = "DIR", default_value = FOLDER_DEFAULT)]
+        /// The cluster's directory.
+        #[arg(long, value_name = "DIR", default_value = DEFAULT_DIRECTORY)]
         data: PathBuf,
     },
-    /// Runs a node that ends with its parent; `dev` starts its nodes by it.
+    /// Run a node that exits with its parent. Used internally by `dev`.
     #[command(hide = true)]
     Node {
         #[arg(long)]
@@ -99,19 +99,19 @@ enum DevCommand {
     },
 }
 
-/// Which node of which cluster.
+/// Selects a node of a development cluster.
 #[derive(Debug, Args)]
 struct NodeArguments {
     /// The node: broker-2, controller-1.
     node: NodeName,
-    /// The cluster's folder.
-    #[arg(long, value_name = "DIR", default_value = FOLDER_DEFAULT)]
+    /// The cluster's directory.
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_DIRECTORY)]
     data: PathBuf,
 }
 
 impl UpArguments {
-    fn wanted(&self) -> Wanted {
-        Wanted {
+    fn layout_options(&self) -> LayoutOptions {
+        LayoutOptions {
             controllers: self.controllers,
             brokers: self.brokers,
             base_port: self.base_port,
@@ -120,20 +120,20 @@ impl UpArguments {
 }
 
 impl DevArguments {
-    /// Whether this process is to become a node.
+    /// Returns whether this is the internal `dev node` command.
     pub(crate) fn launches_node(&self) -> bool {
         matches!(self.command, Some(DevCommand::Node { .. }))
     }
 
-    /// Becomes a node; returns only on failure.
+    /// Replaces this process with a node. Returns only on failure.
     pub(crate) fn launch_node(self) -> Result {
         match self.command {
-            Some(DevCommand::Node { parent, program }) => launch::become_node(parent, &program),
+            Some(DevCommand::Node { parent, program }) => launch::exec_node(parent, &program),
             _ => Err(Failure::usage("no node to launch")),
         }
     }
 
-    /// Starts a cluster and stays with it, or passes a wish to the one that runs.
+    /// Starts and supervises a cluster, or sends a control request to the running one.
     pub(crate) async fn run(self, mut printer: Printer) -> Result {
         let (data, request) = match self.command {
             None => return Box::pin(up::run(self.up, printer)).await,
@@ -146,7 +146,7 @@ impl DevArguments {
             Some(DevCommand::Status { data }) => (data, Request::Status),
             Some(DevCommand::Node { .. }) => return Err(Failure::usage("no node to launch here")),
         };
-        let nodes = control_client::ask(&data, request).await?;
+        let nodes = control_client::send_request(&data, request).await?;
         printer.result(&nodes, |nodes| status(nodes))
     }
 }

@@ -41,7 +41,7 @@ pub(super) fn text(layout: &Layout, node: NodeName) -> String {
     }
 }
 
-/// By that name people and programs come, some by IPv4 and some by IPv6.
+/// Uses `localhost`, because clients connect by that name over either IPv4 or IPv6.
 fn on_localhost(address: &str) -> String {
     address.replace("127.0.0.1", "localhost")
 }
@@ -57,7 +57,7 @@ fn joined(items: impl Iterator<Item = String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dev::layout::Wanted;
+    use crate::dev::layout::LayoutOptions;
 
     fn value(table: &toml::Table, key: &str) -> toml::Value {
         let mut value = toml::Value::Table(table.clone());
@@ -68,16 +68,16 @@ mod tests {
     }
 
     #[test]
-    fn the_files_are_toml_and_name_each_other() {
-        let folder = tempfile::tempdir().unwrap();
-        // A quote and a backslash in the path must not end the text.
-        let folder = folder.path().join("it's \"a\\b");
-        let wanted = Wanted {
+    fn configs_are_valid_toml_with_the_layout_addresses() {
+        let directory = tempfile::tempdir().unwrap();
+        // Quotes and backslashes in the path must be escaped.
+        let directory = directory.path().join("it's \"a\\b");
+        let options = LayoutOptions {
             controllers: Some(3),
             brokers: Some(2),
             base_port: None,
         };
-        let layout = Layout::open_or_create(&folder, wanted).unwrap();
+        let layout = Layout::open_or_create(&directory, options).unwrap();
         let parse = |node| text(&layout, node).parse::<toml::Table>().unwrap();
         let controller = parse(NodeName::controller(2));
         let voters = value(&controller, "controller.quorum.voters");

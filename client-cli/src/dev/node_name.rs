@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// What a node does. Controllers come first: brokers need them.
+/// The role of a node. Controllers sort first, because brokers depend on them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum NodeRole {
@@ -21,9 +21,9 @@ pub(crate) struct NodeName {
     pub(crate) id: u32,
 }
 
-/// A text that names no node.
+/// The error for a string that is not a valid node name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("'{0}' names no node: expected broker-1, controller-2 and so on")]
+#[error("invalid node name '{0}': expected broker-1, controller-2 and so on")]
 pub(crate) struct InvalidNodeName(String);
 
 impl NodeName {

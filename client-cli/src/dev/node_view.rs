@@ -1,4 +1,4 @@
-//! [`NodeView`]: a node as people see it.
+//! [`NodeView`]: the status of a node as shown to users.
 
 use std::path::PathBuf;
 
@@ -6,26 +6,26 @@ use serde::{Deserialize, Serialize};
 
 use super::node_name::NodeName;
 
-/// Where a node stands.
+/// The lifecycle state of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum NodeState {
-    /// Its process runs and it is not in service.
+    /// The process is running but not ready.
     Starting,
-    /// It is in service.
+    /// The node is ready.
     Ready,
-    /// It was asked to stop.
+    /// A graceful stop was requested.
     Stopping,
-    /// It stopped because it was asked to.
+    /// The node stopped on request.
     Stopped,
-    /// It was killed because someone asked for it.
+    /// The node was killed on request.
     Killed,
-    /// Its process ended by itself.
+    /// The process exited unexpectedly.
     Died,
 }
 
 impl NodeState {
-    /// The word for people, as in the JSON.
+    /// Returns the state name, which matches the JSON form.
     pub(crate) const fn text(self) -> &'static str {
         match self {
             Self::Starting => "starting",
@@ -38,18 +38,18 @@ impl NodeState {
     }
 }
 
-/// A node as people see it.
+/// The status of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeView {
     pub(crate) node: NodeName,
     pub(crate) state: NodeState,
-    /// What it waits for, or how it ended.
+    /// The reason why the node is not ready, or its exit status.
     pub(crate) detail: Option<String>,
-    /// Its process, while it runs.
+    /// The process id while the node runs.
     pub(crate) pid: Option<u32>,
-    /// Where people and programs reach it.
+    /// The node's HTTP address.
     pub(crate) address: String,
-    /// What it says.
+    /// The path of the node's log file.
     pub(crate) log: PathBuf,
 }
 

@@ -1,4 +1,4 @@
-//! Which ports a development cluster listens on.
+//! Allocates the ports of a development cluster.
 
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, Ipv6Addr, TcpListener};
@@ -6,17 +6,17 @@ use std::ops::Range;
 
 use crate::failure::{Failure, Result};
 
-/// Where a block of ports is looked for first: the REST port that clients try by habit.
+/// The preferred base port, which is the conventional REST proxy port.
 const BASE_FIRST: u16 = 8082;
 
-/// Where it is looked for next. All lie below the range that Linux gives to outgoing connections,
-/// so that a stopped cluster finds its ports free again.
+/// Fallback base ports. They are below Linux's ephemeral range, so that a stopped cluster finds its
+/// ports free when it restarts.
 const BASES_MORE: Range<u16> = 18_082..32_000;
 
-/// Distance between two places to look.
+/// The distance between candidate base ports.
 const BASE_STEP: usize = 100;
 
-/// Where the ports of Kafka's protocol are looked for first, and next: likewise.
+/// The preferred and fallback base ports of the Kafka listeners.
 const KAFKA_FIRST: u16 = 9092;
 const KAFKA_MORE: Range<u16> = 19_092..32_000;
 
@@ -24,7 +24,7 @@ const KAFKA_MORE: Range<u16> = 19_092..32_000;
 pub(super) fn choose(count: u16, base: Option<u16>) -> Result<Vec<u16>> {
     if let Some(base) = base {
         return block(base, count).map_err(|port| {
-            Failure::failed(format!("port {port} is taken or not to be had"))
+            Failure::failed(format!("port {port} is in use or unavailable"))
                 .try_next("another --base-port, or none to have free ports chosen")
         });
     }
@@ -36,9 +36,9 @@ pub(super) fn choose_for_kafka(count: u16, others: &[u16]) -> Result<Vec<u16>> {
     first_free(count, KAFKA_FIRST, KAFKA_MORE, others)
 }
 
-/// `count` consecutive free ports for a node that joins later: behind `last`, if those are free, and none of
-/// them among `others`.
-pub(super) fn choose_behind(last: u16, count: u16, others: &[u16]) -> Result<Vec<u16>> {
+/// Returns `count` consecutive free ports that are not in `others`, preferably directly after
+/// `last`.
+pub(super) fn choose_after(last: u16, count: u16, others: &[u16]) -> Result<Vec<u16>> {
     first_free(count, last.saturating_add(1), BASES_MORE, others)
 }
 
@@ -52,7 +52,7 @@ fn first_free(count: u16, first: u16, more: Range<u16>, others: &[u16]) -> Resul
 
 /// The ports from `base` on if all are free, else the first that is not.
 fn block(base: u16, count: u16) -> Result<Vec<u16>, u16> {
-    // All are held until all are known to be free.
+    // Keep every port bound until all have been checked.
     let mut held = Vec::with_capacity(usize::from(count));
     let mut ports = Vec::with_capacity(usize::from(count));
     for step in 0..count {
@@ -61,7 +61,8 @@ fn block(base: u16, count: u16) -> Result<Vec<u16>, u16> {
             .filter(|port| *port != 0)
             .ok_or(u16::MAX)?;
         held.push(TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|_| port)?);
-        // Brokers listen on both; a machine without IPv6 has nobody there.
+        // Brokers also listen on IPv6. Other errors mean that the machine has no IPv6, so there is
+        // no conflict.
         match TcpListener::bind((Ipv6Addr::LOCALHOST, port)) {
             Err(error) if error.kind() == ErrorKind::AddrInUse => return Err(port),
             ipv6 => held.extend(ipv6),
@@ -76,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_taken_port_is_named_or_avoided() {
+    fn port_in_use_is_reported_or_skipped() {
         let taken = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = taken.local_addr().unwrap().port();
         let failure = choose(1, Some(port)).unwrap_err();
@@ -90,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn ports_of_kafka_s_protocol_keep_away_from_the_others() {
+    fn kafka_ports_avoid_already_allocated_ports() {
         let ports = choose_for_kafka(3, &[]).unwrap();
         let others = choose_for_kafka(3, &ports[2..]).unwrap();
         assert!(others.iter().all(|port| !ports.contains(port)));

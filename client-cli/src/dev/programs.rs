@@ -1,4 +1,4 @@
-//! [`Programs`]: the executables of the nodes, and where they are looked for.
+//! [`Programs`]: locates the broker and controller executables.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use super::node_name::NodeRole;
 use crate::failure::{Failure, Result};
 
-/// Names the folder of the executables, where they are neither beside this one nor on the `PATH`.
-const FOLDER_VARIABLE: &str = "TRIMARAN_BIN_DIR";
+/// The environment variable that overrides the directory of the executables.
+const BIN_DIR_VARIABLE: &str = "TRIMARAN_BIN_DIR";
 
 const CONTROLLER: &str = "trimaran-controller";
 const BROKER: &str = "trimaran-broker";
 
-/// Where the executables are.
+/// The paths of the node executables.
 #[derive(Debug, Clone)]
 pub(crate) struct Programs {
     controller: PathBuf,
@@ -20,25 +20,26 @@ pub(crate) struct Programs {
 }
 
 impl Programs {
-    /// Those in `TRIMARAN_BIN_DIR`; else those beside this executable, or on the `PATH`.
+    /// Finds the executables in `TRIMARAN_BIN_DIR` if it is set, otherwise next to this executable
+    /// or on the `PATH`.
     pub(crate) fn find() -> Result<Self> {
-        Self::find_in(&folders())
+        Self::find_in(&directories())
     }
 
-    fn find_in(folders: &[PathBuf]) -> Result<Self> {
-        match (program(folders, CONTROLLER), program(folders, BROKER)) {
+    fn find_in(directories: &[PathBuf]) -> Result<Self> {
+        match (find_program(directories, CONTROLLER), find_program(directories, BROKER)) {
             (Some(controller), Some(broker)) => Ok(Self { controller, broker }),
             (controller, broker) => {
                 let missing = [(CONTROLLER, controller), (BROKER, broker)];
                 let missing = missing.iter().filter(|(_, found)| found.is_none());
                 let names: Vec<&str> = missing.map(|(name, _)| *name).collect();
-                Err(missing_programs(&names, folders))
+                Err(missing_programs(&names, directories))
             }
         }
     }
 
     /// The executable of nodes of this kind.
-    pub(super) fn of(&self, role: NodeRole) -> &PathBuf {
+    pub(super) fn for_role(&self, role: NodeRole) -> &PathBuf {
         match role {
             NodeRole::Controller => &self.controller,
             NodeRole::Broker => &self.broker,
@@ -46,38 +47,39 @@ impl Programs {
     }
 }
 
-/// The controllers' executable, found likewise.
+/// Finds the controller executable with the same search as `Programs::find`.
 pub(crate) fn controller_program() -> Result<PathBuf> {
-    let folders = folders();
-    program(&folders, CONTROLLER).ok_or_else(|| missing_programs(&[CONTROLLER], &folders))
+    let directories = directories();
+    find_program(&directories, CONTROLLER).ok_or_else(|| missing_programs(&[CONTROLLER], &directories))
 }
 
-/// Where executables are looked for.
-fn folders() -> Vec<PathBuf> {
-    if let Some(folder) = std::env::var_os(FOLDER_VARIABLE) {
-        return vec![PathBuf::from(folder)];
+/// Returns the directories to search for executables.
+fn directories() -> Vec<PathBuf> {
+    if let Some(directory) = std::env::var_os(BIN_DIR_VARIABLE) {
+        return vec![PathBuf::from(directory)];
     }
-    // The kernel tells where this file lies, not the link by which it was called.
+    // `current_exe` resolves symbolic links to the real file.
     let own = std::env::current_exe().ok();
     let beside = own.as_deref().and_then(Path::parent).map(Path::to_owned);
     let path = std::env::var_os("PATH").unwrap_or_default();
-    beside.into_iter().chain(searched(&path)).collect()
+    beside.into_iter().chain(absolute_path_entries(&path)).collect()
 }
 
-fn program(folders: &[PathBuf], name: &str) -> Option<PathBuf> {
-    let mut paths = folders.iter().map(|folder| folder.join(name));
+fn find_program(directories: &[PathBuf], name: &str) -> Option<PathBuf> {
+    let mut paths = directories.iter().map(|directory| directory.join(name));
     let found = paths.find(|path| path.is_file())?;
     std::path::absolute(found).ok()
 }
 
-/// The folders of `PATH`; one that is not absolute depends on where we are, and is left out.
-fn searched(path: &OsStr) -> impl Iterator<Item = PathBuf> {
-    std::env::split_paths(path).filter(|folder| folder.is_absolute())
+/// Returns the absolute entries of `PATH`. Relative ones are skipped because they depend on the
+/// working directory.
+fn absolute_path_entries(path: &OsStr) -> impl Iterator<Item = PathBuf> {
+    std::env::split_paths(path).filter(|directory| directory.is_absolute())
 }
 
-fn missing_programs(names: &[&str], folders: &[PathBuf]) -> Failure {
-    let first = folders.first().map_or(Path::new("."), PathBuf::as_path);
-    let elsewhere = if folders.len() > 1 {
+fn missing_programs(names: &[&str], directories: &[PathBuf]) -> Failure {
+    let first = directories.first().map_or(Path::new("."), PathBuf::as_path);
+    let elsewhere = if directories.len() > 1 {
         ", nor on the PATH"
     } else {
         ""
@@ -88,8 +90,8 @@ fn missing_programs(names: &[&str], folders: &[PathBuf]) -> Failure {
         first.display()
     ))
     .try_next(format!(
-        "cargo install --locked --git URL {}   (the URL that this program came from), `make build` in a clone, \
-         or say where they are: {FOLDER_VARIABLE}=DIR trimaran dev",
+        "cargo install --locked --git URL {}   (the URL that this program came from), `make \
+         build` in a clone, or set their directory: {BIN_DIR_VARIABLE}=DIR trimaran dev",
         names.join(" ")
     ))
 }
@@ -99,24 +101,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_folder_that_has_a_program_gives_it() {
-        let folders = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-        let paths: Vec<PathBuf> = folders.iter().map(|it| it.path().to_owned()).collect();
-        for (folder, name) in [(0, BROKER), (1, BROKER), (1, CONTROLLER)] {
-            std::fs::write(paths[folder].join(name), "").unwrap();
+    fn first_directory_containing_a_program_wins() {
+        let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+        let paths: Vec<PathBuf> = directories.iter().map(|it| it.path().to_owned()).collect();
+        for (directory, name) in [(0, BROKER), (1, BROKER), (1, CONTROLLER)] {
+            std::fs::write(paths[directory].join(name), "").unwrap();
         }
         let found = Programs::find_in(&paths).unwrap();
-        assert_eq!(found.of(NodeRole::Broker), &paths[0].join(BROKER));
-        assert_eq!(found.of(NodeRole::Controller), &paths[1].join(CONTROLLER));
+        assert_eq!(found.for_role(NodeRole::Broker), &paths[0].join(BROKER));
+        assert_eq!(found.for_role(NodeRole::Controller), &paths[1].join(CONTROLLER));
     }
 
     #[test]
-    fn what_is_missing_is_named_with_the_way_to_get_it() {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join(CONTROLLER), "").unwrap();
-        let failure = Programs::find_in(&[folder.path().to_owned()]).unwrap_err();
+    fn missing_program_error_includes_install_command() {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join(CONTROLLER), "").unwrap();
+        let failure = Programs::find_in(&[directory.path().to_owned()]).unwrap_err();
         let text = format!("{failure:?}");
-        let shown = folder.path().display().to_string();
+        let shown = directory.path().display().to_string();
         assert!(
             failure
                 .message()

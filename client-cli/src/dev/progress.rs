@@ -1,5 +1,4 @@
-//! [`Progress`]: how far each node is, on standard error: moving lines on a terminal, else one line
-//! for each step.
+//! [`Progress`]: shows start-up progress on standard error, as spinners on a terminal and otherwise as one line per change.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -10,12 +9,12 @@ use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use super::node_name::NodeName;
 use super::node_view::{NodeState, NodeView};
 
-/// Shows how far the nodes are; cleans up after itself.
+/// Shows the start-up progress of the nodes, and clears it when dropped.
 #[derive(Debug)]
 pub(super) struct Progress {
     bars: MultiProgress,
     by_node: BTreeMap<NodeName, ProgressBar>,
-    said: BTreeMap<NodeName, String>,
+    last_shown: BTreeMap<NodeName, String>,
 }
 
 impl Progress {
@@ -24,22 +23,22 @@ impl Progress {
         Self {
             bars,
             by_node: BTreeMap::new(),
-            said: BTreeMap::new(),
+            last_shown: BTreeMap::new(),
         }
     }
 
-    /// Shows what is new; what was ready when we came is not.
+    /// Shows state changes, skipping nodes that were already ready at the first call.
     pub(super) fn show(&mut self, views: &[NodeView]) {
-        let is_first = self.said.is_empty();
+        let is_first = self.last_shown.is_empty();
         for view in views {
             let text = text(view);
             let was_ready = is_first && view.state == NodeState::Ready;
-            if was_ready || self.said.get(&view.node) == Some(&text) {
-                self.said.insert(view.node, text);
+            if was_ready || self.last_shown.get(&view.node) == Some(&text) {
+                self.last_shown.insert(view.node, text);
                 continue;
             }
             if self.bars.is_hidden() {
-                // Who does not listen to progress misses nothing else.
+                // Progress output is optional, so write errors are ignored.
                 let _ = writeln!(std::io::stderr(), "{:<14}{text}", view.node.to_string());
             } else {
                 self.bar(view).set_message(text.clone());
@@ -47,7 +46,7 @@ impl Progress {
                     self.bar(view).finish();
                 }
             }
-            self.said.insert(view.node, text);
+            self.last_shown.insert(view.node, text);
         }
     }
 
@@ -67,7 +66,8 @@ impl Progress {
 
 impl Drop for Progress {
     fn drop(&mut self) {
-        // What comes next stands in the same place; a terminal that is gone needs no cleaning.
+        // Clear the spinners for the output that follows. This fails harmlessly if the terminal is
+        // closed.
         let _ = self.bars.clear();
     }
 }

@@ -1,4 +1,4 @@
-//! Asks a node whether it is ready, and why not.
+//! Polls a node's readiness endpoint.
 
 use std::time::Duration;
 
@@ -7,27 +7,27 @@ use trimaran_api::paths;
 
 use super::event::{Event, Run};
 
-/// Pause between two questions while the node starts: a start is measured in milliseconds.
+/// The poll interval while the node starts. It is short because start-up takes milliseconds.
 const STARTING_PAUSE: Duration = Duration::from_millis(10);
 
-/// Pause between two questions once it was ready.
+/// The poll interval while the node is ready.
 const READY_PAUSE: Duration = Duration::from_millis(500);
 
-/// How long one answer may take.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout of one probe.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Characters of an answer that are repeated.
+/// Maximum length of a reported reason, in characters.
 const REASON_CHARACTERS_MAX: usize = 160;
 
-/// What a node says of itself.
+/// The readiness that a node reports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Readiness {
     Ready,
-    /// Not yet, or no longer, for this reason.
+    /// The node is not ready, for this reason.
     NotReady(String),
 }
 
-/// Asks the node at `address` until nobody listens; tells each change.
+/// Polls the node at `address` and sends each change, until the event channel closes.
 pub(super) async fn watch(
     http: reqwest::Client,
     address: String,
@@ -36,7 +36,7 @@ pub(super) async fn watch(
 ) {
     let mut last = None;
     loop {
-        let now = ask(&http, &address).await;
+        let now = probe(&http, &address).await;
         let pause = if now == Readiness::Ready {
             READY_PAUSE
         } else {
@@ -56,24 +56,24 @@ pub(super) async fn watch(
     }
 }
 
-async fn ask(http: &reqwest::Client, address: &str) -> Readiness {
+async fn probe(http: &reqwest::Client, address: &str) -> Readiness {
     let url = format!("http://{address}{}", paths::READYZ);
-    let answer = match http.get(url).timeout(ANSWER_TIMEOUT).send().await {
-        Ok(answer) => answer,
+    let response = match http.get(url).timeout(PROBE_TIMEOUT).send().await {
+        Ok(response) => response,
         Err(error) if error.is_connect() => {
-            return Readiness::NotReady("does not listen yet".to_owned());
+            return Readiness::NotReady("not listening yet".to_owned());
         }
-        Err(_) => return Readiness::NotReady("does not answer".to_owned()),
+        Err(_) => return Readiness::NotReady("not responding".to_owned()),
     };
-    if answer.status().is_success() {
+    if response.status().is_success() {
         return Readiness::Ready;
     }
-    let status = answer.status();
-    let text = answer.text().await.unwrap_or_default();
-    Readiness::NotReady(reasons(&text).unwrap_or_else(|| format!("answers {status}")))
+    let status = response.status();
+    let text = response.text().await.unwrap_or_default();
+    Readiness::NotReady(reasons(&text).unwrap_or_else(|| format!("responds with {status}")))
 }
 
-/// The reasons in the answer: its `reasons`, else its `message`, else its text.
+/// Extracts the reason from a response: its `reasons`, else its `message`, else its text.
 fn reasons(text: &str) -> Option<String> {
     let json: Option<serde_json::Value> = serde_json::from_str(text).ok();
     let listed = json
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reasons_are_found_in_any_answer() {
+    fn reasons_are_extracted_from_each_response_format() {
         for (text, expected) in [
             (
                 r#"{"ready":false,"reasons":["fenced","14 entries behind"]}"#,

@@ -1,10 +1,10 @@
-//! [`Signals`]: the wishes to end.
+//! [`Signals`]: the shutdown signals.
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::failure::{Failure, Result};
 
-/// Ctrl-C, SIGTERM, or the terminal is gone (unless `nohup` said that this does not matter).
+/// Listens for SIGINT, SIGTERM and SIGHUP. SIGHUP is skipped if it is ignored, as under `nohup`.
 #[derive(Debug)]
 pub(crate) struct Signals {
     interrupt: Signal,
@@ -13,7 +13,7 @@ pub(crate) struct Signals {
 }
 
 impl Signals {
-    /// From now on these signals are answered here and no longer end the process by themselves.
+    /// Installs the handlers, so that these signals no longer terminate the process.
     pub(crate) fn catch() -> Result<Self> {
         let catch = |kind| {
             signal(kind).map_err(|error| Failure::failed(format!("cannot catch signals: {error}")))
@@ -29,7 +29,7 @@ impl Signals {
         })
     }
 
-    /// Waits for the next one.
+    /// Waits for the next signal.
     pub(crate) async fn next(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => {}
@@ -46,7 +46,7 @@ async fn hangup(signal: Option<&mut Signal>) {
     }
 }
 
-/// What the kernel says of this process; empty where it cannot be read.
+/// Reads `/proc/self/status`. Returns an empty string if it cannot be read.
 fn status() -> String {
     std::fs::read_to_string("/proc/self/status").unwrap_or_default()
 }

@@ -1,12 +1,11 @@
-//! [`Supervisor`]: owns the processes of a development cluster. One task; everyone else sends it
-//! wishes and watches its view. It reports a process that ends by itself and does not restart it.
+//! [`Supervisor`]: the task that owns the processes of a development cluster. Other tasks send it requests and watch its node views. It reports unexpected exits and does not restart nodes.
 
 use std::collections::BTreeMap;
 
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 
-use super::child::{Child, Order, last_lines};
+use super::child::{Child, StopMode, last_lines};
 use super::event::{Action, ActionResult, Event, Run};
 use super::layout::Layout;
 use super::node_name::NodeName;
@@ -14,13 +13,13 @@ use super::node_view::{NodeState, NodeView};
 use super::programs::Programs;
 use super::readiness::{self, Readiness};
 
-/// Events that may wait; whoever sends more waits too.
+/// The capacity of the event queue. Senders wait while it is full.
 const EVENTS_MAX: usize = 256;
 
-/// Lines of a dead node's log that go into the report of its death.
+/// The number of log lines included in the report of an unexpected exit.
 const LAST_LINES: usize = 4;
 
-/// Sends wishes to the supervisor and sees what it sees.
+/// A handle for sending requests to the supervisor and watching node states.
 #[derive(Debug, Clone)]
 pub(crate) struct Nodes {
     events: mpsc::Sender<Event>,
@@ -28,12 +27,12 @@ pub(crate) struct Nodes {
 }
 
 impl Nodes {
-    /// Starts a node that does not run; it is ready some time later.
+    /// Starts a stopped node without waiting for it to become ready.
     pub(crate) async fn start(&self, node: NodeName) -> ActionResult {
         self.act(node, Action::Start).await
     }
 
-    /// Asks a node to stop, and waits until it has.
+    /// Stops a node gracefully and waits until it has exited.
     pub(crate) async fn stop(&self, node: NodeName) -> ActionResult {
         self.act(node, Action::Stop).await
     }
@@ -43,23 +42,23 @@ impl Nodes {
         self.act(node, Action::Kill).await
     }
 
-    /// Starts a broker that was not there, and keeps it for later starts of the cluster.
+    /// Adds a broker to the layout and starts it.
     pub(crate) async fn add_broker(&self) -> ActionResult {
-        self.ask(Event::BrokerWanted).await
+        self.request(Event::AddBrokerRequested).await
     }
 
     async fn act(&self, node: NodeName, action: Action) -> ActionResult {
-        self.ask(|answer| Event::Wanted(node, action, answer)).await
+        self.request(|reply| Event::ActionRequested(node, action, reply)).await
     }
 
-    async fn ask(&self, wish: impl FnOnce(oneshot::Sender<ActionResult>) -> Event) -> ActionResult {
-        let gone = || "the supervisor is gone".to_owned();
-        let (answer, answered) = oneshot::channel();
-        self.events.send(wish(answer)).await.map_err(|_| gone())?;
-        answered.await.map_err(|_| gone())?
+    async fn request(&self, make_event: impl FnOnce(oneshot::Sender<ActionResult>) -> Event) -> ActionResult {
+        let stopped_error = || "the supervisor has stopped".to_owned();
+        let (reply, response) = oneshot::channel();
+        self.events.send(make_event(reply)).await.map_err(|_| stopped_error())?;
+        response.await.map_err(|_| stopped_error())?
     }
 
-    /// Every node as it is now.
+    /// Returns the current status of every node.
     pub(crate) fn views(&self) -> Vec<NodeView> {
         self.views.borrow().clone()
     }
@@ -84,7 +83,7 @@ pub(super) struct Supervisor {
     views: watch::Sender<Vec<NodeView>>,
 }
 
-/// One node.
+/// The supervisor's state for one node.
 #[derive(Debug)]
 struct Slot {
     state: NodeState,
@@ -117,7 +116,7 @@ impl Supervisor {
         let (events, mut received) = mpsc::channel(EVENTS_MAX);
         let nodes = layout.nodes().into_iter();
         let slots = nodes.map(|node| (node, Slot::stopped())).collect();
-        let (views, seen) = watch::channel(Vec::new());
+        let (views, published) = watch::channel(Vec::new());
         let mut supervisor = Self {
             layout,
             programs,
@@ -136,27 +135,27 @@ impl Supervisor {
         });
         Nodes {
             events,
-            views: seen,
+            views: published,
         }
     }
 
     fn handle(&mut self, event: Event) {
         match event {
-            Event::Wanted(node, action, answer) => self.act(node, action, answer),
-            Event::BrokerWanted(answer) => {
+            Event::ActionRequested(node, action, reply) => self.act(node, action, reply),
+            Event::AddBrokerRequested(reply) => {
                 let added = self.add_broker();
-                tell(answer, added);
+                send_reply(reply, added);
             }
             Event::Exited(run, status) => self.exited(run, &status),
             Event::Readiness(run, readiness) => self.readiness(run, readiness),
         }
     }
 
-    fn act(&mut self, node: NodeName, action: Action, answer: oneshot::Sender<ActionResult>) {
+    fn act(&mut self, node: NodeName, action: Action, reply: oneshot::Sender<ActionResult>) {
         let Some(slot) = self.slots.get_mut(&node) else {
             let known: Vec<String> = self.slots.keys().map(ToString::to_string).collect();
-            return tell(
-                answer,
+            return send_reply(
+                reply,
                 Err(format!(
                     "there is no {node}; there are {}",
                     known.join(", ")
@@ -166,28 +165,28 @@ impl Supervisor {
         match (action, &slot.running) {
             (Action::Start, None) => {
                 let result = self.start(node);
-                tell(answer, result.map(|()| self.view(node)));
+                send_reply(reply, result.map(|()| self.view(node)));
             }
             (Action::Start, Some(running)) => {
-                tell(
-                    answer,
+                send_reply(
+                    reply,
                     Err(format!("{node} runs already (pid {})", running.child.pid)),
                 );
             }
             (Action::Stop | Action::Kill, None) => {
-                tell(answer, Err(format!("{node} does not run")));
+                send_reply(reply, Err(format!("{node} does not run")));
             }
             (Action::Stop, Some(running)) => {
-                running.child.order(Order::Stop);
+                running.child.stop(StopMode::Stop);
                 slot.state = NodeState::Stopping;
                 slot.detail = None;
-                slot.waiters.push(answer);
+                slot.waiters.push(reply);
             }
             (Action::Kill, Some(running)) => {
-                running.child.order(Order::Kill);
+                running.child.stop(StopMode::Kill);
                 slot.state = NodeState::Killed;
                 slot.detail = None;
-                slot.waiters.push(answer);
+                slot.waiters.push(reply);
             }
         }
     }
@@ -245,13 +244,13 @@ impl Supervisor {
         }
         slot.detail = Some(status.to_owned());
         if slot.state == NodeState::Died {
-            let said = last_lines(&log, LAST_LINES).join(" | ");
-            slot.detail = Some(format!("{status}; it said: {said}"));
+            let log_tail = last_lines(&log, LAST_LINES).join(" | ");
+            slot.detail = Some(format!("{status}; last log lines: {log_tail}"));
         }
         let waiters = std::mem::take(&mut slot.waiters);
         let view = self.view(run.node);
         for waiter in waiters {
-            tell(waiter, Ok(view.clone()));
+            send_reply(waiter, Ok(view.clone()));
         }
     }
 
@@ -288,17 +287,18 @@ impl Supervisor {
 
     fn publish(&mut self) {
         let views: Vec<NodeView> = self.slots.keys().map(|node| self.view(*node)).collect();
-        self.views.send_if_modified(|seen| {
-            let is_new = *seen != views;
+        self.views.send_if_modified(|published| {
+            let is_new = *published != views;
             if is_new {
-                *seen = views;
+                *published = views;
             }
             is_new
         });
     }
 }
 
-/// Whoever asked may have left; the deed is done all the same.
-fn tell(answer: oneshot::Sender<ActionResult>, result: ActionResult) {
-    let _ = answer.send(result);
+/// Sends the result, ignoring a requester that has disconnected. The action has taken effect either
+/// way.
+fn send_reply(reply: oneshot::Sender<ActionResult>, result: ActionResult) {
+    let _ = reply.send(result);
 }

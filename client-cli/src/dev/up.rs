@@ -1,4 +1,4 @@
-//! `trimaran dev`: starts a cluster and stays with it.
+//! `trimaran dev`: starts a cluster and supervises it until shutdown.
 
 use std::collections::BTreeSet;
 use std::io::Write as _;
@@ -20,10 +20,10 @@ use crate::connection::Connection;
 use crate::failure::Result;
 use crate::output::{Printer, milliseconds, table};
 
-/// Starts the cluster, says where it is, and stops it when asked to end.
+/// Starts the cluster, prints its addresses, and stops it on a shutdown signal.
 pub(super) async fn run(arguments: UpArguments, mut printer: Printer) -> Result {
     let programs = Programs::find()?;
-    let layout = Layout::open_or_create(&arguments.data, arguments.wanted())?;
+    let layout = Layout::open_or_create(&arguments.data, arguments.layout_options())?;
     let mut signals = Signals::catch()?;
     let cluster = Cluster::start(layout, programs).await?;
     let ready = tokio::select! {
@@ -33,45 +33,46 @@ pub(super) async fn run(arguments: UpArguments, mut printer: Printer) -> Result 
             return Ok(());
         }
     };
-    let told = match ready {
+    let result = match ready {
         Ok(views) => {
             raise_level(&cluster).await;
-            tell(&cluster, &views, &arguments.data, &mut printer)
+            print_summary(&cluster, &views, &arguments.data, &mut printer)
         }
         Err(failure) => Err(failure),
     };
-    if let Err(failure) = told {
+    if let Err(failure) = result {
         stop(&cluster, &mut signals).await;
         return Err(failure);
     }
-    stay(&cluster, &mut signals).await;
+    supervise(&cluster, &mut signals).await;
     stop(&cluster, &mut signals).await;
     Ok(())
 }
 
-/// All nodes run this release, so a cluster that an earlier one began goes over to what it brought.
+/// Upgrades `metadata.version` of a cluster created by an earlier release, since all nodes now run
+/// this release.
 async fn raise_level(cluster: &Cluster) {
     let raise = async {
         let connection = Connection::open(cluster.layout().broker_addresses())?;
         let request = UpdateFeaturesRequest::default();
-        let raised = connection.change(Method::POST, paths::FEATURES, Some(&request));
+        let raised = connection.send_mutation(Method::POST, paths::FEATURES, Some(&request));
         raised.await
     };
     let raised: Result<UpdateFeaturesResponse> = raise.await;
     match raised {
         Ok(UpdateFeaturesResponse { from, to }) if from != to => {
-            say(&format!("metadata.version went from {from} to {to}"));
+            print_status(&format!("metadata.version went from {from} to {to}"));
         }
         Ok(_) => {}
-        Err(_) => say("the level of the cluster stays as it is; see: trimaran features describe"),
+        Err(_) => print_status("metadata.version was not upgraded; see: trimaran features describe"),
     }
 }
 
-/// Where everything is, and what to try.
-fn tell(cluster: &Cluster, views: &[NodeView], data: &Path, printer: &mut Printer) -> Result {
+/// Prints the cluster's addresses and some example commands.
+fn print_summary(cluster: &Cluster, views: &[NodeView], data: &Path, printer: &mut Printer) -> Result {
     let took = cluster.started().elapsed();
     let result = json!({
-        "data": cluster.layout().folder(),
+        "data": cluster.layout().directory(),
         "ready_seconds": took.as_secs_f64(),
         "nodes": views,
         "bootstrap_servers": cluster.layout().bootstrap_servers(),
@@ -79,7 +80,7 @@ fn tell(cluster: &Cluster, views: &[NodeView], data: &Path, printer: &mut Printe
     printer.result(&result, |_| {
         let first = views.iter().find(|view| view.node.role == NodeRole::Broker);
         let first = first.map_or("127.0.0.1:8082", |view| view.address.as_str());
-        let server = if data == Path::new(super::FOLDER_DEFAULT) {
+        let server = if data == Path::new(super::DEFAULT_DIRECTORY) {
             String::new()
         } else {
             format!(
@@ -98,7 +99,7 @@ fn tell(cluster: &Cluster, views: &[NodeView], data: &Path, printer: &mut Printe
              Ctrl-C stops the cluster; the same command resumes it.",
             table(&HEADER, views.iter().map(row).collect()),
             milliseconds(took),
-            cluster.layout().folder().display(),
+            cluster.layout().directory().display(),
             kafka = cluster.layout().bootstrap_servers(),
             data_option = data_option(data),
         )
@@ -106,15 +107,15 @@ fn tell(cluster: &Cluster, views: &[NodeView], data: &Path, printer: &mut Printe
 }
 
 fn data_option(data: &Path) -> String {
-    if data == Path::new(super::FOLDER_DEFAULT) {
+    if data == Path::new(super::DEFAULT_DIRECTORY) {
         String::new()
     } else {
         format!(" --data {}", data.display())
     }
 }
 
-/// Reports nodes that end by themselves, until asked to end.
-pub(crate) async fn stay(cluster: &Cluster, signals: &mut Signals) {
+/// Reports nodes that exit unexpectedly, until a shutdown signal arrives.
+pub(crate) async fn supervise(cluster: &Cluster, signals: &mut Signals) {
     let mut nodes = cluster.nodes().clone();
     let mut reported: BTreeSet<NodeName> = BTreeSet::new();
     loop {
@@ -123,7 +124,7 @@ pub(crate) async fn stay(cluster: &Cluster, signals: &mut Signals) {
                 reported.remove(&view.node);
             } else if reported.insert(view.node) {
                 not_running(&view).report(crate::output::OutputFormat::Table);
-                say(&format!(
+                print_status(&format!(
                     "  to start it again: trimaran dev start {}",
                     view.node
                 ));
@@ -136,16 +137,16 @@ pub(crate) async fn stay(cluster: &Cluster, signals: &mut Signals) {
     }
 }
 
-/// Stops the cluster; a second signal ends it at once.
+/// Stops the cluster gracefully. A second signal kills it immediately.
 pub(crate) async fn stop(cluster: &Cluster, signals: &mut Signals) {
-    say("stopping: brokers hand over their leaderships, then the controllers stop; again to kill");
+    print_status("stopping: brokers hand over their leaderships, then the controllers stop; again to kill");
     tokio::select! {
         () = cluster.stop() => {}
         () = signals.next() => cluster.kill().await,
     }
 }
 
-fn say(text: &str) {
-    // Standard error may be gone with its terminal.
+fn print_status(text: &str) {
+    // Standard error may have been closed with the terminal.
     let _ = writeln!(std::io::stderr(), "{text}");
 }

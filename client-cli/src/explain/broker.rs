@@ -1,4 +1,4 @@
-//! Why a broker is in service or not.
+//! Explains why a broker is or is not in service.
 
 use trimaran_metadata::{BrokerRegistration, FenceReason};
 use trimaran_types::BrokerId;
@@ -8,52 +8,52 @@ use crate::output::{age, counted, grouped};
 
 /// Explains a broker; `None` when none is registered under this id.
 pub(crate) fn broker(facts: &Facts, id: BrokerId) -> Option<Explanation> {
-    let known = facts.image.brokers.get(id)?;
+    let registration = facts.image.brokers.get(id)?;
     let led = facts.image.partitions_led_by(id).count();
     let hosted = facts.image.partitions_hosted_on(id).count();
     let in_sync = facts.image.partitions_in_sync_on(id).count();
-    let since = facts.ago(known.last_change.origin.at);
-    if known.is_active() {
-        let mut told = Explanation::of(format!(
+    let since = facts.ago(registration.last_change.origin.at);
+    if registration.is_active() {
+        let mut explanation = Explanation::new(format!(
             "broker {id} is in service: it leads {} and has {} of {} in sync",
             counted(led, "partition"),
             grouped(in_sync),
             counted(hosted, "replica")
         ));
-        if let Some(trouble) = trouble(facts, id) {
-            told.because(trouble);
-            told.means(
-                "it goes on with the metadata that it has: new topics and leaders have not reached it",
+        if let Some(trouble) = metadata_problem(facts, id) {
+            explanation.add_cause(trouble);
+            explanation.add_effect(
+                "it serves stale metadata: new topics and leaders have not reached it",
             );
-            told.helps(facts.restart_of_broker(id));
+            explanation.add_command(facts.restart_of_broker(id));
         }
-        add_own_reports(facts, id, &mut told);
+        add_own_reports(facts, id, &mut explanation);
         if in_sync < hosted {
-            let lacking = counted(hosted - in_sync, "replica");
-            told.because(format!(
-                "{lacking} not in sync: still being copied, or out of service"
+            let out_of_sync = counted(hosted - in_sync, "replica");
+            explanation.add_cause(format!(
+                "{out_of_sync} not in sync: still being copied, or out of service"
             ));
-            told.helps(format!(
-                "curl http://{}/readyz   (what it says of its disks and replicas)",
-                known.client_address
+            explanation.add_command(format!(
+                "curl http://{}/readyz   (shows the state of its disks and replicas)",
+                registration.client_address
             ));
         }
         if facts.image.is_cordoned(id) {
-            told.because("it is cordoned, so it gets no new partitions");
-            told.helps(format!(
+            explanation.add_cause("it is cordoned, so it gets no new partitions");
+            explanation.add_command(format!(
                 "trimaran broker drain {id} --cancel   (if it is to stay)"
             ));
         }
-        return Some(told);
+        return Some(explanation);
     }
-    let state = if known.fenced {
+    let state = if registration.fenced {
         format!("broker {id} went out of service {since}")
     } else {
         format!("broker {id} began to stop {since}")
     };
-    let mut told = Explanation::of(state);
-    told.because(why(facts, known));
-    told.means(match (hosted, stuck(facts, id)) {
+    let mut explanation = Explanation::new(state);
+    explanation.add_cause(inactive_reason(facts, registration));
+    explanation.add_effect(match (hosted, unwritable_partitions(facts, id)) {
         (0, _) => "nothing: it holds no replicas".to_owned(),
         (_, 0) => format!(
             "{} under-replicated; other brokers lead, and reads and writes go on",
@@ -65,16 +65,16 @@ pub(crate) fn broker(facts: &Facts, id: BrokerId) -> Option<Explanation> {
             grouped(stuck)
         ),
     });
-    if known.fenced && known.last_change.reason != FenceReason::Requested {
-        told.helps(facts.start_of_broker(id));
+    if registration.fenced && registration.last_change.reason != FenceReason::Requested {
+        explanation.add_command(facts.start_of_broker(id));
     }
-    if known.fenced {
+    if registration.fenced {
         let command = if hosted > 0 { "drain" } else { "remove" };
-        told.helps(format!(
+        explanation.add_command(format!(
             "trimaran broker {command} {id}   (if it will not come back)"
         ));
     }
-    Some(told)
+    Some(explanation)
 }
 
 /// Adds what broker `id` reports about its disks and its other problems.
@@ -83,40 +83,42 @@ fn add_own_reports(facts: &Facts, id: BrokerId, explanation: &mut Explanation) {
         disks.explain(facts, id, explanation);
     }
     for (_, problem) in reported_problems(facts).filter(|(broker, _)| *broker == id) {
-        explanation.because(format!("{}: {}", problem.summary, problem.cause));
-        explanation.helps(&problem.remedy);
+        explanation.add_cause(format!("{}: {}", problem.summary, problem.cause));
+        explanation.add_command(&problem.remedy);
     }
 }
 
-/// Why a broker that lives does not follow the metadata log; `None` while it does, or nobody can tell.
-pub(crate) fn trouble(facts: &Facts, id: BrokerId) -> Option<String> {
-    /// Long after the next heartbeat, even of a broker that is busy with many partitions.
+/// Returns why a live broker is not following the metadata log, or `None` if it is following or its
+/// status is unknown.
+pub(crate) fn metadata_problem(facts: &Facts, id: BrokerId) -> Option<String> {
+    /// Much longer than the heartbeat interval, even for a broker that is busy with many
+    /// partitions.
     const LAG_MS_MAX: u64 = 5_000;
-    let heard = facts.heard_of(id)?;
-    if let Some(problem) = &heard.metadata_problem {
+    let status = facts.broker_status(id)?;
+    if let Some(problem) = &status.metadata_problem {
         return Some(format!("it does not follow the controllers: {problem}"));
     }
-    let lag_ms = heard.metadata_lag_ms.filter(|ms| *ms > LAG_MS_MAX)?;
+    let lag_ms = status.metadata_lag_ms.filter(|ms| *ms > LAG_MS_MAX)?;
     let end = facts.image.position.next_offset;
-    let lacks = heard
+    let missing_records = status
         .metadata_end
         .map_or(0, |own| end.0.saturating_sub(own.0));
     Some(format!(
         "its heartbeats come, but it lacks {} records of the metadata log, the first of them for {}",
-        grouped(usize::try_from(lacks).unwrap_or(usize::MAX)),
+        grouped(usize::try_from(missing_records).unwrap_or(usize::MAX)),
         age(Some(lag_ms)).trim_end_matches(" ago")
     ))
 }
 
-/// Why a broker that is not in service is not.
-pub(super) fn why(facts: &Facts, broker: &BrokerRegistration) -> String {
+/// Returns the reason why a broker is out of service.
+pub(super) fn inactive_reason(facts: &Facts, broker: &BrokerRegistration) -> String {
     let id = broker.broker_id;
-    let heard = facts.heard_of(id);
-    let heard = age(heard.and_then(|it| it.last_contact_ms));
+    let last_contact = facts.broker_status(id);
+    let last_contact = age(last_contact.and_then(|it| it.last_contact_ms));
     match broker.last_change.reason {
         FenceReason::ConnectionRefused => {
             format!(
-                "its process has ended: nobody listens at {}",
+                "its process has ended: nothing is listening at {}",
                 broker.inter_node_address
             )
         }
@@ -124,24 +126,25 @@ pub(super) fn why(facts: &Facts, broker: &BrokerRegistration) -> String {
             "no heartbeat came for a whole session timeout: it hangs, or the network is down"
                 .to_owned()
         }
-        FenceReason::ShutDown => "somebody stopped it".to_owned(),
+        FenceReason::ShutDown => "it was shut down".to_owned(),
         FenceReason::ControlledShutdown => {
             "it is being stopped, and hands its leaderships over".to_owned()
         }
         FenceReason::DirectoryFailed => "its log directory failed; look at the disk".to_owned(),
         FenceReason::Requested => {
-            format!("it asked for it, since it is not ready to serve; last heard of {heard}")
+            format!("it requested fencing because it is not ready to serve; last contact \
+                 {last_contact}")
         }
         FenceReason::Registered | FenceReason::RegistrationAmended | FenceReason::CaughtUp => {
             format!(
-                "it has registered, and has not said yet that it is ready; last heard of {heard}"
+                "it has registered but has not reported ready yet; last contact {last_contact}"
             )
         }
     }
 }
 
-/// Partitions on the broker that take no writes now.
-fn stuck(facts: &Facts, id: BrokerId) -> usize {
+/// Counts the broker's partitions that have no leader or too few in-sync replicas to accept writes.
+fn unwritable_partitions(facts: &Facts, id: BrokerId) -> usize {
     let hosted = facts.image.partitions_hosted_on(id);
     hosted
         .filter(|it| {

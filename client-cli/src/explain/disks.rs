@@ -1,4 +1,4 @@
-//! [`DiskReport`]: what a broker says of its log directories.
+//! [`DiskReport`]: the state of a broker's log directories.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,13 +12,13 @@ use trimaran_types::BrokerId;
 
 use super::{Explanation, Facts};
 
-/// A broker that hangs is explained by its silence, not by its disks.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+/// Kept short, because an unresponsive broker is diagnosed from its missing heartbeats.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What a broker says of its log directories at `/readyz`.
+/// The log directory section of a broker's `/readyz` response.
 #[derive(Debug, Clone, Default, Deserialize)]
 pub(crate) struct DiskReport {
-    /// Of directories that work, and need somebody's attention.
+    /// Warnings about directories that still work but need an operator's attention.
     #[serde(default)]
     warnings: Vec<String>,
     #[serde(default)]
@@ -34,21 +34,21 @@ struct LogDir {
 }
 
 impl DiskReport {
-    pub(crate) fn is_well(&self) -> bool {
+    pub(crate) fn is_healthy(&self) -> bool {
         self.warnings.is_empty() && self.log_dirs.iter().all(|dir| dir.failure.is_none())
     }
 
-    /// Adds what is wrong with the disks of broker `id`, and what helps.
-    pub(super) fn explain(&self, facts: &Facts, id: BrokerId, told: &mut Explanation) {
+    /// Adds the disk problems of broker `id` and their remedies to the explanation.
+    pub(super) fn explain(&self, facts: &Facts, id: BrokerId, explanation: &mut Explanation) {
         for warning in &self.warnings {
-            told.because(warning);
+            explanation.add_cause(warning);
         }
         for dir in &self.log_dirs {
             if let Some(failure) = &dir.failure {
-                told.because(failure);
-                told.helps(facts.restart_of_broker(id));
+                explanation.add_cause(failure);
+                explanation.add_command(facts.restart_of_broker(id));
             } else if dir.state == "lacks-room" {
-                told.helps(format!(
+                explanation.add_command(format!(
                     "trimaran topic alter TOPIC --set retention.ms=1d   (largest last, on its machine: \
                      du -s {}/logs/* | sort -n)",
                     dir.path
@@ -58,17 +58,17 @@ impl DiskReport {
     }
 }
 
-/// Asks every broker in service; one that does not answer is left out.
-pub(super) async fn ask_brokers(image: &MetadataImage) -> BTreeMap<BrokerId, DiskReport> {
-    let Ok(http) = http_client(ANSWER_TIMEOUT) else {
+/// Fetches the report of every active broker, omitting those that do not respond.
+pub(super) async fn fetch_disk_reports(image: &MetadataImage) -> BTreeMap<BrokerId, DiskReport> {
+    let Ok(http) = http_client(REQUEST_TIMEOUT) else {
         return BTreeMap::new();
     };
     let in_service = image.brokers.iter().filter(|broker| broker.is_active());
-    let asked = in_service.map(|broker| {
+    let requests = in_service.map(|broker| {
         let address = &broker.client_address;
         let request = http.get(format!("http://{address}{}", paths::READYZ));
-        let answer = call::<DiskReport>(request.timeout(ANSWER_TIMEOUT), address);
-        async move { Some((broker.broker_id, answer.await.ok()?)) }
+        let response = call::<DiskReport>(request.timeout(REQUEST_TIMEOUT), address);
+        async move { Some((broker.broker_id, response.await.ok()?)) }
     });
-    join_all(asked).await.into_iter().flatten().collect()
+    join_all(requests).await.into_iter().flatten().collect()
 }

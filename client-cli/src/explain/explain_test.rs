@@ -1,11 +1,11 @@
-//! What is said of a cluster in trouble: the cause, what it affects, and a command that is right.
+//! Tests the causes, effects and commands reported for an unhealthy cluster.
 
 use trimaran_metadata::{ChangeReason, FenceReason};
 
 use super::test_facts::facts;
 use super::*;
 
-const HEARD: [Option<u64>; 2] = [Some(50), Some(60)];
+const RECENT_CONTACTS: [Option<u64>; 2] = [Some(50), Some(60)];
 
 fn orders() -> TopicPartition {
     partition_name("orders-0").unwrap()
@@ -19,35 +19,36 @@ fn explained(facts: &Facts) -> Explanation {
 fn a_replica_is_missing_because_its_process_ended() {
     let dead = [(1, FenceReason::ConnectionRefused)];
     let state = (Some(2), &[2, 3][..], ChangeReason::BrokerFenced);
-    let facts = facts(&dead, state, HEARD);
-    let told = explained(&facts);
+    let facts = facts(&dead, state, RECENT_CONTACTS);
+    let explanation = explained(&facts);
     assert!(
-        told.state
+        explanation.state
             .contains("led by broker 2, 2 of 3 replicas in sync")
     );
     let cause =
-        "broker 1 is out of service: its process has ended: nobody listens at 127.0.0.1:9001";
-    assert_eq!(told.causes, [cause]);
+        "broker 1 is out of service: its process has ended: nothing is listening at \
+         127.0.0.1:9001";
+    assert_eq!(explanation.causes, [cause]);
     assert!(
-        told.effects[0].contains("with one more failure"),
-        "{told:?}"
+        explanation.effects[0].contains("with one more failure"),
+        "{explanation:?}"
     );
-    assert_eq!(told.commands, ["trimaran dev start broker-1"]);
+    assert_eq!(explanation.commands, ["trimaran dev start broker-1"]);
 
-    let told = broker(&facts, BrokerId(1)).unwrap();
-    assert_eq!(told.state, "broker 1 went out of service 14.0s ago");
-    assert!(told.effects[0].contains("1 partition under-replicated; other brokers lead"));
-    assert_eq!(told.commands[0], "trimaran dev start broker-1");
+    let explanation = broker(&facts, BrokerId(1)).unwrap();
+    assert_eq!(explanation.state, "broker 1 went out of service 14.0s ago");
+    assert!(explanation.effects[0].contains("1 partition under-replicated; other brokers lead"));
+    assert_eq!(explanation.commands[0], "trimaran dev start broker-1");
     assert!(broker(&facts, BrokerId(7)).is_none());
 }
 
 #[test]
-fn without_a_leader_it_names_who_could_lead() {
+fn leaderless_partition_lists_election_candidates() {
     let dead = [1, 2, 3].map(|id| (id, FenceReason::SessionTimeout));
-    let facts = facts(&dead, (None, &[], ChangeReason::BrokerFenced), HEARD);
-    let told = explained(&facts);
-    assert!(told.state.contains("NO LEADER, 0 of 3"));
-    let text = told.text();
+    let facts = facts(&dead, (None, &[], ChangeReason::BrokerFenced), RECENT_CONTACTS);
+    let explanation = explained(&facts);
+    assert!(explanation.state.contains("NO LEADER, 0 of 3"));
+    let text = explanation.text();
     assert!(
         text.contains("broker 1 led last, and leads again"),
         "{text}"
@@ -56,41 +57,41 @@ fn without_a_leader_it_names_who_could_lead() {
         text.contains("AFFECTS\n  nobody can read or write it"),
         "{text}"
     );
-    let price = "trimaran elect orders-0 --unclean --dry-run";
+    let dry_run_command = "trimaran elect orders-0 --unclean --dry-run";
     assert!(
-        text.contains(price) && text.contains("would be LOST"),
+        text.contains(dry_run_command) && text.contains("would be LOST"),
         "{text}"
     );
 }
 
 #[test]
-fn too_few_in_sync_stop_writes() {
+fn isr_below_minimum_is_reported_as_blocking_writes() {
     let dead = [2, 3].map(|id| (id, FenceReason::ShutDown));
-    let facts = facts(&dead, (Some(1), &[1], ChangeReason::BrokerFenced), HEARD);
-    let told = explained(&facts);
+    let facts = facts(&dead, (Some(1), &[1], ChangeReason::BrokerFenced), RECENT_CONTACTS);
+    let explanation = explained(&facts);
     assert!(
-        told.causes
+        explanation.causes
             .iter()
             .any(|it| it.contains("min.insync.replicas is 2"))
     );
-    assert!(told.effects[0].starts_with("writes with acks=all are refused"));
-    let told = reassignment::reassignment(&facts, &orders(), None).unwrap();
-    assert!(told.state.contains("is not being moved"));
+    assert!(explanation.effects[0].starts_with("writes with acks=all are refused"));
+    let explanation = reassignment::reassignment(&facts, &orders(), None).unwrap();
+    assert!(explanation.state.contains("is not being moved"));
 }
 
 #[test]
-fn the_quorum_says_how_many_more_may_fail() {
-    let well = (Some(1), &[1, 2, 3][..], ChangeReason::Created);
-    let told = quorum(&facts(&[], well, HEARD));
-    assert_eq!(told.effects, ["one more controller may fail"]);
-    assert!(told.causes.is_empty());
-    let told = quorum(&facts(&[], well, [Some(50), Some(9_000)]));
-    assert!(told.causes[0].contains("controller 3 at 127.0.0.1:9093 does not answer"));
-    assert_eq!(told.commands, ["trimaran dev start controller-3"]);
-    let mut lost = facts(&[], well, [None, None]);
+fn quorum_explanation_reports_fault_tolerance() {
+    let healthy = (Some(1), &[1, 2, 3][..], ChangeReason::Created);
+    let explanation = quorum(&facts(&[], healthy, RECENT_CONTACTS));
+    assert_eq!(explanation.effects, ["one more controller may fail"]);
+    assert!(explanation.causes.is_empty());
+    let explanation = quorum(&facts(&[], healthy, [Some(50), Some(9_000)]));
+    assert!(explanation.causes[0].contains("controller 3 at 127.0.0.1:9093 does not answer"));
+    assert_eq!(explanation.commands, ["trimaran dev start controller-3"]);
+    let mut lost = facts(&[], healthy, [None, None]);
     lost.quorum.leader_id = None;
     lost.is_dev = false;
-    let told = quorum(&lost);
-    assert!(told.state.starts_with("there is NO QUORUM"));
-    assert!(told.commands[0].starts_with("systemctl start trimaran-controller@2"));
+    let explanation = quorum(&lost);
+    assert!(explanation.state.starts_with("there is NO QUORUM"));
+    assert!(explanation.commands[0].starts_with("systemctl start trimaran-controller@2"));
 }

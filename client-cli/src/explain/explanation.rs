@@ -1,39 +1,39 @@
-//! [`Explanation`]: why something is as it is, what follows from it, and what helps.
+//! [`Explanation`]: a state with its causes, effects and remedies.
 
 use serde::Serialize;
 
-/// The answer to "why", for people and for programs.
+/// The result of `trimaran explain`, printed as text or JSON.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Explanation {
-    /// What it is about, and how it stands.
+    /// The resource and its current state.
     pub(crate) state: String,
-    /// Why; empty when all is well.
+    /// The causes; empty if the resource is healthy.
     pub(crate) causes: Vec<String>,
-    /// What that means for whoever uses the cluster.
+    /// The effects on clients of the cluster.
     pub(crate) effects: Vec<String>,
-    /// What helps: whole lines to paste or adapt.
+    /// Suggested commands to paste or adapt.
     #[serde(rename = "try")]
     pub(crate) commands: Vec<String>,
 }
 
 impl Explanation {
-    pub(super) fn of(state: impl Into<String>) -> Self {
+    pub(super) fn new(state: impl Into<String>) -> Self {
         Self {
             state: state.into(),
             ..Self::default()
         }
     }
 
-    pub(super) fn because(&mut self, cause: impl Into<String>) {
+    pub(super) fn add_cause(&mut self, cause: impl Into<String>) {
         self.causes.push(cause.into());
     }
 
-    pub(super) fn means(&mut self, effect: impl Into<String>) {
+    pub(super) fn add_effect(&mut self, effect: impl Into<String>) {
         self.effects.push(effect.into());
     }
 
-    /// Each command once, however many causes it helps with.
-    pub(super) fn helps(&mut self, command: impl Into<String>) {
+    /// Adds a suggested command unless it is already listed.
+    pub(super) fn add_command(&mut self, command: impl Into<String>) {
         let command = command.into();
         if !self.commands.contains(&command) {
             self.commands.push(command);

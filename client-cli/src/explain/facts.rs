@@ -1,4 +1,4 @@
-//! [`Facts`]: what explanations rest on: the metadata, and what the controllers see of the nodes.
+//! [`Facts`]: the metadata and node status from which explanations are derived.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,7 +19,7 @@ use crate::metadata::Source;
 use crate::output::age;
 use crate::{broker, dev, features};
 
-/// A node may take a second to say what it knows.
+/// The timeout for the feature status, for which each node may take a second.
 const FEATURES_WAIT: Duration = Duration::from_secs(2);
 
 /// How long another broker may take to report the quorum.
@@ -29,12 +29,12 @@ const QUORUM_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug, Clone)]
 pub(crate) struct Facts {
     pub(crate) image: MetadataImage,
-    /// Of every registered broker.
+    /// The status of every registered broker.
     pub(crate) brokers: Vec<BrokerStatus>,
     pub(crate) quorum: QuorumStatus,
-    /// What each node knows; absent where nobody could tell in time.
+    /// The levels that each node supports; absent if the request failed or timed out.
     pub(crate) features: Option<FeaturesStatus>,
-    /// What the brokers in service say of their disks, as far as they could be asked.
+    /// The disk reports of the active brokers that responded.
     pub(crate) disks: BTreeMap<BrokerId, DiskReport>,
     /// The problems that the brokers in service report.
     pub(crate) problems: Vec<BrokerProblems>,
@@ -60,16 +60,16 @@ impl Facts {
 
     async fn gather_through(connection: &Connection) -> Result<Self> {
         let quorum: QuorumStatus = connection.get(paths::QUORUM, &[]).await?;
-        let brokers = broker::all(connection).await?.brokers;
+        let brokers = broker::fetch_brokers(connection).await?.brokers;
         let image = Source::Now.image(connection).await?;
-        // Whoever knows it asks every node, and one that hangs is not to be waited for here.
-        let asked = tokio::time::timeout(FEATURES_WAIT, features::status(connection));
+        // The active controller queries every node for this, so do not wait for one that hangs.
+        let request = tokio::time::timeout(FEATURES_WAIT, features::status(connection));
         let features = match quorum.leader_id {
-            Some(_) => asked.await.ok().and_then(Result::ok),
+            Some(_) => request.await.ok().and_then(Result::ok),
             None => None,
         };
         let (disks, problems) =
-            tokio::join!(disks::ask_brokers(&image), problems::request(connection));
+            tokio::join!(disks::fetch_disk_reports(&image), problems::request(connection));
         let own = dev::running_brokers(Path::new(".")).unwrap_or_default();
         let is_dev = own.iter().any(|it| connection.addresses().contains(it));
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -96,8 +96,8 @@ impl Facts {
         self.start("broker", &id)
     }
 
-    /// What the active controller hears of a broker.
-    pub(super) fn heard_of(&self, id: BrokerId) -> Option<&BrokerStatus> {
+    /// Returns the active controller's status of a broker.
+    pub(super) fn broker_status(&self, id: BrokerId) -> Option<&BrokerStatus> {
         self.brokers.iter().find(|it| it.broker_id == id)
     }
 

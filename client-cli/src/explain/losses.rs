@@ -11,12 +11,12 @@ use crate::connection::Connection;
 use crate::failure::Result;
 use crate::metadata::log_page;
 
-/// Tells of every such election of a partition.
+/// Adds a cause for every election of the partition that may have lost records.
 pub(super) async fn add(
     connection: &Connection,
     facts: &Facts,
     partition: TopicIdPartition,
-    told: &mut Explanation,
+    explanation: &mut Explanation,
 ) -> Result {
     let mut next = None;
     loop {
@@ -24,7 +24,7 @@ pub(super) async fn add(
         for entry in &page.entries {
             for record in &entry.records {
                 if let Some(loss) = loss(facts, record, partition, entry.timestamp) {
-                    told.because(loss);
+                    explanation.add_cause(loss);
                 }
             }
         }
@@ -72,7 +72,7 @@ mod tests {
     use crate::explain::test_facts::facts;
 
     #[test]
-    fn only_elections_that_may_lose_records_are_told() {
+    fn only_elections_that_may_lose_records_are_reported() {
         let all = (Some(1), &[1, 2, 3][..], ChangeReason::Created);
         let facts = facts(&[], all, [None, None]);
         let topic_id = TopicId::from_uuid(uuid::Uuid::from_u128(7));

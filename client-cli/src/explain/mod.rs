@@ -1,4 +1,5 @@
-//! `trimaran explain`: why something is as it is, what that affects, and the command that helps.
+//! `trimaran explain`: explains the state of a resource, its impact, and the commands that remedy
+//! it.
 
 mod broker;
 mod disks;
@@ -14,7 +15,7 @@ mod reassignment;
 use clap::Subcommand;
 use trimaran_types::{BrokerId, TopicPartition};
 
-pub(crate) use broker::{broker, trouble as trouble_of_broker};
+pub(crate) use broker::{broker, metadata_problem as trouble_of_broker};
 pub(crate) use explanation::Explanation;
 pub(crate) use facts::Facts;
 pub(crate) use features::features;
@@ -30,21 +31,21 @@ use crate::reassign::{self, partition_name};
 /// What to explain.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ExplainCommand {
-    /// Why a partition has no leader, or lacks replicas.
+    /// Explain why a partition is leaderless or under-replicated.
     Partition {
         /// The partition, such as orders-0.
         #[arg(value_name = "TOPIC-P", value_parser = partition_name)]
         partition: TopicPartition,
     },
-    /// Why a broker is in service or not.
+    /// Explain why a broker is or is not in service.
     Broker {
         /// The broker's id.
         #[arg(value_name = "N")]
         broker: u32,
     },
-    /// Whether the controllers can decide, and how many more may fail.
+    /// Explain whether the controllers have a quorum, and how many more may fail.
     Quorum,
-    /// How far a reassignment is, and what holds it up.
+    /// Explain the progress of a reassignment and what delays it.
     Reassignment {
         /// The partition, such as orders-0.
         #[arg(value_name = "TOPIC-P", value_parser = partition_name)]
@@ -55,31 +56,31 @@ pub(crate) enum ExplainCommand {
 impl ExplainCommand {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         let facts = Facts::gather(connection).await?;
-        let told = match self {
+        let explanation = match self {
             Self::Quorum => quorum(&facts),
             Self::Broker { broker: id } => broker(&facts, BrokerId(id)).ok_or_else(|| {
                 Failure::failed(format!("no broker {id} is registered"))
                     .try_next("trimaran broker list")
             })?,
             Self::Partition { partition: name } => {
-                let found = partition::find(&facts, &name).ok_or_else(|| no_such(&name))?;
-                let mut told = partition::of(&facts, found);
-                losses::add(connection, &facts, found.id(), &mut told).await?;
-                told
+                let found = partition::find(&facts, &name).ok_or_else(|| unknown_partition(&name))?;
+                let mut explanation = partition::of(&facts, found);
+                losses::add(connection, &facts, found.id(), &mut explanation).await?;
+                explanation
             }
             Self::Reassignment { partition: name } => {
                 let moves = reassign::under_way(connection).await?;
                 let progress = moves
                     .iter()
                     .find(|it| it.topic_name == name.topic && it.partition_id == name.partition);
-                reassignment::reassignment(&facts, &name, progress).ok_or_else(|| no_such(&name))?
+                reassignment::reassignment(&facts, &name, progress).ok_or_else(|| unknown_partition(&name))?
             }
         };
-        printer.result(&told, Explanation::text)
+        printer.result(&explanation, Explanation::text)
     }
 }
 
-fn no_such(name: &TopicPartition) -> Failure {
+fn unknown_partition(name: &TopicPartition) -> Failure {
     Failure::failed(format!("there is no partition {name}")).try_next("trimaran topic list")
 }
 

@@ -3,7 +3,7 @@
 use trimaran_metadata::{ChangeReason, PartitionRef, PartitionState};
 use trimaran_types::{BrokerId, TopicPartition};
 
-use super::broker::why;
+use super::broker::inactive_reason;
 use super::{Explanation, Facts};
 use crate::output::list;
 
@@ -27,44 +27,44 @@ pub(crate) fn of(facts: &Facts, found: PartitionRef<'_>) -> Explanation {
         None => "has NO LEADER".to_owned(),
     };
     let since = facts.ago(state.last_change.origin.at);
-    let mut told = Explanation::of(format!(
+    let mut explanation = Explanation::new(format!(
         "{name} {led}, {in_sync} of {all} replicas in sync; last change {since}: {}",
         state.last_change.reason
     ));
     for broker in state.replicas.iter().filter(|it| !state.isr.contains(it)) {
-        lacking(facts, found, *broker, &mut told);
+        explain_out_of_sync(facts, found, *broker, &mut explanation);
     }
     if state.leader.is_none() {
-        without_leader(facts, found, &mut told);
+        without_leader(facts, found, &mut explanation);
     } else {
-        tolerance(facts, found, &mut told);
+        tolerance(facts, found, &mut explanation);
     }
-    told
+    explanation
 }
 
 /// Why a replica is not in sync.
-fn lacking(facts: &Facts, found: PartitionRef<'_>, broker: BrokerId, told: &mut Explanation) {
+fn explain_out_of_sync(facts: &Facts, found: PartitionRef<'_>, broker: BrokerId, explanation: &mut Explanation) {
     let state = found.state;
-    let Some(known) = facts.image.brokers.get(broker) else {
-        told.because(format!(
+    let Some(registration) = facts.image.brokers.get(broker) else {
+        explanation.add_cause(format!(
             "broker {broker} has left the cluster, and its replica with it"
         ));
-        told.helps("trimaran rebalance --execute   (others take its replicas)");
+        explanation.add_command("trimaran rebalance --execute   (others take its replicas)");
         return;
     };
-    if !known.is_active() {
-        told.because(format!(
+    if !registration.is_active() {
+        explanation.add_cause(format!(
             "broker {broker} is out of service: {}",
-            why(facts, known)
+            inactive_reason(facts, registration)
         ));
-        if known.fenced {
-            told.helps(facts.start_of_broker(broker));
+        if registration.fenced {
+            explanation.add_command(facts.start_of_broker(broker));
         }
         return;
     }
     let is_gone = state
         .directory_of(broker)
-        .is_some_and(|directory| !known.directories.contains(&directory));
+        .is_some_and(|directory| !registration.directories.contains(&directory));
     let is_about_it = state.last_change.broker == Some(broker);
     let cause = if state.adding_replicas.contains(&broker) {
         "is being added to the partition, and copies it"
@@ -80,78 +80,78 @@ fn lacking(facts: &Facts, found: PartitionRef<'_>, broker: BrokerId, told: &mut 
             _ => "is in service, and copies what it lacks",
         }
     };
-    told.because(format!("broker {broker} {cause}"));
-    told.helps(format!(
+    explanation.add_cause(format!("broker {broker} {cause}"));
+    explanation.add_command(format!(
         "curl http://{}/readyz   (what broker {broker} says of it)",
-        known.client_address
+        registration.client_address
     ));
 }
 
-/// Who could lead, and what it costs to do without.
-fn without_leader(facts: &Facts, found: PartitionRef<'_>, told: &mut Explanation) {
+/// Explains which replicas could lead, and the cost of an unclean election.
+fn without_leader(facts: &Facts, found: PartitionRef<'_>, explanation: &mut Explanation) {
     let state = found.state;
     let holders = state.isr.iter().chain(&state.eligible_leader_replicas);
     let holders: Vec<BrokerId> = holders.copied().collect();
     let last = state.last_known_eligible.first().copied();
-    told.means("nobody can read or write it");
+    explanation.add_effect("nobody can read or write it");
     match (&holders[..], last) {
-        ([], None) => told.because("no replica is known to hold every acknowledged record"),
-        ([], Some(last)) => told.because(format!(
+        ([], None) => explanation.add_cause("no replica is known to hold every acknowledged record"),
+        ([], Some(last)) => explanation.add_cause(format!(
             "no replica surely holds every acknowledged record; broker {last} led last, and leads again once it \
              is back with its log"
         )),
-        ([holder], _) => told.because(format!(
+        ([holder], _) => explanation.add_cause(format!(
             "only broker {holder} surely holds every acknowledged record, so nobody else may lead"
         )),
-        _ => told.because(format!(
+        _ => explanation.add_cause(format!(
             "only brokers {} surely hold every acknowledged record, so nobody else may lead",
             list(&holders)
         )),
     }
     let missing = holders.into_iter().chain(last);
     for holder in missing.filter(|it| !facts.image.brokers.is_active(*it)) {
-        told.helps(facts.start_of_broker(holder));
+        explanation.add_command(facts.start_of_broker(holder));
     }
-    told.helps(format!(
+    explanation.add_command(format!(
         "trimaran elect {}-{} --unclean --dry-run   (who else could lead, and what would be LOST)",
         found.topic.name, found.partition
     ));
 }
 
 /// Those out of sync that hold every acknowledged record, too (KIP-966).
-fn eligible(state: &PartitionState, told: &mut Explanation) {
+fn eligible(state: &PartitionState, explanation: &mut Explanation) {
     let eligible = &state.eligible_leader_replicas;
     if !eligible.is_empty() {
-        told.because(format!(
+        explanation.add_cause(format!(
             "broker {} holds every acknowledged record, too, and may lead (eligible leader replicas)",
             list(eligible)
         ));
     }
 }
 
-/// What it can still do, and how much more may fail.
-fn tolerance(facts: &Facts, found: PartitionRef<'_>, told: &mut Explanation) {
+/// Explains whether the partition accepts writes and how many more failures it tolerates.
+fn tolerance(facts: &Facts, found: PartitionRef<'_>, explanation: &mut Explanation) {
     let (name, state) = (&found.topic.name, found.state);
     let minimum = facts.image.min_insync_replicas(name, state);
     let in_sync = state.isr.len();
     match in_sync.checked_sub(minimum) {
         None => {
-            told.because(format!(
+            explanation.add_cause(format!(
                 "{in_sync} in sync, and min.insync.replicas is {minimum}"
             ));
-            eligible(state, told);
-            told.means(
+            eligible(state, explanation);
+            explanation.add_effect(
                 "writes with acks=all are refused, and readers see nothing new until another replica is \
                  in sync",
             );
         }
-        Some(0) if state.replicas.len() > minimum => told.means(
+        Some(0) if state.replicas.len() > minimum => explanation.add_effect(
             "reads and writes go on; with one more failure, writes with acks=all would be refused",
         ),
-        Some(0) => told.means(format!(
+        Some(0) => explanation.add_effect(format!(
             "reads and writes go on; all {minimum} in-sync replicas are needed for writes"
         )),
-        Some(spare) => told.means(format!(
+        Some(spare) => explanation.add_effect(format!(
             "reads and writes go on, and {spare} more of its brokers may fail"
         )),
     }

@@ -19,7 +19,7 @@ pub(super) async fn request(connection: &Connection) -> Result<Vec<BrokerProblem
         Ok(ClusterProblemsResponse { brokers }) => Ok(brokers),
         // A broker of an earlier release does not have the route.
         Err(CallError::Refused(error)) if error.status == StatusCode::NOT_FOUND => Ok(Vec::new()),
-        Err(error) => Err(Failure::of_read(&error)),
+        Err(error) => Err(Failure::from_read_error(&error)),
     }
 }
 
@@ -41,14 +41,14 @@ pub(crate) fn reported_problems(facts: &Facts) -> impl Iterator<Item = (BrokerId
 pub(crate) fn has_disk_trouble(facts: &Facts, id: BrokerId) -> bool {
     let reports = facts.problems.iter().filter(|it| it.broker_id == id);
     let mut problems = reports.flat_map(|it| &it.problems);
-    facts.disks.get(&id).is_some_and(|disks| !disks.is_well())
+    facts.disks.get(&id).is_some_and(|disks| !disks.is_healthy())
         && !problems.any(|problem| problem.kind == kinds::FILE_DESCRIPTORS)
 }
 
 /// Explains a problem that broker `id` reports.
 pub(crate) fn problem(id: BrokerId, problem: &Problem) -> Explanation {
-    let mut explanation = Explanation::of(format!("broker {id}: {}", problem.summary));
-    explanation.because(&problem.cause);
-    explanation.helps(&problem.remedy);
+    let mut explanation = Explanation::new(format!("broker {id}: {}", problem.summary));
+    explanation.add_cause(&problem.cause);
+    explanation.add_command(&problem.remedy);
     explanation
 }

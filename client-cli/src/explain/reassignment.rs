@@ -3,7 +3,7 @@
 use trimaran_api::rest::ReassignmentData;
 use trimaran_types::TopicPartition;
 
-use super::broker::why;
+use super::broker::inactive_reason;
 use super::{Explanation, Facts};
 use crate::output::list;
 
@@ -18,7 +18,7 @@ pub(crate) fn reassignment(
     let state = topic.partition(name.partition)?;
     if !state.is_reassigning() {
         let replicas = list(&state.replicas);
-        return Some(Explanation::of(format!(
+        return Some(Explanation::new(format!(
             "{name} is not being moved; it is on brokers {replicas}"
         )));
     }
@@ -28,28 +28,28 @@ pub(crate) fn reassignment(
         let done = total.saturating_sub(left).saturating_mul(100);
         format!(", {}% copied", done.checked_div(total).unwrap_or(100))
     });
-    let mut told = Explanation::of(format!(
+    let mut explanation = Explanation::new(format!(
         "{name} is being reassigned to brokers {}{copied}",
         list(&target)
     ));
     for broker in target.iter().filter(|it| !state.isr.contains(it)) {
         match facts.image.brokers.get(*broker) {
             Some(known) if known.is_active() => {
-                told.because(format!("broker {broker} is not in sync yet; it copies"));
+                explanation.add_cause(format!("broker {broker} is not in sync yet; it copies"));
             }
             Some(known) => {
-                let cause = why(facts, known);
-                told.because(format!(
+                let cause = inactive_reason(facts, known);
+                explanation.add_cause(format!(
                     "it is STUCK: broker {broker} is out of service: {cause}"
                 ));
-                told.helps(facts.start_of_broker(*broker));
+                explanation.add_command(facts.start_of_broker(*broker));
             }
-            None => told.because(format!("it is STUCK: broker {broker} has left the cluster")),
+            None => explanation.add_cause(format!("it is STUCK: broker {broker} has left the cluster")),
         }
     }
     if state.leader.is_none() {
-        told.because("it is STUCK: the partition has no leader to copy from");
-        told.helps(format!("trimaran explain partition {name}"));
+        explanation.add_cause("it is STUCK: the partition has no leader to copy from");
+        explanation.add_command(format!("trimaran explain partition {name}"));
     }
     let rate = "follower.replication.throttled.rate";
     let throttled = facts.image.brokers.iter().filter_map(|broker| {
@@ -58,19 +58,19 @@ pub(crate) fn reassignment(
         state.adding_replicas.contains(&id).then_some((id, rate))
     });
     for (broker, bytes) in throttled {
-        told.because(format!(
+        explanation.add_cause(format!(
             "broker {broker} may copy {bytes} bytes a second at most ({rate})"
         ));
-        told.helps(format!(
+        explanation.add_command(format!(
             "trimaran config unset {rate}   (as fast as it goes)"
         ));
     }
-    told.means(
+    explanation.add_effect(
         "reads and writes go on as before; the old replicas count until the new ones are in sync",
     );
-    told.helps("trimaran reassign list   (bytes and time left)");
-    told.helps(format!(
+    explanation.add_command("trimaran reassign list   (bytes and time left)");
+    explanation.add_command(format!(
         "trimaran reassign cancel {name}   (it stays where it was)"
     ));
-    Some(told)
+    Some(explanation)
 }

@@ -12,19 +12,19 @@ use crate::output::table;
 
 /// A group with its members, and how far it is behind.
 #[derive(Debug, Serialize)]
-pub(super) struct Described {
+pub(super) struct GroupDescription {
     group: GroupData,
     members: Vec<GroupMemberData>,
     lags: Vec<LagData>,
 }
 
-/// Asks for a group.
-pub(super) async fn describe(connection: &Connection, group: &str) -> Result<Described> {
+/// Fetches a group with its members and lag.
+pub(super) async fn describe(connection: &Connection, group: &str) -> Result<GroupDescription> {
     let path = path(connection, group).await?;
     let below = |part: &str| format!("{path}/{part}");
     let members: ResourceList<GroupMemberData> = connection.get(&below("consumers"), &[]).await?;
     let lags: ResourceList<LagData> = connection.get(&below("lags"), &[]).await?;
-    Ok(Described {
+    Ok(GroupDescription {
         group: connection.get(&path, &[]).await?,
         members: members.data,
         lags: lags.data,
@@ -32,8 +32,8 @@ pub(super) async fn describe(connection: &Connection, group: &str) -> Result<Des
 }
 
 /// The group as text.
-pub(super) fn text(described: &Described) -> String {
-    let Described {
+pub(super) fn text(described: &GroupDescription) -> String {
+    let GroupDescription {
         group,
         members,
         lags,

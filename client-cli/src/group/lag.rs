@@ -15,7 +15,7 @@ use crate::output::{OutputFormat, Printer, notice, table, timestamp};
 
 /// Pause between two tables.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
-/// Has a terminal begin anew at its first line.
+/// The escape sequence that clears the terminal.
 const CLEAR: &[u8] = b"\x1b[H\x1b[J";
 
 /// The columns of [`cells`].
@@ -46,7 +46,7 @@ pub(crate) struct LagArguments {
 
 /// How far a group is behind.
 #[derive(Debug, Serialize)]
-struct Measured {
+struct LagReport {
     group: String,
     /// Milliseconds since 1970, on this machine's clock.
     measured_at: Timestamp,
@@ -58,7 +58,7 @@ struct Measured {
 }
 
 impl LagArguments {
-    /// Shows the lag, once or until somebody has seen enough.
+    /// Prints the lag once, or repeatedly with `--watch`.
     pub(super) async fn run(&self, connection: &Connection, printer: &mut Printer) -> Result {
         let mut measured = self.measure(connection).await?;
         if !self.watch {
@@ -73,14 +73,14 @@ impl LagArguments {
                     Err(failure) if failure.is_kafka(KafkaError::GroupIdNotFound) => {
                         return Err(failure);
                     }
-                    // Brokers come back.
+                    // Keep watching, because the broker may recover.
                     Err(failure) => notice(failure.message()),
                 }
             };
         }
     }
 
-    async fn measure(&self, connection: &Connection) -> Result<Measured> {
+    async fn measure(&self, connection: &Connection) -> Result<LagReport> {
         let path = format!("{}/lags", path(connection, &self.group).await?);
         let all: ResourceList<LagData> = connection.get(&path, &[]).await?;
         let mut lags = all.data;
@@ -90,7 +90,7 @@ impl LagArguments {
         }
         let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
         let ms = since_1970.unwrap_or_default().as_millis();
-        Ok(Measured {
+        Ok(LagReport {
             group: self.group.clone(),
             measured_at: Timestamp(i64::try_from(ms).unwrap_or(i64::MAX)),
             total_lag: lags.iter().filter_map(|lag| lag.lag).sum(),
@@ -126,7 +126,7 @@ impl LagArguments {
     }
 }
 
-fn show(measured: &Measured, printer: &mut Printer) -> Result {
+fn show(measured: &LagReport, printer: &mut Printer) -> Result {
     if printer.format() == OutputFormat::Json {
         printer.json_line(measured)?;
         return printer.flush();
@@ -144,7 +144,7 @@ fn show(measured: &Measured, printer: &mut Printer) -> Result {
     printer.flush()
 }
 
-fn text(measured: &Measured) -> String {
+fn text(measured: &LagReport) -> String {
     if measured.lags.is_empty() {
         return NOTHING.to_owned();
     }
@@ -161,7 +161,7 @@ fn text(measured: &Measured) -> String {
     table(&HEADER, rows)
 }
 
-/// What is said of a group without lag.
+/// The message for a group without assignments or committed offsets.
 pub(super) const NOTHING: &str = "nothing is read, and no offset is committed";
 
 /// A partition as a row.
@@ -207,7 +207,7 @@ mod tests {
             lag(1, None, None),
             lag(2, Some(4), Some(0.4)),
         ];
-        let measured = Measured {
+        let measured = LagReport {
             group: "g".to_owned(),
             measured_at: Timestamp(0),
             total_lag: 8,

@@ -1,4 +1,4 @@
-//! `trimaran group`: who reads, and how far they have come.
+//! `trimaran group`: inspects and manages consumer groups.
 
 mod describe;
 mod lag;
@@ -12,7 +12,7 @@ use reqwest::Method;
 use lag::LagArguments;
 use reset::ResetArguments;
 
-use crate::connection::{Connection, segment};
+use crate::connection::{Connection, escape_segment};
 use crate::failure::Result;
 use crate::output::Printer;
 
@@ -64,7 +64,7 @@ impl GroupCommand {
             Self::Delete { group } => {
                 let path = path(connection, &group).await?;
                 connection
-                    .change::<(), ()>(Method::DELETE, &path, None)
+                    .send_mutation::<(), ()>(Method::DELETE, &path, None)
                     .await?;
                 printer.result(&serde_json::json!({ "deleted": group }), |_| {
                     format!("group '{group}' is deleted")
@@ -74,11 +74,11 @@ impl GroupCommand {
     }
 }
 
-/// Where the cluster tells of a group.
+/// Returns the REST path of a group.
 async fn path(connection: &Connection, group: &str) -> Result<String> {
     let cluster_id = connection.cluster_id().await?;
     Ok(format!(
         "v3/clusters/{cluster_id}/consumer-groups/{}",
-        segment(group)
+        escape_segment(group)
     ))
 }

@@ -12,7 +12,7 @@ use trimaran_types::{KafkaError, Offset, PartitionIndex, Timestamp, TopicName};
 
 use super::path;
 use crate::connection::Connection;
-use crate::consume::{QUESTIONS_AT_ONCE, Start, time};
+use crate::consume::{CONCURRENT_OFFSET_REQUESTS, Start, parse_time};
 use crate::failure::{Failure, Result};
 use crate::output::table;
 
@@ -36,7 +36,7 @@ pub(crate) struct ResetArguments {
     #[arg(
         long,
         value_name = "TIME",
-        value_parser = time,
+        value_parser = parse_time,
         allow_hyphen_values = true,
         conflicts_with = "to"
     )]
@@ -80,9 +80,9 @@ impl ResetArguments {
             .or(self.to)
             .unwrap_or(Start::Latest);
         let mut offsets = Vec::new();
-        for partitions in self.partitions(connection).await?.chunks(QUESTIONS_AT_ONCE) {
+        for partitions in self.partitions(connection).await?.chunks(CONCURRENT_OFFSET_REQUESTS) {
             let found = partitions.iter().map(|partition| {
-                start.find(connection, &self.topic, *partition, Isolation::default())
+                start.resolve(connection, &self.topic, *partition, Isolation::default())
             });
             for (partition, found) in partitions.iter().zip(join_all(found).await) {
                 let (bounds, after) = found?;
@@ -107,7 +107,7 @@ impl ResetArguments {
             let body = SetGroupOffsetsBody {
                 data: data.collect(),
             };
-            let set = connection.change::<_, ()>(Method::PUT, &path, Some(&body));
+            let set = connection.send_mutation::<_, ()>(Method::PUT, &path, Some(&body));
             set.await.map_err(|failure| hinted(failure, &self.group))?;
         }
         Ok(Reset {
@@ -129,7 +129,7 @@ impl ResetArguments {
     }
 }
 
-/// Kafka's word for a commit among members says nothing of them.
+/// Adds a hint, because UNKNOWN_MEMBER_ID does not make clear that the group has active members.
 fn hinted(failure: Failure, group: &str) -> Failure {
     if failure.is_kafka(KafkaError::UnknownMemberId) {
         failure.try_next(format!("trimaran group members {group}   (who they are)"))

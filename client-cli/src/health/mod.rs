@@ -13,11 +13,10 @@ use crate::failure::{Failure, Result};
 use crate::output::Printer;
 use verdict::{State, Verdict};
 
-/// How long `--wait` waits when nobody says.
+/// The default timeout of `--wait`.
 const WAIT_DEFAULT: &str = "60s";
-/// Pause between two looks.
-const LOOK_PAUSE: Duration = Duration::from_millis(250);
-/// The exit code when nobody can tell.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The exit code if the cluster's state cannot be determined.
 const UNKNOWN: u8 = 3;
 
 /// Whether to wait.
@@ -42,7 +41,7 @@ impl HealthArguments {
             if is_well || deadline.is_none_or(|deadline| Instant::now() >= deadline) {
                 break found;
             }
-            tokio::time::sleep(LOOK_PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         };
         let verdict = found.map_err(|failure| failure.with_exit_code(UNKNOWN))?;
         printer.result(&verdict, Verdict::text)?;

@@ -1,4 +1,4 @@
-//! [`Verdict`]: whether a cluster is well, from what is known of it. Pure.
+//! [`Verdict`]: derives the health of a cluster from the collected facts. Performs no I/O.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -9,7 +9,7 @@ use trimaran_types::BrokerId;
 
 use crate::explain::{self, Explanation, Facts};
 use crate::output::{counted, grouped};
-use crate::quorum::Strength;
+use crate::quorum::QuorumHealth;
 
 /// Partitions that are explained one by one; the others are as many more of the same.
 const PARTITIONS_MAX: usize = 5;
@@ -56,7 +56,7 @@ pub(super) struct Verdict {
 impl Verdict {
     /// Judges a cluster.
     pub(super) fn of(facts: &Facts) -> Self {
-        let strength = Strength::of(&facts.quorum);
+        let strength = QuorumHealth::from_status(&facts.quorum);
         let has_leader = facts.quorum.leader_id.is_some();
         let brokers = Brokers::of(facts);
         let (mut partitions, unusable_partitions) = count(facts);
@@ -78,7 +78,7 @@ impl Verdict {
         if !has_leader || strength.alive < strength.voters {
             problems.push(explain::quorum(facts));
         }
-        let faulty = brokers.missing.iter().chain(&brokers.astray);
+        let faulty = brokers.missing.iter().chain(&brokers.stale_metadata);
         let faulty = faulty.chain(&brokers.with_disk_trouble);
         problems.extend(faulty.filter_map(|id| explain::broker(facts, *id)));
         problems.extend(reported.iter().map(explain_reported));
@@ -87,7 +87,7 @@ impl Verdict {
         notes.extend(noted.iter().map(explain_reported));
 
         // If no broker follows the controllers, no metadata change takes effect.
-        let is_frozen = !has_leader || brokers.in_service == brokers.astray.len();
+        let is_frozen = !has_leader || brokers.in_service == brokers.stale_metadata.len();
         let state = if is_frozen || is_critical || partitions.unusable() > 0 {
             State::Critical
         } else if problems.is_empty() && partitions.under_replicated == 0 {
@@ -123,13 +123,13 @@ impl Verdict {
     }
 }
 
-/// How it stands, why, and the first thing to try.
-fn in_short(told: &Explanation) -> String {
-    let mut text = told.state.clone();
-    for cause in &told.causes {
+/// Formats the state, the causes and the first suggested command.
+fn in_short(explanation: &Explanation) -> String {
+    let mut text = explanation.state.clone();
+    for cause in &explanation.causes {
         text.push_str(&format!("\n  why: {cause}"));
     }
-    if let Some(command) = told.commands.first() {
+    if let Some(command) = explanation.commands.first() {
         text.push_str(&format!("\n  try: {command}"));
     }
     text
@@ -148,7 +148,7 @@ struct Brokers {
     /// Out of service while they host replicas. An empty broker that was stopped is not missing.
     missing: Vec<BrokerId>,
     /// In service, but with stale metadata.
-    astray: Vec<BrokerId>,
+    stale_metadata: Vec<BrokerId>,
     /// In service, with a full or failed disk.
     with_disk_trouble: Vec<BrokerId>,
 }
@@ -160,14 +160,14 @@ impl Brokers {
             ids.partition(|id| facts.image.brokers.is_active(*id));
         missing.retain(|id| facts.image.partitions_hosted_on(*id).next().is_some());
         let in_service = active.len();
-        let (astray, mut with_disk_trouble): (Vec<_>, Vec<_>) = active
+        let (stale_metadata, mut with_disk_trouble): (Vec<_>, Vec<_>) = active
             .into_iter()
             .partition(|id| explain::trouble_of_broker(facts, *id).is_some());
         with_disk_trouble.retain(|id| explain::has_disk_trouble(facts, *id));
         Self {
             in_service,
             missing,
-            astray,
+            stale_metadata,
             with_disk_trouble,
         }
     }
@@ -184,7 +184,7 @@ fn summary(facts: &Facts, partitions: Partitions, brokers: &Brokers, reporting: 
     );
     for (count, state) in [
         (brokers.missing.len(), "missing"),
-        (brokers.astray.len(), "not following the controllers"),
+        (brokers.stale_metadata.len(), "not following the controllers"),
         (
             brokers.with_disk_trouble.len(),
             "with a full or failed disk",
@@ -195,7 +195,7 @@ fn summary(facts: &Facts, partitions: Partitions, brokers: &Brokers, reporting: 
             summary.push_str(&format!(", {count} {state}"));
         }
     }
-    let strength = Strength::of(&facts.quorum);
+    let strength = QuorumHealth::from_status(&facts.quorum);
     summary.push_str(&match facts.quorum.leader_id {
         None => "; NO QUORUM".to_owned(),
         Some(_) => format!(

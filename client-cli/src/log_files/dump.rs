@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use trimaran_commit_log::{JournalFiles, Seen};
+use trimaran_commit_log::{JournalFiles, InspectEvent};
 use trimaran_records::{DecompressLimits, decompress};
 use trimaran_types::Offset;
 
@@ -36,7 +36,7 @@ pub(crate) struct DumpArguments {
 impl DumpArguments {
     /// Shows everything under the path.
     pub(super) fn run(&self, printer: &mut Printer) -> Result {
-        if let Some(files) = JournalFiles::of_file(&self.path) {
+        if let Some(files) = JournalFiles::from_file(&self.path) {
             journal::dump(&self.path, &files, self.limit.unwrap_or(u64::MAX), printer)?;
             return printer.flush();
         }
@@ -45,11 +45,11 @@ impl DumpArguments {
         for dir in &asked.places.partitions {
             let mut left = self.limit.unwrap_or(u64::MAX);
             let mut failed = None;
-            let mut on_seen = |seen: &Seen<'_>| {
+            let mut on_seen = |seen: &InspectEvent<'_>| {
                 if !self.wants(seen) {
                     return ControlFlow::Continue(());
                 }
-                if matches!(seen, Seen::Batch { .. }) {
+                if matches!(seen, InspectEvent::Batch { .. }) {
                     if left == 0 {
                         return ControlFlow::Break(());
                     }
@@ -77,22 +77,22 @@ impl DumpArguments {
         printer.flush()
     }
 
-    fn wants(&self, seen: &Seen<'_>) -> bool {
+    fn wants(&self, seen: &InspectEvent<'_>) -> bool {
         match seen {
-            Seen::OffsetEntry { .. } | Seen::TimeEntry { .. } | Seen::Producer(_) => self.indexes,
-            Seen::Batch { header, .. } => self
+            InspectEvent::OffsetEntry { .. } | InspectEvent::TimeEntry { .. } | InspectEvent::Producer(_) => self.indexes,
+            InspectEvent::Batch { header, .. } => self
                 .from
                 .is_none_or(|from| header.last_offset() >= Offset(from)),
             _ => true,
         }
     }
 
-    fn show(&self, seen: &Seen<'_>, printer: &mut Printer) -> Result {
+    fn show(&self, seen: &InspectEvent<'_>, printer: &mut Printer) -> Result {
         match printer.format() {
             OutputFormat::Table => printer.line(&seen_text::text(seen))?,
             OutputFormat::Json => printer.json_line(&seen_json::json(seen))?,
         }
-        let Seen::Batch { batch, .. } = seen else {
+        let InspectEvent::Batch { batch, .. } = seen else {
             return Ok(());
         };
         if !self.records {

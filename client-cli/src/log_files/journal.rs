@@ -61,7 +61,7 @@ pub(super) fn text(summary: &JournalSummary) -> String {
         None => "flush journal: empty".to_owned(),
         Some(newest) => format!(
             "flush journal: {} groups up to number {newest}, {} of them count",
-            summary.groups, summary.groups_counting
+            summary.groups, summary.live_groups
         ),
     };
     for (file, position) in &summary.torn {
@@ -70,7 +70,7 @@ pub(super) fn text(summary: &JournalSummary) -> String {
             file.display()
         ));
     }
-    if let Some(cause) = &summary.unsound {
+    if let Some(cause) = &summary.gap {
         let outcome = if summary.was_clean {
             "all was closed cleanly, so that nothing is lost"
         } else {
@@ -91,10 +91,10 @@ pub(super) fn json_of(summary: &JournalSummary) -> Value {
         "kind": "journal",
         "files": summary.files,
         "groups": summary.groups,
-        "groups_counting": summary.groups_counting,
+        "groups_counting": summary.live_groups,
         "newest": summary.newest,
         "not_whole": torn,
-        "unsound": summary.unsound,
+        "unsound": summary.gap,
         "was_clean": summary.was_clean,
     })
 }
@@ -106,7 +106,7 @@ fn group_text(group: &JournalGroup) -> String {
         group.position,
         group.number,
         group.bytes,
-        if group.counts {
+        if group.is_live {
             "counts"
         } else {
             "does not count"
@@ -120,7 +120,7 @@ fn group_text(group: &JournalGroup) -> String {
                 base,
                 position,
                 bytes,
-                is_void,
+                is_invalidated: is_void,
             } => format!(
                 "{log}: {bytes} bytes at {position} of the segment at {base}{}",
                 if *is_void { ", void" } else { "" }
@@ -141,7 +141,7 @@ fn group_json(group: &JournalGroup) -> Value {
                 base,
                 position,
                 bytes,
-                is_void,
+                is_invalidated: is_void,
             } => json!({
                 "kind": "bytes",
                 "log": log,
@@ -160,7 +160,7 @@ fn group_json(group: &JournalGroup) -> Value {
         "bytes": group.bytes,
         "number": group.number,
         "low_water": group.low_water,
-        "counts": group.counts,
+        "counts": group.is_live,
         "entries": entries,
     })
 }

@@ -16,8 +16,8 @@ use std::time::SystemTime;
 
 use clap::Subcommand;
 use trimaran_commit_log::{
-    DirNotes, Disk, Finding, JournalFiles, JournalGroup, JournalSummary, OnSeen, PartitionSummary,
-    Places, RealDisk, Severity, find_places, inspect_checkpoints, inspect_journal,
+    DirState, Disk, Finding, JournalFiles, JournalGroup, JournalSummary, OnInspectEvent, PartitionSummary,
+    InspectTargets, RealDisk, Severity, find_inspect_targets, inspect_checkpoints, inspect_journal,
     inspect_partition, lost_partitions, parse_partition_dir,
 };
 
@@ -55,17 +55,17 @@ impl LogCommand {
 /// A broker may run beside: what it deletes meanwhile is no damage, and no failure.
 struct Asked {
     disk: Arc<dyn Disk>,
-    places: Places,
+    places: InspectTargets,
     /// Each partition's folder, to know it from one that was made anew under its name.
     folders: BTreeMap<PathBuf, Folder>,
-    notes: DirNotes,
+    notes: DirState,
     journal: Option<JournalSummary>,
     is_one_partition: bool,
 }
 
 impl Asked {
     fn find(path: &Path) -> Result<Self> {
-        let places = find_places(&RealDisk, path).map_err(|error| {
+        let places = find_inspect_targets(&RealDisk, path).map_err(|error| {
             unreadable(path, &error).try_next(
                 "trimaran log verify DIR   (a broker's log.dirs, its logs folder, or one topic-0 in it)",
             )
@@ -74,7 +74,7 @@ impl Asked {
         Self::read(path, places, &logs_dir).map_err(|error| unreadable(&logs_dir, &error))
     }
 
-    fn read(path: &Path, places: Places, logs_dir: &Path) -> io::Result<Self> {
+    fn read(path: &Path, places: InspectTargets, logs_dir: &Path) -> io::Result<Self> {
         let real: Arc<dyn Disk> = Arc::new(RealDisk);
         let files = JournalFiles::in_dir(logs_dir);
         let mut go_on = |_: &JournalGroup| ControlFlow::Continue(());
@@ -82,7 +82,7 @@ impl Asked {
         let folders = folders.filter_map(|dir| Some((dir.clone(), folder(dir)?)));
         let folders = folders.collect();
         let journal = look_again(|| inspect_journal(real.as_ref(), &files, &mut go_on))?;
-        let notes = look_again(|| DirNotes::read(Arc::clone(&real), logs_dir))?;
+        let notes = look_again(|| DirState::read(Arc::clone(&real), logs_dir))?;
         Ok(Self {
             disk: notes.disk(),
             is_one_partition: places.partitions == [path],
@@ -102,9 +102,9 @@ impl Asked {
     fn inspect(
         &self,
         dir: &Path,
-        on_seen: &mut OnSeen<'_>,
+        on_seen: &mut OnInspectEvent<'_>,
     ) -> io::Result<Option<PartitionSummary>> {
-        let known = self.notes.known(dir);
+        let known = self.notes.checkpointed(dir);
         let files = files(dir);
         let inspected = inspect_partition(&self.disk, dir, &known, on_seen);
         if folder(dir).is_none_or(|folder| self.folders.get(dir) != Some(&folder)) {
@@ -197,7 +197,7 @@ mod tests {
         // Beside the old one, as a broker renames it first: so it is another folder.
         std::fs::rename(anew, logs.path().join("t-1.x-delete")).unwrap();
         std::fs::create_dir(anew).unwrap();
-        let mut on_seen = |_: &trimaran_commit_log::Seen<'_>| ControlFlow::Continue(());
+        let mut on_seen = |_: &trimaran_commit_log::InspectEvent<'_>| ControlFlow::Continue(());
         assert_eq!(asked.inspect(gone, &mut on_seen).unwrap(), None);
         assert_eq!(asked.inspect(anew, &mut on_seen).unwrap(), None);
         assert!(asked.inspect(kept, &mut on_seen).unwrap().is_some());
@@ -215,10 +215,10 @@ mod tests {
         let segment = dir.join("00000000000000000000.log");
         std::fs::write(&segment, "no batch").unwrap();
         let asked = Asked::find(logs.path()).unwrap();
-        let mut keep = |_: &trimaran_commit_log::Seen<'_>| ControlFlow::Continue(());
+        let mut keep = |_: &trimaran_commit_log::InspectEvent<'_>| ControlFlow::Continue(());
         let damaged = asked.inspect(&dir, &mut keep).unwrap().unwrap();
         assert_eq!(damaged.worst, Some(Severity::Damage));
-        let mut delete = |_: &trimaran_commit_log::Seen<'_>| {
+        let mut delete = |_: &trimaran_commit_log::InspectEvent<'_>| {
             let _ = std::fs::remove_file(&segment);
             ControlFlow::Continue(())
         };

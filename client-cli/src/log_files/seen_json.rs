@@ -4,45 +4,45 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use trimaran_commit_log::{
-    CheckpointFile, CleanShutdownFile, Finding, Seen, Severity, SnapshotProducer,
+    CheckpointFile, CleanShutdownFile, Finding, InspectEvent, Severity, SnapshotProducer,
 };
 use trimaran_records::{BatchHeader, Record};
 use trimaran_types::{Offset, PartitionIndex, TopicId};
 
-pub(super) fn json(seen: &Seen<'_>) -> Value {
+pub(super) fn json(seen: &InspectEvent<'_>) -> Value {
     match seen {
-        Seen::Topic(id) => json!({"kind": "topic", "topic_id": id.to_string()}),
-        Seen::Epochs(entries) => {
+        InspectEvent::Topic(id) => json!({"kind": "topic", "topic_id": id.to_string()}),
+        InspectEvent::Epochs(entries) => {
             let epochs: Vec<Value> = entries
                 .iter()
                 .map(|entry| json!({"epoch": entry.epoch.0, "start_offset": entry.start.0}))
                 .collect();
             json!({"kind": "epochs", "epochs": epochs})
         }
-        Seen::Segment { file, base, bytes } => {
+        InspectEvent::Segment { file, base, bytes } => {
             json!({"kind": "segment", "file": file, "base_offset": base.0, "bytes": bytes})
         }
-        Seen::Batch {
+        InspectEvent::Batch {
             position, header, ..
         } => batch(*position, header),
-        Seen::OffsetEntry { last, position } => {
+        InspectEvent::OffsetEntry { last, position } => {
             json!({"kind": "offset_index", "last_offset": last.0, "position": position})
         }
-        Seen::TimeEntry { timestamp, last } => {
+        InspectEvent::TimeEntry { timestamp, last } => {
             json!({"kind": "time_index", "timestamp": timestamp.0, "last_offset": last.0})
         }
-        Seen::Aborted(aborted) => json!({
+        InspectEvent::Aborted(aborted) => json!({
             "kind": "aborted_transaction",
             "producer_id": aborted.producer.0,
             "first_offset": aborted.first.0,
             "marker_offset": aborted.last.0,
             "last_stable_offset": aborted.last_stable.0,
         }),
-        Seen::Snapshot { file, producers } => {
+        InspectEvent::Snapshot { file, producers } => {
             json!({"kind": "snapshot", "file": file, "producers": producers})
         }
-        Seen::Producer(found) => producer(found),
-        Seen::Finding(found) => finding(found),
+        InspectEvent::Producer(found) => producer(found),
+        InspectEvent::Finding(found) => finding(found),
     }
 }
 
@@ -83,7 +83,7 @@ fn producer(found: &SnapshotProducer) -> Value {
         "last_batch_last_offset": found.last_batch.map(|(_, last)| last.0),
         "last_timestamp": found.last_timestamp.0,
         "coordinator_epoch": found.coordinator_epoch,
-        "transaction_first_offset": found.transaction_first.map(|first| first.0),
+        "transaction_first_offset": found.transaction_start.map(|first| first.0),
     })
 }
 
@@ -132,11 +132,11 @@ pub(super) const fn severity(severity: Severity) -> &'static str {
 }
 
 pub(super) fn clean_shutdown(file: &CleanShutdownFile) -> Value {
-    let epoch = file.mark.and_then(|mark| mark.broker_epoch);
+    let epoch = file.marker.and_then(|mark| mark.broker_epoch);
     json!({
         "kind": "clean_shutdown",
         "file": file.path,
-        "is_good": file.mark.is_some(),
+        "is_good": file.marker.is_some(),
         "broker_epoch": epoch.map(|epoch| epoch.0),
     })
 }

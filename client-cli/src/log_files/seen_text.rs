@@ -1,7 +1,7 @@
 //! What was seen, as lines for people.
 
 use trimaran_commit_log::{
-    CheckpointFile, CleanShutdownFile, Finding, Seen, Severity, SnapshotProducer,
+    CheckpointFile, CleanShutdownFile, Finding, InspectEvent, Severity, SnapshotProducer,
 };
 use trimaran_records::{BatchHeader, Record};
 use trimaran_types::{Offset, PartitionIndex, TopicId};
@@ -11,26 +11,26 @@ use crate::output::timestamp;
 /// Longest key or value that is shown whole, in bytes.
 const SHOWN_BYTES_MAX: usize = 120;
 
-pub(super) fn text(seen: &Seen<'_>) -> String {
+pub(super) fn text(seen: &InspectEvent<'_>) -> String {
     match seen {
-        Seen::Topic(id) => format!("topic id {id}"),
-        Seen::Epochs(entries) => {
+        InspectEvent::Topic(id) => format!("topic id {id}"),
+        InspectEvent::Epochs(entries) => {
             let entries: Vec<String> = entries
                 .iter()
                 .map(|entry| format!("{} from offset {}", entry.epoch, entry.start))
                 .collect();
             format!("leader epochs: {}", entries.join(", "))
         }
-        Seen::Segment { file, base, bytes } => {
+        InspectEvent::Segment { file, base, bytes } => {
             format!("{}: base offset {base}, {bytes} bytes", file.display())
         }
-        Seen::Batch {
+        InspectEvent::Batch {
             position, header, ..
         } => batch(*position, header),
-        Seen::OffsetEntry { last, position } => {
+        InspectEvent::OffsetEntry { last, position } => {
             format!("  index: the batch that ends with offset {last} starts at {position}")
         }
-        Seen::TimeEntry {
+        InspectEvent::TimeEntry {
             timestamp: at,
             last,
         } => {
@@ -40,15 +40,15 @@ pub(super) fn text(seen: &Seen<'_>) -> String {
                 timestamp(Some(*at))
             )
         }
-        Seen::Aborted(aborted) => format!(
+        InspectEvent::Aborted(aborted) => format!(
             "  txnindex: producer {} aborted offsets {} to {}, the last stable offset was {}",
             aborted.producer, aborted.first, aborted.last, aborted.last_stable
         ),
-        Seen::Snapshot { file, producers } => {
+        InspectEvent::Snapshot { file, producers } => {
             format!("{}: {producers} producers", file.display())
         }
-        Seen::Producer(found) => producer(found),
-        Seen::Finding(found) => finding(found),
+        InspectEvent::Producer(found) => producer(found),
+        InspectEvent::Finding(found) => finding(found),
     }
 }
 
@@ -92,7 +92,7 @@ fn producer(found: &SnapshotProducer) -> String {
             found.last_sequence
         ));
     }
-    if let Some(first) = found.transaction_first {
+    if let Some(first) = found.transaction_start {
         line.push_str(&format!(", open transaction from offset {first}"));
     }
     if let Some(epoch) = found.coordinator_epoch {
@@ -156,7 +156,7 @@ pub(super) const fn severity(severity: Severity) -> &'static str {
 
 pub(super) fn clean_shutdown(file: &CleanShutdownFile) -> String {
     let name = file.path.display();
-    match file.mark.map(|mark| mark.broker_epoch) {
+    match file.marker.map(|mark| mark.broker_epoch) {
         None => format!("{name}: damaged, taken for no mark of a clean shutdown"),
         Some(None) => format!("{name}: closed cleanly"),
         Some(Some(epoch)) => format!("{name}: closed cleanly in broker epoch {epoch}"),

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde_json::{Value, json};
-use trimaran_commit_log::{Finding, PartitionSummary, Seen, Severity};
+use trimaran_commit_log::{Finding, PartitionSummary, InspectEvent, Severity};
 
 use super::{Asked, LOOKS_MAX, journal, seen_json, seen_text, unreadable};
 use crate::failure::{Failure, Result};
@@ -57,8 +57,8 @@ fn look(asked: &Asked, dir: &Path) -> Result<Found> {
     loop {
         looks += 1;
         let mut found = Found::default();
-        let mut on_seen = |seen: &Seen<'_>| {
-            if let Seen::Finding(finding) = seen {
+        let mut on_seen = |seen: &InspectEvent<'_>| {
+            if let InspectEvent::Finding(finding) = seen {
                 found.tell((*finding).clone());
             }
             ControlFlow::Continue(())

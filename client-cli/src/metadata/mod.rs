@@ -96,7 +96,7 @@ impl MetadataCommand {
             }
             Self::Ls { path, of } => {
                 let tree = Source::from(of).tree(connection, &path).await?;
-                printer.result(&tree, tree_text::names)
+                printer.result(&tree, tree_text::children_table)
             }
             Self::Tree { path, depth, of } => {
                 let tree = Source::from(of).tree(connection, &path).await?;

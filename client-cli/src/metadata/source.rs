@@ -107,7 +107,7 @@ pub(super) async fn snapshot(connection: &Connection, at: Option<u64>) -> Result
     let wait = std::time::Duration::ZERO;
     let accept = Some(headers::MSGPACK);
     let read = connection.read(paths::METADATA_SNAPSHOT, &query, wait, accept);
-    read.await.map_err(|error| Failure::of_read(&error))
+    read.await.map_err(|error| Failure::from_read_error(&error))
 }
 
 pub(super) fn image_of(snapshot: &MetadataSnapshot) -> Result<MetadataImage> {
@@ -127,7 +127,7 @@ fn in_file(path: &Path) -> Result<MetadataImage> {
     let bytes = fs::read(&path)
         .map_err(|error| Failure::failed(format!("cannot read {shown}: {error}")))?;
     let refused = |cause: String| Failure::failed(format!("{shown} holds no metadata: {cause}"));
-    if ImageFile::is_one(&bytes) {
+    if ImageFile::has_magic(&bytes) {
         let file = ImageFile::open(&bytes).map_err(|cause| refused(cause.to_owned()))?;
         return file.image().map_err(|error| refused(chain(&error)));
     }
@@ -171,7 +171,7 @@ mod tests {
         let cluster_id = ClusterId::from_uuid(uuid::Uuid::from_u128(3));
         let snapshot = MetadataSnapshot {
             cluster_id,
-            snapshot: trimaran_metadata::Snapshot::of(&image),
+            snapshot: trimaran_metadata::Snapshot::from_image(&image),
         };
         let kept = folder.path().join(BROKERS_FILE);
         fs::create_dir_all(kept.parent().unwrap()).unwrap();

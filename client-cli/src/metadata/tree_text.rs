@@ -1,11 +1,11 @@
-//! A tree of metadata as lines for people.
+//! Formats a metadata tree as human-readable text.
 
 use serde_json::Value;
 
 use crate::output::table;
 
-/// What lies directly below, one line each.
-pub(super) fn names(tree: &Value) -> String {
+/// Formats the direct children of `tree` as a table, one per row.
+pub(super) fn children_table(tree: &Value) -> String {
     let rows: Vec<Vec<String>> = children(tree)
         .map(|(name, value)| vec![name, brief(value)])
         .collect();
@@ -15,7 +15,7 @@ pub(super) fn names(tree: &Value) -> String {
     table(&["NAME", "VALUE"], rows)
 }
 
-/// Everything below, `depth` levels deep, indented.
+/// Formats `tree` as indented text, down to `depth` levels.
 pub(super) fn indented(tree: &Value, depth: usize) -> String {
     let mut text = String::new();
     write(tree, 0, depth, &mut text);
@@ -29,8 +29,8 @@ pub(super) fn indented(tree: &Value, depth: usize) -> String {
 fn write(tree: &Value, level: usize, depth: usize, text: &mut String) {
     for (name, value) in children(tree) {
         let indent = "  ".repeat(level);
-        let goes_on = level + 1 < depth && children(value).next().is_some();
-        if goes_on {
+        let should_expand = level + 1 < depth && children(value).next().is_some();
+        if should_expand {
             text.push_str(&format!("{indent}{name}\n"));
             write(value, level + 1, depth, text);
         } else {
@@ -39,19 +39,19 @@ fn write(tree: &Value, level: usize, depth: usize, text: &mut String) {
     }
 }
 
-/// What has names below; a list of plain values is a value itself.
+/// Returns the named children of `tree`. An array of scalars counts as a single value and has none.
 fn children(tree: &Value) -> Box<dyn Iterator<Item = (String, &Value)> + '_> {
     match tree {
         Value::Object(map) => Box::new(map.iter().map(|(name, value)| (printable(name), value))),
         Value::Array(items) if items.iter().any(|it| it.is_object() || it.is_array()) => {
             let numbered = items.iter().enumerate();
-            Box::new(numbered.map(|(place, value)| (place.to_string(), value)))
+            Box::new(numbered.map(|(index, value)| (index.to_string(), value)))
         }
         _ => Box::new(std::iter::empty()),
     }
 }
 
-/// A value on one line; of what has names below, how many.
+/// Formats a value on one line. For a value with children, returns their count.
 pub(super) fn brief(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
@@ -85,13 +85,13 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_tree_is_as_deep_as_it_is_asked_for() {
+    fn tree_is_printed_to_the_requested_depth() {
         let tree = json!({
             "position": { "index": 7 },
             "topics": { "orders": { "partitions": [{ "isr": [1, 2], "leader": null }] } },
         });
         assert_eq!(
-            names(&tree),
+            children_table(&tree),
             "NAME      VALUE\nposition  1 entry\ntopics    1 entry"
         );
         assert_eq!(
@@ -103,7 +103,7 @@ mod tests {
             whole.ends_with("        isr: 1,2\n        leader: -"),
             "{whole}"
         );
-        assert_eq!(names(&json!([1, 2])), "1,2");
+        assert_eq!(children_table(&json!([1, 2])), "1,2");
         assert_eq!(indented(&json!("a\nb"), 3), "a b");
     }
 }

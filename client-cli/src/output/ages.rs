@@ -1,10 +1,10 @@
-//! Times and durations as people read them.
+//! Formats times and durations for display.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use trimaran_types::Timestamp;
 
-/// How long ago, from milliseconds: `43ms ago`, `2.1s ago`, `5m ago`; `-` when unknown.
+/// Formats an age in milliseconds as `43ms ago`, `2.1s ago` or `5m ago`, or `-` if unknown.
 pub(crate) fn age(ms: Option<u64>) -> String {
     match ms {
         None => "-".to_owned(),
@@ -15,7 +15,7 @@ pub(crate) fn age(ms: Option<u64>) -> String {
     }
 }
 
-/// A duration as `312 ms` or `2.41 s`.
+/// Formats a duration as `312 ms` or `2.41 s`.
 pub(crate) fn milliseconds(duration: Duration) -> String {
     if duration < Duration::from_secs(1) {
         format!("{} ms", duration.as_millis())
@@ -24,9 +24,9 @@ pub(crate) fn milliseconds(duration: Duration) -> String {
     }
 }
 
-/// A wall-clock time in UTC to the millisecond; `-` when absent or absurd.
+/// Formats a timestamp in UTC with millisecond precision, or `-` if it is absent or out of range.
 pub(crate) fn timestamp(at: Option<Timestamp>) -> String {
-    /// 9999-12-31T23:59:59.999Z, the last time that the text form can carry.
+    /// 9999-12-31T23:59:59.999Z, the latest time that RFC 3339 can represent.
     const LAST_MS: u64 = 253_402_300_799_999;
     at.and_then(|at| u64::try_from(at.0).ok())
         .filter(|ms| *ms <= LAST_MS)
@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ages_use_the_unit_that_tells_most() {
+    fn age_uses_the_largest_fitting_unit() {
         for (ms, text) in [
             (None, "-"),
             (Some(0), "0ms ago"),
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn absurd_times_do_not_panic() {
+    fn out_of_range_timestamps_do_not_panic() {
         assert_eq!(timestamp(Some(Timestamp(0))), "1970-01-01T00:00:00.000Z");
         for at in [None, Some(Timestamp(-1)), Some(Timestamp(i64::MAX))] {
             assert_eq!(timestamp(at), "-");
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_are_short() {
+    fn durations_are_formatted_in_milliseconds_or_seconds() {
         assert_eq!(milliseconds(Duration::from_micros(312_900)), "312 ms");
         assert_eq!(milliseconds(Duration::from_millis(2_414)), "2.41 s");
     }

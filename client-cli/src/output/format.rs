@@ -1,10 +1,10 @@
-//! [`OutputFormat`].
+//! [`OutputFormat`]: the choice between table and JSON output.
 
-/// For whom output is written.
+/// The format of a command's output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum OutputFormat {
     /// Aligned columns, for people.
     Table,
-    /// One JSON value, or one a line where results stream; for programs.
+    /// One JSON value, or one value per line for streamed results.
     Json,
 }

@@ -1,4 +1,4 @@
-//! How results reach people (tables) and programs (JSON).
+//! Output formatting: tables for people and JSON for programs.
 
 mod ages;
 mod counts;

@@ -1,4 +1,4 @@
-//! [`Printer`]: standard output. A reader that leaves early ends the command, without a fuss.
+//! [`Printer`] writes to standard output. A closed pipe ends the command silently.
 
 use std::io::{BufWriter, Stdout, Write};
 
@@ -15,7 +15,7 @@ pub(crate) struct Printer<W: Write = BufWriter<Stdout>> {
 }
 
 impl Printer {
-    /// To standard output.
+    /// Creates a printer for standard output.
     pub(crate) fn to_stdout(format: OutputFormat) -> Self {
         Self {
             format,
@@ -30,44 +30,44 @@ impl<W: Write> Printer<W> {
         Self { format, out }
     }
 
-    /// For whom it writes.
+    /// Returns the output format.
     pub(crate) fn format(&self) -> OutputFormat {
         self.format
     }
 
-    /// One line of text.
+    /// Writes one line of text.
     pub(crate) fn line(&mut self, text: &str) -> Result {
         self.raw(text.as_bytes())?;
         self.raw(b"\n")
     }
 
-    /// Bytes as they are.
+    /// Writes bytes unchanged.
     pub(crate) fn raw(&mut self, bytes: &[u8]) -> Result {
         self.out
             .write_all(bytes)
             .map_err(|error| Self::failure(&error))
     }
 
-    /// One value as JSON over several lines.
+    /// Writes a value as pretty-printed JSON.
     pub(crate) fn json<T: Serialize>(&mut self, value: &T) -> Result {
         let text = serde_json::to_string_pretty(value)
             .map_err(|error| Failure::failed(format!("cannot write JSON: {error}")))?;
         self.line(&text)
     }
 
-    /// One value as one line of JSON.
+    /// Writes a value as one line of JSON.
     pub(crate) fn json_line<T: Serialize>(&mut self, value: &T) -> Result {
         let text = serde_json::to_string(value)
             .map_err(|error| Failure::failed(format!("cannot write JSON: {error}")))?;
         self.line(&text)
     }
 
-    /// Hands everything to the reader.
+    /// Flushes the buffered output.
     pub(crate) fn flush(&mut self) -> Result {
         self.out.flush().map_err(|error| Self::failure(&error))
     }
 
-    /// Either form of one result, then a flush.
+    /// Writes a result in the selected format and flushes it. `text` renders the table format.
     pub(crate) fn result<T: Serialize>(
         &mut self,
         value: &T,
@@ -89,9 +89,9 @@ impl<W: Write> Printer<W> {
     }
 }
 
-/// A word beside the result, on standard error, for people alone.
+/// Prints a human-readable notice to standard error.
 pub(crate) fn notice(text: &str) {
-    // A terminal that is gone needs no word.
+    // Ignore the error if standard error is closed.
     let _ = writeln!(std::io::stderr(), "{text}");
 }
 
@@ -112,16 +112,16 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_left_is_no_failure() {
+    fn broken_pipe_is_reported_as_output_closed() {
         let mut printer = Printer::new(OutputFormat::Table, Closed);
         assert_eq!(printer.line("x"), Err(Failure::output_closed()));
     }
 
     #[test]
-    fn each_format_has_its_form() {
+    fn result_is_written_in_the_selected_format() {
         let mut printer = Printer::new(OutputFormat::Json, Vec::new());
         printer
-            .result(&[1, 2], |_| unreachable!("JSON was asked for"))
+            .result(&[1, 2], |_| unreachable!("JSON output was requested"))
             .unwrap();
         assert_eq!(printer.out, b"[\n  1,\n  2\n]\n");
         let mut printer = Printer::new(OutputFormat::Table, Vec::new());

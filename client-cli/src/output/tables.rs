@@ -1,8 +1,8 @@
-//! Tables: aligned columns without a frame, so that `grep` and `awk` read them too.
+//! Formats tables as aligned columns without borders, so that `grep` and `awk` can process them.
 
 use comfy_table::{Table, presets};
 
-/// A table of `rows` under `header`, with two spaces between columns and no trailing blanks.
+/// Formats `rows` under `header`, with two spaces between columns and no trailing whitespace.
 pub(crate) fn table(header: &[&str], rows: Vec<Vec<String>>) -> String {
     let mut table = Table::new();
     table
@@ -17,7 +17,8 @@ pub(crate) fn table(header: &[&str], rows: Vec<Vec<String>>) -> String {
     table.trim_fmt()
 }
 
-/// The cell on one line: what comes from a cluster must not move the cursor or break the table.
+/// Replaces control characters with spaces, so that cluster data cannot move the cursor or break
+/// the table.
 fn printable(cell: &str) -> String {
     cell.chars()
         .map(|c| if c.is_control() { ' ' } else { c })
@@ -29,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_line_up_and_control_characters_vanish() {
+    fn columns_are_aligned_and_control_characters_replaced() {
         let rows = vec![
             vec!["1".to_owned(), "leader".to_owned()],
             vec!["22".to_owned(), "a\nb\u{1b}[31m".to_owned()],

@@ -1,4 +1,4 @@
-//! [`ProduceArguments`]: what was typed, and the [`Plan`] that it is for the input.
+//! [`ProduceArguments`]: the command-line arguments and their conversion to an input [`InputOptions`].
 
 use std::path::PathBuf;
 
@@ -6,12 +6,12 @@ use clap::Args;
 use encoding_rs::Encoding;
 use trimaran_types::TopicName;
 
-use super::input::{InputFormat, KeyFormat, Keys, LineParts, Plan, TableForm};
+use super::input::{InputFormat, KeyFormat, KeySource, LineParts, InputOptions, TableOptions};
 use super::property::Property;
 use super::{Header, ProduceRecord};
 use crate::failure::{Failure, Result};
 
-/// What to send, and as what.
+/// Arguments of `trimaran produce`.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  \
     trimaran produce orders orders.csv --key-field id\n  \
@@ -24,15 +24,15 @@ pub(crate) struct ProduceArguments {
     pub(crate) topic: TopicName,
     /// The file to send; default: standard input.
     pub(crate) file: Option<PathBuf>,
-    /// The field of each JSON value or row that is the record's key; records of one key share a
-    /// partition.
+    /// The field of each JSON value or row to use as the record key. Records with the same key go
+    /// to the same partition.
     #[arg(short, long, value_name = "FIELD", conflicts_with_all = ["key", "key_separator"])]
     pub(crate) key_field: Option<String>,
-    /// What the input is. Default: what the file's name says (csv, tsv, txt), else json; records that
-    /// `trimaran consume --format json` wrote are recognised.
+    /// The input format. Default: inferred from the file extension (csv, tsv, txt), otherwise json.
+    /// The output of `trimaran consume --format json` is detected automatically.
     #[arg(long, value_enum)]
     pub(crate) format: Option<InputFormat>,
-    /// The input's encoding where it has no byte-order mark: utf-8, windows-1252, latin1, utf-16le,
+    /// The input encoding, if there is no byte-order mark: utf-8, windows-1252, latin1, utf-16le,
     /// shift_jis, …
     #[arg(long, value_name = "NAME", value_parser = encoding)]
     pub(crate) encoding: Option<&'static Encoding>,
@@ -42,36 +42,37 @@ pub(crate) struct ProduceArguments {
     /// The separator between key and value on each line; \t is a tab.
     #[arg(long, value_name = "TEXT", value_parser = separator)]
     pub(crate) key_separator: Option<String>,
-    /// What keys of --key and --key-separator are. Default: text with --format text, else json.
+    /// The format of keys from --key and --key-separator. Default: text with --format text,
+    /// otherwise json.
     #[arg(long, value_enum)]
     pub(crate) key_format: Option<KeyFormat>,
-    /// Send one tombstone for --key, and read nothing: the key's records go when the topic is compacted.
+    /// Send one tombstone for --key without reading any input. Compaction then removes the key's
+    /// records.
     #[arg(long, requires = "key", conflicts_with_all = ["file", "null_marker"])]
     pub(crate) tombstone: bool,
-    /// A line's value or key that is this text is null, so that a value becomes a tombstone; a field of
-    /// a table becomes null.
+    /// Treat a key, value or table field equal to this text as null. A null value is a tombstone.
     #[arg(long, value_name = "TEXT")]
     pub(crate) null_marker: Option<String>,
-    /// A header of every record; repeat it for more.
+    /// A header to add to every record. Can be repeated.
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", value_parser = header)]
     pub(crate) headers: Vec<Header>,
-    /// The separator between the fields of a table; default: what its header line has.
+    /// The field delimiter of a table. Default: detected from the header line.
     #[arg(long, value_name = "CHARACTER", value_parser = delimiter)]
     pub(crate) delimiter: Option<u8>,
-    /// Lines above the header line of a table.
+    /// The number of lines to skip before a table's header line.
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(crate) skip_lines: u64,
     /// A property of Kafka's console producer: parse.key, key.separator, parse.headers,
-    /// headers.delimiter, headers.separator, headers.key.separator, null.marker. Lines are text then,
-    /// as there, unless --format says otherwise.
+    /// headers.delimiter, headers.separator, headers.key.separator, null.marker. Implies text input
+    /// unless --format is set.
     #[arg(
         long = "property",
         value_name = "NAME=VALUE",
         conflicts_with = "key_field"
     )]
     pub(crate) properties: Vec<Property>,
-    /// How long a batch is tried again while the cluster refuses it without effect, in seconds; the default is that of
-    /// Kafka's producers.
+    /// How long to retry a batch that the cluster rejects without writing it, in seconds. The
+    /// default matches Kafka's producer.
     #[arg(
         long,
         alias = "patience-s",
@@ -82,8 +83,8 @@ pub(crate) struct ProduceArguments {
 }
 
 impl ProduceArguments {
-    /// How to read the input.
-    pub(super) fn plan(&self) -> Result<Plan> {
+    /// Validates the arguments and builds the plan for reading the input.
+    pub(super) fn plan(&self) -> Result<InputOptions> {
         let format = self.input_format();
         let is_text = format == Some(InputFormat::Text);
         let is_table = matches!(format, Some(InputFormat::Csv | InputFormat::Tsv));
@@ -105,8 +106,8 @@ impl ProduceArguments {
             return Err(Failure::usage("keys of text lines are text")
                 .try_next("the same without --key-format, or with --format json"));
         }
-        let mut parts = LineParts::of_properties(&self.properties);
-        parts.set(self.key_separator.clone(), self.null_marker.clone());
+        let mut parts = LineParts::from_properties(&self.properties);
+        parts.apply_overrides(self.key_separator.clone(), self.null_marker.clone());
         let is_lines = is_text || matches!(format, None | Some(InputFormat::Json));
         if parts.has_keys_or_headers() && !is_lines {
             return Err(
@@ -115,31 +116,31 @@ impl ProduceArguments {
             );
         }
         parts.key_format = self.key_format(is_text);
-        Ok(Plan {
+        Ok(InputOptions {
             format,
             encoding: self.encoding,
             is_file: self.is_file(),
             keys: self.keys(parts.key_format)?,
             headers: self.headers.clone(),
             parts,
-            table: TableForm {
+            table: TableOptions {
                 delimiter: self.delimiter,
                 skip_lines: self.skip_lines,
             },
-            ..Plan::default()
+            ..InputOptions::default()
         })
     }
 
-    /// The one record of `--tombstone`.
+    /// Builds the record that `--tombstone` sends.
     pub(super) fn tombstone(&self) -> Result<ProduceRecord> {
         let key = match self.keys(self.key_format(self.format == Some(InputFormat::Text)))? {
-            Keys::Constant(key) => Some(key),
-            Keys::None | Keys::Field(_) => None,
+            KeySource::Constant(key) => Some(key),
+            KeySource::None | KeySource::Field(_) => None,
         };
         Ok(ProduceRecord::new(key, None).with_headers(self.headers.iter().cloned()))
     }
 
-    /// Whether a file is named that is read once from its beginning to its end.
+    /// Returns whether the input is a regular file.
     pub(super) fn is_file(&self) -> bool {
         self.file.as_ref().is_some_and(|path| path.is_file())
     }
@@ -151,9 +152,9 @@ impl ProduceArguments {
         if !self.properties.is_empty() {
             return Some(InputFormat::Text);
         }
-        let named = self.file.as_deref().and_then(InputFormat::of_name);
-        // Text has no fields, so that JSON must be meant.
-        named.filter(|format| *format != InputFormat::Text || self.key_field.is_none())
+        let from_extension = self.file.as_deref().and_then(InputFormat::from_extension);
+        // Plain text has no fields, so `--key-field` implies JSON.
+        from_extension.filter(|format| *format != InputFormat::Text || self.key_field.is_none())
     }
 
     fn key_format(&self, is_text: bool) -> KeyFormat {
@@ -165,11 +166,11 @@ impl ProduceArguments {
         self.key_format.unwrap_or(default)
     }
 
-    fn keys(&self, format: KeyFormat) -> Result<Keys> {
+    fn keys(&self, format: KeyFormat) -> Result<KeySource> {
         match (&self.key_field, &self.key) {
-            (Some(field), _) => Ok(Keys::Field(field.clone())),
-            (None, None) => Ok(Keys::None),
-            (None, Some(key)) => format.key(key, 1).map(Keys::Constant).map_err(|bad| {
+            (Some(field), _) => Ok(KeySource::Field(field.clone())),
+            (None, None) => Ok(KeySource::None),
+            (None, Some(key)) => format.key(key, 1).map(KeySource::Constant).map_err(|bad| {
                 Failure::usage(format!("the key '{key}' is not JSON")).try_next(bad.fix())
             }),
         }
@@ -177,7 +178,7 @@ impl ProduceArguments {
 }
 
 fn encoding(label: &str) -> Result<&'static Encoding, String> {
-    // "Latin-1" and "UTF8" are what people call them; the standard's labels have no such dashes.
+    // Accept common spellings such as "Latin-1", whose standard labels have no dash.
     let short = label.to_ascii_lowercase().replace(['-', '_', ' '], "");
     Encoding::for_label_no_replacement(label.as_bytes())
         .or_else(|| Encoding::for_label_no_replacement(short.as_bytes()))
@@ -186,7 +187,7 @@ fn encoding(label: &str) -> Result<&'static Encoding, String> {
         })
 }
 
-/// Text that shells make hard to type.
+/// Parses a separator. Expands `\t` to a tab, which is hard to type in a shell.
 pub(super) fn separator(text: &str) -> Result<String, String> {
     match text {
         "" => Err("expected at least one character".to_owned()),
@@ -231,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn the_format_is_what_was_typed_or_what_the_name_says() {
+    fn format_comes_from_the_flag_or_file_extension() {
         for (line, expected) in [
             ("", None),
             ("a.ndjson", None),
@@ -251,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn encodings_have_the_names_that_people_use() {
+    fn common_encoding_aliases_are_accepted() {
         for (name, expected) in [
             ("UTF8", "UTF-8"),
             ("utf-16le", "UTF-16LE"),
@@ -267,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn contradictions_are_refused() {
+    fn conflicting_or_invalid_arguments_are_rejected() {
         for line in [
             "--key a --key-field b",
             "--key a --key-separator :",
@@ -292,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tombstone_has_the_key_as_it_was_sent() {
+    fn tombstone_key_uses_the_selected_key_format() {
         for (line, expected) in [
             ("--tombstone --key 42", r#"{"key":42,"value":null}"#),
             (
@@ -311,7 +312,7 @@ mod tests {
             let record = parse(line).unwrap().tombstone().unwrap();
             assert_eq!(serde_json::to_string(&record).unwrap(), expected);
         }
-        let refused = parse("--tombstone --key k").unwrap().tombstone();
-        assert_eq!(refused.unwrap_err().message(), "the key 'k' is not JSON");
+        let result = parse("--tombstone --key k").unwrap().tombstone();
+        assert_eq!(result.unwrap_err().message(), "the key 'k' is not JSON");
     }
 }

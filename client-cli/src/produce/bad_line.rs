@@ -1,9 +1,9 @@
-//! [`BadLine`]: why the input cannot go on at a line, and what helps.
+//! [`BadLine`]: errors in the input, each with a suggested fix.
 
-/// Characters of a value that are shown.
+/// Maximum number of characters of a value shown in a message.
 const SHOWN_CHARS_MAX: usize = 40;
 
-/// A line that cannot be a record. Lines count from 1.
+/// An input line that cannot be converted to a record. Line numbers start at 1.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum BadLine {
     /// Not JSON.
@@ -13,16 +13,16 @@ pub(crate) enum BadLine {
         cause: String,
         text: String,
     },
-    /// No object, or one without the key's field.
+    /// The value is not an object, or lacks the key field.
     #[error("line {line} has no field '{field}' to take the key from")]
     NoKey { line: u64, field: String },
-    /// The key is a bare word among JSON values.
+    /// The key is not valid JSON although the key format is JSON.
     #[error("line {line}: the key '{key}' is not JSON")]
     KeyNotJson { line: u64, key: String },
-    /// A key with the JSON value null, which is what people write for a tombstone.
+    /// A keyed record has the JSON value null, which may have been meant as a tombstone.
     #[error("line {line}: null may be the JSON value or a tombstone")]
     KeyedNull { line: u64 },
-    /// A line without the separator behind its key or its headers.
+    /// The separator after the key or the headers is missing.
     #[error("line {line} has no {separator:?} after its {what}: '{text}'")]
     NoSeparator {
         line: u64,
@@ -30,68 +30,68 @@ pub(crate) enum BadLine {
         separator: String,
         text: String,
     },
-    /// An array where single values were asked for.
+    /// A JSON array was expected but not found.
     #[error("line {line} has no JSON array: '{text}'")]
     NoArray { line: u64, text: String },
-    /// Not as `trimaran consume --format json` writes records.
+    /// The line is not in the output format of `trimaran consume --format json`.
     #[error("line {line} is not a record as 'trimaran consume --format json' writes it: {cause}")]
-    NoCopy { line: u64, cause: String },
+    InvalidConsumedRecord { line: u64, cause: String },
     /// The record exceeds the topic's size limit.
     #[error("line {line} is longer than a record may be under the topic's max.message.bytes")]
     TooLong { line: u64 },
-    /// Bytes that the encoding does not have.
+    /// The bytes are invalid in the input's encoding.
     #[error("line {line} is not {encoding} text: it has the byte 0x{byte:02X}")]
     NotText {
         line: u64,
         encoding: &'static str,
         byte: u8,
     },
-    /// The input's first bytes are those of something else.
+    /// The first bytes of the input identify a non-text format.
     #[error("the input is {what}, not text")]
-    Foreign {
+    BinaryFormat {
         what: &'static str,
         fix: &'static str,
     },
-    /// A table that can be read in more than one way, or in none.
+    /// The table is ambiguous or malformed.
     #[error("line {line}: {cause}")]
     Table {
         line: u64,
         cause: String,
         fix: &'static str,
     },
-    /// The input failed.
+    /// Reading the input failed.
     #[error("cannot read line {line}: {cause}")]
     Unreadable { line: u64, cause: String },
 }
 
 impl BadLine {
-    /// What begins on `line` has no such field.
+    /// Creates the error for a value that starts on `line` and lacks the key field.
     pub(crate) fn no_key(line: u64, field: &str) -> Self {
         let field = field.to_owned();
         Self::NoKey { line, field }
     }
 
-    /// What begins on `line` with `text` is not JSON.
+    /// Creates the error for invalid JSON `text` that starts on `line`.
     pub(crate) fn json(line: u64, text: &str, error: &serde_json::Error) -> Self {
-        let told = error.to_string();
-        let cause = told
+        let message = error.to_string();
+        let cause = message
             .rsplit_once(" at line ")
-            .map_or(told.as_str(), |(cause, _)| cause);
-        // The parser counts from where the value begins.
+            .map_or(message.as_str(), |(cause, _)| cause);
+        // The parser's line numbers are relative to the start of the value.
         let at = line + (error.line() as u64).saturating_sub(1);
-        let place = if at == line {
+        let position = if at == line {
             format!("column {}", error.column())
         } else {
             format!("line {at} column {}", error.column())
         };
         Self::Json {
             line,
-            cause: format!("{cause} at {place}"),
+            cause: format!("{cause} at {position}"),
             text: shown(text),
         }
     }
 
-    /// What can be done about it.
+    /// Returns the suggested fix.
     pub(super) fn fix(&self) -> String {
         match self {
             Self::Json { .. } => {
@@ -109,7 +109,7 @@ impl BadLine {
             }
             Self::NoSeparator { .. } => "correct the line, or name the separator: --key-separator",
             Self::NoArray { .. } => "the same without --format json-array",
-            Self::NoCopy { .. } => "to send the lines as values: --format json",
+            Self::InvalidConsumedRecord { .. } => "to send the lines as values: --format json",
             Self::TooLong { .. } => {
                 "shorten the line or raise the topic's max.message.bytes; if it is an array whose \
                  elements are records: --format json-array"
@@ -117,14 +117,14 @@ impl BadLine {
             Self::NotText { .. } => {
                 "name the encoding of the file, for instance --encoding windows-1252"
             }
-            Self::Foreign { fix, .. } | Self::Table { fix, .. } => fix,
+            Self::BinaryFormat { fix, .. } | Self::Table { fix, .. } => fix,
             Self::Unreadable { .. } => "send the rest again",
         }
         .to_owned()
     }
 }
 
-/// The beginning of `text`, for a message.
+/// Truncates `text` for use in a message.
 pub(super) fn shown(text: &str) -> String {
     let mut chars = text.chars();
     let mut shown: String = chars.by_ref().take(SHOWN_CHARS_MAX).collect();
@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_in_json_is_told_by_the_lines_of_the_input() {
+    fn json_error_position_uses_input_line_numbers() {
         let error = |text: &str| serde_json::from_str::<serde_json::Value>(text).unwrap_err();
         assert_eq!(
             BadLine::json(7, "{\"a\" 1}", &error("{\"a\" 1}")).to_string(),

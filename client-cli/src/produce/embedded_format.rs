@@ -1,6 +1,6 @@
-//! [`EmbeddedFormat`].
+//! [`EmbeddedFormat`]: the encoding of keys and values in REST requests.
 
-/// What keys and values are, between us and the REST API. One request has one.
+/// The encoding of keys and values in the REST API. All records of a request share one format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum EmbeddedFormat {
     /// JSON values, stored as they are written.
@@ -12,7 +12,7 @@ pub(crate) enum EmbeddedFormat {
 }
 
 impl EmbeddedFormat {
-    /// The content type that says so.
+    /// Returns the content type for this format.
     pub(crate) const fn content_type(self) -> &'static str {
         match self {
             Self::Json => "application/vnd.kafka.json.v2+json",

@@ -1,7 +1,8 @@
-//! `trimaran produce`: records out of a file or standard input, to a topic.
+//! `trimaran produce`: sends records from a file or standard input to a topic.
 //!
-//! One request at a time, so that records of one key keep their order. Each has an idempotency key, so that it
-//! is sent again until it is answered and stored once; what has no answer in the end is counted as unknown.
+//! The command sends one request at a time, so records with the same key stay in order. Each
+//! request has an idempotency key, so it can be retried until it gets a response and is stored only
+//! once. Records that never get a response are counted as unknown.
 
 mod arguments;
 mod bad_line;
@@ -9,7 +10,7 @@ mod batches;
 mod embedded_format;
 mod input;
 mod outcome;
-mod places;
+mod partition_mapper;
 mod progress;
 mod property;
 mod record;
@@ -35,13 +36,13 @@ use crate::dev::Signals;
 use crate::failure::{Failure, Result};
 use crate::output::Printer;
 use batches::{Batch, Batches};
-use places::Places;
+use partition_mapper::PartitionMapper;
 use progress::Progress;
 use record_limit::RecordLimit;
 use summary::Summary;
 
-/// How long a batch is tried again before that is said: another leader is found sooner.
-const QUIET_MAX: Duration = Duration::from_secs(3);
+/// How long a batch is retried before the user is notified. A leader failover takes less time.
+const RETRY_NOTICE_DELAY: Duration = Duration::from_secs(3);
 
 impl ProduceArguments {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
@@ -49,46 +50,47 @@ impl ProduceArguments {
         let mut batches = self.batches(connection).await?;
         let timeout = Duration::from_secs(self.timeout_s);
         let progress = Progress::start();
-        let tell = |text: &str| progress.say(text);
-        let sender = Sender::new(connection, &self.topic, timeout).telling(QUIET_MAX, &tell);
-        let mut places = Places::new(connection, &self.topic);
+        let notify = |text: &str| progress.print_notice(text);
+        let sender = Sender::new(connection, &self.topic, timeout).with_progress(RETRY_NOTICE_DELAY, &notify);
+        let mut partition_mapper = PartitionMapper::new(connection, &self.topic);
         let mut summary = Summary::new(self.topic.clone());
         let mut signals = Signals::catch()?;
-        let ended = loop {
+        let stop_reason = loop {
             let batch = tokio::select! {
                 biased;
-                () = signals.next() => break Ended::Interrupted,
+                () = signals.next() => break StopReason::Interrupted,
                 batch = batches.next() => batch,
             };
             match batch {
-                None => break Ended::Input,
-                Some(Err(error)) => break Ended::BadLine(error),
+                None => break StopReason::Input,
+                Some(Err(error)) => break StopReason::BadLine(error),
                 Some(Ok(mut batch)) => {
-                    if let Err(failure) = places.find(&mut batch.records).await {
-                        break Ended::Nowhere(failure);
+                    if let Err(failure) = partition_mapper.map_partitions(&mut batch.records).await {
+                        break StopReason::PartitionLookupFailed(failure);
                     }
-                    let told = signals.next();
-                    if !send(sender.send(&batch.records), told, &batch, &mut summary).await {
-                        break Ended::Interrupted;
+                    let interrupt = signals.next();
+                    if !send(sender.send(&batch.records), interrupt, &batch, &mut summary).await {
+                        break StopReason::Interrupted;
                     }
                 }
             }
             progress.show(&summary);
-            if summary.gives_up() {
-                break Ended::Input;
+            if summary.check_abort() {
+                break StopReason::Input;
             }
         };
         progress.clear();
-        summary.took(started.elapsed());
+        summary.set_elapsed(started.elapsed());
         printer.result(&summary, Summary::text)?;
-        match ended {
-            Ended::Input => summary.verdict(),
-            Ended::Nowhere(failure) => Err(failure),
-            Ended::Interrupted => Err(Failure::interrupted(format!(
-                "interrupted: the {} records counted above were sent, what came after them was not",
+        match stop_reason {
+            StopReason::Input => summary.to_result(),
+            StopReason::PartitionLookupFailed(failure) => Err(failure),
+            StopReason::Interrupted => Err(Failure::interrupted(format!(
+                "interrupted: the {} records counted above were sent, the remaining records were \
+                 not",
                 summary.sent()
             ))),
-            Ended::BadLine(error) => Err(Failure::failed(error.to_string()).try_next(format!(
+            StopReason::BadLine(error) => Err(Failure::failed(error.to_string()).try_next(format!(
                 "{}; the records before it are counted above ({} sent)",
                 error.fix(),
                 summary.sent()
@@ -96,7 +98,7 @@ impl ProduceArguments {
         }
     }
 
-    /// Starts to read what there is to send.
+    /// Starts reading the input.
     async fn batches(&self, connection: &Connection) -> Result<Batches> {
         if self.tombstone {
             let record = self.tombstone()?;
@@ -112,7 +114,7 @@ impl ProduceArguments {
                 Box::new(std::io::stdin())
             }
         };
-        plan.limit = RecordLimit::of_topic(connection, &self.topic).await;
+        plan.limit = RecordLimit::fetch_for_topic(connection, &self.topic).await;
         Batches::start(move |take| plan.read(input, take))
     }
 }
@@ -124,49 +126,49 @@ fn open(path: &Path) -> Result<File> {
     };
     let file = File::open(path).map_err(|error| failed(error.to_string()))?;
     if path.is_dir() {
-        return Err(failed("it is a folder".to_owned()));
+        return Err(failed("it is a directory".to_owned()));
     }
     Ok(file)
 }
 
-/// Why no more is sent.
-enum Ended {
-    /// The input is at its end, or the rest would fare no better.
+/// The reason the command stopped sending.
+enum StopReason {
+    /// The input is exhausted, or the remaining records would fail too.
     Input,
-    /// This line is no record.
+    /// A line could not be parsed as a record.
     BadLine(BadLine),
-    /// The topic's partitions cannot be had.
-    Nowhere(Failure),
-    /// Somebody wants it to end.
+    /// The topic's partitions could not be fetched.
+    PartitionLookupFailed(Failure),
+    /// The process received a termination signal.
     Interrupted,
 }
 
-/// Waits for what becomes of a batch and counts it; false when `told` to end comes first. What was
-/// under way then may be written or not.
+/// Waits for a batch's outcomes and adds them to `summary`. Returns false if `interrupt` completes
+/// first, in which case the in-flight records may or may not have been written.
 async fn send(
     sending: impl Future<Output = Vec<Outcome>>,
-    told: impl Future<Output = ()>,
+    interrupt: impl Future<Output = ()>,
     batch: &Batch,
     summary: &mut Summary,
 ) -> bool {
-    let (outcomes, goes_on) = tokio::select! {
+    let (outcomes, completed) = tokio::select! {
         outcomes = sending => (outcomes, true),
-        () = told => {
-            let reason = "interrupted before the answer came".to_owned();
+        () = interrupt => {
+            let reason = "interrupted before the response arrived".to_owned();
             (vec![Outcome::Unknown { reason }; batch.records.len()], false)
         }
     };
     for (outcome, line) in outcomes.iter().zip(&batch.lines) {
         summary.count(*line, outcome);
     }
-    goes_on
+    completed
 }
 
-/// Someone who typed the command and waits should know that it waits too.
+/// Tells an interactive user that the command is waiting for input.
 fn eprint_hint() {
     use std::io::Write as _;
     let hint = "reading lines from the terminal; end with Ctrl-D";
-    // A terminal that is gone needs no hint.
+    // Ignore the error if standard error is closed.
     let _ = writeln!(std::io::stderr(), "{hint}");
 }
 
@@ -177,7 +179,7 @@ mod tests {
     use trimaran_types::{Offset, PartitionIndex, TopicName};
 
     #[tokio::test]
-    async fn what_is_under_way_at_an_interrupt_is_counted_as_unknown() {
+    async fn in_flight_records_count_as_unknown_on_interrupt() {
         let batch = Batch {
             records: vec![ProduceRecord::new(None, None)],
             lines: vec![1],
@@ -195,14 +197,14 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_none_is_named() {
-        let folder = tempfile::tempdir().unwrap();
+    fn open_rejects_directories_and_missing_files() {
+        let directory = tempfile::tempdir().unwrap();
         assert!(
-            open(folder.path())
+            open(directory.path())
                 .unwrap_err()
                 .message()
-                .ends_with("it is a folder")
+                .ends_with("it is a directory")
         );
-        assert!(open(&folder.path().join("none")).is_err());
+        assert!(open(&directory.path().join("none")).is_err());
     }
 }

@@ -1,39 +1,40 @@
-//! [`Outcome`]: what became of a record, and which answers ask to send it again.
+//! [`Outcome`]: the result of producing a record, and which responses call for a retry.
 
 use trimaran_api::client::CallError;
 use trimaran_api::rest::{ProduceOffset, WriteOutcome};
 use trimaran_api::{ApiError, ErrorBody};
 use trimaran_types::{Offset, PartitionIndex};
 
-/// What became of a record, as far as its sender can tell.
+/// The result of producing a record, as far as the sender knows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// In the log for good.
+    /// The record is durably stored in the log.
     Acknowledged {
         partition: PartitionIndex,
         offset: Offset,
     },
-    /// Surely not in the log.
-    Refused { reason: String },
-    /// Maybe in the log: an answer was lost, or says so.
+    /// The record was definitely not written.
+    Rejected { reason: String },
+    /// The record may have been written: the response was lost or reported an unknown outcome.
     Unknown { reason: String },
 }
 
-/// What one try says of a record.
+/// The result of one attempt to produce a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Verdict {
-    /// It is decided.
+pub(super) enum AttemptResult {
+    /// The outcome is final.
     Final(Outcome),
-    /// Surely without effect, and another try may do better.
+    /// Nothing was written, and a retry may succeed.
     Retry { reason: String },
-    /// Perhaps written: another try, under the same key, tells.
+    /// The record may have been written. A retry with the same idempotency key resolves this.
     Unsure { reason: String },
-    /// Surely without effect: it does not exist, or this broker has not heard of it yet.
+    /// Nothing was written: the topic or partition does not exist, or this broker does not know it
+    /// yet.
     Missing { reason: String },
 }
 
-impl Verdict {
-    /// Why another try is worth it, where one is.
+impl AttemptResult {
+    /// Returns the reason to retry, or `None` if the outcome is final.
     pub(super) fn cause(&self) -> Option<&str> {
         match self {
             Self::Final(_) => None,
@@ -44,16 +45,16 @@ impl Verdict {
     }
 }
 
-/// Reads one entry of a produce answer.
+/// Classifies one entry of a produce response.
 ///
-/// An entry that failed and does not say that nothing was written has an unknown outcome.
-pub(super) fn of_entry(entry: &ProduceOffset) -> Verdict {
+/// A failed entry has an unknown outcome unless it states that nothing was written.
+pub(super) fn classify_entry(entry: &ProduceOffset) -> AttemptResult {
     match (entry.error_code, entry.partition, entry.offset) {
         (None, Some(partition), Some(offset)) => {
-            Verdict::Final(Outcome::Acknowledged { partition, offset })
+            AttemptResult::Final(Outcome::Acknowledged { partition, offset })
         }
-        (None, ..) => Verdict::Final(Outcome::Unknown {
-            reason: "the answer names no partition and offset".to_owned(),
+        (None, ..) => AttemptResult::Final(Outcome::Unknown {
+            reason: "the response has no partition and offset".to_owned(),
         }),
         (Some(code), ..) => {
             let reason = format!(
@@ -64,51 +65,51 @@ pub(super) fn of_entry(entry: &ProduceOffset) -> Verdict {
                 .kafka_error
                 .map_or(code == 50003, trimaran_types::KafkaError::is_retriable);
             match entry.outcome {
-                Some(WriteOutcome::NothingWritten) if is_retriable => Verdict::Retry { reason },
-                Some(WriteOutcome::NothingWritten) => Verdict::Final(Outcome::Refused { reason }),
-                Some(WriteOutcome::Unknown) | None => Verdict::Unsure { reason },
+                Some(WriteOutcome::NothingWritten) if is_retriable => AttemptResult::Retry { reason },
+                Some(WriteOutcome::NothingWritten) => AttemptResult::Final(Outcome::Rejected { reason }),
+                Some(WriteOutcome::Unknown) | None => AttemptResult::Unsure { reason },
             }
         }
     }
 }
 
-/// Reads the failure of a whole request.
-pub(super) fn of_failure(error: &CallError) -> Verdict {
+/// Classifies the failure of a whole request.
+pub(super) fn classify_failure(error: &CallError) -> AttemptResult {
     let reason = error.to_string();
     match error {
-        CallError::Unreachable { .. } => Verdict::Retry { reason },
+        CallError::Unreachable { .. } => AttemptResult::Retry { reason },
         CallError::TimedOut { .. } | CallError::Broken { .. } | CallError::Unreadable { .. } => {
-            Verdict::Unsure { reason }
+            AttemptResult::Unsure { reason }
         }
-        CallError::Refused(refusal) => match declared(&refusal.body) {
-            Some(WriteOutcome::Unknown) => Verdict::Unsure { reason },
-            Some(WriteOutcome::NothingWritten) => retry_or_refuse(refusal, reason),
-            None if is_before_any_write(refusal) => retry_or_refuse(refusal, reason),
-            None => Verdict::Unsure { reason },
+        CallError::Refused(api_error) => match declared_outcome(&api_error.body) {
+            Some(WriteOutcome::Unknown) => AttemptResult::Unsure { reason },
+            Some(WriteOutcome::NothingWritten) => retry_or_reject(api_error, reason),
+            None if is_before_any_write(api_error) => retry_or_reject(api_error, reason),
+            None => AttemptResult::Unsure { reason },
         },
     }
 }
 
-fn retry_or_refuse(refusal: &ApiError, reason: String) -> Verdict {
-    if refusal.status.as_u16() == 404 {
-        Verdict::Missing { reason }
-    } else if refusal.body.retriable {
-        Verdict::Retry { reason }
+fn retry_or_reject(api_error: &ApiError, reason: String) -> AttemptResult {
+    if api_error.status.as_u16() == 404 {
+        AttemptResult::Missing { reason }
+    } else if api_error.body.retriable {
+        AttemptResult::Retry { reason }
     } else {
-        Verdict::Final(Outcome::Refused { reason })
+        AttemptResult::Final(Outcome::Rejected { reason })
     }
 }
 
-/// What the refusal itself says of the records.
-fn declared(body: &ErrorBody) -> Option<WriteOutcome> {
+/// Returns the write outcome stated in the error body, if any.
+fn declared_outcome(body: &ErrorBody) -> Option<WriteOutcome> {
     let outcome = body.details.as_ref()?.get("outcome")?;
     serde_json::from_value(outcome.clone()).ok()
 }
 
-/// A refusal that says nothing: 4xx are refused as they come in, 503 before any work begins; any
-/// other failure of the server may have come after the write.
-fn is_before_any_write(refusal: &ApiError) -> bool {
-    refusal.status.is_client_error() || refusal.status.as_u16() == 503
+/// Returns whether the status alone shows that nothing was written. The server returns 4xx and 503
+/// before doing any work; any other server error may follow the write.
+fn is_before_any_write(api_error: &ApiError) -> bool {
+    api_error.status.is_client_error() || api_error.status.as_u16() == 503
 }
 
 #[cfg(test)]
@@ -116,23 +117,23 @@ mod tests {
     use super::*;
     use trimaran_types::KafkaError;
 
-    fn entry(json: serde_json::Value) -> Verdict {
-        of_entry(&serde_json::from_value(json).unwrap())
+    fn entry(json: serde_json::Value) -> AttemptResult {
+        classify_entry(&serde_json::from_value(json).unwrap())
     }
 
-    fn kind(verdict: &Verdict) -> &'static str {
+    fn kind(verdict: &AttemptResult) -> &'static str {
         match verdict {
-            Verdict::Retry { .. } => "retry",
-            Verdict::Missing { .. } => "missing",
-            Verdict::Unsure { .. } => "unsure",
-            Verdict::Final(Outcome::Acknowledged { .. }) => "acknowledged",
-            Verdict::Final(Outcome::Refused { .. }) => "refused",
-            Verdict::Final(Outcome::Unknown { .. }) => "unknown",
+            AttemptResult::Retry { .. } => "retry",
+            AttemptResult::Missing { .. } => "missing",
+            AttemptResult::Unsure { .. } => "unsure",
+            AttemptResult::Final(Outcome::Acknowledged { .. }) => "acknowledged",
+            AttemptResult::Final(Outcome::Rejected { .. }) => "refused",
+            AttemptResult::Final(Outcome::Unknown { .. }) => "unknown",
         }
     }
 
     #[test]
-    fn an_entry_tells_whether_it_was_written() {
+    fn response_entries_are_classified_by_write_outcome() {
         for (json, expected) in [
             (
                 r#"{"partition":0,"offset":7,"error_code":null,"error":null}"#,
@@ -171,13 +172,13 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_request_tells_whether_it_was_written() {
+    fn failed_requests_are_classified_by_write_outcome() {
         let address = || "h:1".to_owned();
         let cause = || "x".to_owned();
-        let refused = |refusal: ApiError| CallError::Refused(refusal);
-        let declared = |outcome| {
-            let refusal = ApiError::kafka(KafkaError::RequestTimedOut, "x");
-            refused(refusal.with_details(serde_json::json!({ "outcome": outcome })))
+        let rejected = |api_error: ApiError| CallError::Refused(api_error);
+        let declared_outcome = |outcome| {
+            let api_error = ApiError::kafka(KafkaError::RequestTimedOut, "x");
+            rejected(api_error.with_details(serde_json::json!({ "outcome": outcome })))
         };
         for (error, expected) in [
             (
@@ -202,24 +203,24 @@ mod tests {
                 },
                 "unsure",
             ),
-            (refused(ApiError::new(422, "x")), "refused"),
+            (rejected(ApiError::new(422, "x")), "refused"),
             (
-                refused(ApiError::kafka(KafkaError::UnknownTopicOrPartition, "x")),
+                rejected(ApiError::kafka(KafkaError::UnknownTopicOrPartition, "x")),
                 "missing",
             ),
             (
-                refused(ApiError::kafka(KafkaError::LeaderNotAvailable, "x")),
+                rejected(ApiError::kafka(KafkaError::LeaderNotAvailable, "x")),
                 "retry",
             ),
             (
-                refused(ApiError::kafka(KafkaError::RequestTimedOut, "x")),
+                rejected(ApiError::kafka(KafkaError::RequestTimedOut, "x")),
                 "unsure",
             ),
-            (refused(ApiError::new(500, "x")), "unsure"),
-            (declared("nothing-written"), "retry"),
-            (declared("unknown"), "unsure"),
+            (rejected(ApiError::new(500, "x")), "unsure"),
+            (declared_outcome("nothing-written"), "retry"),
+            (declared_outcome("unknown"), "unsure"),
         ] {
-            assert_eq!(kind(&of_failure(&error)), expected, "{error}");
+            assert_eq!(kind(&classify_failure(&error)), expected, "{error}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! [`Progress`]: a moving line on standard error, on a terminal only.
+//! [`Progress`]: a progress indicator on standard error, shown only on a terminal.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -8,13 +8,13 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
 use super::summary::Summary;
 use crate::output::notice;
 
-/// The line; hidden where standard error is no terminal.
+/// The progress indicator. It is hidden if standard error is not a terminal.
 #[derive(Debug)]
 pub(super) struct Progress(ProgressBar);
 
-/// Whole records a second; nobody reads decimals of a moving figure.
+/// Writes the rate in whole records per second.
 fn rate(state: &ProgressState, line: &mut dyn Write) {
-    // A line that cannot be written is not shown.
+    // A failure to draw the progress line is harmless.
     let _ = write!(line, "{:.0}/s", state.per_sec());
 }
 
@@ -39,8 +39,8 @@ impl Progress {
         ));
     }
 
-    /// A line of text that stays.
-    pub(super) fn say(&self, text: &str) {
+    /// Prints a permanent line above the progress indicator.
+    pub(super) fn print_notice(&self, text: &str) {
         self.0.suspend(|| notice(text));
     }
 

@@ -1,14 +1,14 @@
-//! [`Property`]: what Kafka's console producer takes as `--property`.
+//! [`Property`]: the `--property` options of Kafka's console producer.
 
 use std::str::FromStr;
 
 use super::arguments::separator;
 
-/// The names, as Kafka has them.
+/// The supported property names, as in Kafka.
 const NAMES: &str = "parse.key, key.separator, parse.headers, headers.delimiter, headers.separator, \
                      headers.key.separator, null.marker";
 
-/// One property.
+/// A parsed `--property` option.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Property {
     ParseKey(bool),
@@ -31,7 +31,7 @@ impl FromStr for Property {
             value
                 .to_ascii_lowercase()
                 .parse()
-                .map_err(|_| format!("{name} is true or false"))
+                .map_err(|_| format!("{name} must be true or false"))
         };
         Ok(match name {
             "parse.key" => Self::ParseKey(flag()?),
@@ -41,7 +41,7 @@ impl FromStr for Property {
             "headers.separator" => Self::HeadersSeparator(separator(value)?),
             "headers.key.separator" => Self::HeadersKeySeparator(separator(value)?),
             "null.marker" => Self::NullMarker(value.to_owned()),
-            _ => return Err(format!("known are {NAMES}")),
+            _ => return Err(format!("unknown property; expected one of {NAMES}")),
         })
     }
 }

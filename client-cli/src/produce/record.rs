@@ -10,14 +10,14 @@ use trimaran_types::{PartitionIndex, Timestamp};
 
 use super::{BadLine, EmbeddedFormat};
 
-/// A key or a value, by what it was sent as. That there is none is an absent datum.
+/// A key or value, tagged with its input format. A null key or value is represented by `None`.
 #[derive(Debug, Clone)]
 pub(crate) enum Datum {
     /// Stored as it is written.
     Json(Box<RawValue>),
     /// Stored without quotes.
     Text(String),
-    /// Stored as they are.
+    /// Stored unchanged.
     Bytes(Vec<u8>),
 }
 
@@ -31,7 +31,7 @@ pub(crate) struct Header {
 /// A record in the JSON of the REST API.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct ProduceRecord {
-    /// Absent: the key says where it goes, or the broker.
+    /// If absent, the key or the broker determines the partition.
     #[serde(skip_serializing_if = "Option::is_none")]
     partition: Option<PartitionIndex>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -47,19 +47,20 @@ pub(crate) struct ProduceRecord {
 }
 
 impl Datum {
-    /// The JSON value that `text`, on the input's line number `line`, is.
+    /// Parses `text`, from input line `line`, as a JSON value.
     pub(crate) fn json(text: &str, line: u64) -> Result<Self, BadLine> {
         serde_json::from_str(text.trim())
             .map(Self::Json)
             .map_err(|error| BadLine::json(line, text, &error))
     }
 
-    /// The JSON string that says `text`.
+    /// Encodes `text` as a JSON string.
     pub(crate) fn json_string(text: &str) -> Self {
         Self::Json(quoted(text))
     }
 
-    /// The JSON value that it is, other than null; else it comes back.
+    /// Converts a JSON datum, or bytes that hold exactly one non-null JSON value, to raw JSON.
+    /// Returns any other datum as the error.
     pub(crate) fn into_json(self) -> Result<Box<RawValue>, Self> {
         let bytes = match self {
             Self::Json(json) => return Ok(json),
@@ -78,7 +79,7 @@ impl Datum {
         matches!(self, Self::Json(json) if json.get() == "null")
     }
 
-    fn in_format(self, format: EmbeddedFormat) -> Box<RawValue> {
+    fn encode_as(self, format: EmbeddedFormat) -> Box<RawValue> {
         match (self, format) {
             (Self::Json(json), EmbeddedFormat::Json) => json,
             (Self::Text(text), EmbeddedFormat::Text) => quoted(&text),
@@ -99,11 +100,11 @@ impl Header {
 }
 
 impl ProduceRecord {
-    /// A record with a key of its own; one without value is a tombstone.
+    /// Creates a record with an explicit key. A record without a value is a tombstone.
     ///
     /// # Errors
-    /// When the key is JSON, of which brokers find one form for all spellings, and the value is null,
-    /// which a request cannot say as JSON.
+    /// Fails if the key is JSON and the value is JSON null. Brokers normalise JSON keys, which
+    /// needs the JSON format, but that format cannot express a JSON null value.
     pub(crate) fn keyed(
         key: Option<Datum>,
         value: Option<Datum>,
@@ -116,15 +117,15 @@ impl ProduceRecord {
         Ok(Self::new(key, value))
     }
 
-    /// A record; one without value is a tombstone.
+    /// Creates a record. A record without a value is a tombstone.
     pub(crate) fn new(key: Option<Datum>, value: Option<Datum>) -> Self {
         let format = format_of(key.as_ref(), value.as_ref());
         Self {
             partition: None,
-            key: key.map(|key| key.in_format(format)),
+            key: key.map(|key| key.encode_as(format)),
             value: value.map_or_else(
                 || RawValue::NULL.to_owned(),
-                |value| value.in_format(format),
+                |value| value.encode_as(format),
             ),
             timestamp: None,
             headers: Vec::new(),
@@ -132,7 +133,8 @@ impl ProduceRecord {
         }
     }
 
-    /// The record whose value is `value`, and whose key is that field of it; none where it is null.
+    /// Creates a record whose key is `field` of `value`. If the field is null, the record has no
+    /// key.
     pub(crate) fn with_key_field(
         value: Box<RawValue>,
         line: u64,
@@ -142,43 +144,44 @@ impl ProduceRecord {
         Ok(Self::new(key, Some(Datum::Json(value))))
     }
 
-    /// The same with these headers behind its own.
+    /// Appends `headers` to the record's headers.
     pub(crate) fn with_headers(mut self, headers: impl IntoIterator<Item = Header>) -> Self {
         self.headers.extend(headers);
         self
     }
 
-    /// The same, made at this time.
-    pub(crate) fn at(mut self, timestamp: Option<Timestamp>) -> Self {
+    /// Sets the record's timestamp.
+    pub(crate) fn with_timestamp(mut self, timestamp: Option<Timestamp>) -> Self {
         self.timestamp = timestamp;
         self
     }
 
-    /// The same beside those that were in this partition of another topic. A key says itself where its
-    /// record goes: there, others of it will come.
-    pub(crate) fn out_of(mut self, partition: Option<PartitionIndex>) -> Self {
+    /// Sets the partition that the record had in its source topic. Keyed records ignore it and are
+    /// partitioned by key, like later records with that key.
+    pub(crate) fn with_source_partition(mut self, partition: Option<PartitionIndex>) -> Self {
         self.partition = partition.filter(|_| self.key.is_none());
         self
     }
 
-    /// Whether it goes to a partition of its own.
+    /// Returns whether the record has an explicit partition.
     pub(crate) fn has_partition(&self) -> bool {
         self.partition.is_some()
     }
 
-    /// Has it go to one of so many partitions: those of one partition stay together.
-    pub(crate) fn fit_into(&mut self, partitions: u32) {
+    /// Reduces the record's partition modulo `partitions`, so records from one source partition
+    /// stay together.
+    pub(crate) fn wrap_partition(&mut self, partitions: u32) {
         if let Some(PartitionIndex(partition)) = &mut self.partition {
             *partition %= partitions.max(1);
         }
     }
 
-    /// What the request must say that its keys and values are.
+    /// Returns the embedded format that the request must declare.
     pub(crate) fn format(&self) -> EmbeddedFormat {
         self.format
     }
 
-    /// Bytes that the record takes in a request, about.
+    /// Returns the approximate size of the record in a request, in bytes.
     pub(crate) fn size(&self) -> usize {
         const ENVELOPE: usize = 24;
         let key = self.key.as_ref().map_or(0, |key| key.get().len());
@@ -189,8 +192,8 @@ impl ProduceRecord {
     }
 }
 
-/// The most readable format that carries both. Null in a request is a tombstone, so that the JSON
-/// value null goes as bytes.
+/// Returns the most readable format that can carry both key and value. Null in a request means a
+/// tombstone, so a JSON null value is sent as binary.
 fn format_of(key: Option<&Datum>, value: Option<&Datum>) -> EmbeddedFormat {
     let is_json = |datum: &Datum| matches!(datum, Datum::Json(_));
     let is_text = |datum: &Datum| matches!(datum, Datum::Text(_));
@@ -209,7 +212,7 @@ fn quoted(text: &str) -> Box<RawValue> {
     to_raw_value(text).expect("a string is always JSON")
 }
 
-/// The field of the object, as JSON; `None` where it is null.
+/// Extracts `field` from the object as JSON. Returns `None` if the field is null.
 fn key(object: &RawValue, field: &str, line: u64) -> Result<Option<Box<RawValue>>, BadLine> {
     let absent = || BadLine::no_key(line, field);
     let fields: HashMap<String, &RawValue> =
@@ -231,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn the_value_keeps_its_bytes_and_the_key_is_taken_out() {
+    fn key_field_is_extracted_and_value_is_unchanged() {
         for (text, field, expected) in [
             (
                 r#" {"k": "x" , "z":1e400} "#,
@@ -291,10 +294,10 @@ mod tests {
     }
 
     #[test]
-    fn only_a_record_without_key_keeps_to_its_partition() {
+    fn only_keyless_records_keep_their_source_partition() {
         let partition = Some(PartitionIndex(7));
-        let mut record = ProduceRecord::new(None, json("1")).out_of(partition);
-        record.fit_into(3);
+        let mut record = ProduceRecord::new(None, json("1")).with_source_partition(partition);
+        record.wrap_partition(3);
         assert!(record.has_partition());
         assert_eq!(
             serde_json::to_string(&record).unwrap(),
@@ -302,20 +305,20 @@ mod tests {
         );
         assert!(
             !ProduceRecord::new(json("1"), json("1"))
-                .out_of(partition)
+                .with_source_partition(partition)
                 .has_partition()
         );
     }
 
     #[test]
-    fn headers_and_timestamp_go_along() {
+    fn headers_and_timestamp_are_serialised() {
         let headers = [
             Header::new("h".to_owned(), Some(b"hi")),
             Header::new("n".to_owned(), None),
         ];
         let record = ProduceRecord::new(None, json("1"))
             .with_headers(headers)
-            .at(Some(Timestamp(5)));
+            .with_timestamp(Some(Timestamp(5)));
         assert_eq!(
             serde_json::to_string(&record).unwrap(),
             r#"{"value":1,"timestamp":5,"headers":[{"key":"h","value":"aGk="},{"key":"n","value":null}]}"#

@@ -24,7 +24,7 @@ impl Default for RecordLimit {
 impl RecordLimit {
     /// Reads the topic's `max.message.bytes`. If that fails, the limit is the largest that any topic can have, and
     /// the first produce request reports the failure.
-    pub(super) async fn of_topic(connection: &Connection, topic: &TopicName) -> Self {
+    pub(super) async fn fetch_for_topic(connection: &Connection, topic: &TopicName) -> Self {
         let lookup = connection.try_once::<TopicV2>(|http, base| {
             http.get(format!("{base}/topics/{topic}"))
                 .timeout(LOOKUP_TIMEOUT)

@@ -1,4 +1,4 @@
-//! [`Sender`]: one batch to the cluster, again and again, until each record has an outcome.
+//! [`Sender`] sends a batch to the cluster and retries until every record has an outcome.
 
 use std::time::Duration;
 
@@ -10,30 +10,31 @@ use trimaran_api::rest::ProduceResponseV2;
 use trimaran_types::TopicName;
 use uuid::Uuid;
 
-use super::outcome::{self, Verdict};
+use super::outcome::{self, AttemptResult};
 use super::{EmbeddedFormat, Outcome, ProduceRecord};
 use crate::connection::Connection;
 
-/// How long one request may take; longer than a broker waits for its own work.
+/// Timeout of one request. It is longer than the broker's own timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(45);
 
-/// First and longest pause before a batch is sent again.
-const PAUSE_FIRST: Duration = Duration::from_millis(10);
-const PAUSE_LONGEST: Duration = Duration::from_millis(400);
+/// Initial retry backoff. It doubles after each attempt, up to `MAX_BACKOFF`.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(10);
+const MAX_BACKOFF: Duration = Duration::from_millis(400);
 
-/// How long a broker may take to hear of a topic that another one knows.
-const MISSING_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long to retry an unknown topic, since its metadata may not have reached every broker yet.
+const UNKNOWN_TOPIC_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Tells somebody who waits.
-type Tell<'a> = &'a dyn Fn(&str);
+/// Reports a progress message to the user.
+type ProgressCallback<'a> = &'a dyn Fn(&str);
 
 /// Sends batches of one topic.
 pub(crate) struct Sender<'a> {
     connection: &'a Connection,
     topic: &'a TopicName,
     timeout: Duration,
-    /// After how long somebody is told that a batch is tried again, and why; once for each.
-    tells: Option<(Duration, Tell<'a>)>,
+    /// The delay after which retries are reported, and the callback that reports them once per
+    /// batch.
+    progress: Option<(Duration, ProgressCallback<'a>)>,
 }
 
 #[derive(Serialize)]
@@ -42,24 +43,24 @@ struct Request<'a> {
 }
 
 impl<'a> Sender<'a> {
-    /// Tries a batch again for `timeout` at most.
+    /// Creates a sender that retries each batch for at most `timeout`.
     pub(crate) fn new(connection: &'a Connection, topic: &'a TopicName, timeout: Duration) -> Self {
         Self {
             connection,
             topic,
             timeout,
-            tells: None,
+            progress: None,
         }
     }
 
-    /// The same for somebody who waits, and is to know why when it takes longer than `quiet`.
-    pub(crate) fn telling(self, quiet: Duration, tell: Tell<'a>) -> Self {
-        let tells = Some((quiet, tell));
-        Self { tells, ..self }
+    /// Calls `report` with the cause when a batch is still being retried after `delay`.
+    pub(crate) fn with_progress(self, delay: Duration, report: ProgressCallback<'a>) -> Self {
+        let progress = Some((delay, report));
+        Self { progress, ..self }
     }
 
-    /// Sends `records`, all of one format, and tells the outcome of each, in order. The same request goes out
-    /// until every record has one; its key has the cluster store nothing twice.
+    /// Sends `records`, which must share one format, and returns their outcomes in order. Retries
+    /// resend the identical request, and its idempotency key prevents duplicates.
     pub(crate) async fn send(&self, records: &[ProduceRecord]) -> Vec<Outcome> {
         let started = Instant::now();
         let request = match serde_json::to_vec(&Request { records }) {
@@ -73,49 +74,49 @@ impl<'a> Sender<'a> {
             },
             Err(error) => {
                 let reason = error.to_string();
-                return vec![Outcome::Refused { reason }; records.len()];
+                return vec![Outcome::Rejected { reason }; records.len()];
             }
         };
         let mut deliveries = vec![
-            Delivery::Open {
+            Delivery::Pending {
                 maybe_written: false
             };
             records.len()
         ];
-        let mut pause = PAUSE_FIRST;
-        let mut tells = self.tells;
+        let mut backoff = INITIAL_BACKOFF;
+        let mut progress = self.progress;
         loop {
             let verdicts = self.try_once(&request).await;
-            let spent = started.elapsed();
-            let cause = verdicts.iter().find_map(Verdict::cause).map(str::to_owned);
+            let elapsed = started.elapsed();
+            let cause = verdicts.iter().find_map(AttemptResult::cause).map(str::to_owned);
             for (delivery, verdict) in deliveries.iter_mut().zip(verdicts) {
                 let timeout = match verdict {
-                    Verdict::Missing { .. } => self.timeout.min(MISSING_TIMEOUT),
+                    AttemptResult::Missing { .. } => self.timeout.min(UNKNOWN_TOPIC_TIMEOUT),
                     _ => self.timeout,
                 };
-                delivery.note(verdict, spent < timeout);
+                delivery.apply_verdict(verdict, elapsed < timeout);
             }
             if !deliveries
                 .iter()
-                .any(|delivery| matches!(delivery, Delivery::Open { .. }))
+                .any(|delivery| matches!(delivery, Delivery::Pending { .. }))
             {
                 break;
             }
-            if let (Some(cause), Some((_, tell))) = (cause, tells.take_if(|it| spent >= it.0)) {
+            if let (Some(cause), Some((_, report))) = (cause, progress.take_if(|it| elapsed >= it.0)) {
                 let timeout = self.timeout.as_secs();
-                tell(&format!(
-                    "trying again, for {timeout} s at most (--timeout-s): {cause}"
+                report(&format!(
+                    "retrying for up to {timeout} s (--timeout-s): {cause}"
                 ));
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_LONGEST);
+            tokio::time::sleep(backoff).await;
+            backoff = (backoff * 2).min(MAX_BACKOFF);
         }
         deliveries.into_iter().map(Delivery::outcome).collect()
     }
 
-    /// One verdict for each record.
-    async fn try_once(&self, request: &KeyedRequest) -> Vec<Verdict> {
-        let answer: Result<ProduceResponseV2, CallError> = self
+    /// Sends the request once and returns a verdict for each record.
+    async fn try_once(&self, request: &KeyedRequest) -> Vec<AttemptResult> {
+        let response: Result<ProduceResponseV2, CallError> = self
             .connection
             .try_once(|http, base| {
                 http.post(format!("{base}/topics/{}", self.topic))
@@ -125,21 +126,21 @@ impl<'a> Sender<'a> {
                     .body(request.body.clone())
             })
             .await;
-        match answer {
-            Ok(answer) if answer.offsets.len() == request.records => {
-                answer.offsets.iter().map(outcome::of_entry).collect()
+        match response {
+            Ok(response) if response.offsets.len() == request.records => {
+                response.offsets.iter().map(outcome::classify_entry).collect()
             }
-            Ok(answer) => {
-                let (answers, records) = (answer.offsets.len(), request.records);
-                let reason = format!("{answers} answers for {records} records");
-                vec![Verdict::Final(Outcome::Unknown { reason }); records]
+            Ok(response) => {
+                let (result_count, records) = (response.offsets.len(), request.records);
+                let reason = format!("the response has {result_count} results for {records} records");
+                vec![AttemptResult::Final(Outcome::Unknown { reason }); records]
             }
-            Err(error) => vec![outcome::of_failure(&error); request.records],
+            Err(error) => vec![outcome::classify_failure(&error); request.records],
         }
     }
 }
 
-/// A request as it goes out each time.
+/// A serialised request and its idempotency key, reused for every attempt.
 struct KeyedRequest {
     key: String,
     format: EmbeddedFormat,
@@ -147,32 +148,32 @@ struct KeyedRequest {
     records: usize,
 }
 
-/// What is known of a record between two tries.
+/// The delivery state of a record between attempts.
 #[derive(Debug, Clone)]
 enum Delivery {
-    Open { maybe_written: bool },
+    Pending { maybe_written: bool },
     Decided(Outcome),
 }
 
 impl Delivery {
-    /// Takes note of what a try says; `goes_on` tells whether there may be another.
-    fn note(&mut self, verdict: Verdict, goes_on: bool) {
-        let Self::Open { maybe_written } = self else {
+    /// Applies the verdict of one attempt. `can_retry` is whether another attempt is allowed.
+    fn apply_verdict(&mut self, verdict: AttemptResult, can_retry: bool) {
+        let Self::Pending { maybe_written } = self else {
             return;
         };
-        *maybe_written |= matches!(verdict, Verdict::Unsure { .. });
+        *maybe_written |= matches!(verdict, AttemptResult::Unsure { .. });
         let outcome = match verdict {
-            // An earlier try may have written what this one did not.
-            Verdict::Final(Outcome::Refused { reason }) if *maybe_written => {
+            // An earlier attempt may have written the record, even though this one was rejected.
+            AttemptResult::Final(Outcome::Rejected { reason }) if *maybe_written => {
                 Outcome::Unknown { reason }
             }
-            Verdict::Final(outcome) => outcome,
-            _ if goes_on => return,
-            Verdict::Retry { reason }
-            | Verdict::Missing { reason }
-            | Verdict::Unsure { reason } => match *maybe_written {
+            AttemptResult::Final(outcome) => outcome,
+            _ if can_retry => return,
+            AttemptResult::Retry { reason }
+            | AttemptResult::Missing { reason }
+            | AttemptResult::Unsure { reason } => match *maybe_written {
                 true => Outcome::Unknown { reason },
-                false => Outcome::Refused { reason },
+                false => Outcome::Rejected { reason },
             },
         };
         *self = Self::Decided(outcome);
@@ -181,8 +182,8 @@ impl Delivery {
     fn outcome(self) -> Outcome {
         match self {
             Self::Decided(outcome) => outcome,
-            Self::Open { .. } => Outcome::Unknown {
-                reason: "no answer for this record".to_owned(),
+            Self::Pending { .. } => Outcome::Unknown {
+                reason: "no response for this record".to_owned(),
             },
         }
     }
@@ -195,15 +196,16 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpListener;
 
-    /// Answers one request a connection with each of `answers` in turn; gives back the requests.
-    async fn answering(
-        answers: Vec<(u16, String)>,
+    /// Starts a mock server that sends `responses` in order, one per connection. Returns its
+    /// address and a task that yields the requests received.
+    async fn spawn_mock_server(
+        responses: Vec<(u16, String)>,
     ) -> (String, tokio::task::JoinHandle<Vec<String>>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let task = tokio::spawn(async move {
             let mut requests = Vec::new();
-            for (status, answer) in answers {
+            for (status, response) in responses {
                 let (mut stream, _) = listener.accept().await.unwrap();
                 let mut text = String::new();
                 while !text.ends_with("]}") {
@@ -215,10 +217,10 @@ mod tests {
                 requests.push(text);
                 let head = format!(
                     "HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
-                    answer.len()
+                    response.len()
                 );
                 stream.write_all(head.as_bytes()).await.unwrap();
-                stream.write_all(answer.as_bytes()).await.unwrap();
+                stream.write_all(response.as_bytes()).await.unwrap();
             }
             requests
         });
@@ -233,10 +235,10 @@ mod tests {
     }
 
     const ACKED: &str = r#"{"partition":0,"offset":7,"error_code":null,"error":null}"#;
-    const REFUSED: &str = r#"{"partition":1,"offset":null,"error_code":50003,"error":"no leader",
+    const REJECTED: &str = r#"{"partition":1,"offset":null,"error_code":50003,"error":"no leader",
         "kafka_error":"LEADER_NOT_AVAILABLE","outcome":"nothing-written"}"#;
 
-    fn answer(entries: &[&str]) -> (u16, String) {
+    fn produce_response(entries: &[&str]) -> (u16, String) {
         let text = format!(
             r#"{{"offsets":[{}],"key_schema_id":null,"value_schema_id":null}}"#,
             entries.join(",")
@@ -245,10 +247,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_same_request_goes_out_until_every_record_has_a_fate() {
+    async fn retries_identical_request_until_every_record_has_an_outcome() {
         let lost = (200, "{\"cut".to_owned());
-        let answers = vec![lost, answer(&[ACKED, REFUSED]), answer(&[ACKED, ACKED])];
-        let (address, server) = answering(answers).await;
+        let responses = vec![lost, produce_response(&[ACKED, REJECTED]), produce_response(&[ACKED, ACKED])];
+        let (address, server) = spawn_mock_server(responses).await;
         let connection = Connection::open(vec![address]).unwrap();
         let topic = TopicName::new("t").unwrap();
         let sender = Sender::new(&connection, &topic, Duration::from_secs(10));
@@ -271,8 +273,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_may_be_written_is_unknown_after_the_timeout() {
-        let (address, _server) = answering(vec![(200, "{\"cut".to_owned())]).await;
+    async fn possibly_written_record_is_unknown_after_timeout() {
+        let (address, _server) = spawn_mock_server(vec![(200, "{\"cut".to_owned())]).await;
         let connection = Connection::open(vec![address]).unwrap();
         let topic = TopicName::new("t").unwrap();
         let sender = Sender::new(&connection, &topic, Duration::ZERO);
@@ -284,47 +286,47 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_waits_is_told_once_what_for() {
-        let answers = vec![answer(&[REFUSED]), answer(&[REFUSED]), answer(&[ACKED])];
-        let (address, _server) = answering(answers).await;
+    async fn retry_cause_is_reported_once() {
+        let responses = vec![produce_response(&[REJECTED]), produce_response(&[REJECTED]), produce_response(&[ACKED])];
+        let (address, _server) = spawn_mock_server(responses).await;
         let connection = Connection::open(vec![address]).unwrap();
         let topic = TopicName::new("t").unwrap();
-        let told = std::cell::RefCell::new(Vec::new());
-        let tell = |text: &str| told.borrow_mut().push(text.to_owned());
+        let messages = std::cell::RefCell::new(Vec::new());
+        let report = |text: &str| messages.borrow_mut().push(text.to_owned());
         let sender = Sender::new(&connection, &topic, Duration::from_secs(10));
         sender
-            .telling(Duration::ZERO, &tell)
+            .with_progress(Duration::ZERO, &report)
             .send(&records(&["1"]))
             .await;
-        let told = told.borrow();
+        let messages = messages.borrow();
         assert!(
-            matches!(told.as_slice(), [one] if one.contains("no leader")),
-            "{told:?}"
+            matches!(messages.as_slice(), [one] if one.contains("no leader")),
+            "{messages:?}"
         );
     }
 
     #[test]
-    fn a_refusal_after_a_lost_answer_does_not_say_that_nothing_was_written() {
+    fn rejection_after_lost_response_has_unknown_outcome() {
         let reason = || "x".to_owned();
-        let mut delivery = Delivery::Open {
+        let mut delivery = Delivery::Pending {
             maybe_written: false,
         };
-        delivery.note(Verdict::Unsure { reason: reason() }, true);
-        delivery.note(Verdict::Retry { reason: reason() }, true);
-        assert!(matches!(delivery, Delivery::Open { .. }));
-        delivery.note(Verdict::Final(Outcome::Refused { reason: reason() }), true);
+        delivery.apply_verdict(AttemptResult::Unsure { reason: reason() }, true);
+        delivery.apply_verdict(AttemptResult::Retry { reason: reason() }, true);
+        assert!(matches!(delivery, Delivery::Pending { .. }));
+        delivery.apply_verdict(AttemptResult::Final(Outcome::Rejected { reason: reason() }), true);
         assert_eq!(delivery.outcome(), Outcome::Unknown { reason: reason() });
     }
 
     #[tokio::test]
-    async fn the_timeout_ends_in_a_refusal() {
-        let (address, _server) = answering(vec![answer(&[REFUSED])]).await;
+    async fn unwritten_record_is_rejected_after_timeout() {
+        let (address, _server) = spawn_mock_server(vec![produce_response(&[REJECTED])]).await;
         let connection = Connection::open(vec![address]).unwrap();
         let topic = TopicName::new("t").unwrap();
         let sender = Sender::new(&connection, &topic, Duration::ZERO);
         let deliveries = sender.send(&records(&["1"])).await;
         assert!(
-            matches!(deliveries.as_slice(), [Outcome::Refused { .. }]),
+            matches!(deliveries.as_slice(), [Outcome::Rejected { .. }]),
             "{deliveries:?}"
         );
     }

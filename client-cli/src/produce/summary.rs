@@ -1,4 +1,4 @@
-//! [`Summary`]: how many records met which outcome.
+//! [`Summary`] counts the records of a produce run by outcome.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,10 +10,11 @@ use super::Outcome;
 use crate::failure::{Failure, Result};
 use crate::output::{grouped, milliseconds};
 
-/// Refused batches' records after which the rest of the input is not tried.
-const REFUSED_MAX: u64 = 500;
+/// Number of failed records after which the run aborts if none was acknowledged. Ten times as many
+/// rejections abort it regardless.
+const MAX_FAILED_RECORDS: u64 = 500;
 
-/// Examples of lines that are kept.
+/// Maximum number of failed lines reported as examples.
 const EXAMPLES_MAX: usize = 5;
 
 /// Counts of one run.
@@ -29,15 +30,15 @@ pub(super) struct Summary {
     partitions: BTreeMap<PartitionIndex, u64>,
     /// The first lines that were not acknowledged.
     examples: Vec<Example>,
-    /// The rest of the input was not tried.
+    /// Whether the run aborted without sending the remaining input.
     #[serde(skip)]
-    gave_up: bool,
+    aborted: bool,
 }
 
 #[derive(Debug, Serialize)]
 struct Example {
     line: u64,
-    /// Programs read it under the name that the first release gave it.
+    /// Serialised as `fate` for compatibility with the first release.
     #[serde(rename = "fate")]
     delivery: &'static str,
     reason: String,
@@ -54,7 +55,7 @@ impl Summary {
             seconds: 0.0,
             partitions: BTreeMap::new(),
             examples: Vec::new(),
-            gave_up: false,
+            aborted: false,
         }
     }
 
@@ -67,7 +68,7 @@ impl Summary {
                 *self.partitions.entry(*partition).or_default() += 1;
                 return;
             }
-            Outcome::Refused { reason } => {
+            Outcome::Rejected { reason } => {
                 self.refused += 1;
                 ("refused", reason)
             }
@@ -85,7 +86,7 @@ impl Summary {
         }
     }
 
-    pub(super) fn took(&mut self, time: Duration) {
+    pub(super) fn set_elapsed(&mut self, time: Duration) {
         self.seconds = time.as_secs_f64();
     }
 
@@ -97,11 +98,12 @@ impl Summary {
         self.acknowledged
     }
 
-    /// Whether to give up: nothing was ever taken, or very much refused, and the rest would fare no better.
-    pub(super) fn gives_up(&mut self) -> bool {
-        self.gave_up = self.acknowledged == 0 && self.refused + self.unknown >= REFUSED_MAX
-            || self.refused >= 10 * REFUSED_MAX;
-        self.gave_up
+    /// Decides and records whether to abort: either many records failed and none was acknowledged,
+    /// or so many were rejected that the rest would probably fail too.
+    pub(super) fn check_abort(&mut self) -> bool {
+        self.aborted = self.acknowledged == 0 && self.refused + self.unknown >= MAX_FAILED_RECORDS
+            || self.refused >= 10 * MAX_FAILED_RECORDS;
+        self.aborted
     }
 
     pub(super) fn text(&self) -> String {
@@ -134,10 +136,10 @@ impl Summary {
         text
     }
 
-    /// Success only if every record was acknowledged.
-    pub(super) fn verdict(&self) -> Result {
-        let rest = match self.gave_up {
-            true => "; given up, and what comes after them was not sent",
+    /// Returns `Ok` only if every record was acknowledged.
+    pub(super) fn to_result(&self) -> Result {
+        let rest = match self.aborted {
+            true => "; aborted, and the remaining input was not sent",
             false => "",
         };
         match (self.refused, self.unknown) {
@@ -148,8 +150,8 @@ impl Summary {
             ))
             .try_next("trimaran topic describe ".to_owned() + self.topic.as_str())),
             (_, unknown) => Err(Failure::failed(format!(
-                "no answer came for {unknown} records, so it is unknown whether they were written: \
-                 sending them again may write them twice{rest}"
+                "no response was received for {unknown} records, so it is unknown whether they \
+                 were written: sending them again may write them twice{rest}"
             ))
             .try_next(format!(
                 "trimaran consume {} --format json   (to see which are there)",
@@ -165,19 +167,19 @@ mod tests {
     use trimaran_types::Offset;
 
     #[test]
-    fn only_all_acknowledged_is_success() {
+    fn succeeds_only_if_all_records_are_acknowledged() {
         let mut summary = Summary::new(TopicName::new("t").unwrap());
         let acknowledged = Outcome::Acknowledged {
             partition: PartitionIndex(1),
             offset: Offset(0),
         };
         summary.count(1, &acknowledged);
-        summary.took(Duration::from_millis(3));
+        summary.set_elapsed(Duration::from_millis(3));
         assert_eq!(
             summary.text(),
             "1 record sent to 't', 1 acknowledged on 1 partition in 3 ms"
         );
-        assert_eq!(summary.verdict(), Ok(()));
+        assert_eq!(summary.to_result(), Ok(()));
         summary.count(
             2,
             &Outcome::Unknown {
@@ -191,7 +193,7 @@ mod tests {
         );
         assert!(
             summary
-                .verdict()
+                .to_result()
                 .unwrap_err()
                 .message()
                 .contains("unknown whether they were written")
@@ -199,28 +201,28 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_that_takes_nothing_is_given_up() {
+    fn aborts_when_cluster_rejects_every_record() {
         let mut summary = Summary::new(TopicName::new("t").unwrap());
-        for line in 1..=REFUSED_MAX {
-            assert!(!summary.gives_up());
+        for line in 1..=MAX_FAILED_RECORDS {
+            assert!(!summary.check_abort());
             summary.count(
                 line,
-                &Outcome::Refused {
+                &Outcome::Rejected {
                     reason: "no".to_owned(),
                 },
             );
         }
         assert!(
             !summary
-                .verdict()
+                .to_result()
                 .unwrap_err()
                 .message()
-                .contains("given up")
+                .contains("aborted, and")
         );
-        assert!(summary.gives_up());
+        assert!(summary.check_abort());
         assert!(
             summary
-                .verdict()
+                .to_result()
                 .unwrap_err()
                 .message()
                 .ends_with("was not sent")

@@ -9,7 +9,7 @@ use crate::connection::Connection;
 use crate::failure::Result;
 use crate::output::{list, table};
 
-/// Every move under way.
+/// Fetches all ongoing reassignments.
 pub(crate) async fn all(connection: &Connection) -> Result<Vec<ReassignmentData>> {
     let cluster_id = connection.cluster_id().await?;
     let path = format!("v3/clusters/{cluster_id}/topics/-/partitions/-/reassignment");
@@ -17,20 +17,20 @@ pub(crate) async fn all(connection: &Connection) -> Result<Vec<ReassignmentData>
     Ok(moves.data)
 }
 
-/// The moves as a table.
+/// Formats the reassignments as a table.
 pub(super) fn text(moves: &[ReassignmentData]) -> String {
     if moves.is_empty() {
         return "no partition is being moved".to_owned();
     }
-    let row = |it: &ReassignmentData| {
+    let row = |reassignment: &ReassignmentData| {
         vec![
-            format!("{}-{}", it.topic_name, it.partition_id),
-            list(&it.adding_replicas),
-            list(&it.removing_replicas),
-            progress(it),
-            it.seconds_left.map_or_else(
+            format!("{}-{}", reassignment.topic_name, reassignment.partition_id),
+            list(&reassignment.adding_replicas),
+            list(&reassignment.removing_replicas),
+            progress(reassignment),
+            reassignment.seconds_left.map_or_else(
                 || "-".to_owned(),
-                |it| humantime::format_duration(Duration::from_secs(it)).to_string(),
+                |seconds| humantime::format_duration(Duration::from_secs(seconds)).to_string(),
             ),
         ]
     };
@@ -38,9 +38,9 @@ pub(super) fn text(moves: &[ReassignmentData]) -> String {
     table(&header, moves.iter().map(row).collect())
 }
 
-/// How much of the bytes is copied.
-fn progress(it: &ReassignmentData) -> String {
-    let (Some(total), Some(left)) = (it.bytes_total, it.bytes_left) else {
+/// Formats how many of the bytes have been replicated.
+fn progress(reassignment: &ReassignmentData) -> String {
+    let (Some(total), Some(left)) = (reassignment.bytes_total, reassignment.bytes_left) else {
         return "-".to_owned();
     };
     let done = total.saturating_sub(left);
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_move_says_how_far_it_is() {
+    fn table_shows_reassignment_progress() {
         let link = serde_json::json!({ "related": "x" });
         let mut data: ReassignmentData = serde_json::from_value(serde_json::json!({
             "kind": "KafkaReassignment", "metadata": { "self": "x" },

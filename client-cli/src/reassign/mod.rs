@@ -1,4 +1,4 @@
-//! `trimaran reassign`: partitions move to other brokers.
+//! `trimaran reassign`: moves partitions to other brokers.
 
 mod list;
 mod partition_name;
@@ -15,23 +15,23 @@ use crate::output::{Printer, list as listed};
 pub(crate) use list::all as under_way;
 pub(crate) use partition_name::partition_name;
 
-/// Move a partition, or look after the moves under way.
+/// Reassign a partition, or manage ongoing reassignments.
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(crate) struct ReassignArguments {
     #[command(subcommand)]
     command: Option<ReassignCommand>,
     #[command(flatten)]
-    begin: Option<BeginArguments>,
+    begin: Option<StartArguments>,
 }
 
-/// Where a partition is to go.
+/// Arguments for starting a reassignment.
 #[derive(Debug, Args)]
-struct BeginArguments {
+struct StartArguments {
     /// The partition, such as orders-0.
     #[arg(value_name = "TOPIC-P", value_parser = partition_name, required = true)]
     partition: TopicPartition,
-    /// The brokers that are to hold it, the preferred leader first.
+    /// The target brokers, with the preferred leader first.
     #[arg(
         long,
         value_name = "BROKERS",
@@ -40,23 +40,23 @@ struct BeginArguments {
         required = true
     )]
     to: Vec<u32>,
-    /// Check, and begin nothing.
+    /// Validate the reassignment without starting it.
     #[arg(long)]
     dry_run: bool,
 }
 
-/// A broker of a list, whose commas may have a space behind them.
+/// Parses a broker id from a comma-separated list, ignoring surrounding spaces.
 fn broker(text: &str) -> Result<u32, std::num::ParseIntError> {
     text.trim().parse()
 }
 
-/// What to do with moves under way.
+/// Subcommands for ongoing reassignments.
 #[derive(Debug, Subcommand)]
 enum ReassignCommand {
     /// List ongoing reassignments.
     #[command(visible_alias = "ls")]
     List,
-    /// Cancel a reassignment: the partition stays where it was.
+    /// Cancel a reassignment and keep the original replicas.
     Cancel {
         /// The partition, such as orders-0.
         #[arg(value_name = "TOPIC-P", value_parser = partition_name)]
@@ -82,19 +82,19 @@ impl ReassignArguments {
     }
 }
 
-impl BeginArguments {
+impl StartArguments {
     async fn run(self, connection: &Connection, printer: &mut Printer) -> Result {
-        let path = path_of(connection, &self.partition).await?;
+        let path = reassignment_path(connection, &self.partition).await?;
         let body = ReassignBody {
             replicas: self.to.into_iter().map(BrokerId).collect(),
             validate_only: self.dry_run,
         };
-        let begun: ReassignmentData = connection.change(Method::POST, &path, Some(&body)).await?;
+        let reassignment: ReassignmentData = connection.send_mutation(Method::POST, &path, Some(&body)).await?;
         let (partition, to) = (&self.partition, listed(&body.replicas));
-        printer.result(&begun, |begun| {
+        printer.result(&reassignment, |reassignment| {
             if self.dry_run {
-                format!("{partition} can be on brokers {to}; nothing is begun")
-            } else if begun.adding_replicas.is_empty() && begun.removing_replicas.is_empty() {
+                format!("{partition} can be moved to brokers {to}; dry run, nothing was started")
+            } else if reassignment.adding_replicas.is_empty() && reassignment.removing_replicas.is_empty() {
                 format!("{partition} is on brokers {to} now")
             } else {
                 format!("{partition} moves to brokers {to}; see: trimaran reassign list")
@@ -103,29 +103,29 @@ impl BeginArguments {
     }
 }
 
-/// Takes a move back.
+/// Cancels the reassignment of `partition`.
 pub(crate) async fn cancel(connection: &Connection, partition: &TopicPartition) -> Result {
-    let path = path_of(connection, partition).await?;
+    let path = reassignment_path(connection, partition).await?;
     let _: Option<()> = connection
-        .change(Method::DELETE, &path, None::<&()>)
+        .send_mutation(Method::DELETE, &path, None::<&()>)
         .await?;
     Ok(())
 }
 
-async fn path_of(connection: &Connection, partition: &TopicPartition) -> Result<String> {
-    path_below(connection, partition, "reassignment").await
+async fn reassignment_path(connection: &Connection, partition: &TopicPartition) -> Result<String> {
+    partition_resource_path(connection, partition, "reassignment").await
 }
 
-/// The path of something that belongs to a partition.
-pub(crate) async fn path_below(
+/// Returns the REST path of a sub-resource of `partition`.
+pub(crate) async fn partition_resource_path(
     connection: &Connection,
     partition: &TopicPartition,
-    what: &str,
+    resource: &str,
 ) -> Result<String> {
     let cluster_id = connection.cluster_id().await?;
     let TopicPartition { topic, partition } = partition;
     Ok(format!(
-        "v3/clusters/{cluster_id}/topics/{topic}/partitions/{partition}/{what}"
+        "v3/clusters/{cluster_id}/topics/{topic}/partitions/{partition}/{resource}"
     ))
 }
 

@@ -1,8 +1,8 @@
-//! A partition as it is typed: `orders-0`.
+//! Parses partition names such as `orders-0`.
 
 use trimaran_types::{PartitionIndex, TopicName, TopicPartition};
 
-/// Reads `TOPIC-P`.
+/// Parses `TOPIC-P`.
 pub(crate) fn partition_name(text: &str) -> Result<TopicPartition, String> {
     let expected = || "expected a topic and a partition, such as orders-0".to_owned();
     let (topic, partition) = text.rsplit_once('-').ok_or_else(expected)?;
@@ -17,10 +17,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_hyphen_parts_them() {
-        let found = partition_name("eu-orders-12").unwrap();
+    fn name_is_split_at_the_last_hyphen() {
+        let parsed = partition_name("eu-orders-12").unwrap();
         assert_eq!(
-            (found.topic.as_str(), found.partition),
+            (parsed.topic.as_str(), parsed.partition),
             ("eu-orders", PartitionIndex(12))
         );
         for wrong in ["orders", "orders-", "-1", "orders-x", "a b-1", ""] {

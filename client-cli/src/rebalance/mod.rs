@@ -1,6 +1,6 @@
-//! `trimaran rebalance`: brokers and racks share replicas and leaders alike.
+//! `trimaran rebalance`: spreads replicas and leaders evenly across brokers and racks.
 
-mod carry_out;
+mod execute;
 mod plan_text;
 
 use std::path::PathBuf;
@@ -8,23 +8,23 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args};
 use serde_json::json;
 use trimaran_api::controller::RebalancePlan;
-use trimaran_api::{json_words, paths};
+use trimaran_api::{describe_json_error, paths};
 use trimaran_types::BrokerId;
 
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 use crate::output::Printer;
-pub(crate) use carry_out::{arrived, carry_out};
+pub(crate) use execute::{wait_for_reassignments, execute_plan};
 
-/// Plan, or do it.
+/// Plan or execute a rebalance.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("what").required(true).args(["plan", "execute"])))]
 pub(crate) struct RebalanceArguments {
-    /// Show what would move; with '-o json' as a file that --execute takes.
+    /// Show the planned reassignments. With '-o json', the output can be passed to --execute.
     #[arg(long)]
     plan: bool,
-    /// Move it, and wait until it has arrived. With a file: the plan in it, unless the cluster has
-    /// changed since.
+    /// Run the reassignments and wait for them to complete. Given a file, run the plan in it,
+    /// unless the cluster has changed since it was created.
     #[arg(long, value_name = "PLAN", num_args = 0..=1)]
     execute: Option<Option<PathBuf>>,
 }
@@ -38,9 +38,9 @@ impl RebalanceArguments {
             }
             Some(Some(file)) => {
                 let planned = read(&file)?;
-                carry_out(connection, &planned.plan).await?
+                execute_plan(connection, &planned.plan).await?
             }
-            Some(None) => all_of_it(connection).await?,
+            Some(None) => rebalance_until_balanced(connection).await?,
         };
         printer.result(&json!({ "moved": moved }), |_| match moved {
             0 => "the cluster is balanced; nothing had to move".to_owned(),
@@ -49,37 +49,39 @@ impl RebalanceArguments {
     }
 }
 
-/// Plans and moves until nothing is left to do; tells how many partitions moved.
-async fn all_of_it(connection: &Connection) -> Result<usize> {
+/// Plans and executes reassignments until the cluster is balanced. Returns the number of partitions
+/// moved.
+async fn rebalance_until_balanced(connection: &Connection) -> Result<usize> {
     let mut moved = 0;
     loop {
-        let next = plan_of_all(connection, None).await?;
-        if next.plan.data.is_empty() {
+        let next_plan = fetch_feasible_plan(connection, None).await?;
+        if next_plan.plan.data.is_empty() {
             return Ok(moved);
         }
-        moved += carry_out(connection, &next.plan).await?;
+        moved += execute_plan(connection, &next_plan.plan).await?;
     }
 }
 
-/// The next moves, provided that everything can go that has to.
-pub(crate) async fn plan_of_all(
+/// Fetches the next plan. Fails if a replica that must move cannot be moved.
+pub(crate) async fn fetch_feasible_plan(
     connection: &Connection,
     without: Option<BrokerId>,
 ) -> Result<RebalancePlan> {
-    let next = plan(connection, without).await?;
-    let Some(stuck) = next.stuck.first() else {
-        return Ok(next);
+    let next_plan = plan(connection, without).await?;
+    let Some(stuck) = next_plan.stuck.first() else {
+        return Ok(next_plan);
     };
-    let more = match next.stuck.len() {
+    let more = match next_plan.stuck.len() {
         1 => String::new(),
         count => format!(", and {} more like it", count - 1),
     };
     Err(Failure::failed(format!("{stuck}{more}")).try_next(
-        "trimaran broker list   (who is in service), trimaran reassign list   (what is moved)",
+        "trimaran broker list   (brokers in service), trimaran reassign list   (ongoing \
+         reassignments)",
     ))
 }
 
-/// How partitions would best be shared out.
+/// Fetches a rebalance plan from the controllers.
 async fn plan(connection: &Connection, without: Option<BrokerId>) -> Result<RebalancePlan> {
     let query: Vec<(&str, String)> = without
         .iter()
@@ -91,9 +93,9 @@ async fn plan(connection: &Connection, without: Option<BrokerId>) -> Result<Reba
 fn read(file: &PathBuf) -> Result<RebalancePlan> {
     let failed = |cause: String| Failure::failed(format!("{}: {cause}", file.display()));
     let text = std::fs::read_to_string(file).map_err(|error| failed(error.to_string()))?;
-    // Some editors put a byte-order mark before what they save.
+    // Some editors start the file with a byte-order mark.
     serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| {
-        failed(format!("no plan: {}", json_words(&error)))
+        failed(format!("no plan: {}", describe_json_error(&error)))
             .try_next("trimaran rebalance --plan -o json > PLAN")
     })
 }
@@ -103,9 +105,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plan_is_read_as_editors_save_it() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("plan.json");
+    fn plan_file_may_have_crlf_and_a_byte_order_mark() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("plan.json");
         let text = "{\r\n \"plan\": { \"planned_for\": [1], \"data\": [] },\r\n \"has_more\": false, \
                     \"brokers\": [], \"stuck\": [] }\r\n";
         for mark in ["", "\u{feff}"] {

@@ -1,4 +1,4 @@
-//! A plan for people.
+//! Formats a rebalance plan as human-readable text.
 
 use indicatif::HumanBytes;
 use trimaran_api::controller::{BrokerLoad, RebalancePlan};
@@ -6,7 +6,7 @@ use trimaran_api::rest::PlannedReassignment;
 
 use crate::output::{grouped, list, table};
 
-/// Moves that are shown one by one.
+/// Maximum number of reassignments listed individually.
 const SHOWN_MAX: usize = 50;
 
 pub(super) fn text(plan: &RebalancePlan) -> String {
@@ -14,9 +14,9 @@ pub(super) fn text(plan: &RebalancePlan) -> String {
         vec![
             format!("broker-{}", it.broker_id),
             it.rack.clone().unwrap_or_else(|| "-".to_owned()),
-            change(it.replicas, it.replicas_after),
-            change(it.preferred, it.preferred_after),
-            change_of(it.bytes, it.bytes_after, |it| HumanBytes(it).to_string()),
+            format_count_change(it.replicas, it.replicas_after),
+            format_count_change(it.preferred, it.preferred_after),
+            format_change_with(it.bytes, it.bytes_after, |it| HumanBytes(it).to_string()),
         ]
     };
     let header = ["NODE", "RACK", "REPLICAS", "LEADS", "DATA"];
@@ -41,17 +41,17 @@ pub(super) fn text(plan: &RebalancePlan) -> String {
         text.push_str(&format!("\nand {} more", grouped(more)));
     }
     if plan.has_more {
-        text.push_str("\nMore moves follow once these have arrived.");
+        text.push_str("\nMore reassignments will follow once these complete.");
     }
     text.push_str("\n\nNothing is moved yet: trimaran rebalance --execute");
     text
 }
 
-fn change(before: usize, after: usize) -> String {
-    change_of(before, after, grouped)
+fn format_count_change(before: usize, after: usize) -> String {
+    format_change_with(before, after, grouped)
 }
 
-fn change_of<T: PartialEq>(before: T, after: T, shown: impl Fn(T) -> String) -> String {
+fn format_change_with<T: PartialEq>(before: T, after: T, shown: impl Fn(T) -> String) -> String {
     if before == after {
         shown(before)
     } else {
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plan_shows_what_each_broker_gets() {
+    fn plan_shows_broker_load_before_and_after() {
         let plan: RebalancePlan = serde_json::from_value(serde_json::json!({
             "plan": { "planned_for": [1, 2], "data": [
                 { "topic_name": "t", "partition_id": 0, "from": [1], "replicas": [2] },

@@ -8,12 +8,12 @@ use trimaran_api::rest::{PartitionsCountBody, TopicData};
 use trimaran_types::TopicName;
 
 use super::describe;
-use crate::config::{Owner, SettingChange, change, changes_text, config_entry, taken_back};
+use crate::config::{ConfigResource, SettingChange, alter_settings, changes_text, config_entry, reset_entries};
 use crate::connection::Connection;
 use crate::failure::Result;
 use crate::output::notice;
 
-/// What to change of a topic.
+/// Arguments of `trimaran topic alter`.
 #[derive(Debug, Args)]
 #[command(group(
     ArgGroup::new("changes").required(true).multiple(true).args(["sets", "unsets", "partitions"])
@@ -33,25 +33,25 @@ pub(crate) struct AlterArguments {
     /// A setting to reset to its default; may be repeated.
     #[arg(long = "unset", value_name = "NAME")]
     unsets: Vec<String>,
-    /// How many partitions the topic is to have, more than it has. Records with a key go to other
-    /// partitions then than those before them.
+    /// The new partition count, which must exceed the current one. Keys may then map to different
+    /// partitions.
     #[arg(short, long, value_parser = clap::value_parser!(i64).range(1..=10_000))]
     partitions: Option<i64>,
-    /// Check, and show what would change.
+    /// Validate and show the changes without applying them.
     #[arg(long)]
     dry_run: bool,
 }
 
-/// What became of a topic, or would.
+/// The changes applied to a topic, or those that a dry run would apply.
 #[derive(Debug, Serialize)]
-pub(crate) struct Altered {
+pub(crate) struct AlterResult {
     topic: TopicName,
     dry_run: bool,
     settings: Vec<SettingChange>,
     partitions: Option<PartitionChange>,
 }
 
-/// How many partitions there were and are.
+/// The partition count before and after the change.
 #[derive(Debug, Serialize)]
 struct PartitionChange {
     before: usize,
@@ -59,19 +59,19 @@ struct PartitionChange {
 }
 
 impl AlterArguments {
-    /// Changes the settings, all or none, then adds the partitions. Nothing is changed where either would be
-    /// refused.
-    pub(crate) async fn alter(self, connection: &Connection) -> Result<Altered> {
+    /// Changes the settings atomically, then adds the partitions. Changes nothing if either step
+    /// fails validation.
+    pub(crate) async fn alter(self, connection: &Connection) -> Result<AlterResult> {
         let before = describe(connection, &self.topic).await?.partitions.len();
-        let owner = Owner::Topic(self.topic.clone());
+        let owner = ConfigResource::Topic(self.topic.clone());
         let mut entries = self.sets;
-        entries.extend(taken_back(self.unsets));
+        entries.extend(reset_entries(self.unsets));
         if let Some(count) = self.partitions {
             add_partitions(connection, &self.topic, count, true).await?;
         }
         let settings = match entries.is_empty() {
             true => Vec::new(),
-            false => change(connection, &owner, &entries, self.dry_run).await?,
+            false => alter_settings(connection, &owner, &entries, self.dry_run).await?,
         };
         let mut partitions = None;
         if let Some(count) = self.partitions {
@@ -81,12 +81,13 @@ impl AlterArguments {
             }
             let after = grown?.partitions_count;
             notice(
-                "note: with more partitions, records with a key go to other ones than those before \
-                 them; who relies on their order reads the old ones to the end first",
+                "note: with more partitions, records with a key may go to a different partition \
+                 than before; consumers that rely on key order must first read the existing \
+                 records to the end",
             );
             partitions = Some(PartitionChange { before, after });
         }
-        Ok(Altered {
+        Ok(AlterResult {
             topic: self.topic,
             dry_run: self.dry_run,
             settings,
@@ -107,11 +108,11 @@ async fn add_partitions(
         partitions_count,
         validate_only,
     };
-    connection.change(Method::PATCH, &path, Some(&body)).await
+    connection.send_mutation(Method::PATCH, &path, Some(&body)).await
 }
 
-/// The result for people.
-pub(crate) fn text(altered: &Altered) -> String {
+/// Formats the result as human-readable text.
+pub(crate) fn text(altered: &AlterResult) -> String {
     let topic = &altered.topic;
     let mut text = match altered.dry_run {
         true => format!("topic '{topic}' would change; nothing is changed"),
@@ -133,8 +134,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_only_would_change_is_told_so() {
-        let altered = |dry_run| Altered {
+    fn dry_run_output_states_that_nothing_changed() {
+        let altered = |dry_run| AlterResult {
             topic: TopicName::new("flights").unwrap(),
             dry_run,
             settings: Vec::new(),

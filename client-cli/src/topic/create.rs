@@ -10,7 +10,7 @@ use crate::config::config_entry;
 use crate::connection::Connection;
 use crate::failure::Result;
 
-/// What to create.
+/// Arguments of `trimaran topic create`.
 #[derive(Debug, Args)]
 pub(crate) struct CreateArguments {
     /// The new topic's name: letters, digits, '.', '_' and '-', at most 249.
@@ -39,12 +39,12 @@ impl CreateArguments {
             validate_only: false,
         };
         let path = format!("v3/clusters/{cluster_id}/topics");
-        connection.change(Method::POST, &path, Some(&body)).await
+        connection.send_mutation(Method::POST, &path, Some(&body)).await
     }
 }
 
-/// What was taken, as Kafka takes it, and will not work: nothing can be acknowledged by more replicas
-/// than there are.
+/// Returns a warning if `min.insync.replicas` exceeds the replication factor. The cluster accepts
+/// this, as Kafka does, but no write with acks=all can succeed.
 pub(crate) fn warning(configs: &[ConfigEntry], created: &TopicData) -> Option<String> {
     let min_isr = configs
         .iter()
@@ -53,8 +53,8 @@ pub(crate) fn warning(configs: &[ConfigEntry], created: &TopicData) -> Option<St
     let replicas = created.replication_factor;
     (min_isr > replicas).then(|| {
         format!(
-            "warning: min.insync.replicas is {min_isr} and the topic has {replicas} replicas: every \
-             append with acks=all will be refused"
+            "warning: min.insync.replicas is {min_isr} and the topic has {replicas} replicas: \
+             every append with acks=all will be rejected"
         )
     })
 }
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn more_in_sync_replicas_than_there_are_is_warned_of() {
+    fn warns_if_min_isr_exceeds_the_replication_factor() {
         let created: TopicData = serde_json::from_value(serde_json::json!({
             "kind": "KafkaTopic", "metadata": { "self": "", "resource_name": "" },
             "cluster_id": "AAAAAAAAAAAAAAAAAAAAAg", "topic_name": "t", "is_internal": false,
@@ -73,10 +73,10 @@ mod tests {
             "partition_reassignments": { "related": "" },
         }))
         .unwrap();
-        let asked = |value: &str| [config_entry(&format!("min.insync.replicas={value}")).unwrap()];
+        let min_isr_config = |value: &str| [config_entry(&format!("min.insync.replicas={value}")).unwrap()];
         assert_eq!(warning(&[], &created), None);
-        assert_eq!(warning(&asked("3"), &created), None);
-        let text = warning(&asked("4"), &created).unwrap();
+        assert_eq!(warning(&min_isr_config("3"), &created), None);
+        let text = warning(&min_isr_config("4"), &created).unwrap();
         assert!(text.contains("has 3 replicas"), "{text}");
     }
 }

@@ -6,18 +6,18 @@ use trimaran_types::TopicName;
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 
-/// Refuses what would cost more than the records of a topic, unless that is asked for by name.
+/// Rejects the deletion of an internal topic. The caller skips this check if `--yes` is set.
 ///
 /// # Errors
-/// Says what would be lost.
-pub(super) fn check_may_go(topic: &TopicName) -> Result {
+/// Returns a usage error that names the state that would be lost.
+pub(super) fn check_not_internal(topic: &TopicName) -> Result {
     let lost = match topic.as_str() {
         "__consumer_offsets" => "the committed offsets of all consumer groups",
         "__transaction_state" => "the state of all transactions, open ones too",
         _ => return Ok(()),
     };
-    let refusal = Failure::usage(format!("'{topic}' holds {lost}"));
-    Err(refusal.try_next(format!("trimaran topic delete {topic} --yes")))
+    let error = Failure::usage(format!("'{topic}' holds {lost}"));
+    Err(error.try_next(format!("trimaran topic delete {topic} --yes")))
 }
 
 /// Deletes a topic and its records.
@@ -25,7 +25,7 @@ pub(crate) async fn delete(connection: &Connection, topic: &TopicName) -> Result
     let cluster_id = connection.cluster_id().await?;
     let path = format!("v3/clusters/{cluster_id}/topics/{topic}");
     connection
-        .change::<(), ()>(Method::DELETE, &path, None)
+        .send_mutation::<(), ()>(Method::DELETE, &path, None)
         .await
 }
 
@@ -34,11 +34,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_the_cluster_itself_needs_must_be_confirmed() {
-        let may_go = |name| check_may_go(&TopicName::new(name).unwrap());
-        assert!(may_go("orders").is_ok() && may_go("__mine").is_ok());
-        let refusal = may_go("__consumer_offsets").unwrap_err();
-        assert!(refusal.message().contains("offsets of all consumer groups"));
-        assert!(may_go("__transaction_state").is_err());
+    fn only_internal_topics_require_confirmation() {
+        let check = |name| check_not_internal(&TopicName::new(name).unwrap());
+        assert!(check("orders").is_ok() && check("__mine").is_ok());
+        let error = check("__consumer_offsets").unwrap_err();
+        assert!(error.message().contains("offsets of all consumer groups"));
+        assert!(check("__transaction_state").is_err());
     }
 }

@@ -8,7 +8,7 @@ use trimaran_types::{KafkaError, PartitionIndex, TopicName};
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 
-/// What `topic delete-records` needs to know.
+/// Arguments of `trimaran topic delete-records`.
 #[derive(Debug, Args)]
 pub(crate) struct DeleteRecordsArguments {
     /// The topic.
@@ -16,13 +16,13 @@ pub(crate) struct DeleteRecordsArguments {
     /// The partition.
     #[arg(long, short, value_name = "P")]
     partition: u32,
-    /// The first offset to keep, or 'latest' to keep nothing that is committed.
-    #[arg(long, value_name = "OFFSET", value_parser = first_kept)]
+    /// The first offset to keep, or 'latest' to delete all committed records.
+    #[arg(long, value_name = "OFFSET", value_parser = parse_before_offset)]
     before: i64,
 }
 
-/// An offset as Kafka's DeleteRecords has it: -1 stands for the high watermark.
-fn first_kept(text: &str) -> Result<i64, String> {
+/// Parses an offset for Kafka's DeleteRecords, in which -1 means the high watermark.
+fn parse_before_offset(text: &str) -> Result<i64, String> {
     match text.parse() {
         Ok(offset) if offset >= 0 => Ok(offset),
         _ if text == "latest" => Ok(-1),
@@ -31,7 +31,7 @@ fn first_kept(text: &str) -> Result<i64, String> {
 }
 
 impl DeleteRecordsArguments {
-    /// Deletes the records before the offset, for good.
+    /// Permanently deletes the records before the offset.
     pub(crate) async fn delete(&self, connection: &Connection) -> Result<TruncationData> {
         let cluster_id = connection.cluster_id().await?;
         let (topic, partition) = (&self.topic, PartitionIndex(self.partition));
@@ -41,13 +41,13 @@ impl DeleteRecordsArguments {
             before_offset: self.before,
             timeout_ms: None,
         };
-        let done = connection.change(Method::POST, &path, Some(&body)).await;
-        done.map_err(hinted)
+        let done = connection.send_mutation(Method::POST, &path, Some(&body)).await;
+        done.map_err(with_delete_hint)
     }
 }
 
-/// What to try of this command; the hint for offsets is that of readers.
-fn hinted(failure: Failure) -> Failure {
+/// Replaces the default hint for an out-of-range offset, which is meant for consumers.
+fn with_delete_hint(failure: Failure) -> Failure {
     if failure.is_kafka(KafkaError::OffsetOutOfRange) {
         failure.try_next("--before latest   (deletes all that is committed)")
     } else {
@@ -55,7 +55,7 @@ fn hinted(failure: Failure) -> Failure {
     }
 }
 
-/// The result for people.
+/// Formats the result as human-readable text.
 pub(crate) fn text(done: &TruncationData) -> String {
     format!(
         "{}-{} starts at offset {} now",
@@ -68,19 +68,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_offset_out_of_range_gets_a_hint_that_this_command_knows() {
-        let refusal = trimaran_api::ApiError::kafka(KafkaError::OffsetOutOfRange, "too far");
-        let shown = format!("{:?}", hinted(Failure::of_refusal(&refusal)));
+    fn offset_out_of_range_suggests_before_latest() {
+        let error = trimaran_api::ApiError::kafka(KafkaError::OffsetOutOfRange, "too far");
+        let shown = format!("{:?}", with_delete_hint(Failure::from_api_error(&error)));
         assert!(shown.contains("--before latest"), "{shown}");
         assert!(!shown.contains("--from"), "{shown}");
     }
 
     #[test]
-    fn what_is_kept_is_an_offset_or_nothing() {
-        assert_eq!([first_kept("0"), first_kept("17")], [Ok(0), Ok(17)]);
-        assert_eq!(first_kept("latest"), Ok(-1));
+    fn before_accepts_a_non_negative_offset_or_latest() {
+        assert_eq!([parse_before_offset("0"), parse_before_offset("17")], [Ok(0), Ok(17)]);
+        assert_eq!(parse_before_offset("latest"), Ok(-1));
         for wrong in ["-1", "x", "", "earliest"] {
-            assert!(first_kept(wrong).is_err(), "{wrong}");
+            assert!(parse_before_offset(wrong).is_err(), "{wrong}");
         }
     }
 }

@@ -8,15 +8,15 @@ use trimaran_api::controller::{PartitionStatus, TopicStatus};
 use trimaran_api::paths;
 use trimaran_types::{KafkaError, TopicName};
 
-use super::list::{health, is_in_trouble};
+use super::list::{health, is_unhealthy};
 use crate::connection::Connection;
 use crate::failure::Result;
 use crate::output::{OutputFormat, Printer, grouped, list, table};
 
-/// Partitions that a terminal shows without being asked for all.
+/// Maximum number of partitions listed in full on a terminal without `--all`.
 const SHOWN_MAX: usize = 100;
 
-/// What to describe.
+/// Arguments of `trimaran topic describe`.
 #[derive(Debug, Args)]
 pub(crate) struct DescribeArguments {
     /// The topic.
@@ -24,7 +24,8 @@ pub(crate) struct DescribeArguments {
     /// Only partitions without a leader, or with replicas that are not in sync.
     #[arg(short, long, visible_alias = "under-replicated-partitions")]
     under_replicated: bool,
-    /// Every partition, also on a terminal, which shows those of the above where there are more than 100.
+    /// Show every partition. By default, a terminal shows only unhealthy partitions if the topic
+    /// has more than 100.
     #[arg(short, long, conflicts_with = "under_replicated")]
     all: bool,
 }
@@ -34,22 +35,22 @@ impl DescribeArguments {
     pub(super) async fn run(&self, connection: &Connection, printer: &mut Printer) -> Result {
         let mut topic = describe(connection, &self.topic).await?;
         if self.under_replicated && printer.format() == OutputFormat::Json {
-            topic.partitions.retain(is_in_trouble);
+            topic.partitions.retain(is_unhealthy);
         }
-        let shows_all = !self.under_replicated && (self.all || fits(&topic));
-        printer.result(&topic, |topic| shown(topic, shows_all))
+        let shows_all = !self.under_replicated && (self.all || shows_all_by_default(&topic));
+        printer.result(&topic, |topic| format_topic(topic, shows_all))
     }
 }
 
-/// What the controllers know of a topic.
+/// Fetches the topic's status from the controllers.
 pub(crate) async fn describe(connection: &Connection, topic: &TopicName) -> Result<TopicStatus> {
     connection
         .get(&paths::fill(paths::TOPIC, &[topic]), &[])
         .await
 }
 
-/// Describes a topic whose creation was answered; the controller that is asked now may hear of it a
-/// moment later than the one that made it.
+/// Describes a newly created topic. Retries briefly, because the queried controller may lag behind
+/// the one that created it.
 pub(crate) async fn describe_created(
     connection: &Connection,
     topic: &TopicName,
@@ -70,18 +71,20 @@ pub(crate) async fn describe_created(
     }
 }
 
-/// Whether all partitions are for the reader: a terminal has room for some, a program wants them all.
-fn fits(topic: &TopicStatus) -> bool {
+/// Returns whether to list all partitions by default: true if there are few, or if the output is
+/// not a terminal.
+fn shows_all_by_default(topic: &TopicStatus) -> bool {
     topic.partitions.len() <= SHOWN_MAX || !std::io::stdout().is_terminal()
 }
 
-/// The topic and its partitions as text, as far as there is room for them.
+/// Formats the topic and its partitions. On a terminal, omits the healthy partitions of a large
+/// topic.
 pub(crate) fn text(topic: &TopicStatus) -> String {
-    shown(topic, fits(topic))
+    format_topic(topic, shows_all_by_default(topic))
 }
 
-/// The same with all partitions, or with those in trouble alone.
-fn shown(topic: &TopicStatus, shows_all: bool) -> String {
+/// Formats the topic with all its partitions, or with only the unhealthy ones.
+fn format_topic(topic: &TopicStatus, shows_all: bool) -> String {
     let settings: Vec<String> = topic
         .configs
         .iter()
@@ -109,7 +112,7 @@ fn shown(topic: &TopicStatus, shows_all: bool) -> String {
         "ELIGIBLE",
         "LAST CHANGE",
     ];
-    let is_shown = |partition: &&PartitionStatus| shows_all || is_in_trouble(partition);
+    let is_shown = |partition: &&PartitionStatus| shows_all || is_unhealthy(partition);
     let rows: Vec<_> = topic.partitions.iter().filter(is_shown).map(row).collect();
     let left_out = topic.partitions.len() - rows.len();
     if !rows.is_empty() {
@@ -144,7 +147,8 @@ fn row(partition: &PartitionStatus) -> Vec<String> {
     ]
 }
 
-/// Who may lead though it is out of sync; else who led last, whose return is waited for.
+/// Formats the eligible leader replicas or, if there are none, the last leader, which the partition
+/// is waiting for.
 fn eligible(partition: &PartitionStatus) -> String {
     let last = &partition.last_known_eligible;
     if partition.eligible_leader_replicas.is_empty() && !last.is_empty() {
@@ -171,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_says_what_changed_last_and_why() {
+    fn partition_row_shows_the_last_change() {
         let text = text(&topic(Some(2), &[2, 3]));
         assert!(text.contains("Status: 1 under-replicated\nSettings: min.insync.replicas=2\n"));
         let row = "0          2       4             9            1,2,3     2,3  -";
@@ -180,30 +184,30 @@ mod tests {
     }
 
     #[test]
-    fn without_anybody_eligible_the_last_leader_is_named() {
+    fn last_leader_is_shown_if_no_replica_is_eligible() {
         let mut topic = topic(None, &[]);
         topic.partitions[0].last_known_eligible = vec![trimaran_types::BrokerId(3)];
         assert!(text(&topic).contains("3 led last  broker-fenced"));
     }
 
     #[test]
-    fn of_many_partitions_those_in_trouble_are_shown() {
+    fn abbreviated_output_lists_only_unhealthy_partitions() {
         let mut one = topic(Some(2), &[2, 3]);
         let good = topic(Some(2), &[1, 2, 3]);
         one.partitions.extend(good.partitions.iter().cloned());
-        let text = shown(&one, false);
+        let text = format_topic(&one, false);
         assert!(text.contains("2,3  -         broker-fenced"), "{text}");
         assert!(
             text.ends_with("all replicas in sync: 1 more; --all shows them"),
             "{text}"
         );
-        assert!(!shown(&one, true).contains("--all"));
-        let text = shown(&good, false);
+        assert!(!format_topic(&one, true).contains("--all"));
+        let text = format_topic(&good, false);
         assert!(!text.contains("PARTITION "), "{text}");
     }
 
     #[test]
-    fn a_replica_on_its_way_in_is_not_missed() {
+    fn adding_replica_does_not_count_as_under_replicated() {
         let mut moving = topic(Some(1), &[1, 2, 3]);
         moving.partitions[0].replicas = [4, 1, 2, 3].map(trimaran_types::BrokerId).to_vec();
         assert!(text(&moving).contains("Status: 1 under-replicated"));
@@ -212,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_without_leader_stands_out() {
+    fn leaderless_partition_is_highlighted() {
         let text = text(&topic(None, &[1]));
         assert!(
             text.contains("1 WITHOUT LEADER, 1 under-replicated"),

@@ -7,12 +7,12 @@ use crate::connection::Connection;
 use crate::failure::Result;
 use crate::output::table;
 
-/// Every topic.
+/// Fetches all topics.
 pub(crate) async fn all(connection: &Connection) -> Result<TopicsResponse> {
     connection.get(paths::TOPICS, &[]).await
 }
 
-/// The topics as a table.
+/// Formats the topics as a table.
 pub(crate) fn text(response: &TopicsResponse) -> String {
     if response.topics.is_empty() {
         return "no topics yet; try: trimaran topic create orders --partitions 3".to_owned();
@@ -35,17 +35,17 @@ fn row(topic: &TopicStatus) -> Vec<String> {
     ]
 }
 
-/// Those that a reassignment adds are missed by nobody yet.
+/// Returns whether the ISR is incomplete, ignoring replicas that a reassignment is adding.
 fn is_under_replicated(partition: &PartitionStatus) -> bool {
     partition.isr.len() + partition.adding_replicas.len() < partition.replicas.len()
 }
 
-/// Whether the partition lacks a leader, or in-sync replicas.
-pub(super) fn is_in_trouble(partition: &PartitionStatus) -> bool {
+/// Returns whether the partition is leaderless or under-replicated.
+pub(super) fn is_unhealthy(partition: &PartitionStatus) -> bool {
     partition.leader.is_none() || is_under_replicated(partition)
 }
 
-/// `OK`, or how many partitions lack what.
+/// Returns `OK`, or the numbers of leaderless and under-replicated partitions.
 pub(super) fn health(topic: &TopicStatus) -> String {
     let leaderless = topic
         .partitions

@@ -1,4 +1,4 @@
-//! `trimaran topic`: one file an operation.
+//! `trimaran topic`, with one module per subcommand.
 
 mod alter;
 mod create;
@@ -12,20 +12,20 @@ use trimaran_types::TopicName;
 
 pub(crate) use alter::AlterArguments;
 pub(crate) use create::CreateArguments;
-use delete::check_may_go;
+use delete::check_not_internal;
 pub(crate) use delete::delete;
 pub(crate) use delete_records::DeleteRecordsArguments;
 pub(crate) use describe::{DescribeArguments, describe, describe_created, text as description};
 
-use crate::config::{Owner, warning as beyond_bounds};
+use crate::config::{ConfigResource, warning as beyond_bounds};
 use crate::connection::Connection;
 use crate::failure::Result;
 use crate::output::{Printer, notice};
 
-/// What to do with topics.
+/// Subcommands of `trimaran topic`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum TopicCommand {
-    /// Create a topic; answers when its partitions have leaders.
+    /// Create a topic and wait until its partitions have leaders.
     Create(CreateArguments),
     /// List all topics.
     #[command(visible_alias = "ls")]
@@ -34,16 +34,16 @@ pub(crate) enum TopicCommand {
     Describe(DescribeArguments),
     /// Change a topic's settings, or add partitions.
     Alter(AlterArguments),
-    /// Delete a topic and its records, for good.
+    /// Permanently delete a topic and its records.
     #[command(visible_alias = "rm")]
     Delete {
         /// The topic.
         topic: TopicName,
-        /// Also a topic in which the cluster keeps what it knows of consumer groups or transactions.
+        /// Confirm deletion of an internal topic that stores consumer group or transaction state.
         #[arg(long)]
         yes: bool,
     },
-    /// Delete the oldest records of a partition, for good, on every replica.
+    /// Permanently delete the oldest records of a partition on every replica.
     // The name of the first release goes on working.
     #[command(alias = "trim")]
     DeleteRecords(DeleteRecordsArguments),
@@ -59,7 +59,7 @@ impl TopicCommand {
                 }
                 let created = describe_created(connection, &arguments.topic).await?;
                 if !arguments.configs.is_empty() {
-                    let owner = Owner::Topic(arguments.topic.clone());
+                    let owner = ConfigResource::Topic(arguments.topic.clone());
                     let settings = owner.settings(connection).await?;
                     settings
                         .iter()
@@ -76,7 +76,7 @@ impl TopicCommand {
             }
             Self::Delete { topic, yes } => {
                 if !yes {
-                    check_may_go(&topic)?;
+                    check_not_internal(&topic)?;
                 }
                 delete(connection, &topic).await?;
                 printer.result(&serde_json::json!({ "deleted": topic }), |_| {

@@ -1,4 +1,4 @@
-//! Bare files in the same pattern.
+//! The baseline: the same write and sync pattern on plain files.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -7,27 +7,27 @@ use std::sync::Mutex;
 use std::time::Instant;
 
 use crate::fixture::batch_bytes;
-use crate::{Load, Measured, THREADS, slow};
+use crate::{Load, Measurement, THREADS, p99};
 
-/// A file, where the next bytes go, and since when they wait.
-type Waiting = (File, u64, Instant);
+/// A file, its next write position, and the time at which it was queued.
+type QueuedFile = (File, u64, Instant);
 
-/// Begin again after so many bytes, or a run would fill the disk.
+/// Writes wrap around at this size, so that a run does not fill the disk.
 const FILE_BYTES_MAX: u64 = 1 << 30;
 
-pub(crate) fn run(load: Load) -> Measured {
+pub(crate) fn run(load: Load) -> Measurement {
     let root = tempfile::tempdir().expect("a directory");
     let bytes = batch_bytes(1).repeat(load.waiting_in_each);
-    let began = Instant::now();
-    let files: VecDeque<Waiting> = (0..load.logs)
+    let start = Instant::now();
+    let files: VecDeque<QueuedFile> = (0..load.logs)
         .map(|number| {
             let file = File::create(root.path().join(number.to_string()));
-            (file.expect("opens"), 0, began)
+            (file.expect("opens"), 0, start)
         })
         .collect();
     let threads = THREADS.min(files.len());
     let files = Mutex::new(files);
-    let end = began + load.length;
+    let end = start + load.length;
     let waits: Vec<f64> = std::thread::scope(|scope| {
         let threads: Vec<_> = (0..threads)
             .map(|_| scope.spawn(|| serve(&files, &bytes, end)))
@@ -38,15 +38,15 @@ pub(crate) fn run(load: Load) -> Measured {
             .collect()
     });
     let batches = (waits.len() * load.waiting_in_each) as f64;
-    Measured {
-        batches_per_second: batches / began.elapsed().as_secs_f64(),
+    Measurement {
+        batches_per_second: batches / start.elapsed().as_secs_f64(),
         batches_per_sync: load.waiting_in_each as f64,
-        slow_ms: slow(waits),
+        p99_ms: p99(waits),
     }
 }
 
-/// Writes and syncs the file that has waited longest, again and again; tells how many ms each had waited then.
-fn serve(files: &Mutex<VecDeque<Waiting>>, bytes: &[u8], end: Instant) -> Vec<f64> {
+/// Repeatedly writes and syncs the longest-waiting file. Returns each latency in milliseconds.
+fn serve(files: &Mutex<VecDeque<QueuedFile>>, bytes: &[u8], end: Instant) -> Vec<f64> {
     let mut waits = Vec::new();
     while Instant::now() < end {
         let next = files.lock().expect("no thread panicked").pop_front();

@@ -1,9 +1,10 @@
-//! Synced appends: `cargo bench -p trimaran-commit-log --bench synced`.
+//! Benchmarks synced appends: `cargo bench -p trimaran-commit-log --bench synced`.
 //!
-//! In each log, so many appends of one 1 KiB record wait all the time. As in the broker, what waits
-//! goes in one write, a log has one flush under way, and each acknowledged append is followed by the
-//! next one. The bare row does the same with files that grow: one write of the same bytes, one
-//! `fdatasync`, as many at a time as the flusher has threads. Rows run in turn; medians of the rounds.
+//! Each log always has a fixed number of pending appends of one 1 KiB record. As in the broker,
+//! pending appends are written together, each log has one flush in progress, and each acknowledged
+//! append is followed by another. The `bare` baseline writes the same bytes to growing files, with
+//! one `fdatasync` per write and the same number of threads as the flusher. The variants run
+//! alternately, and results are medians of the rounds.
 
 #[path = "../fixture/mod.rs"]
 mod fixture;
@@ -16,10 +17,10 @@ use std::time::Duration;
 use fixture::median;
 
 const ROUNDS: usize = 3;
-/// As many as the flusher of a broker has.
+/// The number of flusher threads in a broker.
 const THREADS: usize = 16;
 
-/// Logs, and appends that wait in each.
+/// Pairs of log count and pending appends per log.
 const LOADS: [(usize, usize); 7] = [
     (1, 1),
     (1, 8),
@@ -30,7 +31,7 @@ const LOADS: [(usize, usize); 7] = [
     (100, 64),
 ];
 
-/// What waits, and for how long it is measured.
+/// A workload and its duration.
 #[derive(Debug, Clone, Copy)]
 struct Load {
     logs: usize,
@@ -39,33 +40,33 @@ struct Load {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Measured {
+struct Measurement {
     batches_per_second: f64,
     batches_per_sync: f64,
-    /// So long, or longer, did one in a hundred flushes take.
-    slow_ms: f64,
+    /// The 99th percentile of flush latency.
+    p99_ms: f64,
 }
 
 /// The 99th percentile.
-fn slow(mut waits: Vec<f64>) -> f64 {
+fn p99(mut waits: Vec<f64>) -> f64 {
     waits.sort_by(f64::total_cmp);
     let slow = waits.get(waits.len() * 99 / 100);
     slow.copied().unwrap_or_default()
 }
 
-/// How a log makes its flushes cheap.
+/// The strategy that a log uses to flush.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum FlushStrategy {
     Journal,
     Preallocated,
     Growing,
 }
 
-/// A way to store, and what it is called.
-const WAYS: [(&str, Way); 3] = [
-    ("log, journal", Way::Journal),
-    ("log, preallocated", Way::Preallocated),
-    ("log, growing", Way::Growing),
+/// The strategies and their row labels.
+const STRATEGIES: [(&str, FlushStrategy); 3] = [
+    ("log, journal", FlushStrategy::Journal),
+    ("log, preallocated", FlushStrategy::Preallocated),
+    ("log, growing", FlushStrategy::Growing),
 ];
 
 fn main() {
@@ -86,10 +87,10 @@ fn main() {
 
 fn table(load: Load) {
     let mut bare = Vec::new();
-    let mut ways: Vec<Vec<Measured>> = WAYS.iter().map(|_| Vec::new()).collect();
+    let mut ways: Vec<Vec<Measurement>> = STRATEGIES.iter().map(|_| Vec::new()).collect();
     for round in 0..=ROUNDS {
         let bare_now = bare::run(load);
-        let ways_now = WAYS.map(|(_, way)| ours::run(load, way));
+        let ways_now = STRATEGIES.map(|(_, strategy)| ours::run(load, strategy));
         // The first round warms memory.
         if round > 0 {
             bare.push(bare_now);
@@ -98,23 +99,23 @@ fn table(load: Load) {
                 .for_each(|(all, one)| all.push(one));
         }
     }
-    let bare = middle(&bare);
+    let bare = medians(&bare);
     row(load, "bare, growing", bare, bare);
-    for ((name, _), measured) in WAYS.iter().zip(&ways) {
-        row(load, name, middle(measured), bare);
+    for ((name, _), measured) in STRATEGIES.iter().zip(&ways) {
+        row(load, name, medians(measured), bare);
     }
 }
 
-fn middle(measured: &[Measured]) -> Measured {
-    let of = |value: fn(&Measured) -> f64| median(measured.iter().map(value).collect());
-    Measured {
+fn medians(measured: &[Measurement]) -> Measurement {
+    let of = |value: fn(&Measurement) -> f64| median(measured.iter().map(value).collect());
+    Measurement {
         batches_per_second: of(|it| it.batches_per_second),
         batches_per_sync: of(|it| it.batches_per_sync),
-        slow_ms: of(|it| it.slow_ms),
+        p99_ms: of(|it| it.p99_ms),
     }
 }
 
-fn row(load: Load, name: &str, measured: Measured, bare: Measured) {
+fn row(load: Load, name: &str, measured: Measurement, bare: Measurement) {
     let batch_bytes = fixture::batch_bytes(1).len() as f64;
     println!(
         "{:>5} {:>8} {name:<17} {:>10.0} {:>8.1} {:>13.1} {:>7.1} {:>6.0} %",
@@ -123,7 +124,7 @@ fn row(load: Load, name: &str, measured: Measured, bare: Measured) {
         measured.batches_per_second,
         measured.batches_per_second * batch_bytes / 1e6,
         measured.batches_per_sync,
-        measured.slow_ms,
+        measured.p99_ms,
         100.0 * measured.batches_per_second / bare.batches_per_second,
     );
 }

@@ -9,12 +9,12 @@ use trimaran_commit_log::{
     FlushToken, Flusher, JOURNAL_BYTES_DEFAULT, JournalLimits, Log, LogConfig, LogContext,
 };
 use trimaran_sim_disk::logs::log_in;
-use trimaran_sim_disk::{Call, Fate, RuledDisk};
+use trimaran_sim_disk::{Call, CallAction, RuledDisk};
 
 use crate::fixture::{append, batch_bytes};
-use crate::{Load, Measured, THREADS, Way, slow};
+use crate::{Load, Measurement, THREADS, FlushStrategy, p99};
 
-pub(crate) fn run(load: Load, way: Way) -> Measured {
+pub(crate) fn run(load: Load, strategy: FlushStrategy) -> Measurement {
     let root = tempfile::tempdir().expect("a directory");
     let syncs = Arc::new(AtomicU64::new(0));
     let counted = Arc::clone(&syncs);
@@ -22,17 +22,17 @@ pub(crate) fn run(load: Load, way: Way) -> Measured {
         if call == Call::Sync {
             counted.fetch_add(1, Ordering::Relaxed);
         }
-        Ok(Fate::Done)
+        Ok(CallAction::Execute)
     });
     let mut context = LogContext::standalone(Arc::new(disk), root.path());
-    if way == Way::Journal {
-        let limits = JournalLimits::of_bytes(JOURNAL_BYTES_DEFAULT).expect("not 0");
+    if strategy == FlushStrategy::Journal {
+        let limits = JournalLimits::from_size(JOURNAL_BYTES_DEFAULT).expect("not 0");
         context = context
             .with_journal(root.path(), limits)
             .expect("an empty one");
     }
     let config = LogConfig {
-        preallocate: way != Way::Growing,
+        preallocate: strategy != FlushStrategy::Growing,
         ..LogConfig::default()
     };
     let mut logs: Vec<Log> = (0..load.logs)
@@ -47,13 +47,13 @@ pub(crate) fn run(load: Load, way: Way) -> Measured {
         let request = log.begin_flush().expect("there is something");
         let (sender, token) = (sender.clone(), request.token());
         let on_done = move |result: Result<(), _>| {
-            // Nobody waits for what is under way at the end.
+            // The receiver may be dropped while the last flushes are in progress.
             let _ = sender.send(result.map(|()| (number, token)));
         };
         flusher.submit(request, Box::new(on_done));
     };
-    let began = Instant::now();
-    let mut asked = vec![began; logs.len()];
+    let start = Instant::now();
+    let mut submitted_at = vec![start; logs.len()];
     let mut waits = Vec::new();
     let syncs_before = syncs.load(Ordering::Relaxed);
     for (number, log) in logs.iter_mut().enumerate() {
@@ -61,13 +61,13 @@ pub(crate) fn run(load: Load, way: Way) -> Measured {
     }
     let mut flushes = 0_u64;
     let took = loop {
-        let (number, token): (usize, FlushToken) = done.recv().expect("an answer").expect("a sync");
+        let (number, token): (usize, FlushToken) = done.recv().expect("a flush result").expect("a sync");
         logs[number].flushed(&token);
         flushes += 1;
         let now = Instant::now();
-        waits.push((now - asked[number]).as_secs_f64() * 1e3);
-        asked[number] = now;
-        let took = now - began;
+        waits.push((now - submitted_at[number]).as_secs_f64() * 1e3);
+        submitted_at[number] = now;
+        let took = now - start;
         if took >= load.length {
             break took.as_secs_f64();
         }
@@ -76,9 +76,9 @@ pub(crate) fn run(load: Load, way: Way) -> Measured {
     let batches = (flushes * load.waiting_in_each as u64) as f64;
     let syncs = (syncs.load(Ordering::Relaxed) - syncs_before) as f64;
     drop(flusher);
-    Measured {
+    Measurement {
         batches_per_second: batches / took,
         batches_per_sync: batches / syncs,
-        slow_ms: slow(waits),
+        p99_ms: p99(waits),
     }
 }

@@ -1,8 +1,9 @@
-//! Disks for tests: [`SimDisk`] in memory, whose power may be cut at any point, and [`RuledDisk`], the real
-//! one, where each call may fail, wait or be counted. And the [`logs`] that tests and benchmarks have there.
+//! Disk implementations for tests. [`SimDisk`] is an in-memory disk that can simulate a power cut
+//! at any point. [`RuledDisk`] wraps the real file system and can fail, delay or count each call.
+//! [`logs`] has helpers that open and flush logs in tests and benchmarks.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-#![expect(missing_docs, reason = "what has none says it by its name")]
+#![expect(missing_docs, reason = "undocumented items have self-explanatory names")]
 
 pub mod logs;
 mod power_cut;
@@ -10,12 +11,12 @@ mod ruled;
 mod seeded;
 mod sim_disk;
 
-pub use power_cut::{Limits, PowerCut, Subsets, Survives, Tried};
-pub use ruled::{Call, Fate, Rule, RuledDisk, errno};
+pub use power_cut::{Limits, PowerCut, Subsets, CrashOutcome, Coverage};
+pub use ruled::{Call, CallAction, Rule, RuledDisk, errno};
 pub use seeded::Seeded;
-pub use sim_disk::{Fault, GateKeeper, HeldCall, Names, Node, Op, SimDisk, Tree};
+pub use sim_disk::{Fault, GateGuard, HeldCall, Names, Node, Op, SimDisk, Tree};
 
-/// Whether `TRIMARAN_LONG=1` asks for many more cases.
+/// Returns whether `TRIMARAN_LONG=1` is set, which enables many more test cases.
 pub fn is_long() -> bool {
     std::env::var_os("TRIMARAN_LONG").is_some_and(|value| value == "1")
 }

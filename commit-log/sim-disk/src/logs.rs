@@ -1,4 +1,4 @@
-//! What the owner of logs does, for tests and benchmarks: it opens them, and has what was appended synced.
+//! Test and benchmark helpers that open and flush logs, as a partition's owner does.
 
 use std::path::Path;
 use std::sync::{Arc, mpsc};
@@ -6,19 +6,19 @@ use std::time::Duration;
 
 use trimaran_commit_log::{
     CleanControl, CleanedSegment, DirFailed, Disk, FlushRequest, Flusher, Log, LogConfig,
-    LogContext, LogDir, LogDirError, OpenAs, OpenError, RecoveryReport, ReplaceError, Replaced,
+    LogContext, LogDir, LogDirError, LogOpenParams, OpenError, RecoveryReport, ReplaceError, ReplacedFiles,
     parse_partition_dir,
 };
 use trimaran_types::{BrokerId, LeaderEpoch, Offset, TopicId};
 
-/// A data directory of the one node that there is.
+/// Opens a log directory for a single-node cluster.
 pub fn open_dir(disk: Arc<dyn Disk>, root: &Path) -> Result<LogDir, LogDirError> {
     let cluster = "AAAAAAAAAAAAAAAAAAAAAQ".parse().unwrap();
     let directory = "AAAAAAAAAAAAAAAAAAAAAg".parse().unwrap();
     LogDir::open(disk, root, cluster, BrokerId(1), directory)
 }
 
-/// The log of this name, by what its directory knows of it.
+/// Opens the named log with the recovery state that its log directory has recorded.
 pub fn open_log(
     dir: &LogDir,
     name: &str,
@@ -26,7 +26,7 @@ pub fn open_log(
     config: LogConfig,
 ) -> Result<(Log, RecoveryReport), OpenError> {
     let partition = parse_partition_dir(name).unwrap();
-    let start = dir.open_as(&partition, topic_id);
+    let start = dir.open_params(&partition, topic_id);
     Log::open(dir.context(), &dir.partition_dir(&partition), config, start)
 }
 
@@ -34,9 +34,9 @@ pub fn topic_id() -> TopicId {
     "rYY3nnFSTqSSPHTTP0qT-g".parse().unwrap()
 }
 
-/// What a directory says of a log that it does not know yet.
-pub fn new_log() -> OpenAs {
-    OpenAs {
+/// Returns the open parameters for a log that has no recorded state.
+pub fn new_log() -> LogOpenParams {
+    LogOpenParams {
         topic_id: topic_id(),
         recovery_point: Offset::ZERO,
         log_start: None,
@@ -44,7 +44,7 @@ pub fn new_log() -> OpenAs {
     }
 }
 
-/// A log in epoch 0, or its latest, that shares what `context` has.
+/// Opens a log that shares `context`, and assigns leader epoch 0 if it has no epoch yet.
 pub fn log_in(context: &LogContext, dir: &Path, config: &LogConfig) -> Log {
     let (mut log, _) = Log::open(context, dir, config.clone(), new_log()).unwrap();
     if log.latest_epoch().is_none() {
@@ -53,25 +53,25 @@ pub fn log_in(context: &LogContext, dir: &Path, config: &LogConfig) -> Log {
     log
 }
 
-/// Syncs what a flush asks for, on this thread. The log is not told.
+/// Syncs the files of a flush request on this thread, without notifying the log.
 pub fn sync(request: &FlushRequest) {
     for file in &request.files {
         file.sync_data().unwrap();
     }
-    if let Some(names) = &request.names {
+    if let Some(names) = &request.dir_handle {
         names.sync().unwrap();
     }
 }
 
-/// Has a flusher without threads serve a request. The log is not told.
+/// Runs a request on a flusher that has no threads, without notifying the log.
 pub fn serve(flusher: &Flusher, request: FlushRequest) -> Result<(), DirFailed> {
-    let (tell, told) = mpsc::channel();
-    flusher.submit(request, Box::new(move |done| tell.send(done).unwrap()));
-    flusher.run_waiting();
-    told.recv().unwrap()
+    let (sender, receiver) = mpsc::channel();
+    flusher.submit(request, Box::new(move |done| sender.send(done).unwrap()));
+    flusher.run_pending();
+    receiver.recv().unwrap()
 }
 
-/// Has a flusher without threads make durable all that a log has.
+/// Flushes the whole log using a flusher that has no threads.
 pub fn flush(flusher: &Flusher, log: &mut Log) {
     while let Some(request) = log.begin_flush() {
         let token = request.token();
@@ -80,18 +80,19 @@ pub fn flush(flusher: &Flusher, log: &mut Log) {
     }
 }
 
-/// Lets a pass of the cleaner swap segments in on its own thread, and counts them.
-pub struct SwapsHere<'a> {
+/// A cleaner control that replaces segments on the cleaner's own thread and counts the
+/// replacements.
+pub struct InlineSegmentReplacer<'a> {
     pub log: &'a mut Log,
     pub swaps: usize,
 }
 
-impl CleanControl for SwapsHere<'_> {
-    fn go_on_after(&mut self, _bytes: u64) -> Option<Duration> {
+impl CleanControl for InlineSegmentReplacer<'_> {
+    fn throttle(&mut self, _bytes: u64) -> Option<Duration> {
         Some(Duration::ZERO)
     }
 
-    fn replace(&mut self, cleaned: CleanedSegment) -> Result<Replaced, ReplaceError> {
+    fn replace(&mut self, cleaned: CleanedSegment) -> Result<ReplacedFiles, ReplaceError> {
         self.swaps += 1;
         self.log.replace_segments(&cleaned)
     }

@@ -1,5 +1,4 @@
-//! [`RuledDisk`]: the real file system, where a [`Rule`] hears of every call before it is carried out, and
-//! may refuse it, cut it short, hold it up or leave it out.
+//! [`RuledDisk`]: wraps the real file system with a [`Rule`] that intercepts each call and can fail, shorten, delay or skip it.
 
 use std::fmt::Debug;
 use std::io;
@@ -7,52 +6,53 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use trimaran_commit_log::{Disk, DiskDir, DiskEntry, DiskFile, OpenHow, RealDisk};
+use trimaran_commit_log::{Disk, DiskDir, DiskEntry, DiskFile, OpenMode, RealDisk};
 use trimaran_types::Timestamp;
 
-/// What is asked of a disk.
+/// An intercepted disk call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Call<'a> {
-    Open(OpenHow),
+    Open(OpenMode),
     OpenDir,
     List,
-    /// Give this name to what has the path.
+    /// Renames the call's path to this path.
     Rename(&'a Path),
     Remove,
-    /// Read so many bytes from a position on.
+    /// A read, with its position and length.
     Read(u64, usize),
-    /// Write so many bytes.
+    /// A write, with its length.
     Write(usize),
     Length,
     /// Sync a file's data.
     Sync,
     /// Sync the names in a directory.
     SyncDir,
-    /// Drop the bytes from one position up to another from the page cache. It cannot be refused.
+    /// Evicts a byte range from the page cache. A rule cannot fail this call.
     Evict(u64, u64),
-    /// A file or directory that was open is no more. It cannot be refused.
+    /// Closes a file or directory. A rule cannot fail this call.
     Close,
 }
 
-/// What becomes of a call that is not refused.
+/// How to handle a call that the rule does not fail.
 #[derive(Debug)]
-pub enum Fate {
-    /// It is carried out.
-    Done,
-    /// It succeeds and has no effect; for syncs, where no test cuts the power.
-    LeftOut,
-    /// So many bytes of a write are put down, then it fails like this.
-    Short(usize, io::Error),
+pub enum CallAction {
+    /// Executes the call normally.
+    Execute,
+    /// Reports success without executing the call. Used to skip syncs in tests that simulate no
+    /// power cut.
+    Skip,
+    /// Writes this many bytes and then fails with the error.
+    ShortWrite(usize, io::Error),
 }
 
-/// Decides on calls. It may wait, count, or do something else to the log meanwhile.
+/// Decides how each call is handled. A rule may also block, count calls or modify the log.
 pub trait Rule: Send + Sync + 'static {
-    /// A call that concerns what has this path, or had it when it was opened.
-    fn on(&self, call: Call<'_>, path: &Path) -> io::Result<Fate>;
+    /// Intercepts a call on `path`. For an open file, `path` is the path with which it was opened.
+    fn on(&self, call: Call<'_>, path: &Path) -> io::Result<CallAction>;
 }
 
-impl<F: Fn(Call<'_>, &Path) -> io::Result<Fate> + Send + Sync + 'static> Rule for F {
-    fn on(&self, call: Call<'_>, path: &Path) -> io::Result<Fate> {
+impl<F: Fn(Call<'_>, &Path) -> io::Result<CallAction> + Send + Sync + 'static> Rule for F {
+    fn on(&self, call: Call<'_>, path: &Path) -> io::Result<CallAction> {
         self(call, path)
     }
 }
@@ -65,9 +65,9 @@ pub fn errno(number: i32) -> io::Error {
 #[derive(Default)]
 pub struct RuledDisk<R>(pub Arc<R>);
 
-/// Something open.
+/// An open file or directory whose calls are intercepted.
 struct Opened<T, R: Rule> {
-    it: T,
+    inner: T,
     path: PathBuf,
     rule: Arc<R>,
 }
@@ -86,7 +86,7 @@ impl<T, R: Rule> Debug for Opened<T, R> {
 
 impl<T, R: Rule> Drop for Opened<T, R> {
     fn drop(&mut self) {
-        // Nobody hears of a refusal.
+        // An error cannot be reported from `drop`.
         let _ = self.rule.on(Call::Close, &self.path);
     }
 }
@@ -104,9 +104,9 @@ impl<R: Rule> RuledDisk<R> {
         open: impl FnOnce() -> io::Result<T>,
     ) -> io::Result<Opened<T, R>> {
         self.0.on(call, path)?;
-        let it = open().inspect_err(|_| drop(self.0.on(Call::Close, path)))?;
+        let inner = open().inspect_err(|_| drop(self.0.on(Call::Close, path)))?;
         Ok(Opened {
-            it,
+            inner,
             path: path.to_owned(),
             rule: Arc::clone(&self.0),
         })
@@ -114,7 +114,7 @@ impl<R: Rule> RuledDisk<R> {
 }
 
 impl<R: Rule> Disk for RuledDisk<R> {
-    fn open(&self, path: &Path, how: OpenHow) -> io::Result<Arc<dyn DiskFile>> {
+    fn open(&self, path: &Path, how: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
         let file = self.open_as(Call::Open(how), path, || RealDisk.open(path, how))?;
         Ok(Arc::new(file))
     }
@@ -155,9 +155,9 @@ impl<R: Rule> Disk for RuledDisk<R> {
 impl<R: Rule> DiskDir for Opened<Box<dyn DiskDir>, R> {
     fn sync(&self) -> io::Result<()> {
         match self.rule.on(Call::SyncDir, &self.path)? {
-            Fate::Done => self.it.sync(),
-            Fate::LeftOut => Ok(()),
-            Fate::Short(_, error) => Err(error),
+            CallAction::Execute => self.inner.sync(),
+            CallAction::Skip => Ok(()),
+            CallAction::ShortWrite(_, error) => Err(error),
         }
     }
 }
@@ -165,16 +165,16 @@ impl<R: Rule> DiskDir for Opened<Box<dyn DiskDir>, R> {
 impl<R: Rule> DiskFile for Opened<Arc<dyn DiskFile>, R> {
     fn read_at(&self, position: u64, bytes_max: usize, into: &mut Vec<u8>) -> io::Result<usize> {
         self.rule.on(Call::Read(position, bytes_max), &self.path)?;
-        self.it.read_at(position, bytes_max, into)
+        self.inner.read_at(position, bytes_max, into)
     }
 
     fn write_all_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {
         match self.rule.on(Call::Write(bytes.len()), &self.path)? {
-            Fate::Done => self.it.write_all_at(position, bytes),
-            Fate::LeftOut => Ok(()),
-            Fate::Short(written, error) => {
+            CallAction::Execute => self.inner.write_all_at(position, bytes),
+            CallAction::Skip => Ok(()),
+            CallAction::ShortWrite(written, error) => {
                 let written = &bytes[..written.min(bytes.len())];
-                self.it.write_all_at(position, written)?;
+                self.inner.write_all_at(position, written)?;
                 Err(error)
             }
         }
@@ -182,37 +182,37 @@ impl<R: Rule> DiskFile for Opened<Arc<dyn DiskFile>, R> {
 
     fn sync_data(&self) -> io::Result<()> {
         match self.rule.on(Call::Sync, &self.path)? {
-            Fate::Done => self.it.sync_data(),
-            Fate::LeftOut => Ok(()),
-            Fate::Short(_, error) => Err(error),
+            CallAction::Execute => self.inner.sync_data(),
+            CallAction::Skip => Ok(()),
+            CallAction::ShortWrite(_, error) => Err(error),
         }
     }
 
     fn truncate(&self, bytes: u64) -> io::Result<()> {
-        self.it.truncate(bytes)
+        self.inner.truncate(bytes)
     }
 
     fn bytes(&self) -> io::Result<u64> {
         self.rule.on(Call::Length, &self.path)?;
-        self.it.bytes()
+        self.inner.bytes()
     }
 
-    fn written_at(&self) -> io::Result<Option<Timestamp>> {
-        self.it.written_at()
+    fn modified_at(&self) -> io::Result<Option<Timestamp>> {
+        self.inner.modified_at()
     }
 
-    fn set_written_at(&self, at: Timestamp) -> io::Result<()> {
-        self.it.set_written_at(at)
+    fn set_modified_at(&self, at: Timestamp) -> io::Result<()> {
+        self.inner.set_modified_at(at)
     }
 
-    fn forget_cached(&self) {
-        self.it.forget_cached();
+    fn drop_page_cache(&self) {
+        self.inner.drop_page_cache();
     }
 
     fn evict(&self, bytes: Range<u64>) {
         let _ = self
             .rule
             .on(Call::Evict(bytes.start, bytes.end), &self.path);
-        self.it.evict(bytes);
+        self.inner.evict(bytes);
     }
 }

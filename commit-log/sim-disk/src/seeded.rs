@@ -1,4 +1,4 @@
-//! [`Seeded`]: numbers that look random and follow from a seed (splitmix64).
+//! [`Seeded`]: a deterministic pseudo-random number generator (splitmix64).
 
 #[derive(Debug, Clone)]
 pub struct Seeded(pub u64);

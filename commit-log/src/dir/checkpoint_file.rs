@@ -1,9 +1,10 @@
-//! Offset checkpoints: a version line, a count line, then `topic partition offset` lines, the last of
-//! which carries the checksum of all that stands before it.
+//! The offset checkpoint format: a version line, a count line, then `topic partition offset` lines.
+//! The last line holds a checksum of all preceding text.
 //!
-//! The format is Kafka's, which has no checksum; a flipped digit would be believed. So an entry of a
-//! topic that cannot exist holds it: Kafka and its tools read it as an offset of a partition that
-//! nobody asks for. Only a file that somebody else wrote lacks it, and is taken as it is (ADR 0014).
+//! Kafka's format has no checksum, so a flipped digit would go unnoticed. The checksum is therefore
+//! stored as the entry of an impossible topic, which Kafka and its tools read as an unused
+//! partition. A file written by other software has no checksum and is accepted without one (ADR
+//! 0014).
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -11,13 +12,13 @@ use std::path::Path;
 
 use trimaran_types::{Offset, PartitionIndex, TopicName, TopicPartition};
 
-use super::{LogDirError, at};
+use super::{LogDirError, io_error_at};
 use crate::disk::{Disk, atomic_file};
 
-/// No topic may be called so.
+/// An invalid topic name, so it cannot collide with a real topic.
 const CHECKSUM_TOPIC: &str = "#crc32c";
 
-/// The file's content.
+/// Formats a checkpoint file.
 pub(super) fn format(offsets: &BTreeMap<TopicPartition, Offset>) -> String {
     let mut text = format!("0\n{}\n", offsets.len() + 1);
     for (partition, offset) in offsets {
@@ -32,7 +33,7 @@ pub(super) fn format(offsets: &BTreeMap<TopicPartition, Offset>) -> String {
     text
 }
 
-/// Reads the file's content; `None` when it is damaged.
+/// Parses a checkpoint file. Returns `None` if it is corrupt.
 pub(crate) fn parse(text: &str) -> Option<BTreeMap<TopicPartition, Offset>> {
     let (entries, checksum) = match text.rfind(CHECKSUM_TOPIC) {
         Some(at) => (&text[..at], Some(&text[at..])),
@@ -51,11 +52,11 @@ pub(crate) fn parse(text: &str) -> Option<BTreeMap<TopicPartition, Offset>> {
     let count: usize = lines.next()?.trim().parse().ok()?;
     let mut offsets = BTreeMap::new();
     for line in lines.filter(|line| !line.trim().is_empty()) {
-        let mut words = line.split_whitespace();
-        let topic = TopicName::new(words.next()?).ok()?;
-        let partition = PartitionIndex(words.next()?.parse().ok()?);
-        let offset = Offset(words.next()?.parse().ok().filter(|&offset| offset >= 0)?);
-        if words.next().is_some() {
+        let mut fields = line.split_whitespace();
+        let topic = TopicName::new(fields.next()?).ok()?;
+        let partition = PartitionIndex(fields.next()?.parse().ok()?);
+        let offset = Offset(fields.next()?.parse().ok().filter(|&offset| offset >= 0)?);
+        if fields.next().is_some() {
             return None;
         }
         offsets.insert(TopicPartition { topic, partition }, offset);
@@ -64,8 +65,8 @@ pub(crate) fn parse(text: &str) -> Option<BTreeMap<TopicPartition, Offset>> {
     (with_checksum == count).then_some(offsets)
 }
 
-/// Reads a checkpoint. A damaged one is reported and taken for empty, as Kafka does: every
-/// checkpoint is a bound that only makes the next start cheaper or stricter.
+/// Reads a checkpoint. As in Kafka, a corrupt one is logged and treated as empty; this is safe
+/// because a checkpoint only makes the next start faster or stricter.
 pub(super) fn read_or_warn(
     disk: &dyn Disk,
     path: &Path,
@@ -73,12 +74,12 @@ pub(super) fn read_or_warn(
     Ok(read(disk, path)?.unwrap_or_default())
 }
 
-/// Reads a checkpoint; `None` when there is none or it is damaged, which is reported.
+/// Reads a checkpoint. Returns `None` if it is missing or corrupt, and logs corruption.
 pub(super) fn read(
     disk: &dyn Disk,
     path: &Path,
 ) -> Result<Option<BTreeMap<TopicPartition, Offset>>, LogDirError> {
-    let Some(text) = atomic_file::read_text(disk, path).map_err(at(path))? else {
+    let Some(text) = atomic_file::read_text(disk, path).map_err(io_error_at(path))? else {
         return Ok(None);
     };
     let parsed = parse(&text);
@@ -122,7 +123,7 @@ mod tests {
         }
     }
 
-    /// A reader of Kafka's format that knows nothing of checksums finds the lines that it counts.
+    /// A reader that knows only Kafka's format sees the declared number of well-formed entries.
     #[test]
     fn kafka_reads_the_checksum_as_one_more_entry() {
         let text = format(&parse("0\n1\na 3 7\n").expect("good"));
@@ -132,17 +133,17 @@ mod tests {
         let entries: Vec<&str> = lines.collect();
         assert_eq!(entries.len(), count);
         for entry in entries {
-            let words: Vec<&str> = entry.split(' ').collect();
-            let [_, partition, offset] = words[..] else {
+            let fields: Vec<&str> = entry.split(' ').collect();
+            let [_, partition, offset] = fields[..] else {
                 panic!("{entry}");
             };
             assert!(partition.parse::<i32>().is_ok() && offset.parse::<i64>().is_ok());
         }
     }
 
-    /// No single byte may make it say something else: the damage is seen, or nothing has changed.
+    /// Every single-byte corruption is either detected or leaves the offsets unchanged.
     #[test]
-    fn no_damaged_byte_is_believed() {
+    fn corruption_never_changes_the_parsed_offsets() {
         let text = "0\n2\na 0 1200\nflights 11 345\n";
         let offsets = parse(text).expect("good");
         let good = format(&offsets).into_bytes();
@@ -153,14 +154,14 @@ mod tests {
                 let Ok(damaged) = String::from_utf8(damaged) else {
                     continue;
                 };
-                let mut found = parse(&damaged);
-                // The checksum's own name may become one that a topic could have.
-                if let Some(found) = &mut found {
-                    found.retain(|partition, _| !partition.topic.as_str().ends_with("crc32c"));
+                let mut parsed = parse(&damaged);
+                // The corruption may turn the checksum's name into a valid topic name.
+                if let Some(parsed) = &mut parsed {
+                    parsed.retain(|partition, _| !partition.topic.as_str().ends_with("crc32c"));
                 }
                 assert!(
-                    found.is_none() || found.as_ref() == Some(&offsets),
-                    "{damaged:?}: {found:?}"
+                    parsed.is_none() || parsed.as_ref() == Some(&offsets),
+                    "{damaged:?}: {parsed:?}"
                 );
             }
         }

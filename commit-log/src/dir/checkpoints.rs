@@ -1,8 +1,9 @@
-//! What the directory writes for its next start: offset checkpoints, flushed ends, and the mark of a
-//! clean shutdown. A full disk ends nothing; any other refusal ends the directory.
+//! Writes the files that the next start reads: offset checkpoints, flushed end offsets and the
+//! clean shutdown marker. A full disk leaves the directory in service; any other I/O error fails
+//! it.
 //!
-//! What makes space, and what lets the directory stop cleanly, draws on the reserved space when the
-//! disk is full; the high watermarks do not.
+//! Writes that free space or allow a clean shutdown use the reserved space when the disk is full.
+//! The high watermark checkpoint does not.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,10 +12,10 @@ use std::path::Path;
 use trimaran_types::{BrokerEpoch, Offset, TopicPartition};
 
 use super::{
-    CleanShutdown, HIGH_WATERMARKS, LogDir, LogDirError, at, checkpoint_file, clean_shutdown,
+    CleanShutdown, HIGH_WATERMARKS, LogDir, LogDirError, io_error_at, checkpoint_file, clean_shutdown,
 };
 use crate::dir::context::LogContext;
-use crate::disk::change_error::{ChangeError, sync_names};
+use crate::disk::change_error::{ChangeError, sync_entries};
 use crate::disk::{atomic_file, is_exhausted};
 
 impl LogContext {
@@ -24,50 +25,50 @@ impl LogContext {
         let starts = &self.log_starts;
         starts
             .write()
-            .map_err(|error| self.refused(starts.path(), error))
+            .map_err(|error| self.handle_write_error(starts.path(), error))
     }
 
-    fn refused(&self, path: &Path, error: impl Into<ChangeError>) -> LogDirError {
+    fn handle_write_error(&self, path: &Path, error: impl Into<ChangeError>) -> LogDirError {
         let error = error.into();
-        match self.health.refused("write", path, &error) {
-            Ok(()) => at(path)(error.into_io()),
+        match self.health.record_error("write", path, &error) {
+            Ok(()) => io_error_at(path)(error.into_io()),
             Err(failed) => failed.into(),
         }
     }
 }
 
 impl LogDir {
-    /// Writes the recovery points that the logs have reached; about once a minute.
+    /// Writes the logs' current recovery points. Called about once a minute.
     pub fn write_recovery_points(&self) -> Result<(), LogDirError> {
         self.context.health.check()?;
         let points = &self.context.recovery_points;
         points
             .write()
-            .map_err(|error| self.refused(&self.logs_dir, error))
+            .map_err(|error| self.handle_write_error(&self.logs_dir, error))
     }
 
-    /// Whether [`Self::sync_flushed_ends`] has something to do.
+    /// Returns whether [`Self::sync_flushed_ends`] has anything to sync.
     pub fn flushed_ends_are_dirty(&self) -> bool {
         let ends = self.context.recovery_points.flushed_ends();
         ends.is_some_and(|ends| ends.is_dirty())
     }
 
-    /// Makes the ends up to which the logs were synced durable in turn, all with one sync; about
-    /// once a second. The longer ago it was, the more of a log is taken for a torn tail if it is
-    /// damaged after a power cut.
+    /// Persists the flushed end offsets of all logs with a single sync. Called about once a second.
+    /// The older this file is after a power failure, the larger the range in which corruption is
+    /// mistaken for a torn tail.
     ///
     /// # Errors
-    /// The directory has failed, perhaps with this sync.
+    /// Fails if the directory has failed, possibly because of this sync.
     pub fn sync_flushed_ends(&self) -> Result<(), LogDirError> {
         self.context.health.check()?;
         let Some(ends) = self.context.recovery_points.flushed_ends() else {
             return Ok(());
         };
         ends.sync()
-            .map_err(|error| self.refused(ends.path(), error))
+            .map_err(|error| self.handle_write_error(ends.path(), error))
     }
 
-    /// Writes the high watermarks of all logs; every few seconds.
+    /// Writes the high watermarks of all logs. Called every few seconds.
     pub fn write_high_watermarks(
         &self,
         offsets: &BTreeMap<TopicPartition, Offset>,
@@ -76,20 +77,20 @@ impl LogDir {
         let path = self.logs_dir.join(HIGH_WATERMARKS);
         let content = checkpoint_file::format(offsets);
         atomic_file::replace(self.context.disk.as_ref(), &path, content.as_bytes())
-            .map_err(|error| self.refused(&path, error))
+            .map_err(|error| self.handle_write_error(&path, error))
     }
 
-    /// Writes the starts that the logs have noted: before the files below them go, before a
-    /// deletion of records is answered, and every few seconds.
+    /// Writes the logs' current start offsets. Called every few seconds, before segments are
+    /// removed, and before a DeleteRecords request is acknowledged.
     pub fn write_log_starts(&self) -> Result<(), LogDirError> {
         self.context.write_log_starts()
     }
 
-    /// Makes the names in a log's directory durable; blocks. A log that was set aside meanwhile has
-    /// none that anybody looks for, and its owner has ended.
+    /// Syncs a log's directory entries, blocking until done. Succeeds if the log was renamed away
+    /// in the meantime, because it is then no longer in use.
     ///
     /// # Errors
-    /// The directory has failed, or has no descriptor left for now.
+    /// Fails if the directory has failed, or file descriptors are temporarily exhausted.
     pub fn sync_log(&self, partition: &TopicPartition) -> Result<(), LogDirError> {
         self.context.health.check()?;
         let dir = self.partition_dir(partition);
@@ -97,41 +98,41 @@ impl LogDir {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             opened => opened
                 .map_err(ChangeError::from)
-                .and_then(|names| sync_names(names.as_ref()))
-                .map_err(|error| self.refused(&dir, error)),
+                .and_then(|dir_handle| sync_entries(dir_handle.as_ref()))
+                .map_err(|error| self.handle_write_error(&dir, error)),
         }
     }
 
-    /// Brings the reserved space to `bytes`, as far as there is space, and tells how many it has: at
-    /// the start, and when there may be space again. Blocks.
+    /// Resizes the reserved space to `bytes`, as far as free space allows, and returns its size.
+    /// Called at startup and when space may have been freed. Blocks.
     pub fn fill_reserve(&self, bytes: u64) -> Result<u64, LogDirError> {
         self.context.health.check()?;
         let reserve = &self.context.reserve;
         let filled = reserve.fill(bytes);
-        filled.map_err(|error| self.refused(reserve.path(), error))
+        filled.map_err(|error| self.handle_write_error(reserve.path(), error))
     }
 
-    /// Whether the disk has free space for `bytes` beside the reserved space, and the process a descriptor:
-    /// takes the space and gives it back. Blocks.
+    /// Returns whether `bytes` are free in addition to the reserved space and a file descriptor is
+    /// available, by allocating and releasing them. Blocks.
     pub fn has_free_space(&self, bytes: u64) -> Result<bool, LogDirError> {
         self.context.health.check()?;
         let reserve = &self.context.reserve;
-        match reserve.has_space_beside(bytes) {
+        match reserve.probe_free_space(bytes) {
             Err(error) if is_exhausted(&error) => Ok(false),
-            found => found.map_err(|error| self.refused(reserve.path(), error)),
+            result => result.map_err(|error| self.handle_write_error(reserve.path(), error)),
         }
     }
 
-    /// What to say of a change that the system refused: a full disk ends nothing.
-    pub(super) fn refused(&self, path: &Path, error: impl Into<ChangeError>) -> LogDirError {
-        self.context.refused(path, error)
+    /// Converts a write error, and fails the directory unless a resource is merely exhausted.
+    pub(super) fn handle_write_error(&self, path: &Path, error: impl Into<ChangeError>) -> LogDirError {
+        self.context.handle_write_error(path, error)
     }
 
-    /// Marks the directory as cleanly shut down: the last deed, after every log was closed without
-    /// an error. The journal is emptied and the recovery points are written first.
+    /// Empties the journal, writes the recovery points and then writes the clean shutdown marker.
+    /// Call this last, after every log was closed without an error.
     ///
     /// # Errors
-    /// The directory has failed, or the system refused; then it is not marked.
+    /// Fails on an I/O error or if the directory has failed. The marker is then not written.
     pub fn mark_clean_shutdown(
         &self,
         broker_epoch: Option<BrokerEpoch>,
@@ -140,9 +141,9 @@ impl LogDir {
             journal.close()?;
         }
         self.write_recovery_points()?;
-        let mark = CleanShutdown { broker_epoch };
+        let marker = CleanShutdown { broker_epoch };
         let (disk, reserve) = (self.context.disk.as_ref(), &self.context.reserve);
-        let written = reserve.with_reserve(0, || clean_shutdown::write(disk, &self.logs_dir, mark));
-        written.map_err(|error| self.refused(&self.logs_dir, error))
+        let written = reserve.with_reserve(0, || clean_shutdown::write(disk, &self.logs_dir, marker));
+        written.map_err(|error| self.handle_write_error(&self.logs_dir, error))
     }
 }

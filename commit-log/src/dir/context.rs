@@ -1,69 +1,70 @@
-//! [`LogContext`]: what the logs of one directory share.
+//! [`LogContext`]: the resources shared by the logs of one directory.
 
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::dir::journal::{Journal, JournalLimits, Replayed};
+use crate::dir::journal::{Journal, JournalLimits, ReplayedJournal};
 use crate::dir::preallocation_budget::{PreallocationBudget, PreallocationLimits};
 use crate::dir::read_buffers::ReadBuffers;
 use crate::dir::tail_budget::TailBudget;
 use crate::dir::unsynced_budget::{UnsyncedBudget, UnsyncedLimits};
 use crate::dir::{CLEANER_OFFSETS, LOG_STARTS, RECOVERY_POINTS, RecoveryPoints};
 use crate::disk::change_error::ChangeError;
-use crate::disk::{DirHealth, Disk, DiskDir, DiskFile, OpenHow, RemovalSteps, Remover, Reserve};
+use crate::disk::{DirHealth, Disk, DiskDir, DiskFile, OpenMode, RemovalSteps, Remover, Reserve};
 use crate::segment::open_files::OpenFiles;
 
-/// Default bound on open files of segments that are not being written.
+/// The default limit on open files of inactive segments.
 pub const OPEN_FILES_DEFAULT: usize = 512;
 
-/// Default bound on the memory of all hot tails together, in bytes.
+/// The default memory limit, in bytes, for all tail caches (the recently appended batches that each
+/// log keeps in memory).
 pub const TAILS_BYTES_DEFAULT: usize = 256 * 1024 * 1024;
 
-/// What the logs of one directory share. Cheap to clone.
+/// The resources shared by the logs of one directory. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct LogContext {
     /// The file system.
     pub disk: Arc<dyn Disk>,
     /// Whether the directory has failed.
     pub health: Arc<DirHealth>,
-    /// The bound on hot tails.
+    /// The memory limit for tail caches.
     pub tails: Arc<TailBudget>,
     /// The bound on preallocated space.
     pub preallocated: Arc<PreallocationBudget>,
-    /// The bound on what is in memory alone.
+    /// The limit on bytes that are written but not yet synced.
     pub unsynced: Arc<UnsyncedBudget>,
-    /// Blocks for what must be written on a full disk.
+    /// Reserved space for writes that must succeed on a full disk.
     pub reserve: Arc<Reserve>,
-    /// The bound on open files.
+    /// The cache of open segment files.
     pub files: Arc<OpenFiles>,
-    /// Memory for reads.
+    /// The pool of read buffers.
     pub buffers: Arc<ReadBuffers>,
-    /// What removes the files that no log has any more.
+    /// Removes files that no longer belong to a log.
     pub remover: Arc<Remover>,
-    /// Up to where each log is known to be synced, as the next start will read it.
+    /// The checkpoint of each log's recovery point.
     pub recovery_points: Arc<RecoveryPoints>,
-    /// Up to where each log has been cleaned.
+    /// The checkpoint of each log's cleaner offset.
     pub cleaner_offsets: Arc<RecoveryPoints>,
-    /// Where each log starts, as the next start will read it.
+    /// The checkpoint of each log's start offset.
     pub log_starts: Arc<RecoveryPoints>,
-    /// What makes the small flushes of all logs durable together, where it is wanted.
+    /// The journal that makes small flushes of many logs durable with one sync, if enabled.
     pub journal: Option<Arc<Journal>>,
 }
 
 impl LogContext {
-    /// Opens a file that is not in the bounded set; see [`OpenFiles::make_way`].
-    pub(crate) fn open(&self, path: &Path, how: OpenHow) -> io::Result<Arc<dyn DiskFile>> {
-        self.files.make_way(|| self.disk.open(path, how))
+    /// Opens a file without caching it; see [`OpenFiles::open_with_retry`].
+    pub(crate) fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
+        self.files.open_with_retry(|| self.disk.open(path, mode))
     }
 
-    /// Opens a directory; see [`OpenFiles::make_way`].
+    /// Opens a directory; see [`OpenFiles::open_with_retry`].
     pub(crate) fn open_dir(&self, dir: &Path) -> io::Result<Box<dyn DiskDir>> {
-        self.files.make_way(|| self.disk.open_dir(dir))
+        self.files.open_with_retry(|| self.disk.open_dir(dir))
     }
 
-    /// A context of its own for logs below `logs_dir`, with default bounds and no recovery points.
-    /// A [`crate::LogDir`] makes one that knows its checkpoints.
+    /// Creates a context for logs under `logs_dir`, with default limits and empty checkpoints.
+    /// [`crate::LogDir`] creates one with the checkpoints from disk.
     pub fn standalone(disk: Arc<dyn Disk>, logs_dir: &Path) -> Self {
         let reserve = Arc::new(Reserve::new(Arc::clone(&disk), logs_dir));
         let points = |name| RecoveryPoints::empty(Arc::clone(&disk), &reserve, logs_dir, name);
@@ -86,10 +87,10 @@ impl LogContext {
         }
     }
 
-    /// The same context with a journal in `logs_dir`, whose bytes from an earlier process are put in
-    /// place first. Before any log is opened.
+    /// Replays any existing journal in `logs_dir` and then enables the journal. Must be called
+    /// before any log is opened.
     pub fn with_journal(self, logs_dir: &Path, limits: JournalLimits) -> io::Result<Self> {
-        let replayed = Replayed::read(self.disk.as_ref(), logs_dir, false);
+        let replayed = ReplayedJournal::replay(self.disk.as_ref(), logs_dir, false);
         let emptied = replayed.and_then(|replayed| replayed.empty());
         emptied.map_err(ChangeError::into_io)?;
         let health = Arc::clone(&self.health);

@@ -11,7 +11,7 @@ use crate::disk::DirFailed;
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum LogDirError {
-    /// Another process, or another part of this one, uses it.
+    /// The directory is locked by another process, or elsewhere in this one.
     #[error(
         "log directory {} is in use by another process: does this broker run already?",
         data_dir.display()
@@ -20,7 +20,7 @@ pub enum LogDirError {
         /// The directory.
         data_dir: PathBuf,
     },
-    /// It belongs to another cluster.
+    /// The directory belongs to another cluster.
     #[error(
         "log directory {} belongs to cluster {found}, this node is of cluster {expected}: correct \
          log.dirs or controller.quorum.bootstrap.servers",
@@ -34,7 +34,7 @@ pub enum LogDirError {
         /// This node's cluster.
         expected: ClusterId,
     },
-    /// It belongs to another node.
+    /// The directory belongs to another node.
     #[error(
         "log directory {} belongs to node {found}, this is node {expected}: correct node.id or \
          log.dirs",
@@ -48,39 +48,39 @@ pub enum LogDirError {
         /// This node.
         expected: BrokerId,
     },
-    /// There are logs, but nothing says whose they are.
+    /// The directory contains logs but no `meta.properties`.
     #[error(
         "log directory {} holds logs but no meta.properties: bring that file back, or start with \
          an empty directory, which is filled from other replicas",
         data_dir.display()
     )]
-    NobodysLogs {
+    MissingMetaProperties {
         /// The directory.
         data_dir: PathBuf,
     },
-    /// Its `meta.properties` cannot be read.
+    /// The directory's `meta.properties` is invalid.
     #[error("{} cannot be read: {cause}", path.display())]
-    Meta {
+    InvalidMeta {
         /// The file.
         path: PathBuf,
         /// What is wrong with it.
         cause: InvalidMetaProperties,
     },
-    /// It has failed.
+    /// The directory has failed.
     #[error(transparent)]
     DirFailed(#[from] DirFailed),
-    /// The system refused.
+    /// An I/O error occurred.
     #[error("cannot use {}", path.display())]
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// The system's answer.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
-/// Names the path in an error of the system.
-pub(super) fn at(path: &Path) -> impl FnOnce(io::Error) -> LogDirError {
+/// Returns a closure that attaches `path` to an I/O error.
+pub(super) fn io_error_at(path: &Path) -> impl FnOnce(io::Error) -> LogDirError {
     let path = path.to_owned();
     move |source| LogDirError::Io { path, source }
 }

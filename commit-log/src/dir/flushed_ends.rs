@@ -1,14 +1,14 @@
-//! [`FlushedEnds`]: the file `flushed-ends`, which says for each log up to where it was synced.
+//! [`FlushedEnds`]: the `flushed-ends` file, which stores the flushed end offset of each log in a fixed-size slot.
 //!
-//! A log writes its slot after each flush and nobody waits for that write: it reaches the device
-//! with the next [`FlushedEnds::sync`], about once a second for all logs together, or whenever the
-//! system likes. So a slot is a lower bound. It is exact after a process that was killed, and a
-//! moment old after a power cut. What recovery makes of it is ADR 0011.
+//! A log writes its slot after each flush without waiting for a sync. The write becomes durable
+//! with the next [`FlushedEnds::sync`], about once a second for all logs together, or earlier
+//! through kernel writeback. A slot is therefore a lower bound: exact after a process crash, and
+//! slightly stale after a power failure. ADR 0011 describes how recovery uses it.
 //!
-//! The one thing that a slot may never do is to promise too much. It is written after the sync that
-//! it tells of, and it is lowered, durably, before a log is truncated.
+//! A slot must never exceed what is durable. It is written only after the sync that it records, and
+//! it is durably lowered before a log is truncated.
 //!
-//! `slot` has its format.
+//! The `slot` module defines the file format.
 
 mod slot;
 
@@ -24,77 +24,78 @@ use uuid::Uuid;
 
 use slot::{HEADER, Key, SLOT_BYTES, Slot, decode, encode, key};
 
-use crate::dir::shared_work::SharedWork;
+use crate::dir::coalescer::Coalescer;
 use crate::disk::change_error::{ChangeError, sync_data};
-use crate::disk::{Disk, DiskFile, OpenHow, if_there};
+use crate::disk::{Disk, DiskFile, OpenMode, ignore_not_found};
 
 pub(super) const FLUSHED_ENDS: &str = "flushed-ends";
 
 /// Largest file that is read, in bytes: two million slots.
 const FILE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// Which slots are whose.
+/// The assignment of slots to logs.
 #[derive(Debug, Default)]
-struct Table {
-    /// What the last process left, by number.
-    found: HashMap<Key, (u32, Offset)>,
+struct SlotTable {
+    /// The slot number and offset of each log stored by the previous process and not yet opened.
+    entries: HashMap<Key, (u32, Offset)>,
     /// Slots of logs that this process has opened.
-    claimed: HashMap<TopicPartition, Arc<FlushedEnd>>,
+    claimed: HashMap<TopicPartition, Arc<FlushedEndSlot>>,
     free: Vec<u32>,
-    /// The first number after the file's last slot.
+    /// The next unused slot number at the end of the file.
     next: u32,
 }
 
-/// The slot that a log is to have.
+/// The slot assigned to a log, and where it came from.
 #[derive(Debug, Clone, Copy)]
-enum Place {
-    /// It has it since this process opened it before.
+enum SlotAssignment {
+    /// This process already claimed the slot when it opened the log earlier.
     Claimed(u32),
-    /// The last process left it, with this end.
-    Found(u32, Offset),
-    /// It was free.
+    /// The previous process left the slot, with this offset.
+    Existing(u32, Offset),
+    /// The slot was free.
     New(u32),
 }
 
-impl Place {
+impl SlotAssignment {
     const fn number(self) -> u32 {
         match self {
-            Self::Claimed(number) | Self::Found(number, _) | Self::New(number) => number,
+            Self::Claimed(number) | Self::Existing(number, _) | Self::New(number) => number,
         }
     }
 }
 
-/// The file.
+/// The open `flushed-ends` file.
 #[derive(Debug)]
 pub(crate) struct FlushedEnds {
     path: PathBuf,
     file: Arc<dyn DiskFile>,
-    table: Mutex<Table>,
-    /// Writes that were made.
+    table: Mutex<SlotTable>,
+    /// The number of completed writes.
     writes: AtomicU64,
-    /// Writes that the last sync covers. Locked while one runs: who waited for another's sync
-    /// mostly finds that it served both.
+    /// The number of writes that the last sync covers. The lock is held during a sync, so a caller
+    /// that waits for it often finds its own write already synced.
     synced: Mutex<u64>,
-    /// The syncs for slots that are new.
-    claims: SharedWork,
+    /// Coalesces the syncs for newly assigned slots.
+    claims: Coalescer,
 }
 
-/// What the file says, for those who only look. A file that is absent or damaged says nothing.
+/// A read-only copy of the file's content. It is empty if the file is missing or corrupt.
 #[derive(Debug, Clone, Default)]
-pub struct NotedEnds(HashMap<Key, Offset>);
+pub struct StoredFlushedEnds(HashMap<Key, Offset>);
 
-impl NotedEnds {
+impl StoredFlushedEnds {
     pub(crate) fn read(disk: &dyn Disk, logs_dir: &Path) -> io::Result<Self> {
-        let file = disk.open(&logs_dir.join(FLUSHED_ENDS), OpenHow::Existing);
-        let Some(file) = if_there(file)? else {
+        let file = disk.open(&logs_dir.join(FLUSHED_ENDS), OpenMode::Existing);
+        let Some(file) = ignore_not_found(file)? else {
             return Ok(Self::default());
         };
-        let table = Table::read(file.as_ref())?.unwrap_or_default();
-        let found = table.found.into_iter();
-        Ok(Self(found.map(|(key, (_, end))| (key, end)).collect()))
+        let table = SlotTable::read(file.as_ref())?.unwrap_or_default();
+        let entries = table.entries.into_iter();
+        Ok(Self(entries.map(|(key, (_, end))| (key, end)).collect()))
     }
 
-    /// Every log that it knows, by topic and partition, and up to where it was synced at least.
+    /// Returns the flushed end offset (a lower bound) of every log, sorted by topic id and
+    /// partition.
     pub fn sorted(&self) -> Vec<(TopicId, PartitionIndex, Offset)> {
         let mut all: Vec<_> = self.0.iter().collect();
         all.sort_unstable();
@@ -107,7 +108,7 @@ impl NotedEnds {
         ids.collect()
     }
 
-    /// Up to where a log was synced at least; `None` when nothing is known.
+    /// Returns a log's flushed end offset (a lower bound), or `None` if it has no slot.
     pub fn get(&self, topic_id: TopicId, partition: PartitionIndex) -> Option<Offset> {
         self.0.get(&key(topic_id, partition)).copied()
     }
@@ -115,7 +116,7 @@ impl NotedEnds {
 
 /// The slot of one log.
 #[derive(Debug)]
-pub(crate) struct FlushedEnd {
+pub(crate) struct FlushedEndSlot {
     ends: std::sync::Weak<FlushedEnds>,
     key: Key,
     number: u32,
@@ -123,12 +124,12 @@ pub(crate) struct FlushedEnd {
 }
 
 impl FlushedEnds {
-    /// Reads the file in `logs_dir`, or begins one. One that is damaged at its front is begun anew:
-    /// without a slot, recovery is at its strictest.
+    /// Opens or creates the file in `logs_dir`. A file with a corrupt header is reset, which is
+    /// safe because recovery is strictest for a log without a slot.
     pub(super) fn open(disk: &dyn Disk, logs_dir: &Path) -> io::Result<Arc<Self>> {
         let path = logs_dir.join(FLUSHED_ENDS);
-        let file = disk.open(&path, OpenHow::OrCreate)?;
-        let read = Table::read(file.as_ref())?;
+        let file = disk.open(&path, OpenMode::OrCreate)?;
+        let read = SlotTable::read(file.as_ref())?;
         if read.is_none() {
             if file.bytes()? > 0 {
                 tracing::warn!(
@@ -141,60 +142,60 @@ impl FlushedEnds {
             file.sync_data()?;
             disk.sync_dir(logs_dir)?;
         }
-        let begun = || Table {
+        let empty_table = || SlotTable {
             next: 1,
-            ..Table::default()
+            ..SlotTable::default()
         };
         Ok(Arc::new(Self {
             path,
             file,
-            table: Mutex::new(read.unwrap_or_else(begun)),
+            table: Mutex::new(read.unwrap_or_else(empty_table)),
             writes: AtomicU64::new(0),
             synced: Mutex::new(0),
-            claims: SharedWork::default(),
+            claims: Coalescer::default(),
         }))
     }
 
-    /// Where the file is.
+    /// Returns the path of the file.
     pub(super) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Up to where the log is known to have been synced; `None` when nothing is known.
+    /// Returns a log's flushed end offset, or `None` if it has no slot.
     pub(super) fn get(&self, topic_id: TopicId, partition: &TopicPartition) -> Option<Offset> {
         let key = key(topic_id, partition.partition);
         let table = self.table.lock();
         match table.claimed.get(partition).filter(|slot| slot.key == key) {
             Some(slot) => Some(Offset(slot.end.load(Ordering::Relaxed))),
-            None => table.found.get(&key).map(|(_, end)| *end),
+            None => table.entries.get(&key).map(|(_, end)| *end),
         }
     }
 
-    /// The slot of a log that was opened and is durable up to `end`. A slot that is new is durable
-    /// when this returns, so that it cannot be missing when the log has been written to.
+    /// Claims the slot for a newly opened log that is durable up to `end`. A new slot is durable
+    /// when this returns, so a log that has been written to always has one.
     pub(super) fn claim(
         self: &Arc<Self>,
         topic_id: TopicId,
         partition: &TopicPartition,
         end: Offset,
-    ) -> Result<Arc<FlushedEnd>, ChangeError> {
+    ) -> Result<Arc<FlushedEndSlot>, ChangeError> {
         let key = key(topic_id, partition.partition);
-        let (place, claimed) = self.table.lock().place_for(key, partition)?;
-        let number = place.number();
+        let (assignment, claimed) = self.table.lock().assign_slot(key, partition)?;
+        let number = assignment.number();
         let written = self.write(number, &encode(&key, end));
         let durable = written
             .map_err(ChangeError::from)
-            .and_then(|()| match place {
-                Place::New(_) => self.claims.share(|| self.sync()),
-                Place::Claimed(_) | Place::Found(..) => Ok(()),
+            .and_then(|()| match assignment {
+                SlotAssignment::New(_) => self.claims.run(|| self.sync()),
+                SlotAssignment::Claimed(_) | SlotAssignment::Existing(..) => Ok(()),
             });
         let mut table = self.table.lock();
         if let Err(error) = durable {
-            table.give_back(key, place);
+            table.undo_assignment(key, assignment);
             return Err(error);
         }
         let slot = claimed.unwrap_or_else(|| {
-            Arc::new(FlushedEnd {
+            Arc::new(FlushedEndSlot {
                 ends: Arc::downgrade(self),
                 key,
                 number,
@@ -202,12 +203,13 @@ impl FlushedEnds {
             })
         });
         slot.end.store(end.0, Ordering::Relaxed);
-        // Not before: who tries again after a refusal must not find a slot that is not on the disk.
+        // Insert only now, so that a retry after an error does not find a slot that is not on disk.
         table.claimed.insert(partition.clone(), Arc::clone(&slot));
         Ok(slot)
     }
 
-    /// Notes of a log that is not open yet that it was flushed up to `end` at least, if it has a slot.
+    /// Raises the flushed end offset of a log that is not open yet to at least `end`, if it has a
+    /// slot.
     pub(super) fn raise(
         &self,
         topic_id: TopicId,
@@ -216,16 +218,16 @@ impl FlushedEnds {
     ) -> io::Result<()> {
         let key = key(topic_id, partition.partition);
         let mut table = self.table.lock();
-        match table.found.get_mut(&key) {
-            Some((number, noted)) if *noted < end => {
-                *noted = end;
+        match table.entries.get_mut(&key) {
+            Some((number, stored)) if *stored < end => {
+                *stored = end;
                 self.write(*number, &encode(&key, end))
             }
             _ => Ok(()),
         }
     }
 
-    /// Makes sure that the file, durably, promises nothing of the log beyond `end`.
+    /// Durably lowers a log's flushed end offset to at most `end`.
     pub(super) fn lower(&self, partition: &TopicPartition, end: Offset) -> Result<(), ChangeError> {
         let slot = self.table.lock().claimed.get(partition).cloned();
         match slot {
@@ -239,8 +241,9 @@ impl FlushedEnds {
         }
     }
 
-    /// Forgets logs that are no more, durably. Each is named with its topic's id if that is known.
-    pub(super) fn forget(
+    /// Durably frees the slots of removed logs. Each log is given with its topic id, if that is
+    /// known.
+    pub(super) fn remove(
         &self,
         logs: &[(&TopicPartition, Option<TopicId>)],
     ) -> Result<(), ChangeError> {
@@ -248,13 +251,13 @@ impl FlushedEnds {
         let mut freed = Vec::new();
         for (partition, topic_id) in logs {
             freed.extend(table.claimed.remove(partition).map(|slot| slot.number));
-            let found = topic_id.map(|topic_id| key(topic_id, partition.partition));
-            freed.extend(found.and_then(|key| table.found.remove(&key).map(|(number, _)| number)));
+            let slot_key = topic_id.map(|topic_id| key(topic_id, partition.partition));
+            freed.extend(slot_key.and_then(|key| table.entries.remove(&key).map(|(number, _)| number)));
         }
         if freed.is_empty() {
             return Ok(());
         }
-        // Under the lock: no slot may have a new owner before it is free on the disk.
+        // Hold the lock, so that no slot is reassigned before it is free on disk.
         for number in &freed {
             self.write(*number, &[0; SLOT_BYTES])?;
         }
@@ -263,18 +266,19 @@ impl FlushedEnds {
         Ok(())
     }
 
-    /// Whether a write waits for a sync.
+    /// Returns whether any write is not yet synced.
     pub(super) fn is_dirty(&self) -> bool {
-        // While a sync runs, whatever it does not cover waits for the next round.
+        // While a sync is running, report clean: any write that it misses is synced in the next
+        // round.
         self.synced
             .try_lock()
             .is_some_and(|synced| *synced < self.writes.load(Ordering::Acquire))
     }
 
-    /// Makes what was written so far durable; costs nothing when it is.
+    /// Syncs all writes so far. Does nothing if they are already synced.
     pub(super) fn sync(&self) -> Result<(), ChangeError> {
         let mut synced = self.synced.lock();
-        // A write is counted when it is done, so the sync covers all that are counted here.
+        // A write is counted only after it completes, so this sync covers every counted write.
         let writes = self.writes.load(Ordering::Acquire);
         if *synced < writes {
             sync_data(self.file.as_ref())?;
@@ -291,8 +295,8 @@ impl FlushedEnds {
     }
 }
 
-impl Table {
-    /// What the file says; `None` when it is damaged at its front, or new.
+impl SlotTable {
+    /// Reads the table. Returns `None` if the file is new or its header is corrupt.
     fn read(file: &dyn DiskFile) -> io::Result<Option<Self>> {
         let mut content = Vec::new();
         let bytes = file.bytes()?;
@@ -306,10 +310,11 @@ impl Table {
         let mut table = Self::default();
         for (number, slot) in (0..).zip(slots).skip(1) {
             match decode(slot) {
-                // Two for one log cannot be; the lower one promises less.
-                Some((key, end)) if table.found.get(&key).is_none_or(|(_, other)| end < *other) => {
-                    if let Some((double, _)) = table.found.insert(key, (number, end)) {
-                        table.free.push(double);
+                // A log should have only one slot. If it has two, the lower offset is the safe
+                // choice.
+                Some((key, end)) if table.entries.get(&key).is_none_or(|(_, other)| end < *other) => {
+                    if let Some((duplicate, _)) = table.entries.insert(key, (number, end)) {
+                        table.free.push(duplicate);
                     }
                 }
                 _ => table.free.push(number),
@@ -319,31 +324,31 @@ impl Table {
         Ok(Some(table))
     }
 
-    /// The slot that a log is to have, taken from those that are free, and its own if it has one.
-    fn place_for(
+    /// Assigns a slot to a log: its existing slot if it has one, otherwise a free one.
+    fn assign_slot(
         &mut self,
         key: Key,
         partition: &TopicPartition,
-    ) -> io::Result<(Place, Option<Arc<FlushedEnd>>)> {
+    ) -> io::Result<(SlotAssignment, Option<Arc<FlushedEndSlot>>)> {
         let claimed = self.claimed.get(partition).filter(|slot| slot.key == key);
         if let Some(slot) = claimed {
-            return Ok((Place::Claimed(slot.number), Some(Arc::clone(slot))));
+            return Ok((SlotAssignment::Claimed(slot.number), Some(Arc::clone(slot))));
         }
-        if let Some((number, end)) = self.found.remove(&key) {
-            return Ok((Place::Found(number, end), None));
+        if let Some((number, end)) = self.entries.remove(&key) {
+            return Ok((SlotAssignment::Existing(number, end), None));
         }
         let free = self.free.pop();
-        Ok((Place::New(free.map_or_else(|| self.append(), Ok)?), None))
+        Ok((SlotAssignment::New(free.map_or_else(|| self.append(), Ok)?), None))
     }
 
-    /// Puts a slot back that was not written.
-    fn give_back(&mut self, key: Key, place: Place) {
-        match place {
-            Place::Claimed(_) => {}
-            Place::Found(number, end) => {
-                self.found.insert(key, (number, end));
+    /// Reverts an assignment whose slot could not be written.
+    fn undo_assignment(&mut self, key: Key, assignment: SlotAssignment) {
+        match assignment {
+            SlotAssignment::Claimed(_) => {}
+            SlotAssignment::Existing(number, end) => {
+                self.entries.insert(key, (number, end));
             }
-            Place::New(number) => self.free.push(number),
+            SlotAssignment::New(number) => self.free.push(number),
         }
     }
 
@@ -359,10 +364,10 @@ impl Table {
     }
 }
 
-impl FlushedEnd {
-    /// Notes that the log is durable up to `end`. After a write that fails the slot stays behind,
-    /// or is damaged; either only makes recovery stricter.
-    pub(crate) fn note(&self, end: Offset) -> io::Result<()> {
+impl FlushedEndSlot {
+    /// Records that the log is durable up to `end`. A failed write leaves the slot stale or
+    /// corrupt, which only makes recovery stricter.
+    pub(crate) fn record(&self, end: Offset) -> io::Result<()> {
         if self.end.swap(end.0, Ordering::Relaxed) == end.0 {
             return Ok(());
         }

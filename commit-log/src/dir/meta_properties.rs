@@ -1,35 +1,36 @@
-//! `meta.properties`: whose directory it is, in Kafka's format of version 1.
+//! `meta.properties`: the cluster, node and directory id of a data directory, in Kafka's version 1
+//! format.
 
 use std::path::{Path, PathBuf};
 
 use trimaran_types::{BrokerId, ClusterId, DirectoryId};
 
-use super::{LogDirError, at};
+use super::{LogDirError, io_error_at};
 use crate::disk::{Disk, atomic_file};
 
 const META_PROPERTIES: &str = "meta.properties";
 
-/// Whose directory it is.
+/// The identity of a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MetaProperties {
     /// The cluster.
     pub cluster_id: ClusterId,
-    /// The node in it.
+    /// The node that owns the directory.
     pub node_id: BrokerId,
-    /// This directory among the node's.
+    /// The id that distinguishes this directory from the node's other directories.
     pub directory_id: DirectoryId,
 }
 
 /// What is wrong with a `meta.properties`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidMetaProperties {
-    /// A key is not there.
+    /// A required key is missing.
     #[error("'{key}' is missing")]
     Missing {
         /// The key.
         key: &'static str,
     },
-    /// A value makes no sense.
+    /// A value is invalid.
     #[error("'{key}' cannot be '{value}'")]
     Invalid {
         /// The key.
@@ -40,24 +41,24 @@ pub enum InvalidMetaProperties {
 }
 
 impl MetaProperties {
-    /// Reads the file in `data_dir`; `None` when there is none.
+    /// Reads the file in `data_dir`. Returns `None` if it does not exist.
     ///
     /// # Errors
-    /// It is damaged, or the system refused.
+    /// Fails if the file is corrupt, or on an I/O error.
     pub fn read(disk: &dyn Disk, data_dir: &Path) -> Result<Option<Self>, LogDirError> {
         let path = path(data_dir);
-        match atomic_file::read_good_text(disk, &path).map_err(at(&path))? {
+        match atomic_file::read_text_strict(disk, &path).map_err(io_error_at(&path))? {
             None => Ok(None),
             Some(text) => Self::parse(&text)
                 .map(Some)
-                .map_err(|cause| LogDirError::Meta { path, cause }),
+                .map_err(|cause| LogDirError::InvalidMeta { path, cause }),
         }
     }
 
     pub(super) fn write(&self, disk: &dyn Disk, data_dir: &Path) -> Result<(), LogDirError> {
         let path = path(data_dir);
         let written = atomic_file::replace(disk, &path, self.format().as_bytes());
-        written.map_err(|error| at(&path)(error.into_io()))
+        written.map_err(|error| io_error_at(&path)(error.into_io()))
     }
 
     fn format(&self) -> String {

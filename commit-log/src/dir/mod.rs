@@ -1,17 +1,16 @@
-//! [`LogDir`]: one data directory of a broker: who owns it, which logs are in it, and the small
-//! files that the next start reads.
+//! [`LogDir`]: one data directory of a broker, with its identity, its logs and the checkpoints that the next start reads.
 //!
 //! ```text
-//! data_dir/meta.properties          whose directory it is
-//! data_dir/LOCK                     held while the process lives
+//! data_dir/meta.properties          cluster, node and directory id
+//! data_dir/LOCK                     held while the process runs
 //! data_dir/logs/<topic>-<n>/        one log each
-//! data_dir/logs/<topic>-<n>.<id>-delete, -stray, -damaged, -distrusted   out of use; only the first
-//!                                   may be removed
+//! data_dir/logs/<topic>-<n>.<id>-delete, -stray, -damaged, -distrusted
+//!                                   retired logs; only -delete may be removed
 //! data_dir/logs/*-offset-checkpoint, flushed-ends, reserved-space, flush-journal.*, .kafka_cleanshutdown
 //! ```
 //!
-//! A log that nobody asks for is set aside as stray, never deleted (promise P-TOMBSTONE). Whether
-//! a record says that it is deleted is for the caller to know.
+//! A log that the metadata does not mention is renamed as stray and never deleted (invariant
+//! P-TOMBSTONE). The caller decides whether a metadata record has deleted it.
 
 mod checkpoint_file;
 mod checkpoints;
@@ -21,14 +20,14 @@ mod error;
 mod flushed_ends;
 pub(crate) mod flusher;
 pub(crate) mod journal;
-mod known_logs;
+mod registered_logs;
 mod meta_properties;
 mod ownership;
 mod partitions;
 pub(crate) mod preallocation_budget;
 pub(crate) mod read_buffers;
 mod recovery_points;
-mod shared_work;
+mod coalescer;
 pub(crate) mod tail_budget;
 pub(crate) mod unsynced_budget;
 
@@ -40,19 +39,19 @@ use trimaran_types::{BrokerId, ClusterId, DirectoryId, Offset, TopicId, TopicPar
 
 pub(crate) use checkpoint_file::parse as parse_checkpoint;
 pub use clean_shutdown::CleanShutdown;
-pub(crate) use clean_shutdown::is_there as is_marked_clean;
+pub(crate) use clean_shutdown::exists as is_marked_clean;
 pub(crate) use clean_shutdown::{CLEAN_SHUTDOWN, parse as parse_clean_shutdown};
 pub use error::LogDirError;
-use error::at;
-pub(crate) use flushed_ends::FlushedEnd;
-pub use flushed_ends::NotedEnds;
+use error::io_error_at;
+pub(crate) use flushed_ends::FlushedEndSlot;
+pub use flushed_ends::StoredFlushedEnds;
 pub use meta_properties::{InvalidMetaProperties, MetaProperties};
-pub use partitions::{Aside, FoundLog, parse_partition_dir};
+pub use partitions::{RetireReason, DiscoveredLog, parse_partition_dir};
 pub(crate) use recovery_points::RECOVERY_POINTS;
 pub use recovery_points::RecoveryPoints;
 
 use crate::dir::context::LogContext;
-use crate::dir::journal::{Journal, JournalLimits, Replayed, leave_distrusted};
+use crate::dir::journal::{Journal, JournalLimits, ReplayedJournal, retire_distrusted_logs};
 use crate::dir::preallocation_budget::{PreallocationBudget, PreallocationLimits};
 use crate::dir::unsynced_budget::{UnsyncedBudget, UnsyncedLimits};
 use crate::disk::change_error::ChangeError;
@@ -60,27 +59,29 @@ use crate::disk::{Disk, RemovalSteps, Remover, Reserve};
 
 const LOCK: &str = "LOCK";
 const LOGS: &str = "logs";
-/// Reserved space that is given up at once, in bytes, where a start has no free space for what the journal has.
+/// The reserved space released per attempt when journal replay at startup hits a full disk.
 const REPLAYED_BYTES: usize = 256 * 1024;
 const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 pub(crate) const LOG_STARTS: &str = "log-start-offset-checkpoint";
-/// Up to where each log has been cleaned: below its offset it has no two records of one key.
+/// The checkpoint of cleaner offsets. Below its cleaner offset, a log has at most one record per
+/// key.
 ///
-/// A log that is about to be truncated below it lowers the file first: what is appended there afterwards
-/// has not been cleaned, and a tombstone taken for cleaned would one day go before the record that it deletes.
+/// Before a log is truncated below that offset, the checkpoint must be lowered. Otherwise new
+/// records would count as cleaned, and a tombstone could be removed before the record that it
+/// deletes.
 pub(crate) const CLEANER_OFFSETS: &str = "cleaner-offset-checkpoint";
 
 /// What the caller knows about a log before it is opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct OpenAs {
+pub struct LogOpenParams {
     /// The topic that the directory must belong to.
     pub topic_id: TopicId,
-    /// Every record below it was synced: damage there is corruption. A lower bound; 0 for a log
-    /// that is new or of which nothing is known.
+    /// All records below this offset were synced, so any damage there is corruption rather than a
+    /// torn tail. It is a lower bound, and 0 for a new or unknown log.
     pub recovery_point: Offset,
-    /// The start that the last checkpoint has, if it has one.
+    /// The checkpointed log start offset, if any.
     pub log_start: Option<Offset>,
-    /// The last process closed every log of the directory: all of it was synced.
+    /// Whether the previous process closed and synced every log in the directory.
     pub clean_shutdown: bool,
 }
 
@@ -92,7 +93,7 @@ pub struct LogDir {
     context: LogContext,
     clean_shutdown: Option<CleanShutdown>,
     high_watermarks: BTreeMap<TopicPartition, Offset>,
-    has_its_notes: bool,
+    has_checkpoints: bool,
     _lock: Box<dyn Send + Sync>,
 }
 
@@ -105,9 +106,9 @@ impl std::fmt::Debug for LogDir {
 }
 
 impl LogDir {
-    /// Takes `data_dir` for this node. An empty one becomes its own, under `new_directory_id`. The
-    /// mark of a clean shutdown is read and durably removed, so that a stop from here on is
-    /// unclean.
+    /// Opens and locks `data_dir` for this node. An empty directory is initialised with
+    /// `new_directory_id`. The clean shutdown marker is read and durably removed, so that a later
+    /// crash counts as unclean.
     pub fn open(
         disk: Arc<dyn Disk>,
         data_dir: &Path,
@@ -116,9 +117,9 @@ impl LogDir {
         new_directory_id: DirectoryId,
     ) -> Result<Self, LogDirError> {
         let logs_dir = data_dir.join(LOGS);
-        disk.create_dir(&logs_dir).map_err(at(&logs_dir))?;
+        disk.create_dir(&logs_dir).map_err(io_error_at(&logs_dir))?;
         let lock_path = data_dir.join(LOCK);
-        let lock = disk.lock(&lock_path).map_err(at(&lock_path))?;
+        let lock = disk.lock(&lock_path).map_err(io_error_at(&lock_path))?;
         let lock = lock.ok_or_else(|| LogDirError::InUse {
             data_dir: data_dir.to_owned(),
         })?;
@@ -128,26 +129,28 @@ impl LogDir {
             directory_id: new_directory_id,
         };
         let is_new = MetaProperties::read(disk.as_ref(), data_dir)?.is_none();
-        let meta = ownership::own(disk.as_ref(), data_dir, &logs_dir, fresh)?;
-        // The last process may have ended before the names that it made were durable.
+        let meta = ownership::verify_or_format(disk.as_ref(), data_dir, &logs_dir, fresh)?;
+        // The previous process may have exited before its directory entries were durable.
         for dir in [logs_dir.as_path(), data_dir] {
-            disk.sync_dir(dir).map_err(at(dir))?;
+            disk.sync_dir(dir).map_err(io_error_at(dir))?;
         }
         let reserve = Arc::new(Reserve::new(Arc::clone(&disk), &logs_dir));
-        let changed = |error: ChangeError| at(&logs_dir)(error.into_io());
-        leave_distrusted(disk.as_ref(), &logs_dir).map_err(changed)?;
-        // Before the mark goes: after a stop in between it must still say that the journal is void.
+        let to_dir_error = |error: ChangeError| io_error_at(&logs_dir)(error.into_io());
+        retire_distrusted_logs(disk.as_ref(), &logs_dir).map_err(to_dir_error)?;
+        // Handle the journal before removing the marker: after a crash in between, the marker must
+        // still show that the journal is obsolete.
         let is_marked =
-            clean_shutdown::is_there(disk.as_ref(), &logs_dir).map_err(at(&logs_dir))?;
-        // A power cut may have taken the blocks of what is put in place, and others have filled the disk.
+            clean_shutdown::exists(disk.as_ref(), &logs_dir).map_err(io_error_at(&logs_dir))?;
+        // Replay may need space: a power failure may have freed the blocks that it rewrites, and
+        // other writers may have filled the disk since.
         let replayed = reserve.with_reserve(REPLAYED_BYTES, || {
-            Replayed::read(disk.as_ref(), &logs_dir, is_marked)
+            ReplayedJournal::replay(disk.as_ref(), &logs_dir, is_marked)
         });
-        let replayed = replayed.map_err(changed)?;
-        let (recovery_points, was_whole) =
+        let replayed = replayed.map_err(to_dir_error)?;
+        let (recovery_points, was_intact) =
             RecoveryPoints::read(Arc::clone(&disk), &reserve, &logs_dir)?;
-        let noted = recovery_points.raise_flushed_ends(&replayed.flushed);
-        noted.and_then(|()| replayed.empty()).map_err(changed)?;
+        let raised = recovery_points.raise_flushed_ends(&replayed.flushed);
+        raised.and_then(|()| replayed.empty()).map_err(to_dir_error)?;
         let clean_shutdown = clean_shutdown::take(disk.as_ref(), &logs_dir)?;
         let high_watermarks =
             checkpoint_file::read_or_warn(disk.as_ref(), &logs_dir.join(HIGH_WATERMARKS))?;
@@ -158,8 +161,8 @@ impl LogDir {
         let log_starts = read(LOG_STARTS)?;
         let cleaner_offsets = read(CLEANER_OFFSETS)?;
         if is_new {
-            // From now on its absence says that notes were lost.
-            recovery_points.write_anew().map_err(changed)?;
+            // From now on, a missing file means that checkpoints were lost.
+            recovery_points.force_write().map_err(to_dir_error)?;
         }
         let context = LogContext {
             recovery_points: Arc::new(recovery_points),
@@ -175,40 +178,40 @@ impl LogDir {
             context,
             clean_shutdown,
             high_watermarks,
-            has_its_notes: is_new || was_whole,
+            has_checkpoints: is_new || was_intact,
             _lock: lock,
         })
     }
 
-    /// Counts this directory's open files, memory for reads, hot tails and unsynced bytes against the bounds of another one,
-    /// so that both together stay within them. Before any log is opened.
-    pub fn share_bounds_of(&mut self, other: &LogContext) {
+    /// Shares the limits on open files, read buffers, cached tails and unsynced bytes with another
+    /// directory, so that they apply to both together. Must be called before any log is opened.
+    pub fn share_limits_with(&mut self, other: &LogContext) {
         self.context.tails = Arc::clone(&other.tails);
         self.context.files = Arc::clone(&other.files);
         self.context.buffers = Arc::clone(&other.buffers);
         self.context.unsynced = Arc::clone(&other.unsynced);
     }
 
-    /// Puts other limits on the space that the directory's logs write ahead. Before any log is opened.
+    /// Sets the limits on preallocated space. Must be called before any log is opened.
     pub fn limit_preallocation(&mut self, limits: PreallocationLimits) {
         self.context.preallocated = Arc::new(PreallocationBudget::new(limits));
     }
 
-    /// Puts other limits on what the directory's logs have in memory alone. Before any log is opened.
+    /// Sets the limits on unsynced data. Must be called before any log is opened.
     pub fn limit_unsynced(&mut self, limits: UnsyncedLimits) {
         self.context.unsynced = Arc::new(UnsyncedBudget::new(limits));
     }
 
-    /// Removes files in other steps. Before any log is opened.
+    /// Sets the rate at which large files are removed. Must be called before any log is opened.
     pub fn set_removal_steps(&mut self, steps: RemovalSteps) {
         let LogContext { disk, health, .. } = &self.context;
         let remover = Remover::new(Arc::clone(disk), Arc::clone(health), steps);
         self.context.remover = Arc::new(remover);
     }
 
-    /// Has the small flushes of the directory's logs go through a journal. Once, before any log is
+    /// Enables the flush journal for small flushes. Must be called at most once, before any log is
     /// opened.
-    pub fn use_journal(&mut self, limits: JournalLimits) -> Result<(), LogDirError> {
+    pub fn enable_journal(&mut self, limits: JournalLimits) -> Result<(), LogDirError> {
         let LogContext {
             disk,
             health,
@@ -219,17 +222,17 @@ impl LogDir {
             let health = Arc::clone(health);
             Journal::open(disk.as_ref(), health, &self.logs_dir, limits)
         });
-        let journal = journal.map_err(|error| at(&self.logs_dir)(error.into_io()))?;
+        let journal = journal.map_err(|error| io_error_at(&self.logs_dir)(error.into_io()))?;
         self.context.journal = Some(journal);
         Ok(())
     }
 
-    /// Where the directory is.
+    /// Returns the path of the data directory.
     pub fn data_dir(&self) -> &Path {
         &self.data_dir
     }
 
-    /// What [`crate::Log::open`] needs.
+    /// Returns the shared context that [`crate::Log::open`] needs.
     pub const fn context(&self) -> &LogContext {
         &self.context
     }
@@ -239,12 +242,12 @@ impl LogDir {
         self.meta.directory_id
     }
 
-    /// Where the logs are.
+    /// Returns the directory that contains the logs.
     pub fn logs_dir(&self) -> &Path {
         &self.logs_dir
     }
 
-    /// The mark that the last process left if it stopped cleanly.
+    /// Returns the clean shutdown marker, if the previous process left one.
     pub const fn clean_shutdown(&self) -> Option<CleanShutdown> {
         self.clean_shutdown
     }
@@ -254,9 +257,9 @@ impl LogDir {
         self.logs_dir.join(partition.to_string())
     }
 
-    /// What the checkpoints say about a log that is about to be opened.
-    pub fn open_as(&self, partition: &TopicPartition, topic_id: TopicId) -> OpenAs {
-        OpenAs {
+    /// Returns the checkpointed state for opening a partition's log.
+    pub fn open_params(&self, partition: &TopicPartition, topic_id: TopicId) -> LogOpenParams {
+        LogOpenParams {
             topic_id,
             recovery_point: self
                 .context
@@ -268,7 +271,7 @@ impl LogDir {
         }
     }
 
-    /// The high watermark that the last checkpoint had.
+    /// Returns the partition's checkpointed high watermark.
     pub fn high_watermark(&self, partition: &TopicPartition) -> Option<Offset> {
         self.high_watermarks.get(partition).copied()
     }

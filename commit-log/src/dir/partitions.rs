@@ -1,4 +1,4 @@
-//! The logs of a directory: finding them, and setting them aside.
+//! Lists the logs in a directory, and retires logs by renaming their directories.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,17 +7,17 @@ use std::sync::Arc;
 use trimaran_types::limits::TOPIC_PARTITIONS_MAX;
 use trimaran_types::{PartitionIndex, TopicId, TopicName, TopicPartition};
 
-use super::{LogDir, LogDirError, at};
-use crate::disk::{Disk, if_there};
+use super::{LogDir, LogDirError, io_error_at};
+use crate::disk::{Disk, ignore_not_found};
 use crate::segment::partition_metadata;
 
 /// Longest file name of the usual file systems, in bytes.
 const FILE_NAME_BYTES_MAX: usize = 255;
 
-/// A log that is in the directory.
+/// A log found in the directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FoundLog {
-    /// The partition, by its name.
+pub struct DiscoveredLog {
+    /// The partition, parsed from the directory name.
     pub partition: TopicPartition,
     /// The topic's id; `None` when it is missing or damaged.
     pub topic_id: Option<TopicId>,
@@ -25,21 +25,22 @@ pub struct FoundLog {
     pub dir: PathBuf,
 }
 
-/// Why a log is set aside.
+/// The reason why a log is retired, which determines the suffix of its new name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Aside {
+pub enum RetireReason {
     /// A committed record deleted it; [`LogDir::remove_deleted`] may remove it.
     Delete,
-    /// Nobody asks for it here. It is kept until a person decides.
+    /// The metadata does not assign the log to this broker. It is kept until an operator removes
+    /// it.
     Stray,
-    /// Its bytes are damaged and the replica is fetched anew. It is kept until a person decides.
+    /// The log is corrupt and will be replicated again. It is kept until an operator removes it.
     Damaged,
-    /// An earlier release had found a damaged journal that may have had more of it, and the replica is
-    /// fetched anew. It is kept until a person decides.
+    /// An earlier release found a corrupt journal that may have held more of this log's data, so
+    /// the log will be replicated again. It is kept until an operator removes it.
     Distrusted,
 }
 
-impl Aside {
+impl RetireReason {
     const fn suffix(self) -> &'static str {
         match self {
             Self::Delete => "-delete",
@@ -50,11 +51,11 @@ impl Aside {
     }
 }
 
-/// The partition that a directory's name stands for: `topic-3`.
+/// Parses a directory name such as `topic-3` into a partition.
 pub fn parse_partition_dir(name: &str) -> Option<TopicPartition> {
     let (topic, number) = name.rsplit_once('-')?;
     let partition: u32 = number.parse().ok().filter(|&n| n < TOPIC_PARTITIONS_MAX)?;
-    // Only the one way in which such a directory is named.
+    // Accept only the canonical form of the number.
     if partition.to_string() != number {
         return None;
     }
@@ -65,170 +66,173 @@ pub fn parse_partition_dir(name: &str) -> Option<TopicPartition> {
     })
 }
 
-/// `topic-3.<unique>-delete`; a long topic name is shortened, as Kafka does.
-fn aside_name(partition: &TopicPartition, unique: &str, why: Aside) -> String {
-    let end = format!("-{}.{unique}{}", partition.partition, why.suffix());
+/// Builds a name like `topic-3.<unique>-delete`. As in Kafka, a long topic name is shortened.
+fn retired_name(partition: &TopicPartition, unique: &str, reason: RetireReason) -> String {
+    let end = format!("-{}.{unique}{}", partition.partition, reason.suffix());
     let topic = partition.topic.as_str();
-    let kept = topic
+    let topic_bytes = topic
         .len()
         .min(FILE_NAME_BYTES_MAX.saturating_sub(end.len()));
-    format!("{}{end}", topic.get(..kept).unwrap_or_default())
+    format!("{}{end}", topic.get(..topic_bytes).unwrap_or_default())
 }
 
-/// Where the log of a partition may be set aside: a name that nothing has.
-pub(super) fn aside_path(
+/// Returns an unused path for retiring a partition's log.
+pub(super) fn retired_path(
     disk: &dyn Disk,
     logs_dir: &Path,
     partition: &TopicPartition,
-    why: Aside,
+    reason: RetireReason,
 ) -> io::Result<PathBuf> {
     let topic_id = partition_metadata::read(disk, &logs_dir.join(partition.to_string()));
     let id = topic_id.map_or_else(|| "0".repeat(32), |id| id.as_uuid().simple().to_string());
-    let mut path = logs_dir.join(aside_name(partition, &id, why));
+    let mut path = logs_dir.join(retired_name(partition, &id, reason));
     for number in 1_u64.. {
         match disk.list(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => break,
             Err(error) if error.kind() != io::ErrorKind::NotADirectory => return Err(error),
-            _ => path = logs_dir.join(aside_name(partition, &format!("{id}_{number}"), why)),
+            _ => path = logs_dir.join(retired_name(partition, &format!("{id}_{number}"), reason)),
         }
     }
     Ok(path)
 }
 
 impl LogDir {
-    /// The logs that are in use or could be. What was set aside is not among them.
-    pub fn partitions(&self) -> Result<Vec<FoundLog>, LogDirError> {
+    /// Lists the logs in the directory, excluding retired ones.
+    pub fn partitions(&self) -> Result<Vec<DiscoveredLog>, LogDirError> {
         let entries = self
             .context
             .disk
             .list(&self.logs_dir)
-            .map_err(at(&self.logs_dir))?;
-        let mut found = Vec::new();
+            .map_err(io_error_at(&self.logs_dir))?;
+        let mut logs = Vec::new();
         for entry in entries.into_iter().filter(|entry| entry.is_dir) {
             let Some(partition) = parse_partition_dir(&entry.name) else {
                 continue;
             };
             let dir = self.logs_dir.join(&entry.name);
             let topic_id = partition_metadata::read(self.context.disk.as_ref(), &dir);
-            found.push(FoundLog {
+            logs.push(DiscoveredLog {
                 partition,
                 topic_id,
                 dir,
             });
         }
-        found.sort_by(|a, b| a.partition.cmp(&b.partition));
-        Ok(found)
+        logs.sort_by(|a, b| a.partition.cmp(&b.partition));
+        Ok(logs)
     }
 
-    /// Takes a log that is damaged or gone for one that never was, durably: its folder, if there is
-    /// one, is set aside, and a log that is made anew is measured by nothing that the old one left.
-    pub fn give_up_damaged(
+    /// Durably discards a corrupt or lost log: retires its directory, if any, and removes its
+    /// checkpoint entries so that they do not apply to a new log.
+    pub fn retire_damaged(
         &self,
         topic_id: TopicId,
         partition: &TopicPartition,
     ) -> Result<Option<PathBuf>, LogDirError> {
-        let moved = self.set_aside(std::slice::from_ref(partition), Aside::Damaged)?;
-        // A folder that is gone, or has lost its note, named no topic id to forget by.
+        let moved = self.retire_logs(std::slice::from_ref(partition), RetireReason::Damaged)?;
+        // If the directory or its `partition.metadata` is missing, `retire_logs` had no topic id
+        // with which to free the slot.
         self.context
             .recovery_points
-            .forget_flushed_end(topic_id, partition)
-            .map_err(|error| self.refused(&self.logs_dir, error))?;
+            .remove_flushed_end(topic_id, partition)
+            .map_err(|error| self.handle_write_error(&self.logs_dir, error))?;
         Ok(moved.into_iter().next())
     }
 
-    /// Renames logs out of use, durably, and tells their new directories. None of them may be
-    /// open. Of one that is not there, only what the checkpoints promise is forgotten. Many at once
-    /// cost little more than one.
+    /// Durably renames logs out of use and returns their new directories. None of them may be open.
+    /// For a log that does not exist, only its checkpoint entries are removed. Retiring many logs
+    /// at once costs little more than retiring one.
     ///
     /// # Errors
-    /// The directory has failed, or the system refused; some may have been set aside.
-    pub fn set_aside(
+    /// Fails on an I/O error or if the directory has failed. Some logs may already have been
+    /// renamed.
+    pub fn retire_logs(
         &self,
         partitions: &[TopicPartition],
-        why: Aside,
+        reason: RetireReason,
     ) -> Result<Vec<PathBuf>, LogDirError> {
         self.context.health.check()?;
         let disk = self.context.disk.as_ref();
-        // Before any name changes: then only the sync itself can still fail.
-        let names_on_disk = self.context.open_dir(&self.logs_dir);
-        let names_on_disk = names_on_disk.map_err(at(&self.logs_dir))?;
-        // Or a start would put bytes of the old log into a new one of its name.
+        // Open the directory before any rename, so that afterwards only the sync itself can fail.
+        let dir_handle = self.context.open_dir(&self.logs_dir);
+        let dir_handle = dir_handle.map_err(io_error_at(&self.logs_dir))?;
+        // Otherwise replay could write the old log's data into a new log of the same name.
         if let Some(journal) = &self.context.journal {
             let names: Vec<_> = partitions
                 .iter()
                 .map(|partition| Arc::from(partition.to_string()))
                 .collect();
-            journal.forget(&names)?;
+            journal.purge(&names)?;
         }
-        // First, so that a log made anew under the name is not measured by the old one's point.
+        // Remove the checkpoints first, so that they never apply to a new log of the same name.
         self.context
             .recovery_points
-            .forget(partitions)
-            .map_err(|error| self.refused(&self.logs_dir, error))?;
+            .remove(partitions)
+            .map_err(|error| self.handle_write_error(&self.logs_dir, error))?;
         self.context
             .cleaner_offsets
-            .forget(partitions)
-            .map_err(|error| self.refused(&self.logs_dir, error))?;
+            .remove(partitions)
+            .map_err(|error| self.handle_write_error(&self.logs_dir, error))?;
         self.context
             .log_starts
-            .forget(partitions)
-            .map_err(|error| self.refused(&self.logs_dir, error))?;
+            .remove(partitions)
+            .map_err(|error| self.handle_write_error(&self.logs_dir, error))?;
         let mut moved = Vec::new();
         for partition in partitions {
             let dir = self.partition_dir(partition);
-            let target = aside_path(disk, &self.logs_dir, partition, why);
-            let target = target.map_err(at(&self.logs_dir))?;
-            // A longer name may need a block in the directory, and who deletes a topic wants free space.
+            let target = retired_path(disk, &self.logs_dir, partition, reason);
+            let target = target.map_err(io_error_at(&self.logs_dir))?;
+            // A longer name may need a new directory block, and deleting a topic must work on a
+            // full disk.
             let rename = || disk.rename(&dir, &target);
             let renamed = self.context.reserve.with_reserve(0, rename);
-            let renamed = if_there(renamed).map_err(at(&dir))?;
+            let renamed = ignore_not_found(renamed).map_err(io_error_at(&dir))?;
             moved.extend(renamed.map(|()| target));
         }
-        names_on_disk
+        dir_handle
             .sync()
             .map_err(|error| self.context.health.fail("sync", &self.logs_dir, &error))?;
         Ok(moved)
     }
 
-    /// How many logs were set aside as damaged and are still there.
+    /// Counts the logs that were retired as damaged and still exist.
     pub fn damaged_logs(&self) -> Result<usize, LogDirError> {
-        self.kept_aside(Aside::Damaged)
+        self.count_retired(RetireReason::Damaged)
     }
 
-    /// How many logs were set aside because nobody asks for them, and are still there.
+    /// Counts the logs that were retired as stray and still exist.
     pub fn strays(&self) -> Result<usize, LogDirError> {
-        self.kept_aside(Aside::Stray)
+        self.count_retired(RetireReason::Stray)
     }
 
-    fn kept_aside(&self, why: Aside) -> Result<usize, LogDirError> {
+    fn count_retired(&self, reason: RetireReason) -> Result<usize, LogDirError> {
         let entries = self.context.disk.list(&self.logs_dir);
-        let entries = entries.map_err(at(&self.logs_dir))?;
-        let is_kept = |name: &str| name.ends_with(why.suffix()) && name.contains('.');
-        let kept = entries
+        let entries = entries.map_err(io_error_at(&self.logs_dir))?;
+        let has_suffix = |name: &str| name.ends_with(reason.suffix()) && name.contains('.');
+        let retired = entries
             .iter()
-            .filter(|entry| entry.is_dir && is_kept(&entry.name));
-        Ok(kept.count())
+            .filter(|entry| entry.is_dir && has_suffix(&entry.name));
+        Ok(retired.count())
     }
 
-    /// Removes what was set aside as deleted, large files bit by bit, and tells how many logs that were;
-    /// blocks. Strays stay.
+    /// Removes the logs retired as deleted, truncating large files in steps, and returns their
+    /// number. Stray logs are kept. Blocks.
     pub fn remove_deleted(&self) -> Result<usize, LogDirError> {
         self.context.health.check()?;
         let entries = self
             .context
             .disk
             .list(&self.logs_dir)
-            .map_err(at(&self.logs_dir))?;
+            .map_err(io_error_at(&self.logs_dir))?;
         let mut removed = 0;
         for entry in entries {
             if entry.is_dir
-                && entry.name.ends_with(Aside::Delete.suffix())
+                && entry.name.ends_with(RetireReason::Delete.suffix())
                 && entry.name.contains('.')
             {
                 let dir = self.logs_dir.join(&entry.name);
-                // It is not there when somebody else was at it.
-                let gone = if_there(self.context.remover.remove_dir(&dir)).map_err(at(&dir))?;
-                removed += usize::from(gone.is_some());
+                // Another thread may have removed it already.
+                let outcome = ignore_not_found(self.context.remover.remove_dir(&dir)).map_err(io_error_at(&dir))?;
+                removed += usize::from(outcome.is_some());
             }
         }
         Ok(removed)
@@ -265,7 +269,7 @@ mod tests {
     #[test]
     fn long_names_are_shortened_to_fit() {
         let partition = parse_partition_dir(&format!("{}-12", "t".repeat(249))).expect("legal");
-        let name = aside_name(&partition, &"f".repeat(32), Aside::Stray);
+        let name = retired_name(&partition, &"f".repeat(32), RetireReason::Stray);
         assert_eq!(name.len(), FILE_NAME_BYTES_MAX);
         assert!(name.ends_with("-12.ffffffffffffffffffffffffffffffff-stray"));
     }

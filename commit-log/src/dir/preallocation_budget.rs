@@ -1,24 +1,24 @@
-//! [`PreallocationBudget`]: the bound on the preallocated space that the logs of a directory keep, and [`PreallocationLimits`].
+//! [`PreallocationBudget`] enforces [`PreallocationLimits`] on the logs of a directory.
 //!
-//! Preallocated space is zeros that a log has written behind its data, so that appends overwrite blocks which are
-//! there and a sync of them changes nothing about the file (see `log/write/preallocated.rs`).
+//! Preallocated space consists of zeros written after a log's data. Appends then overwrite existing
+//! blocks, so syncing them changes no file metadata (see `log/write/preallocated.rs`).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Largest preallocated space of all logs of a directory together, by default: enough for 4,096 busy logs with
-/// the smallest chunk each.
+/// The default limit for a directory: enough for 4,096 busy logs with the smallest chunk each.
 const BYTES_MAX_DEFAULT: u64 = 256 * 1024 * 1024;
 
-/// How much preallocated space logs make, and when.
+/// Controls when logs preallocate space, and how much.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PreallocationLimits {
-    /// Preallocated space of all logs of a directory together, in bytes; a log that gets none grows as it writes.
+    /// The total for all logs of a directory, in bytes. A log that gets no share grows with each
+    /// write.
     pub bytes_max: u64,
-    /// The smallest chunk, in bytes; what a segment's end leaves may be less.
+    /// The smallest chunk, in bytes. The last chunk of a segment may be smaller.
     pub chunk_bytes_min: u64,
     /// The largest chunk, in bytes.
     pub chunk_bytes_max: u64,
-    /// So many small flushes in a row show that a log's appends are small.
+    /// The number of consecutive small flushes after which a log starts to preallocate.
     pub flushes_min: u32,
 }
 
@@ -41,7 +41,7 @@ pub struct PreallocationBudget {
 }
 
 impl PreallocationBudget {
-    /// Allows what `limits` say.
+    /// Creates an unused budget.
     pub const fn new(limits: PreallocationLimits) -> Self {
         Self {
             limits,
@@ -49,28 +49,28 @@ impl PreallocationBudget {
         }
     }
 
-    /// What is allowed.
+    /// Returns the limits.
     pub const fn limits(&self) -> &PreallocationLimits {
         &self.limits
     }
 
-    /// Bytes of preallocated space that there are now.
+    /// Returns the number of bytes currently preallocated.
     pub fn used_bytes(&self) -> u64 {
         self.used.load(Ordering::Relaxed)
     }
 
-    /// Takes `bytes` if there are as many left.
-    pub(crate) fn take(&self, bytes: u64) -> bool {
-        let taken = |used: u64| {
+    /// Acquires `bytes` from the budget and returns whether they were available.
+    pub(crate) fn try_acquire(&self, bytes: u64) -> bool {
+        let add_within_limit = |used: u64| {
             let after = used.checked_add(bytes)?;
             (after <= self.limits.bytes_max).then_some(after)
         };
         self.used
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, taken)
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add_within_limit)
             .is_ok()
     }
 
-    pub(crate) fn give_back(&self, bytes: u64) {
+    pub(crate) fn release(&self, bytes: u64) {
         self.used.fetch_sub(bytes, Ordering::Relaxed);
     }
 }

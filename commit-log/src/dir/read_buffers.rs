@@ -1,48 +1,49 @@
-//! [`ReadBuffers`]: memory for what is read from files, used again and again.
+//! [`ReadBuffers`]: a pool of reusable buffers for file reads.
 //!
-//! The system clears fresh memory page by page as it is touched, which costs more than to copy into it what a
-//! file has. An allocator gives large blocks back at once, so the next read would pay again.
+//! The kernel zeroes fresh memory page by page on first use, which costs more than copying file
+//! data into it. Allocators return large blocks to the kernel immediately, so without a pool every
+//! read would pay that cost.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-/// Smaller blocks stay with the allocator anyway.
+/// Smaller buffers are not pooled, because the allocator already reuses them.
 const BYTES_MIN: usize = 64 * 1024;
 
-/// Most bytes that wait for their next use.
+/// The maximum total capacity of idle buffers.
 const IDLE_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// Memory that was read into and is free again.
+/// A pool of reusable read buffers.
 #[derive(Debug, Default)]
 pub struct ReadBuffers {
-    idle: Mutex<Idle>,
+    idle: Mutex<IdleBuffers>,
 }
 
 #[derive(Debug, Default)]
-struct Idle {
-    /// In the order in which they came back: the last one is the likeliest to be in a processor's cache.
+struct IdleBuffers {
+    /// In order of release, so the last buffer is the most likely to be in the CPU cache.
     buffers: Vec<Vec<u8>>,
     bytes: usize,
-    /// So many at the front were not needed since [`ReadBuffers::free_idle`].
+    /// The number of leading buffers that were not used since the last [`ReadBuffers::free_idle`].
     untouched: usize,
 }
 
 impl ReadBuffers {
-    /// Memory for up to `bytes_max` bytes, empty.
+    /// Returns an empty buffer with capacity for `bytes_max`.
     pub(crate) fn take(self: &Arc<Self>, bytes_max: usize) -> ReadBuffer {
-        let known = match bytes_max {
+        let pooled = match bytes_max {
             ..BYTES_MIN => None,
             _ => self.idle.lock().take(bytes_max),
         };
         ReadBuffer {
-            bytes: known.unwrap_or_else(|| Vec::with_capacity(bytes_max)),
-            home: Arc::clone(self),
+            bytes: pooled.unwrap_or_else(|| Vec::with_capacity(bytes_max)),
+            pool: Arc::clone(self),
         }
     }
 
-    /// Gives back to the system what was not needed since the last call.
+    /// Frees the buffers that were not used since the last call.
     pub fn free_idle(&self) {
         let mut idle = self.idle.lock();
         let untouched = idle.untouched;
@@ -53,8 +54,9 @@ impl ReadBuffers {
     }
 }
 
-impl Idle {
-    /// The last one that has room and not much more: a read fills what it is given.
+impl IdleBuffers {
+    /// Takes the most recent buffer that is large enough but not much larger, because a read fills
+    /// the whole capacity.
     fn take(&mut self, bytes_max: usize) -> Option<Vec<u8>> {
         let fits = |it: &Vec<u8>| (bytes_max..=bytes_max + bytes_max / 8).contains(&it.capacity());
         let at = self.buffers.iter().rposition(fits)?;
@@ -64,7 +66,7 @@ impl Idle {
         Some(buffer)
     }
 
-    fn give_back(&mut self, buffer: Vec<u8>) {
+    fn release(&mut self, buffer: Vec<u8>) {
         self.bytes += buffer.capacity();
         self.buffers.push(buffer);
         while self.bytes > IDLE_BYTES_MAX {
@@ -74,21 +76,22 @@ impl Idle {
     }
 }
 
-/// Memory that goes back when nobody needs it any more.
+/// A buffer that returns to its pool when dropped.
 #[derive(Debug)]
 pub(crate) struct ReadBuffer {
     bytes: Vec<u8>,
-    home: Arc<ReadBuffers>,
+    pool: Arc<ReadBuffers>,
 }
 
 impl ReadBuffer {
-    /// Where to read into.
+    /// Returns the vector to read into.
     pub(crate) const fn bytes_mut(&mut self) -> &mut Vec<u8> {
         &mut self.bytes
     }
 
-    /// The first `length` bytes. A small part is copied, so that it does not keep the rest.
-    pub(crate) fn into_front(mut self, length: usize) -> Bytes {
+    /// Returns the first `length` bytes. A short prefix is copied, so that it does not pin the
+    /// whole buffer.
+    pub(crate) fn into_prefix(mut self, length: usize) -> Bytes {
         let bytes_max = self.bytes.capacity();
         if bytes_max >= BYTES_MIN && length < bytes_max / 2 {
             return Bytes::copy_from_slice(&self.bytes[..length]);
@@ -111,10 +114,10 @@ impl Drop for ReadBuffer {
     fn drop(&mut self) {
         if self.bytes.capacity() >= BYTES_MIN {
             self.bytes.clear();
-            self.home
+            self.pool
                 .idle
                 .lock()
-                .give_back(std::mem::take(&mut self.bytes));
+                .release(std::mem::take(&mut self.bytes));
         }
     }
 }
@@ -129,43 +132,43 @@ mod tests {
         let mut buffer = buffers.take(bytes);
         assert!(buffer.bytes_mut().is_empty());
         buffer.bytes_mut().resize(bytes, 7);
-        buffer.into_front(bytes)
+        buffer.into_prefix(bytes)
     }
 
     #[test]
-    fn memory_is_used_again_once_nobody_has_it() {
+    fn buffer_is_reused_after_its_last_reference_is_dropped() {
         let buffers = Arc::new(ReadBuffers::default());
         let first = read(&buffers, MIB);
         let part = first.slice(5..9);
-        let place = first.as_ptr();
+        let address = first.as_ptr();
         drop(first);
-        assert_ne!(read(&buffers, MIB).as_ptr(), place, "a part is still held");
+        assert_ne!(read(&buffers, MIB).as_ptr(), address, "a part is still held");
         drop(part);
-        assert_eq!(read(&buffers, MIB).as_ptr(), place);
-        assert_ne!(read(&buffers, MIB / 2).as_ptr(), place, "far too much room");
+        assert_eq!(read(&buffers, MIB).as_ptr(), address);
+        assert_ne!(read(&buffers, MIB / 2).as_ptr(), address, "a much larger buffer is not reused");
     }
 
     #[test]
-    fn a_small_part_of_a_read_does_not_keep_its_memory() {
+    fn short_prefix_does_not_pin_the_buffer() {
         let buffers = Arc::new(ReadBuffers::default());
         let mut buffer = buffers.take(MIB);
         buffer.bytes_mut().resize(MIB, 7);
-        let part = buffer.into_front(1000);
+        let part = buffer.into_prefix(1000);
         assert_eq!(part, vec![7; 1000]);
         assert_eq!(buffers.idle.lock().bytes, MIB);
     }
 
     #[test]
-    fn what_waits_is_bounded_and_goes_when_it_is_not_needed() {
+    fn idle_buffers_are_bounded_and_freed_when_unused() {
         let buffers = Arc::new(ReadBuffers::default());
-        let held: Vec<_> = (0..40).map(|_| read(&buffers, MIB)).collect();
-        drop(held);
+        let in_use: Vec<_> = (0..40).map(|_| read(&buffers, MIB)).collect();
+        drop(in_use);
         assert_eq!(buffers.idle.lock().bytes, IDLE_BYTES_MAX);
         buffers.free_idle();
         assert_eq!(
             buffers.idle.lock().bytes,
             IDLE_BYTES_MAX,
-            "it has just come"
+            "the buffers were just released"
         );
         drop((read(&buffers, MIB), read(&buffers, MIB)));
         buffers.free_idle();

@@ -1,11 +1,13 @@
-//! [`RecoveryPoints`]: `recovery-point-offset-checkpoint`, which only the owners of logs move.
+//! [`RecoveryPoints`] manages `recovery-point-offset-checkpoint`. Only a log's owner changes that
+//! log's entry.
 //!
-//! A log notes its point here when it has reached it, and the file takes all of them up now and
-//! then. A log that is about to be truncated below what the file says lowers the file first: a point on
-//! disk must never lie beyond what is promised to be there.
+//! A log updates its recovery point in memory, and all points are written to the file periodically.
+//! Before a log is truncated below its stored point, the file is lowered first: a stored point must
+//! never exceed the data that is durable.
 //!
-//! Beside it stands `flushed-ends`, the denser of two lower bounds: below a recovery point indexes
-//! and epochs are durable too, so recovery starts there; below a flushed end the records are.
+//! The `flushed-ends` file holds a second, more frequently updated lower bound. Below the flushed
+//! end offset the records are durable. Below the recovery point the indexes and epochs are durable
+//! too, so recovery starts there.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,9 +17,9 @@ use parking_lot::Mutex;
 use trimaran_types::{Offset, TopicId, TopicPartition};
 
 use super::checkpoint_file;
-use super::flushed_ends::{FlushedEnd, FlushedEnds};
-use super::{LogDirError, at};
-use crate::dir::shared_work::SharedWork;
+use super::flushed_ends::{FlushedEndSlot, FlushedEnds};
+use super::{LogDirError, io_error_at};
+use crate::dir::coalescer::Coalescer;
 use crate::disk::change_error::ChangeError;
 use crate::disk::{Disk, Reserve, atomic_file};
 use crate::segment::partition_metadata;
@@ -26,19 +28,20 @@ pub(crate) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
 
 type Points = BTreeMap<TopicPartition, Offset>;
 
-/// The recovery points of one directory's logs.
+/// A checkpoint file with one offset per log. Besides recovery points, this type also stores
+/// cleaner offsets and log start offsets.
 #[derive(Debug)]
 pub struct RecoveryPoints {
     disk: Arc<dyn Disk>,
     reserve: Arc<Reserve>,
     path: PathBuf,
-    noted: Mutex<Points>,
-    /// What the file holds; `None` after a write that failed half way. Locked before `noted`, and
-    /// while the file is written.
+    in_memory: Mutex<Points>,
+    /// The file's content, or `None` after a failed write. This lock is taken before `in_memory`
+    /// and is held while the file is written.
     on_disk: Mutex<Option<Points>>,
-    /// The writes for logs that are begun.
-    notes: SharedWork,
-    /// `None` when the logs have no directory of their own.
+    /// Coalesces the writes that register new logs.
+    registrations: Coalescer,
+    /// The `flushed-ends` file. Only the recovery points of a `LogDir` have one.
     flushed_ends: Option<Arc<FlushedEnds>>,
 }
 
@@ -54,14 +57,14 @@ impl RecoveryPoints {
             disk,
             reserve: Arc::clone(reserve),
             path: logs_dir.join(name),
-            noted: Mutex::new(points.clone()),
+            in_memory: Mutex::new(points.clone()),
             on_disk: Mutex::new(Some(points)),
-            notes: SharedWork::default(),
+            registrations: Coalescer::default(),
             flushed_ends: None,
         }
     }
 
-    /// No points in the file of this name, which is not looked at.
+    /// Creates an empty checkpoint for the file `name`, without reading the file.
     pub(crate) fn empty(
         disk: Arc<dyn Disk>,
         reserve: &Arc<Reserve>,
@@ -71,19 +74,20 @@ impl RecoveryPoints {
         Self::new(disk, reserve, logs_dir, name, Points::new())
     }
 
-    /// The points in the file, and whether it was there and whole; none when it was not.
+    /// Reads the recovery points, and also returns whether the file was intact. A missing or
+    /// corrupt file yields no points.
     pub(super) fn read(
         disk: Arc<dyn Disk>,
         reserve: &Arc<Reserve>,
         logs_dir: &Path,
     ) -> Result<(Self, bool), LogDirError> {
-        let flushed_ends = FlushedEnds::open(disk.as_ref(), logs_dir).map_err(at(logs_dir))?;
-        let (mut points, was_whole) = Self::read_named(disk, reserve, logs_dir, RECOVERY_POINTS)?;
+        let flushed_ends = FlushedEnds::open(disk.as_ref(), logs_dir).map_err(io_error_at(logs_dir))?;
+        let (mut points, was_intact) = Self::read_named(disk, reserve, logs_dir, RECOVERY_POINTS)?;
         points.flushed_ends = Some(flushed_ends);
-        Ok((points, was_whole))
+        Ok((points, was_intact))
     }
 
-    /// The same as [`Self::read`] for another file of offsets that are lowered before a log is truncated.
+    /// Reads the checkpoint file `name` like [`Self::read`], but without opening `flushed-ends`.
     pub(super) fn read_named(
         disk: Arc<dyn Disk>,
         reserve: &Arc<Reserve>,
@@ -91,12 +95,12 @@ impl RecoveryPoints {
         name: &str,
     ) -> Result<(Self, bool), LogDirError> {
         let read = checkpoint_file::read(disk.as_ref(), &logs_dir.join(name))?;
-        let was_whole = read.is_some();
+        let was_intact = read.is_some();
         let points = Self::new(disk, reserve, logs_dir, name, read.unwrap_or_default());
-        Ok((points, was_whole))
+        Ok((points, was_intact))
     }
 
-    /// Up to where a log is known to have been synced, by its slot; `None` when nothing is known.
+    /// Returns a log's flushed end offset, or `None` if it has no slot.
     pub(crate) fn flushed_end(
         &self,
         topic_id: TopicId,
@@ -105,7 +109,7 @@ impl RecoveryPoints {
         self.flushed_ends.as_ref()?.get(topic_id, partition)
     }
 
-    /// Takes note, durably, that logs were flushed up to these offsets at least.
+    /// Durably raises the flushed end offsets of logs to at least the given offsets.
     pub(super) fn raise_flushed_ends(
         &self,
         flushed: &BTreeMap<TopicPartition, Offset>,
@@ -121,71 +125,72 @@ impl RecoveryPoints {
         ends.sync()
     }
 
-    /// The slot of a log that was opened and is durable up to `end`.
+    /// Claims the `flushed-ends` slot for a newly opened log that is durable up to `end`.
     pub(crate) fn claim(
         &self,
         topic_id: TopicId,
         partition: &TopicPartition,
         end: Offset,
-    ) -> Result<Option<Arc<FlushedEnd>>, ChangeError> {
+    ) -> Result<Option<Arc<FlushedEndSlot>>, ChangeError> {
         let claim = |ends: &Arc<FlushedEnds>| ends.claim(topic_id, partition, end);
         self.flushed_ends.as_ref().map(claim).transpose()
     }
 
-    /// The file of flushed ends, if there is one.
+    /// Returns the `flushed-ends` file, if there is one.
     pub(super) const fn flushed_ends(&self) -> Option<&Arc<FlushedEnds>> {
         self.flushed_ends.as_ref()
     }
 
-    /// The file.
+    /// Returns the path of the checkpoint file.
     pub(super) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The point of a log.
+    /// Returns a log's current offset in this checkpoint.
     pub fn get(&self, partition: &TopicPartition) -> Option<Offset> {
-        self.noted.lock().get(partition).copied()
+        self.in_memory.lock().get(partition).copied()
     }
 
-    /// Notes the point that a log has reached.
+    /// Sets a log's offset in memory.
     pub(crate) fn set(&self, partition: &TopicPartition, point: Offset) {
-        self.noted.lock().insert(partition.clone(), point);
+        self.in_memory.lock().insert(partition.clone(), point);
     }
 
-    /// Every log that has a point or a note.
+    /// Returns every log that has an entry.
     pub(super) fn partitions(&self) -> Vec<TopicPartition> {
-        self.noted.lock().keys().cloned().collect()
+        self.in_memory.lock().keys().cloned().collect()
     }
 
-    /// Notes durably that logs were begun, at 0 unless they have a point. Notes that come while the
-    /// file is being written share the next writing.
-    pub(super) fn note(&self, partitions: &[TopicPartition]) -> Result<(), ChangeError> {
-        let mut noted = self.noted.lock();
+    /// Durably registers new logs, at offset 0 unless they already have an entry. Calls that arrive
+    /// during a write share the next write.
+    pub(super) fn register(&self, partitions: &[TopicPartition]) -> Result<(), ChangeError> {
+        let mut in_memory = self.in_memory.lock();
         for partition in partitions {
-            noted.entry(partition.clone()).or_insert(Offset::ZERO);
+            in_memory.entry(partition.clone()).or_insert(Offset::ZERO);
         }
-        drop(noted);
+        drop(in_memory);
         let has_all = |points: &Points| partitions.iter().all(|p| points.contains_key(p));
-        let is_noted = |on_disk: &Option<Points>| on_disk.as_ref().is_some_and(has_all);
-        if self.on_disk.try_lock().is_some_and(|it| is_noted(&it)) {
+        let is_registered = |on_disk: &Option<Points>| on_disk.as_ref().is_some_and(has_all);
+        if self.on_disk.try_lock().is_some_and(|it| is_registered(&it)) {
             return Ok(());
         }
-        self.notes.share(|| self.write())
+        self.registrations.run(|| self.write())
     }
 
     /// Writes the file whether it changed or not.
-    pub(super) fn write_anew(&self) -> Result<(), ChangeError> {
+    pub(super) fn force_write(&self) -> Result<(), ChangeError> {
         *self.on_disk.lock() = None;
         self.write()
     }
 
-    /// Makes sure that neither memory nor file has a point beyond `end`.
+    /// Lowers a log's offset to at most `end`, both in memory and on disk.
     pub(crate) fn lower(&self, partition: &TopicPartition, end: Offset) -> Result<(), ChangeError> {
         if let Some(ends) = &self.flushed_ends {
             ends.lower(partition, end)?;
         }
-        // In this order, so that a file written in between has the lower point too.
-        if let Some(point) = self.noted.lock().get_mut(partition) {
+        // Lower the in-memory value first, so that a concurrent write of the file also has the
+        // lower offset.
+        if let Some(point) = self.in_memory.lock().get_mut(partition) {
             *point = (*point).min(end);
         }
         let mut on_disk = self.on_disk.lock();
@@ -196,30 +201,30 @@ impl RecoveryPoints {
         Ok(())
     }
 
-    /// Forgets logs that are no more, in the file too.
-    pub(super) fn forget(&self, partitions: &[TopicPartition]) -> Result<(), ChangeError> {
+    /// Removes the entries of removed logs, both in memory and on disk.
+    pub(super) fn remove(&self, partitions: &[TopicPartition]) -> Result<(), ChangeError> {
         if let Some(ends) = &self.flushed_ends {
             let logs: Vec<_> = partitions
                 .iter()
                 .map(|partition| (partition, self.topic_id(partition)))
                 .collect();
-            ends.forget(&logs)?;
+            ends.remove(&logs)?;
         }
-        let mut noted = self.noted.lock();
+        let mut in_memory = self.in_memory.lock();
         partitions.iter().for_each(|partition| {
-            noted.remove(partition);
+            in_memory.remove(partition);
         });
-        drop(noted);
+        drop(in_memory);
         let mut on_disk = self.on_disk.lock();
-        let has_one = |points: &Points| partitions.iter().any(|p| points.contains_key(p));
-        if on_disk.as_ref().is_none_or(has_one) {
+        let has_any = |points: &Points| partitions.iter().any(|p| points.contains_key(p));
+        if on_disk.as_ref().is_none_or(has_any) {
             self.write_locked(&mut on_disk)?;
         }
         Ok(())
     }
 
-    /// Forgets what is known of a log whose directory cannot say its topic's id any more.
-    pub(super) fn forget_flushed_end(
+    /// Frees the slot of a log whose topic id can no longer be read from its directory.
+    pub(super) fn remove_flushed_end(
         &self,
         topic_id: TopicId,
         partition: &TopicPartition,
@@ -227,7 +232,7 @@ impl RecoveryPoints {
         let Some(ends) = &self.flushed_ends else {
             return Ok(());
         };
-        ends.forget(&[(partition, Some(topic_id))])
+        ends.remove(&[(partition, Some(topic_id))])
     }
 
     /// Writes all points, if they have changed.
@@ -235,14 +240,14 @@ impl RecoveryPoints {
         self.write_locked(&mut self.on_disk.lock())
     }
 
-    /// The id in a log's directory, for one that this process has not opened.
+    /// Reads the topic id from a log's directory, for logs that this process has not opened.
     fn topic_id(&self, partition: &TopicPartition) -> Option<TopicId> {
         let dir = self.path.parent()?.join(partition.to_string());
         partition_metadata::read(self.disk.as_ref(), &dir)
     }
 
     fn write_locked(&self, on_disk: &mut Option<Points>) -> Result<(), ChangeError> {
-        let points = self.noted.lock().clone();
+        let points = self.in_memory.lock().clone();
         if on_disk.as_ref() != Some(&points) {
             let content = checkpoint_file::format(&points);
             *on_disk = None;

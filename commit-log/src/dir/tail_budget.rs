@@ -1,21 +1,21 @@
-//! [`TailBudget`]: the bound on what all hot tails of a process hold together.
+//! [`TailBudget`] limits the total memory of all tail caches in a process.
 
 use std::sync::Weak;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 
-/// A log that has a hot tail.
+/// A log that caches its most recent batches in memory.
 pub(crate) trait HasTail: std::fmt::Debug + Send + Sync {
-    /// When it was last appended to, by [`TailBudget::tick`].
+    /// Returns the time of the last append, as given by [`TailBudget::tick`].
     fn last_append(&self) -> u64;
 
-    /// Lets go of the tail.
+    /// Clears the tail cache.
     fn drop_tail(&self);
 }
 
-/// Bounds the memory of hot tails. When it is passed, the logs that were appended to longest ago
-/// lose their tails until an eighth is free.
+/// Limits the memory of tail caches. When the limit is exceeded, the least recently appended logs
+/// lose their caches until an eighth of the budget is free.
 #[derive(Debug)]
 pub struct TailBudget {
     bytes_max: usize,
@@ -35,28 +35,29 @@ impl TailBudget {
         }
     }
 
-    /// Bytes that all tails hold now.
+    /// Returns the total size of all tail caches.
     pub fn used_bytes(&self) -> usize {
         self.used.load(Ordering::Relaxed)
     }
 
-    /// Makes a log's tail one of those that may be dropped.
+    /// Registers a log whose tail cache may be evicted.
     pub(crate) fn register(&self, log: Weak<dyn HasTail>) {
         let mut logs = self.logs.lock();
-        // Only when it would grow, or opening many logs would cost their square.
+        // Prune only when the vector would grow, so that opening many logs does not take quadratic
+        // time.
         if logs.len() == logs.capacity() {
-            logs.retain(|known| known.strong_count() > 0);
+            logs.retain(|weak| weak.strong_count() > 0);
         }
         logs.push(log);
     }
 
-    /// The next moment of the budget's own clock.
+    /// Advances the budget's logical clock and returns its previous value.
     pub(crate) fn tick(&self) -> u64 {
         self.clock.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Accounts for a tail that held `before` bytes and now holds `after`.
-    pub(crate) fn changed(&self, before: usize, after: usize) {
+    pub(crate) fn record_resize(&self, before: usize, after: usize) {
         if after >= before {
             self.used.fetch_add(after - before, Ordering::Relaxed);
         } else {
@@ -64,17 +65,17 @@ impl TailBudget {
         }
     }
 
-    /// Drops tails if the bound is passed. Not to be called with a log's lock held.
+    /// Evicts tail caches if the limit is exceeded. Must not be called while holding a log's lock.
     pub(crate) fn enforce(&self) {
         if self.used_bytes() <= self.bytes_max {
             return;
         }
         let Some(mut logs) = self.logs.try_lock() else {
-            return; // Someone else is at it.
+            return; // Another thread is already evicting.
         };
         let mut live = Vec::with_capacity(logs.len());
-        logs.retain(|known| {
-            known.upgrade().is_some_and(|log| {
+        logs.retain(|weak| {
+            weak.upgrade().is_some_and(|log| {
                 live.push(log);
                 true
             })

@@ -1,33 +1,34 @@
-//! [`UnsyncedBudget`]: how much of what logs were given may be in memory alone.
+//! [`UnsyncedBudget`] limits the bytes that logs have written but not yet synced.
 //!
-//! A system lets written bytes pile up in memory, writes them all at once, and has everybody wait
-//! meanwhile, those who sync something else, too. So a log has its files synced early and in small steps,
-//! also where nobody waits for it, and what all logs of a broker have in memory alone is bounded.
+//! The kernel lets dirty pages accumulate and then writes them all at once, which stalls every
+//! sync, even of other files. Each log therefore syncs early and in small steps, even if no request
+//! waits for it, and the total across a broker's logs is limited.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// What is synced at once, in bytes. A file system locks all pages of a sync until the device has taken them,
-/// the one at the end too, and an append waits for it. Smaller steps would cost noticeably more syncs.
+/// The default size of one sync step. The file system locks all pages of a sync until the device
+/// has written them, including the last page, which the next append waits for. Smaller steps would
+/// cost noticeably more syncs.
 const STEP_BYTES_DEFAULT: u64 = 2 * 1024 * 1024;
 
-/// The first steps of logs differ by such a part of a step.
+/// The first steps of different logs are staggered in units of `1 / STEP_PARTS` of a step.
 const STEP_PARTS: u64 = 256;
 
-/// What may be in memory alone where nobody knows how much memory there is, in bytes.
+/// The default limit on unsynced bytes when the machine's memory size is unknown.
 const UNSYNCED_BYTES_DEFAULT: u64 = 256 * 1024 * 1024;
 
-/// The bounds of the bound, in bytes: a few logs have as much in steps that are under way; and a slow disk
-/// is at more for many seconds.
-const BYTES_MAX_LEAST: u64 = 64 * 1024 * 1024;
-const BYTES_MAX_MOST: u64 = 1024 * 1024 * 1024;
+/// The range of the limit. A few logs already reach the minimum with their steps in progress, and a
+/// slow disk needs many seconds to write more than the maximum.
+const LIMIT_LOWER_BOUND: u64 = 64 * 1024 * 1024;
+const LIMIT_UPPER_BOUND: u64 = 1024 * 1024 * 1024;
 
-/// How much may be in memory alone.
+/// The limits on unsynced bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UnsyncedLimits {
-    /// A log that has so many bytes in memory alone is synced, whatever its settings say.
+    /// A log with this many unsynced bytes is synced, regardless of its flush settings.
     pub step_bytes: u64,
-    /// Of all logs together. Beyond, a log takes no more than it has synced.
+    /// The limit for all logs together. Above it, a log accepts appends only as fast as it syncs.
     pub bytes_max: u64,
 }
 
@@ -41,27 +42,27 @@ impl Default for UnsyncedLimits {
 }
 
 impl UnsyncedLimits {
-    /// For a machine that has so much memory: a 32nd of it. Linux begins to write at a tenth of what is
-    /// free and holds everybody up from a seventh on, and three brokers may share a machine.
-    pub fn of_memory(bytes: u64) -> Self {
+    /// Sets the limit to 1/32 of the machine's memory. Linux starts writeback at a tenth of free
+    /// memory and throttles all writers from a seventh, and three brokers may share a machine.
+    pub fn for_memory(bytes: u64) -> Self {
         Self {
-            bytes_max: (bytes / 32).clamp(BYTES_MAX_LEAST, BYTES_MAX_MOST),
+            bytes_max: (bytes / 32).clamp(LIMIT_LOWER_BOUND, LIMIT_UPPER_BOUND),
             ..Self::default()
         }
     }
 }
 
-/// Counts what the logs of a broker have in memory alone.
+/// Counts the unsynced bytes of a broker's logs.
 #[derive(Debug)]
 pub struct UnsyncedBudget {
     limits: UnsyncedLimits,
     bytes: AtomicU64,
-    /// Logs that were counted so far.
+    /// The number of logs registered so far.
     logs: AtomicU64,
 }
 
 impl UnsyncedBudget {
-    /// Allows what `limits` say.
+    /// Creates an unused budget.
     pub const fn new(limits: UnsyncedLimits) -> Self {
         Self {
             limits,
@@ -70,45 +71,45 @@ impl UnsyncedBudget {
         }
     }
 
-    /// What is allowed.
+    /// Returns the limits.
     pub const fn limits(&self) -> &UnsyncedLimits {
         &self.limits
     }
 
-    /// Bytes that are in memory alone now.
+    /// Returns the current number of unsynced bytes.
     pub fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// What a new log may have in memory alone before its first sync for the sake of others. Partitions of a
-    /// topic grow at the same pace: with one bound for all, the device would get all their steps at once.
+    /// Returns a staggered size for a new log's first sync step. The partitions of a topic grow at
+    /// the same rate, so with equal steps they would all sync at the same time.
     fn first_step_bytes(&self) -> u64 {
         let number = self.logs.fetch_add(1, Ordering::Relaxed);
-        // With its bits in reverse a count goes on halving the gaps: few logs are far apart, and many are, too.
+        // A bit-reversed counter keeps halving the gaps, which spreads any number of logs evenly.
         let part = number.reverse_bits() >> (u64::BITS - STEP_PARTS.ilog2());
         self.limits.step_bytes * (STEP_PARTS - part) / STEP_PARTS
     }
 
-    fn is_used_up(&self) -> bool {
+    fn is_exhausted(&self) -> bool {
         self.bytes() >= self.limits.bytes_max
     }
 }
 
-/// What one log has in memory alone; counted in the budget while it lives.
+/// Tracks the unsynced bytes of one log, and counts them in the budget until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Unsynced {
+pub(crate) struct UnsyncedTracker {
     budget: Arc<UnsyncedBudget>,
-    /// Bytes that were ever written.
+    /// The total number of bytes written.
     written: u64,
-    /// Of these, from the first on, that are durable.
+    /// The length of the prefix of `written` that is durable.
     synced: u64,
-    /// With so many bytes in memory alone it is synced.
+    /// The number of unsynced bytes that triggers the next sync.
     step_bytes: u64,
 }
 
-impl Unsynced {
-    /// Of a log that is durable.
-    pub(crate) fn none(budget: Arc<UnsyncedBudget>) -> Self {
+impl UnsyncedTracker {
+    /// Creates a tracker for a fully synced log.
+    pub(crate) fn new(budget: Arc<UnsyncedBudget>) -> Self {
         Self {
             step_bytes: budget.first_step_bytes(),
             budget,
@@ -117,24 +118,25 @@ impl Unsynced {
         }
     }
 
-    /// Takes note of a write.
-    pub(crate) fn wrote(&mut self, bytes: u64) {
+    /// Records a write.
+    pub(crate) fn record_write(&mut self, bytes: u64) {
         self.written += bytes;
         self.budget.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// What a sync that begins now covers; for [`Self::synced`].
+    /// Returns the position that a sync starting now covers, to pass to [`Self::record_sync`].
     pub(crate) const fn written(&self) -> u64 {
         self.written
     }
 
-    /// What is in memory alone.
+    /// Returns the number of unsynced bytes.
     pub(crate) const fn bytes(&self) -> u64 {
         self.written - self.synced
     }
 
-    /// A sync that began when [`Self::written`] said `written` has succeeded. Any order is fine.
-    pub(crate) fn synced(&mut self, written: u64) {
+    /// Records the success of a sync that started when [`Self::written`] returned `written`. Syncs
+    /// may complete in any order.
+    pub(crate) fn record_sync(&mut self, written: u64) {
         let bytes = written.saturating_sub(self.synced);
         self.synced += bytes;
         if bytes >= self.step_bytes {
@@ -143,26 +145,26 @@ impl Unsynced {
         self.budget.bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
 
-    /// The log was truncated, and the truncation synced.
-    pub(crate) fn forget(&mut self) {
-        self.synced(self.written);
+    /// Marks all bytes as synced, for example after a synced truncation.
+    pub(crate) fn reset(&mut self) {
+        self.record_sync(self.written);
     }
 
-    /// Whether the log is to be synced for the sake of others.
-    pub(crate) fn is_much(&self) -> bool {
+    /// Returns whether the log should be synced now to keep unsynced data low.
+    pub(crate) fn needs_sync(&self) -> bool {
         let bytes = self.bytes();
-        bytes >= self.step_bytes || (bytes > 0 && self.budget.is_used_up())
+        bytes >= self.step_bytes || (bytes > 0 && self.budget.is_exhausted())
     }
 
-    /// Whether the log is to take nothing more before some of it is synced.
-    pub(crate) fn is_too_much(&self) -> bool {
-        self.written > self.synced && self.budget.is_used_up()
+    /// Returns whether appends must wait until some of the log's data is synced.
+    pub(crate) fn must_throttle(&self) -> bool {
+        self.written > self.synced && self.budget.is_exhausted()
     }
 }
 
-impl Drop for Unsynced {
+impl Drop for UnsyncedTracker {
     fn drop(&mut self) {
-        self.forget();
+        self.reset();
     }
 }
 
@@ -171,51 +173,51 @@ mod tests {
     use super::*;
 
     #[test]
-    fn logs_that_grow_at_the_same_pace_are_synced_one_after_the_other() {
+    fn syncs_of_equally_growing_logs_are_staggered() {
         let budget = Arc::new(UnsyncedBudget::new(UnsyncedLimits {
             step_bytes: 120,
             bytes_max: u64::MAX,
         }));
         let mut logs: Vec<_> = (0..12)
-            .map(|_| Unsynced::none(Arc::clone(&budget)))
+            .map(|_| UnsyncedTracker::new(Arc::clone(&budget)))
             .collect();
         for written in 1..=600 {
             let mut steps = 0;
             for log in &mut logs {
-                log.wrote(1);
-                if log.is_much() {
-                    log.synced(log.written());
+                log.record_write(1);
+                if log.needs_sync() {
+                    log.record_sync(log.written());
                     steps += 1;
                 }
             }
             assert!(steps <= 1, "{steps} at once after {written} bytes each");
         }
-        assert!(logs.iter().all(|log| log.synced > 480), "each in steps");
+        assert!(logs.iter().all(|log| log.synced > 480), "every log was synced repeatedly");
     }
 
     #[test]
-    fn a_log_is_synced_in_steps_and_sooner_when_all_have_much() {
+    fn log_syncs_in_steps_and_earlier_when_the_budget_is_exhausted() {
         let limits = UnsyncedLimits {
             step_bytes: 10,
             bytes_max: 25,
         };
         let budget = Arc::new(UnsyncedBudget::new(limits));
-        let logs = || Unsynced::none(Arc::clone(&budget));
+        let logs = || UnsyncedTracker::new(Arc::clone(&budget));
         let (mut a, mut b, c) = (logs(), logs(), logs());
-        a.wrote(9);
-        assert!(!a.is_much());
+        a.record_write(9);
+        assert!(!a.needs_sync());
         let before = a.written();
-        a.wrote(1);
-        assert!(a.is_much() && !a.is_too_much());
-        b.wrote(15);
-        assert!(a.is_too_much() && b.is_too_much());
-        assert!(!c.is_much() && !c.is_too_much(), "it has nothing to sync");
-        a.synced(before);
+        a.record_write(1);
+        assert!(a.needs_sync() && !a.must_throttle());
+        b.record_write(15);
+        assert!(a.must_throttle() && b.must_throttle());
+        assert!(!c.needs_sync() && !c.must_throttle(), "it has nothing to sync");
+        a.record_sync(before);
         assert_eq!(budget.bytes(), 16);
-        assert!(!a.is_much() && !a.is_too_much() && b.is_much());
-        // Late, and twice.
-        b.synced(b.written());
-        b.synced(3);
+        assert!(!a.needs_sync() && !a.must_throttle() && b.needs_sync());
+        // An older sync that completes late has no effect.
+        b.record_sync(b.written());
+        b.record_sync(3);
         assert_eq!(budget.bytes(), 1);
         drop((a, b, c));
         assert_eq!(budget.bytes(), 0);

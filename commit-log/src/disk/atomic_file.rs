@@ -1,16 +1,16 @@
-//! Small files that are replaced whole or not at all: written aside, synced, renamed, and the
-//! directory synced.
+//! Atomic replacement of small files: write a temporary file, sync it, rename it and sync the
+//! directory.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::disk::change_error::{ChangeError, sync_data, sync_names};
-use crate::disk::{Disk, OpenHow};
+use crate::disk::change_error::{ChangeError, sync_data, sync_entries};
+use crate::disk::{Disk, OpenMode};
 
-/// Ends the name of a file that was being written when the process died.
+/// The suffix of a temporary file. Such a file remains if the process dies while writing it.
 pub(crate) const TEMPORARY_SUFFIX: &str = ".tmp";
 
-/// The same file with a suffix behind its name.
+/// Appends `suffix` to the file name.
 pub(crate) fn suffixed(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);
@@ -23,34 +23,35 @@ const SMALL_FILE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Replaces the file at `path` durably.
 ///
 /// # Errors
-/// [`ChangeError::Refused`]: the old file is there, and stays. [`ChangeError::Unsynced`]: nobody knows
-/// which one is.
+/// After [`ChangeError::Io`] the old file is intact. After [`ChangeError::SyncFailed`] either
+/// version may be on disk.
 pub(crate) fn replace(disk: &dyn Disk, path: &Path, content: &[u8]) -> Result<(), ChangeError> {
-    let aside = suffixed(path, TEMPORARY_SUFFIX);
-    let aside = aside.as_path();
-    let names = disk.open_dir(path.parent().unwrap_or_else(|| Path::new(".")))?;
-    let file = disk.open(aside, OpenHow::Empty)?;
+    let temporary = suffixed(path, TEMPORARY_SUFFIX);
+    let temporary = temporary.as_path();
+    let parent_dir = disk.open_dir(path.parent().unwrap_or_else(|| Path::new(".")))?;
+    let file = disk.open(temporary, OpenMode::Empty)?;
     file.write_all_at(0, content)?;
     sync_data(file.as_ref())?;
-    disk.rename(aside, path)?;
-    sync_names(names.as_ref())
+    disk.rename(temporary, path)?;
+    sync_entries(parent_dir.as_ref())
 }
 
-/// The whole file as text, an empty one when what is there cannot be such a file; `None` when there is none.
+/// Reads a file as text. Returns `None` if it does not exist, and an empty string if it is not a
+/// small text file.
 pub(crate) fn read_text(disk: &dyn Disk, path: &Path) -> io::Result<Option<String>> {
-    match read_good_text(disk, path) {
+    match read_text_strict(disk, path) {
         Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(Some(String::new())),
         read => read,
     }
 }
 
-/// The whole file as text; `None` when there is none.
+/// Reads a file as text. Returns `None` if it does not exist.
 ///
 /// # Errors
-/// [`io::ErrorKind::InvalidData`] when what is there cannot be such a file, which says nothing of the
-/// disk; else those of the system.
-pub(crate) fn read_good_text(disk: &dyn Disk, path: &Path) -> io::Result<Option<String>> {
-    let file = match disk.open(path, OpenHow::Existing) {
+/// Returns [`io::ErrorKind::InvalidData`] if it is not a small text file, which does not indicate a
+/// disk failure. Other errors are I/O errors.
+pub(crate) fn read_text_strict(disk: &dyn Disk, path: &Path) -> io::Result<Option<String>> {
+    let file = match disk.open(path, OpenMode::Existing) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) if error.kind() == io::ErrorKind::IsADirectory => {
@@ -62,7 +63,7 @@ pub(crate) fn read_good_text(disk: &dyn Disk, path: &Path) -> io::Result<Option<
     if bytes > SMALL_FILE_BYTES_MAX {
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
-            format!("{bytes} bytes are too many"),
+            format!("the file is too large: {bytes} bytes"),
         ));
     }
     let mut content = Vec::new();

@@ -1,46 +1,47 @@
-//! [`ChangeError`]: why a change to the disk is not known to be durable, and whether that is final.
+//! [`ChangeError`] distinguishes a failed file operation, which may be retried, from a failed sync,
+//! which is fatal.
 //!
-//! The system may refuse to open, write or rename for want of free space or file descriptors, and have some again
-//! later. A sync that failed is final whatever the system says of it: what it was asked to keep may be
-//! gone from memory, so that a second one that succeeds proves nothing (ADR 0004).
+//! An open, write or rename can fail because disk space or file descriptors are temporarily
+//! exhausted. A failed sync is fatal whatever its error code: the kernel may have dropped the dirty
+//! pages, so a successful retry proves nothing (ADR 0004).
 
 use std::io;
 
 use crate::disk::{DiskDir, DiskFile, is_exhausted};
 
-/// Why a change to the disk is not known to be durable.
+/// The reason why a change on disk may not be durable.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ChangeError {
-    /// It was refused, in part perhaps, before anything was synced.
+    /// An operation other than a sync failed. It may have been partly applied.
     #[error(transparent)]
-    Refused(#[from] io::Error),
+    Io(#[from] io::Error),
     /// A file or directory could not be synced.
     #[error("the sync failed: {0}")]
-    Unsynced(#[source] io::Error),
+    SyncFailed(#[source] io::Error),
 }
 
 impl ChangeError {
-    /// Whether the system has merely run out of something, so that a later try may succeed.
+    /// Returns whether a resource is exhausted, in which case a retry may succeed.
     pub(crate) fn is_exhausted(&self) -> bool {
-        matches!(self, Self::Refused(error) if is_exhausted(error))
+        matches!(self, Self::Io(error) if is_exhausted(error))
     }
 
-    /// The system's answer.
+    /// Returns the underlying I/O error.
     pub(crate) fn into_io(self) -> io::Error {
         match self {
-            Self::Refused(error) | Self::Unsynced(error) => error,
+            Self::Io(error) | Self::SyncFailed(error) => error,
         }
     }
 }
 
-/// Makes what was written to a file durable.
+/// Syncs a file's data.
 pub(crate) fn sync_data(file: &dyn DiskFile) -> Result<(), ChangeError> {
-    file.sync_data().map_err(ChangeError::Unsynced)
+    file.sync_data().map_err(ChangeError::SyncFailed)
 }
 
-/// Makes the names in a directory durable.
-pub(crate) fn sync_names(dir: &dyn DiskDir) -> Result<(), ChangeError> {
-    dir.sync().map_err(ChangeError::Unsynced)
+/// Syncs a directory's entries.
+pub(crate) fn sync_entries(dir: &dyn DiskDir) -> Result<(), ChangeError> {
+    dir.sync().map_err(ChangeError::SyncFailed)
 }
 
 #[cfg(test)]
@@ -48,12 +49,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_came_before_a_sync_may_be_tried_again() {
+    fn failed_sync_is_never_retriable() {
         const ENOSPC: i32 = 28;
         const EIO: i32 = 5;
         let errno = io::Error::from_raw_os_error;
         assert!(ChangeError::from(errno(ENOSPC)).is_exhausted());
         assert!(!ChangeError::from(errno(EIO)).is_exhausted());
-        assert!(!ChangeError::Unsynced(errno(ENOSPC)).is_exhausted());
+        assert!(!ChangeError::SyncFailed(errno(ENOSPC)).is_exhausted());
     }
 }

@@ -1,8 +1,8 @@
-//! [`DirHealth`]: the memory that a log directory has failed. It never forgets.
+//! [`DirHealth`] records that a log directory has failed.
 //!
-//! After a failed sync the system may call pages clean that never reached the device, so a retry
-//! that succeeds proves nothing. The first failure is final for this process: no append, no flush,
-//! no checkpoint is tried again in the directory (promise P-ACKED).
+//! After a failed sync, the kernel may mark pages as clean that never reached the device, so a
+//! successful retry proves nothing. The first failure is therefore permanent for this process: no
+//! further append, flush or checkpoint is attempted in the directory (invariant P-ACKED).
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ use crate::disk::change_error::ChangeError;
 pub struct DirFailed {
     /// The directory.
     pub dir: PathBuf,
-    /// The first failure: what was tried, on which file, and the system's answer.
+    /// The first failure: the operation, the file and the I/O error.
     pub cause: Arc<str>,
 }
 
@@ -28,7 +28,7 @@ pub struct DirHealth {
 }
 
 impl DirHealth {
-    /// A directory in good order.
+    /// Creates the state of a healthy directory.
     pub fn new(dir: &Path) -> Self {
         Self {
             dir: dir.to_owned(),
@@ -36,10 +36,10 @@ impl DirHealth {
         }
     }
 
-    /// Passes while the directory is in good order.
+    /// Checks that the directory has not failed.
     ///
     /// # Errors
-    /// The first failure.
+    /// Returns the first failure.
     pub fn check(&self) -> Result<(), DirFailed> {
         self.failure
             .get()
@@ -51,11 +51,11 @@ impl DirHealth {
         self.failure.get()
     }
 
-    /// Takes the directory out of service for good and tells why it is out: for this, or for what
-    /// came first.
-    pub fn fail(&self, doing: &'static str, path: &Path, error: &io::Error) -> DirFailed {
+    /// Takes the directory out of service permanently. Returns the first failure, which may be an
+    /// earlier one.
+    pub fn fail(&self, operation: &'static str, path: &Path, error: &io::Error) -> DirFailed {
         let failure = self.failure.get_or_init(|| {
-            let cause = format!("cannot {doing} {}: {error}", path.display());
+            let cause = format!("cannot {operation} {}: {error}", path.display());
             tracing::error!(dir = %self.dir.display(), %cause, "log directory failed");
             DirFailed {
                 dir: self.dir.clone(),
@@ -65,21 +65,22 @@ impl DirHealth {
         failure.clone()
     }
 
-    /// Takes note of a change to the directory that is not durable. Want of free space or descriptors ends
-    /// nothing; after any other error, and any failed sync, nobody knows what the disk holds.
+    /// Records a failed change in the directory. Exhausted disk space or file descriptors leave the
+    /// directory in service. Any other error, and any failed sync, fails the directory, because its
+    /// state on disk is then unknown.
     ///
     /// # Errors
-    /// The directory is out of service now, or was before.
-    pub(crate) fn refused(
+    /// Fails if the directory is out of service, because of this error or an earlier one.
+    pub(crate) fn record_error(
         &self,
-        doing: &'static str,
+        operation: &'static str,
         path: &Path,
         error: &ChangeError,
     ) -> Result<(), DirFailed> {
         match error {
             error if error.is_exhausted() => self.check(),
-            ChangeError::Refused(error) => Err(self.fail(doing, path, error)),
-            ChangeError::Unsynced(error) => Err(self.fail("sync", path, error)),
+            ChangeError::Io(error) => Err(self.fail(operation, path, error)),
+            ChangeError::SyncFailed(error) => Err(self.fail("sync", path, error)),
         }
     }
 }

@@ -1,20 +1,20 @@
-//! [`Disk`], [`DiskDir`] and [`DiskFile`]: everything that the log asks of a file system, and nothing more.
+//! [`Disk`], [`DiskDir`] and [`DiskFile`]: the file system operations that the log needs.
 //!
-//! This is the only way to `std::fs`; a simulated disk needs to implement these three traits. All
-//! calls block. A call that returned may still be lost in a power cut until the file, or the
-//! directory for a name, has been synced.
+//! The crate uses `std::fs` only through these three traits, so a simulated disk only has to
+//! implement them. All calls block. A completed change can still be lost on power failure until the
+//! file is synced or, for a directory entry, its directory is synced.
 
-mod answers;
+mod io_errors;
 pub(crate) mod atomic_file;
 pub(crate) mod change_error;
 pub(crate) mod checksum_line;
-pub(crate) mod copied;
+pub(crate) mod overlay;
 mod descriptor_reserve;
 mod dir_health;
 mod real;
 mod remover;
 mod reserve;
-mod waiting;
+mod non_blocking;
 pub(crate) mod zeros;
 
 use std::fmt::Debug;
@@ -25,129 +25,129 @@ use std::sync::Arc;
 
 use trimaran_types::Timestamp;
 
-pub(crate) use answers::{if_there, is_full, lacks_descriptor};
-pub use answers::{is_exhausted, is_unreadable};
+pub(crate) use io_errors::{ignore_not_found, is_full, is_out_of_descriptors};
+pub use io_errors::{is_exhausted, is_unreadable};
 pub use dir_health::{DirFailed, DirHealth};
 pub use real::RealDisk;
 pub use remover::{RemovalSteps, Remover};
 pub use reserve::{RESERVE_BYTES_DEFAULT, Reserve};
-pub use waiting::{may_wait, without_waiting};
+pub use non_blocking::{check_blocking_allowed, without_blocking};
 
-/// A name in a directory.
+/// A directory entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskEntry {
     /// The name, without the directory. Names that are not UTF-8 are not listed.
     pub name: String,
     /// Whether it is a directory.
     pub is_dir: bool,
-    /// Length in bytes; of no meaning for a directory.
+    /// The length in bytes; meaningless for a directory.
     pub bytes: u64,
 }
 
-/// What to do about the file's presence when it is opened.
+/// Controls whether opening a file creates or truncates it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OpenHow {
-    /// It must be there.
+pub enum OpenMode {
+    /// The file must exist.
     Existing,
-    /// It is made when it is absent.
+    /// The file is created if it does not exist.
     OrCreate,
-    /// It is made, or emptied.
+    /// The file is created, or truncated if it exists.
     Empty,
 }
 
-/// A file system, or something that behaves like one.
+/// A real or simulated file system.
 pub trait Disk: Debug + Send + Sync {
     /// Opens a file for positioned reads and writes.
-    fn open(&self, path: &Path, how: OpenHow) -> io::Result<Arc<dyn DiskFile>>;
+    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>>;
 
-    /// Makes a directory and those above it; one that exists is fine.
+    /// Creates a directory and its parents. Succeeds if it already exists.
     fn create_dir(&self, path: &Path) -> io::Result<()>;
 
-    /// The names in a directory, in no order.
+    /// Lists a directory in unspecified order.
     fn list(&self, dir: &Path) -> io::Result<Vec<DiskEntry>>;
 
-    /// Gives a file or directory another name, replacing a file of that name.
+    /// Renames a file or directory, replacing any file at `to`.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
     /// Removes a file.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
 
-    /// Removes a directory and all in it.
+    /// Removes a directory recursively.
     fn remove_dir(&self, path: &Path) -> io::Result<()>;
 
-    /// Opens a directory, to make the names in it durable. Names may change while it is open.
+    /// Opens a directory so that it can be synced. Its entries may change while it is open.
     ///
     /// # Errors
-    /// Those of the system. Nothing was synced and nothing is lost: whoever opens before a change can
-    /// still leave it undone.
+    /// Returns the I/O error. Unlike a failed sync, this loses nothing: a caller that opens the
+    /// directory before making a change can still abandon the change.
     fn open_dir(&self, dir: &Path) -> io::Result<Box<dyn DiskDir>>;
 
-    /// Opens a directory and makes the names in it durable, for those who give it up after either
-    /// failure.
+    /// Opens and syncs a directory. Use this only if both kinds of failure are fatal for the
+    /// directory.
     ///
     /// # Errors
-    /// As [`Self::open_dir`] and [`DiskDir::sync`].
+    /// See [`Self::open_dir`] and [`DiskDir::sync`].
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         self.open_dir(dir)?.sync()
     }
 
-    /// Takes an exclusive lock that ends with the value or with the process. `None` when another
-    /// holder has it.
+    /// Takes an exclusive lock, which is released when the guard is dropped or the process exits.
+    /// Returns `None` if the lock is already held.
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Send + Sync>>>;
 }
 
 /// An open directory.
 pub trait DiskDir: Debug + Send + Sync {
-    /// Makes the names durable that are in the directory now.
+    /// Makes the directory's current entries durable.
     ///
     /// # Errors
-    /// Those of the system. After one, nothing about the directory may be believed.
+    /// Returns the I/O error. The state of the directory on disk is then unknown.
     fn sync(&self) -> io::Result<()>;
 }
 
 /// An open file.
 pub trait DiskFile: Debug + Send + Sync {
-    /// Appends up to `bytes_max` bytes from `position` on to `into` and tells how many there were:
-    /// fewer only at the end of the file.
+    /// Reads up to `bytes_max` bytes at `position` and appends them to `into`. Returns the number
+    /// of bytes read, which is smaller only at the end of the file.
     ///
     /// # Errors
-    /// Those of the system; `into` may then hold some bytes more.
+    /// Returns the I/O error. Some bytes may already have been appended to `into`.
     fn read_at(&self, position: u64, bytes_max: usize, into: &mut Vec<u8>) -> io::Result<usize>;
 
     /// Writes all of `bytes` at `position`.
     ///
     /// # Errors
-    /// Those of the system; any part may then have been written.
+    /// Returns the I/O error. Any part of `bytes` may have been written.
     fn write_all_at(&self, position: u64, bytes: &[u8]) -> io::Result<()>;
 
-    /// Makes what was written before, and the length, durable (`fdatasync`).
+    /// Makes all previous writes and the file length durable (`fdatasync`).
     ///
     /// # Errors
-    /// Those of the system. After one, nothing unsynced may be believed, and a second try proves
-    /// nothing (Rebello et al., ATC 2020).
+    /// Returns the I/O error. Unsynced data must then be considered lost, even if a retry succeeds
+    /// (Rebello et al., ATC 2020).
     fn sync_data(&self) -> io::Result<()>;
 
-    /// Sets the length.
+    /// Sets the file length.
     fn truncate(&self, bytes: u64) -> io::Result<()>;
 
-    /// The length.
+    /// Returns the file length.
     fn bytes(&self) -> io::Result<u64>;
 
-    /// When the file was last written, by the system's clock; `None` when it cannot tell.
-    fn written_at(&self) -> io::Result<Option<Timestamp>> {
+    /// Returns the file's modification time, or `None` if it is not available.
+    fn modified_at(&self) -> io::Result<Option<Timestamp>> {
         Ok(None)
     }
 
-    /// Makes [`Self::written_at`] tell `at`; without effect where it cannot tell. A later write tells its
-    /// own time again.
-    fn set_written_at(&self, _at: Timestamp) -> io::Result<()> {
+    /// Sets the time that [`Self::modified_at`] returns until the next write. Does nothing if
+    /// modification times are not supported.
+    fn set_modified_at(&self, _at: Timestamp) -> io::Result<()> {
         Ok(())
     }
 
-    /// Lets the system drop what it holds in memory of this file, so that the next read shows what
-    /// the device has. A wish; dirty pages stay.
-    fn forget_cached(&self);
+    /// Advises the OS to drop this file from the page cache, so that the next read comes from the
+    /// device. Best effort; dirty pages remain.
+    fn drop_page_cache(&self);
 
-    /// Lets the system use the memory of these bytes, which are synced, for something else. A wish.
+    /// Advises the OS to evict this already synced range from the page cache. Best effort.
     fn evict(&self, _bytes: Range<u64>) {}
 }

@@ -14,11 +14,11 @@ use rustix::fs::{Advice, FlockOperation};
 use rustix::io::{Errno, ReadWriteFlags};
 use trimaran_types::Timestamp;
 
-use super::waiting::{may_wait, only_memory};
-use super::{Disk, DiskDir, DiskEntry, DiskFile, OpenHow, if_there};
+use super::non_blocking::{check_blocking_allowed, is_cache_only};
+use super::{Disk, DiskDir, DiskEntry, DiskFile, OpenMode, ignore_not_found};
 
-/// What is read at once where nobody may wait.
-const PIECE_BYTES: usize = 64 * 1024;
+/// The size of each non-blocking read.
+const CHUNK_BYTES: usize = 64 * 1024;
 
 /// The operating system's file system.
 #[derive(Debug, Clone, Copy, Default)]
@@ -31,18 +31,18 @@ struct RealFile(File);
 struct RealDir(File);
 
 impl Disk for RealDisk {
-    fn open(&self, path: &Path, how: OpenHow) -> io::Result<Arc<dyn DiskFile>> {
-        // Its name and its place may have to come from the device.
-        may_wait()?;
+    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
+        // Opening a file may have to read its directory entry and inode from the device.
+        check_blocking_allowed()?;
         super::descriptor_reserve::check()?;
         let mut options = OpenOptions::new();
         options.read(true).write(true);
-        match how {
-            OpenHow::Existing => {}
-            OpenHow::OrCreate => {
+        match mode {
+            OpenMode::Existing => {}
+            OpenMode::OrCreate => {
                 options.create(true).truncate(false);
             }
-            OpenHow::Empty => {
+            OpenMode::Empty => {
                 options.create(true).truncate(true);
             }
         }
@@ -60,8 +60,8 @@ impl Disk for RealDisk {
             let Ok(name) = entry.file_name().into_string() else {
                 continue;
             };
-            // Removed since the directory was read: then it is not in it.
-            entries.extend(if_there(entry.metadata())?.map(|meta| DiskEntry {
+            // Skip an entry that was removed after the directory was read.
+            entries.extend(ignore_not_found(entry.metadata())?.map(|meta| DiskEntry {
                 name,
                 is_dir: meta.is_dir(),
                 bytes: meta.len(),
@@ -113,7 +113,8 @@ impl RealFile {
         rustix::fs::fcntl_get_seals(&self.0).is_ok()
     }
 
-    /// Reads a piece of what is in the page cache; `AGAIN` when its beginning is not.
+    /// Reads one chunk from the page cache. Fails with `AGAIN` if the start of the chunk is not
+    /// cached.
     fn read_cached(
         &self,
         position: u64,
@@ -121,9 +122,9 @@ impl RealFile {
         into: &mut Vec<u8>,
     ) -> rustix::io::Result<usize> {
         let start = into.len();
-        // This call takes no memory that was never written. A piece is still in the processor's cache when it
-        // is written again.
-        into.resize(start + bytes_max.min(PIECE_BYTES), 0);
+        // `preadv2` needs initialised memory. A chunk is small enough to stay in the CPU cache
+        // between being zeroed and being filled.
+        into.resize(start + bytes_max.min(CHUNK_BYTES), 0);
         let pieces = &mut [IoSliceMut::new(&mut into[start..])];
         let read = rustix::io::preadv2(&self.0, pieces, position, ReadWriteFlags::NOWAIT);
         into.truncate(start + read.unwrap_or(0));
@@ -134,30 +135,30 @@ impl RealFile {
 impl DiskFile for RealFile {
     fn read_at(&self, position: u64, bytes_max: usize, into: &mut Vec<u8>) -> io::Result<usize> {
         let start = into.len();
-        let mut got = 0;
-        let mut only_memory = only_memory()?;
-        while got < bytes_max {
-            into.reserve_exact(bytes_max - got);
-            let at = position + got as u64;
-            let read = match only_memory {
-                true => self.read_cached(at, bytes_max - got, into),
+        let mut bytes_read = 0;
+        let mut cache_only = is_cache_only()?;
+        while bytes_read < bytes_max {
+            into.reserve_exact(bytes_max - bytes_read);
+            let at = position + bytes_read as u64;
+            let read = match cache_only {
+                true => self.read_cached(at, bytes_max - bytes_read, into),
                 // Reads into memory that was never zeroed, and perhaps a little past `bytes_max`.
                 false => rustix::io::pread(&self.0, spare_capacity(into), at),
             };
             match read {
                 Ok(0) => break,
-                Ok(_) => got = into.len() - start,
+                Ok(_) => bytes_read = into.len() - start,
                 Err(Errno::INTR) => {}
-                Err(Errno::AGAIN) if only_memory => may_wait()?,
-                Err(Errno::OPNOTSUPP) if only_memory && self.is_in_memory() => only_memory = false,
+                Err(Errno::AGAIN) if cache_only => check_blocking_allowed()?,
+                Err(Errno::OPNOTSUPP) if cache_only && self.is_in_memory() => cache_only = false,
                 // The file system cannot tell what is cached. Those that cannot, such as NFS and FUSE, can hang.
-                Err(Errno::OPNOTSUPP) if only_memory => may_wait()?,
+                Err(Errno::OPNOTSUPP) if cache_only => check_blocking_allowed()?,
                 Err(error) => return Err(error.into()),
             }
         }
-        let kept = got.min(bytes_max);
-        into.truncate(start + kept);
-        Ok(kept)
+        let returned_bytes = bytes_read.min(bytes_max);
+        into.truncate(start + returned_bytes);
+        Ok(returned_bytes)
     }
 
     fn write_all_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {
@@ -176,7 +177,7 @@ impl DiskFile for RealFile {
         Ok(self.0.metadata()?.len())
     }
 
-    fn written_at(&self) -> io::Result<Option<Timestamp>> {
+    fn modified_at(&self) -> io::Result<Option<Timestamp>> {
         let since = self.0.metadata()?.modified()?.duration_since(UNIX_EPOCH);
         let ms = since
             .ok()
@@ -184,7 +185,7 @@ impl DiskFile for RealFile {
         Ok(ms.map(Timestamp))
     }
 
-    fn set_written_at(&self, at: Timestamp) -> io::Result<()> {
+    fn set_modified_at(&self, at: Timestamp) -> io::Result<()> {
         let since = u64::try_from(at.0).ok().map(Duration::from_millis);
         match since.and_then(|since| UNIX_EPOCH.checked_add(since)) {
             Some(time) => self.0.set_modified(time),
@@ -192,13 +193,13 @@ impl DiskFile for RealFile {
         }
     }
 
-    fn forget_cached(&self) {
-        // Advice only: a file system that cannot follow it loses nothing.
+    fn drop_page_cache(&self) {
+        // This is only advice, so an error is harmless.
         let _ = rustix::fs::fadvise(&self.0, 0, None, Advice::DontNeed);
     }
 
     fn evict(&self, bytes: Range<u64>) {
-        // Without a length it would mean all that follows.
+        // A length of zero would evict everything up to the end of the file.
         if let Some(length) = NonZeroU64::new(bytes.end.saturating_sub(bytes.start)) {
             let _ = rustix::fs::fadvise(&self.0, bytes.start, Some(length), Advice::DontNeed);
         }

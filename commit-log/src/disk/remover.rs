@@ -1,14 +1,14 @@
-//! [`Remover`]: removes files without holding up the syncs of others.
+//! [`Remover`] deletes files without stalling syncs of other files.
 //!
-//! A file system gives all blocks of a file back at once when its last name goes, and ext4 with
-//! `discard` lets no sync pass until the device has heard of each of them. So a large file is shrunk
-//! first, a step at a time, with a pause after each in which others get their turn. One file of a
-//! directory is truncated at a time.
+//! A file system frees all blocks of a file at once when it is unlinked, and ext4 with `discard`
+//! blocks every sync until the device has discarded them. A large file is therefore first truncated
+//! in steps, with a pause after each step to let syncs through. Only one file per directory is
+//! truncated at a time.
 //!
-//! * A stop in the middle leaves a part of a file. So only files are given here that no log looks for,
-//!   and whose names, which say so, are durable; what a stop leaves is removed after the next start.
-//! * Readers may still have such a file open. The log's generation was raised when the file left it, so
-//!   they believe nothing that they read in it since, and look again.
+//! * A crash can leave a partly truncated file. So a file is passed here only after it has been
+//! durably renamed to a name that no log opens. Leftovers are removed after the next start.
+//! * Readers may still have the file open. The log's generation was incremented when the file left
+//! the log, so they discard what they read and retry.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -17,20 +17,20 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::{Disk, DiskFile, OpenHow, if_there};
+use super::{Disk, DiskFile, OpenMode, ignore_not_found};
 use crate::disk::DirHealth;
 
-/// How fast files go.
+/// The rate at which large files are truncated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RemovalSteps {
-    /// Files that are larger are shrunk, by so many bytes at a time.
+    /// The number of bytes truncated per step. Smaller files are removed directly.
     pub step_bytes: u64,
     /// The pause after each step.
     pub pause: Duration,
 }
 
 impl Default for RemovalSteps {
-    /// More than a gigabyte in a second, which is more than a broker writes.
+    /// Removes over 1 GB per second, which is faster than a broker writes.
     fn default() -> Self {
         Self {
             step_bytes: 16 * 1024 * 1024,
@@ -39,54 +39,55 @@ impl Default for RemovalSteps {
     }
 }
 
-/// Removes the files of one directory of logs.
+/// Removes the files of one log directory.
 #[derive(Debug)]
 pub struct Remover {
     disk: Arc<dyn Disk>,
     health: Arc<DirHealth>,
     steps: RemovalSteps,
-    /// Who truncates is alone.
-    turn: Mutex<()>,
-    /// Files that were taken from a log by somebody who cannot wait for their removal.
-    left: Mutex<Vec<PathBuf>>,
+    /// Allows only one truncation at a time.
+    truncate_lock: Mutex<()>,
+    /// Files queued by callers that cannot wait for their removal.
+    pending: Mutex<Vec<PathBuf>>,
 }
 
 impl Remover {
-    /// That of the directory.
+    /// Creates the remover for the directory that `health` tracks.
     pub fn new(disk: Arc<dyn Disk>, health: Arc<DirHealth>, steps: RemovalSteps) -> Self {
         Self {
             disk,
             health,
             steps,
-            turn: Mutex::default(),
-            left: Mutex::default(),
+            truncate_lock: Mutex::default(),
+            pending: Mutex::default(),
         }
     }
 
-    /// Whether a file of so many bytes is to be shrunk before it goes.
+    /// Returns whether a file of this size must be truncated in steps before it is removed.
     pub(crate) const fn is_large(&self, bytes: u64) -> bool {
         bytes > self.steps.step_bytes
     }
 
-    /// Removes a file, bit by bit; blocks.
+    /// Truncates a file in steps and removes it. Blocks until done.
     ///
     /// # Errors
-    /// The system refused, or the directory has failed. What is left of the file is still there.
+    /// Fails on an I/O error or if the directory has failed. The rest of the file then remains.
     pub(crate) fn remove_file(&self, path: &Path) -> io::Result<()> {
-        // One that cannot be truncated, for want of a descriptor for one, goes as it is.
-        if let Ok(file) = self.disk.open(path, OpenHow::Existing) {
+        // If the file cannot be opened, for example because descriptors are exhausted, remove it
+        // without truncating it.
+        if let Ok(file) = self.disk.open(path, OpenMode::Existing) {
             self.shrink(file.as_ref());
         }
         self.health.check().map_err(io::Error::other)?;
         self.disk.remove_file(path)
     }
 
-    /// Removes a directory and all in it, large files bit by bit; blocks.
+    /// Removes a directory recursively, truncating large files in steps first. Blocks until done.
     pub(crate) fn remove_dir(&self, dir: &Path) -> io::Result<()> {
         for entry in self.disk.list(dir)? {
             if !entry.is_dir
                 && self.is_large(entry.bytes)
-                && let Ok(file) = self.disk.open(&dir.join(&entry.name), OpenHow::Existing)
+                && let Ok(file) = self.disk.open(&dir.join(&entry.name), OpenMode::Existing)
             {
                 self.shrink(file.as_ref());
             }
@@ -95,14 +96,15 @@ impl Remover {
         self.disk.remove_dir(dir)
     }
 
-    /// Shrinks a file to one step, bit by bit; blocks. Stops where the system refuses.
+    /// Truncates a file in steps until at most one step remains or an error occurs. Blocks until
+    /// done.
     pub(crate) fn shrink(&self, file: &dyn DiskFile) {
         while self.health.check().is_ok() && self.shrink_once(file).unwrap_or(false) {}
     }
 
-    /// Whether it got shorter.
+    /// Truncates one step and returns whether the file shrank.
     fn shrink_once(&self, file: &dyn DiskFile) -> io::Result<bool> {
-        let _turn = self.turn.lock();
+        let _guard = self.truncate_lock.lock();
         let bytes = file.bytes()?;
         if !self.is_large(bytes) {
             return Ok(false);
@@ -112,22 +114,22 @@ impl Remover {
         Ok(true)
     }
 
-    /// Keeps files for [`Self::remove_left`].
-    pub(crate) fn leave(&self, files: Vec<PathBuf>) {
-        self.left.lock().extend(files);
+    /// Queues files for [`Self::remove_pending`].
+    pub(crate) fn enqueue(&self, files: Vec<PathBuf>) {
+        self.pending.lock().extend(files);
     }
 
-    /// Whether there is something for [`Self::remove_left`].
-    pub fn has_left(&self) -> bool {
-        !self.left.lock().is_empty()
+    /// Returns whether files are queued for [`Self::remove_pending`].
+    pub fn has_pending(&self) -> bool {
+        !self.pending.lock().is_empty()
     }
 
-    /// Removes the files that logs have let go of and could not remove themselves; blocks. What cannot
-    /// be removed goes when its log is opened next.
-    pub fn remove_left(&self) {
-        let left = std::mem::take(&mut *self.left.lock());
-        for path in left {
-            if let Err(error) = if_there(self.remove_file(&path)) {
+    /// Removes the queued files, blocking until done. A file that cannot be removed now is removed
+    /// when its log is next opened.
+    pub fn remove_pending(&self) {
+        let pending = std::mem::take(&mut *self.pending.lock());
+        for path in pending {
+            if let Err(error) = ignore_not_found(self.remove_file(&path)) {
                 tracing::warn!(
                     file = %path.display(),
                     %error,

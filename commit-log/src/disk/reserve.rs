@@ -1,17 +1,18 @@
-//! [`Reserve`]: blocks of the disk that are kept for the day on which there is no other.
+//! [`Reserve`]: disk space set aside so that checkpoints can be written on a full disk.
 //!
-//! Retention writes the new log start before it lets a file go, a log that is truncated lowers its
-//! checkpoints first, and a clean stop leaves its mark. On a disk without a free block each of them
-//! would fail for want of one, and nothing would ever make space again. So the directory of logs has
-//! a file, [`RESERVED_SPACE`], whose blocks are given up, a few at a time, when such a write meets a
-//! full disk; the write is tried again, and what it has set free is taken back at once.
+//! Retention persists the new log start offset before it deletes a file, truncation lowers the
+//! checkpoints first, and a clean shutdown writes a marker. On a full disk these writes would all
+//! fail, and space could never be freed. Each log directory therefore has a file,
+//! [`RESERVED_SPACE`], that releases a few blocks at a time when such a write fails. The write is
+//! then retried, and the reserve immediately reclaims the space that the write freed.
 //!
-//! * The file says nothing: any length and any content are good, also those that a power cut leaves.
-//! * What may wait for space, as the high watermarks may, does not draw on it.
-//! * It is never grown at a write's expense: growing takes what is free and stops.
+//! * The file's length and content do not matter, so it is valid even after a power failure.
+//! * Writes that can wait for free space, such as the high watermark checkpoint, do not use the
+//! reserve.
+//! * Growing the reserve never fails a write: it takes the space that is free and stops.
 //!
-//! Blocks are given up from the end of the file rather than with the whole of it, so that appends
-//! which meet the same full disk find next to nothing to take in between.
+//! The file is truncated rather than deleted, so that concurrent appends find almost no free space
+//! to take in the meantime.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,169 +21,171 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use crate::disk::change_error::ChangeError;
-use crate::disk::{Disk, DiskFile, OpenHow, is_full};
+use crate::disk::{Disk, DiskFile, OpenMode, is_full};
 
-/// The file's name, in the directory of logs.
+/// The name of the reserve file in the log directory.
 pub(crate) const RESERVED_SPACE: &str = "reserved-space";
 
-/// What a broker keeps in each log directory, in bytes: the largest checkpoint of 10,000 partitions
-/// whose topics have names of 180 characters (207 bytes a line). It is written beside the old one.
+/// The default reserve per log directory, in bytes. It fits a second copy of the largest checkpoint
+/// for 10,000 partitions with topic names of 180 characters (207 bytes per line).
 pub const RESERVE_BYTES_DEFAULT: u64 = 2 * 1024 * 1024;
 
-/// The usual block of a file system, in bytes. Where it is larger, a write is tried more often.
+/// The typical file system block size. With larger blocks, a write needs more retries.
 const BLOCK_BYTES: u64 = 4096;
 
-/// Given up beyond what is written: a name may need a block in its directory, a file one for where
-/// its blocks are.
-const BLOCKS_BESIDE: u64 = 4;
+/// Extra blocks released for each write, because the directory entry and the file's metadata may
+/// also need blocks.
+const EXTRA_BLOCKS: u64 = 4;
 
-/// Bytes that are written at once.
-const PIECE_BYTES: usize = 64 * 1024;
+/// The size of each write when the reserve grows.
+const CHUNK_BYTES: usize = 64 * 1024;
 
-/// The reserved blocks of one directory of logs. There are none before it is filled.
+/// The reserved space of one log directory. It is empty until it is filled.
 #[derive(Debug)]
 pub struct Reserve {
     disk: Arc<dyn Disk>,
     path: PathBuf,
-    /// Who draws is alone: what one has set free is not for another to take back.
-    turn: Mutex<()>,
+    /// Serialises use of the reserve, so that one caller does not reclaim the space that another
+    /// has just released.
+    lock: Mutex<()>,
 }
 
-/// An answer of the system that may be a full disk's.
-pub(crate) trait Refusal: From<io::Error> {
-    /// Whether blocks would help.
+/// An error type that can indicate a full disk.
+pub(crate) trait WriteError: From<io::Error> {
+    /// Returns whether freeing disk space would help.
     fn is_full(&self) -> bool;
 
-    /// A sync that failed. That is final, whatever the system says of it (ADR 0004).
-    fn unsynced(error: io::Error) -> Self;
+    /// Wraps a failed sync, which is fatal whatever its error code (ADR 0004).
+    fn sync_failed(error: io::Error) -> Self;
 }
 
-impl Refusal for io::Error {
+impl WriteError for io::Error {
     fn is_full(&self) -> bool {
         is_full(self)
     }
 
-    fn unsynced(error: io::Error) -> Self {
+    fn sync_failed(error: io::Error) -> Self {
         Self::other(error)
     }
 }
 
-impl Refusal for ChangeError {
+impl WriteError for ChangeError {
     fn is_full(&self) -> bool {
-        matches!(self, Self::Refused(error) if is_full(error))
+        matches!(self, Self::Io(error) if is_full(error))
     }
 
-    fn unsynced(error: io::Error) -> Self {
-        Self::Unsynced(error)
+    fn sync_failed(error: io::Error) -> Self {
+        Self::SyncFailed(error)
     }
 }
 
 impl Reserve {
-    /// That of `logs_dir`; what an earlier process left there counts.
+    /// Creates the reserve for `logs_dir`, reusing any file left by an earlier process.
     pub(crate) fn new(disk: Arc<dyn Disk>, logs_dir: &Path) -> Self {
         Self {
             disk,
             path: logs_dir.join(RESERVED_SPACE),
-            turn: Mutex::new(()),
+            lock: Mutex::new(()),
         }
     }
 
-    /// Where the file is.
+    /// Returns the path of the reserve file.
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Brings the reserve to `bytes`, as far as there is space, and tells how many it has.
+    /// Resizes the reserve to `bytes`, as far as free space allows, and returns its new size.
     pub(crate) fn fill(&self, bytes: u64) -> io::Result<u64> {
-        let _turn = self.turn.lock();
-        let file = match self.disk.open(&self.path, OpenHow::OrCreate) {
+        let _guard = self.lock.lock();
+        let file = match self.disk.open(&self.path, OpenMode::OrCreate) {
             Err(error) if is_full(&error) => return Ok(0),
             opened => opened?,
         };
-        let had = file.bytes()?;
-        if had >= bytes {
-            if had > bytes {
-                // A stop in the middle of a look for space.
+        let initial_bytes = file.bytes()?;
+        if initial_bytes >= bytes {
+            if initial_bytes > bytes {
+                // A crash during a free space probe left the file too large.
                 file.truncate(bytes)?;
             }
             return Ok(bytes);
         }
-        // Not synced: a stop that loses some of it costs no more than growing it again.
-        grow(file.as_ref(), had, bytes)?;
+        // No sync is needed: after a crash the file is simply grown again.
+        grow(file.as_ref(), initial_bytes, bytes)?;
         file.bytes()
     }
 
-    /// Whether there is space for `bytes` beside what is reserved: takes it, and gives it back. Whoever
-    /// writes meanwhile may meet a full disk.
-    pub(crate) fn has_space_beside(&self, bytes: u64) -> io::Result<bool> {
-        let _turn = self.turn.lock();
-        let file = self.disk.open(&self.path, OpenHow::OrCreate)?;
-        let had = file.bytes()?;
-        let wanted = had.saturating_add(bytes);
-        grow(file.as_ref(), had, wanted)?;
-        let has_space = file.bytes()? >= wanted;
-        file.truncate(had)?;
+    /// Probes whether `bytes` are free in addition to the reserve, by allocating and then releasing
+    /// them. Concurrent writes may see a full disk during the probe.
+    pub(crate) fn probe_free_space(&self, bytes: u64) -> io::Result<bool> {
+        let _guard = self.lock.lock();
+        let file = self.disk.open(&self.path, OpenMode::OrCreate)?;
+        let initial_bytes = file.bytes()?;
+        let target_bytes = initial_bytes.saturating_add(bytes);
+        grow(file.as_ref(), initial_bytes, target_bytes)?;
+        let has_space = file.bytes()? >= target_bytes;
+        file.truncate(initial_bytes)?;
         Ok(has_space)
     }
 
-    /// Does `write`, which puts down about `bytes`. When the disk is full, gives up reserved blocks
-    /// and does it again, until it has free space or the reserve is used up. `write` must be one that may
-    /// be begun anew after it has failed half way.
+    /// Runs `write`, which writes about `bytes`. While the disk is full, releases reserved blocks
+    /// and retries, until the write succeeds or the reserve is exhausted. `write` must be safe to
+    /// retry after a partial failure.
     ///
     /// # Errors
-    /// That of the last try; or the reserve itself could not be changed.
-    pub(crate) fn with_reserve<T, E: Refusal>(
+    /// Returns the error of the last attempt, or an error from resizing the reserve.
+    pub(crate) fn with_reserve<T, E: WriteError>(
         &self,
         bytes: usize,
         mut write: impl FnMut() -> Result<T, E>,
     ) -> Result<T, E> {
         match write() {
-            Err(error) if error.is_full() => self.draw(bytes as u64, error, write),
-            done => done,
+            Err(error) if error.is_full() => self.retry_with_reserve(bytes as u64, error, write),
+            result => result,
         }
     }
 
-    fn draw<T, E: Refusal>(
+    fn retry_with_reserve<T, E: WriteError>(
         &self,
         bytes: u64,
-        refused: E,
+        first_error: E,
         mut write: impl FnMut() -> Result<T, E>,
     ) -> Result<T, E> {
-        let _turn = self.turn.lock();
-        let Ok(file) = self.disk.open(&self.path, OpenHow::Existing) else {
-            return Err(refused);
+        let _guard = self.lock.lock();
+        let Ok(file) = self.disk.open(&self.path, OpenMode::Existing) else {
+            return Err(first_error);
         };
-        let had = file.bytes()?;
-        let step = (bytes.div_ceil(BLOCK_BYTES) + BLOCKS_BESIDE) * BLOCK_BYTES;
-        let (mut left, mut done) = (had, Err(refused));
-        while left > 0 && matches!(&done, Err(error) if error.is_full()) {
-            left = left.saturating_sub(step);
-            file.truncate(left)?;
-            // Some file systems let go of blocks only once that is on the disk.
-            file.sync_data().map_err(E::unsynced)?;
-            done = write();
+        let initial_bytes = file.bytes()?;
+        let step = (bytes.div_ceil(BLOCK_BYTES) + EXTRA_BLOCKS) * BLOCK_BYTES;
+        let (mut remaining, mut result) = (initial_bytes, Err(first_error));
+        while remaining > 0 && matches!(&result, Err(error) if error.is_full()) {
+            remaining = remaining.saturating_sub(step);
+            file.truncate(remaining)?;
+            // Some file systems free blocks only after the truncation is synced.
+            file.sync_data().map_err(E::sync_failed)?;
+            result = write();
         }
         tracing::info!(
-            file = %self.path.display(), had, given_up = had - left,
+            file = %self.path.display(), initial_bytes, given_up = initial_bytes - remaining,
             "the disk is full: a checkpoint was written to reserved space; shorten retention or delete \
              records"
         );
-        // Also in vain: nobody else is to find what was given up.
-        if matches!(&done, Err(error) if !error.is_full()) {
-            return done;
+        // Reclaim the space even if the disk stayed full, so that other writers cannot take it. Any
+        // other error returns at once.
+        if matches!(&result, Err(error) if !error.is_full()) {
+            return result;
         }
-        grow(file.as_ref(), left, had)?;
-        done
+        grow(file.as_ref(), remaining, initial_bytes)?;
+        result
     }
 }
 
-/// Writes to a file that has `from` bytes until it has `bytes`, or the disk is full.
+/// Grows a file from `from` to `bytes`, stopping early if the disk is full.
 fn grow(file: &dyn DiskFile, from: u64, bytes: u64) -> io::Result<()> {
     let mut at = from;
-    let mut piece = Vec::with_capacity(PIECE_BYTES);
+    let mut piece = Vec::with_capacity(CHUNK_BYTES);
     while at < bytes {
-        let left = usize::try_from(bytes - at).unwrap_or(usize::MAX);
-        noise(at, left.min(PIECE_BYTES), &mut piece);
+        let remaining = usize::try_from(bytes - at).unwrap_or(usize::MAX);
+        noise(at, remaining.min(CHUNK_BYTES), &mut piece);
         match file.write_all_at(at, &piece) {
             Err(error) if is_full(&error) => return Ok(()),
             written => written?,
@@ -192,11 +195,11 @@ fn grow(file: &dyn DiskFile, from: u64, bytes: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// Bytes that no file system stores in less space than they take (splitmix64 over their place).
+/// Generates incompressible bytes (splitmix64 of the file position).
 fn noise(at: u64, bytes: usize, into: &mut Vec<u8>) {
     into.clear();
-    for place in (at..).step_by(8).take(bytes.div_ceil(8)) {
-        let mut mixed = place.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    for position in (at..).step_by(8).take(bytes.div_ceil(8)) {
+        let mut mixed = position.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         into.extend_from_slice(&(mixed ^ (mixed >> 31)).to_be_bytes());
@@ -214,23 +217,23 @@ mod tests {
     }
 
     fn reserve(bytes: u64) -> (tempfile::TempDir, Reserve) {
-        let folder = tempfile::tempdir().unwrap();
-        let reserve = Reserve::new(Arc::new(RealDisk), folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        let reserve = Reserve::new(Arc::new(RealDisk), dir.path());
         assert_eq!(reserve.fill(bytes).unwrap(), bytes);
-        (folder, reserve)
+        (dir, reserve)
     }
 
-    fn bytes_of(reserve: &Reserve) -> u64 {
+    fn file_size(reserve: &Reserve) -> u64 {
         std::fs::metadata(&reserve.path).unwrap().len()
     }
 
     #[test]
-    fn a_write_that_has_free_space_touches_nothing() {
-        let folder = tempfile::tempdir().unwrap();
-        let reserve = Reserve::new(Arc::new(RealDisk), folder.path());
+    fn successful_write_does_not_use_the_reserve() {
+        let dir = tempfile::tempdir().unwrap();
+        let reserve = Reserve::new(Arc::new(RealDisk), dir.path());
         assert_eq!(reserve.with_reserve(9, || io::Result::Ok(7)).unwrap(), 7);
         assert!(!reserve.path.exists());
-        // Nor does one that has none, when nothing is reserved.
+        // A write on a full disk does not create the reserve file either.
         let error = reserve
             .with_reserve(9, || Err::<(), _>(full()))
             .unwrap_err();
@@ -238,21 +241,21 @@ mod tests {
     }
 
     #[test]
-    fn blocks_are_given_up_until_the_write_has_free_space_and_taken_back() {
-        let (_folder, reserve) = reserve(100_000);
-        let mut seen = Vec::new();
-        let done = reserve.with_reserve(5000, || {
-            seen.push(bytes_of(&reserve));
-            if seen.len() < 4 { Err(full()) } else { Ok(()) }
+    fn blocks_are_released_until_the_write_succeeds_and_then_reclaimed() {
+        let (_dir, reserve) = reserve(100_000);
+        let mut sizes = Vec::new();
+        let result = reserve.with_reserve(5000, || {
+            sizes.push(file_size(&reserve));
+            if sizes.len() < 4 { Err(full()) } else { Ok(()) }
         });
-        done.unwrap();
-        assert_eq!(seen, [100_000, 75_424, 50_848, 26_272]);
-        assert_eq!(bytes_of(&reserve), 100_000);
+        result.unwrap();
+        assert_eq!(sizes, [100_000, 75_424, 50_848, 26_272]);
+        assert_eq!(file_size(&reserve), 100_000);
     }
 
     #[test]
-    fn a_write_that_never_has_free_space_ends() {
-        let (_folder, reserve) = reserve(50_000);
+    fn retries_stop_when_the_reserve_is_exhausted() {
+        let (_dir, reserve) = reserve(50_000);
         let mut tries = 0;
         let error = reserve
             .with_reserve(5000, || {
@@ -261,38 +264,38 @@ mod tests {
             })
             .unwrap_err();
         assert!(is_full(&error));
-        assert_eq!((tries, bytes_of(&reserve)), (4, 50_000));
+        assert_eq!((tries, file_size(&reserve)), (4, 50_000));
     }
 
     #[test]
-    fn any_other_error_ends_it_at_once() {
-        let (_folder, reserve) = reserve(50_000);
+    fn other_errors_are_not_retried() {
+        let (_dir, reserve) = reserve(50_000);
         let mut errors = vec![io::Error::from_raw_os_error(5), full()];
         let error = reserve.with_reserve(1, || Err::<(), _>(errors.pop().unwrap()));
         assert_eq!(error.unwrap_err().raw_os_error(), Some(5));
         assert!(errors.is_empty());
-        // Too many open files, and a file that may not grow: blocks do not help.
+        // Freeing space does not help with EMFILE or EFBIG.
         for errno in [24, 27] {
             let mut tries = 0;
-            let refused = reserve.with_reserve(1, || {
+            let result = reserve.with_reserve(1, || {
                 tries += 1;
                 Err::<(), _>(io::Error::from_raw_os_error(errno))
             });
-            assert_eq!(refused.unwrap_err().raw_os_error(), Some(errno));
+            assert_eq!(result.unwrap_err().raw_os_error(), Some(errno));
             assert_eq!(tries, 1);
         }
     }
 
     #[test]
-    fn a_look_for_free_space_leaves_it_as_it_was() {
-        let (_folder, reserve) = reserve(5000);
-        assert!(reserve.has_space_beside(300_000).unwrap());
-        assert_eq!(bytes_of(&reserve), 5000);
+    fn free_space_probe_restores_the_reserve_size() {
+        let (_dir, reserve) = reserve(5000);
+        assert!(reserve.probe_free_space(300_000).unwrap());
+        assert_eq!(file_size(&reserve), 5000);
     }
 
     #[test]
-    fn it_is_brought_to_its_size() {
-        let (_folder, reserve) = reserve(170_001);
+    fn fill_resizes_the_reserve_with_incompressible_data() {
+        let (_dir, reserve) = reserve(170_001);
         assert_eq!(reserve.fill(170_001).unwrap(), 170_001);
         assert_eq!(reserve.fill(70_001).unwrap(), 70_001);
         assert_eq!(reserve.fill(140_000).unwrap(), 140_000);

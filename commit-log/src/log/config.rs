@@ -1,4 +1,4 @@
-//! [`LogConfig`]: the settings of one log, under Kafka's names where the meaning is Kafka's.
+//! [`LogConfig`]: the settings of one log. Each field names the Kafka setting that it implements.
 
 use trimaran_records::TimestampType;
 use trimaran_types::limits::{BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX};
@@ -6,51 +6,53 @@ use trimaran_types::limits::{BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX};
 /// Settings of one log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogConfig {
-    /// A segment is closed before it would grow past this (`segment.bytes`). At most `i32::MAX`,
-    /// since indexes hold positions in 31 bits.
+    /// A segment is rolled before it would exceed this size (`segment.bytes`). At most `i32::MAX`,
+    /// because indexes store positions in 31 bits.
     pub segment_bytes: u64,
-    /// A segment is closed when its first append is this old (`segment.ms`).
+    /// A segment is rolled when its first append reaches this age (`segment.ms`).
     pub segment_ms: u64,
-    /// An index entry follows at least this many bytes of batches (`index.interval.bytes`).
+    /// The minimum number of batch bytes between index entries (`index.interval.bytes`).
     pub index_interval_bytes: u32,
-    /// Largest index file; a segment whose index is full is closed (`segment.index.bytes`).
+    /// The maximum index file size; a segment is rolled when its index is full
+    /// (`segment.index.bytes`).
     pub index_bytes_max: u32,
-    /// Largest batch that a leader takes (`max.message.bytes`).
+    /// The largest batch that a leader accepts (`max.message.bytes`).
     pub batch_bytes_max: usize,
     /// A flush is due after this many records (`flush.messages`). 1 means before every
     /// acknowledgement, `u64::MAX` never.
     pub flush_messages: u64,
     /// A flush is due after this many milliseconds (`flush.ms`); the owner keeps the timer.
     pub flush_ms: Option<u64>,
-    /// Whose timestamps records have (`message.timestamp.type`). With `LogAppendTime` a leader puts
-    /// its own into every batch that it appends.
+    /// The source of record timestamps (`message.timestamp.type`). With `LogAppendTime`, the leader
+    /// sets the timestamp of every batch that it appends.
     pub timestamp_type: TimestampType,
-    /// A producer that was not heard of for so long is forgotten (`producer.id.expiration.ms`).
+    /// A producer's state expires after this much inactivity (`producer.id.expiration.ms`).
     pub producer_id_expiration_ms: u64,
-    /// Whether compaction may leave gaps between offsets (`cleanup.policy` names `compact`). A log
-    /// for which it was true once remembers that.
+    /// Whether compaction may leave offset gaps (`cleanup.policy` includes `compact`). Once enabled
+    /// for a log, this stays enabled.
     pub compacted: bool,
-    /// In a compacted log, a segment is closed at this age too (`max.compaction.lag.ms`), since
-    /// what is being written is never cleaned.
+    /// In a compacted log, a segment is also rolled at this age (`max.compaction.lag.ms`), because
+    /// the active segment is never cleaned.
     pub compaction_lag_ms_max: u64,
-    /// How much of the log's end stays in memory for readers.
+    /// The maximum size of the in-memory cache of the newest batches.
     pub tail_bytes_max: usize,
-    /// A segment is closed up to this much earlier than `segment_ms` says, each by its own amount,
-    /// so that not all logs do it at once (`segment.jitter.ms`).
+    /// Each segment rolls up to this much earlier than `segment_ms`, by a varying amount, so that
+    /// logs do not all roll at once (`segment.jitter.ms`).
     pub segment_jitter_ms: u64,
-    /// Whether age and size end records (`cleanup.policy` names `delete`).
+    /// Whether time and size retention apply (`cleanup.policy` includes `delete`).
     pub deletes: bool,
-    /// Records older than this go, segment by segment (`retention.ms`); `None` keeps them.
+    /// Segments whose records are older than this are deleted (`retention.ms`); `None` means no
+    /// limit.
     pub retention_ms: Option<u64>,
-    /// The oldest segments go while what is left holds this much (`retention.bytes`); `None` keeps
-    /// them.
+    /// The oldest segments are deleted as long as the rest holds at least this much
+    /// (`retention.bytes`); `None` means no limit.
     pub retention_bytes: Option<u64>,
-    /// How long the files of a deleted segment stay under another name
+    /// The delay between renaming a deleted segment's files and removing them
     /// (`file.delete.delay.ms`).
     pub file_delete_delay_ms: u64,
-    /// Whether a log whose flushes are small writes zeros ahead of its data, so that a sync need not
-    /// lengthen the file (`preallocate`; Kafka's reserves a whole segment instead, and is off by
-    /// default).
+    /// Whether a log with small flushes writes zeros after its data, so that a sync does not have
+    /// to extend the file (`preallocate`). In Kafka this setting preallocates a whole segment and
+    /// is off by default.
     pub preallocate: bool,
 }
 
@@ -79,7 +81,7 @@ impl Default for LogConfig {
     }
 }
 
-/// Settings that cannot work.
+/// A setting is out of bounds.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{name} is {value}, it must lie between {min} and {max}")]
 pub struct InvalidLogConfig {
@@ -87,14 +89,14 @@ pub struct InvalidLogConfig {
     pub name: &'static str,
     /// Its value.
     pub value: u64,
-    /// The smallest that works.
+    /// The smallest valid value.
     pub min: u64,
-    /// The largest that works.
+    /// The largest valid value.
     pub max: u64,
 }
 
 impl LogConfig {
-    /// The age at which a segment is closed.
+    /// Returns the age at which a segment is rolled.
     pub const fn segment_age_ms_max(&self) -> u64 {
         if self.compacted && self.compaction_lag_ms_max < self.segment_ms {
             self.compaction_lag_ms_max
@@ -106,29 +108,30 @@ impl LogConfig {
     /// Checks every setting against its bounds.
     ///
     /// # Errors
-    /// The first one out of bounds.
+    /// Returns the first setting that is out of bounds.
     pub fn check(&self) -> Result<(), InvalidLogConfig> {
         BOUNDS
             .iter()
             .try_for_each(|bounds| bounds.check((bounds.get)(self)))
     }
 
-    /// The same settings, each that cannot work at the nearest value that can, and what these were.
-    /// No other setting is touched: what a topic keeps must not hang on where its segments end.
+    /// Clamps each out-of-bounds setting to the nearest valid value, and also returns the
+    /// violations. Other settings are unchanged, so that an invalid segment size, for example,
+    /// cannot affect retention.
     #[must_use]
-    pub fn bounded(mut self) -> (Self, Vec<InvalidLogConfig>) {
-        let mut refused = Vec::new();
+    pub fn clamped(mut self) -> (Self, Vec<InvalidLogConfig>) {
+        let mut violations = Vec::new();
         for bounds in &BOUNDS {
             if let Err(error) = bounds.check((bounds.get)(&self)) {
                 (bounds.set)(&mut self, error.value.clamp(bounds.min, bounds.max));
-                refused.push(error);
+                violations.push(error);
             }
         }
-        (self, refused)
+        (self, violations)
     }
 }
 
-/// Between what a setting works.
+/// The valid range of a setting.
 struct Bounds {
     name: &'static str,
     min: u64,
@@ -203,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn defaults_pass_and_bounds_are_named() {
+    fn defaults_are_valid_and_errors_report_the_bounds() {
         assert_eq!(LogConfig::default().check(), Ok(()));
         let error = LogConfig {
             segment_bytes: 1 << 31,
@@ -221,32 +224,32 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_work_is_bounded_and_nothing_else_changes() {
-        let kept = LogConfig {
+    fn only_out_of_bounds_settings_are_clamped() {
+        let valid = LogConfig {
             compacted: true,
             deletes: false,
             retention_ms: None,
             flush_messages: 7,
             ..LogConfig::default()
         };
-        assert_eq!(kept.clone().bounded(), (kept.clone(), Vec::new()));
-        let (bounded, refused) = LogConfig {
+        assert_eq!(valid.clone().clamped(), (valid.clone(), Vec::new()));
+        let (clamped, violations) = LogConfig {
             segment_bytes: 14,
             batch_bytes_max: 0,
             index_bytes_max: u32::MAX,
-            ..kept
+            ..valid
         }
-        .bounded();
-        let names: Vec<_> = refused.iter().map(|error| error.name).collect();
+        .clamped();
+        let names: Vec<_> = violations.iter().map(|error| error.name).collect();
         let expected = ["segment.bytes", "segment.index.bytes", "max.message.bytes"];
         assert_eq!(names, expected);
         let expected = LogConfig {
             segment_bytes: 1024,
             batch_bytes_max: 1,
             index_bytes_max: i32::MAX.unsigned_abs(),
-            ..kept
+            ..valid
         };
-        assert_eq!(bounded, expected);
-        assert_eq!(bounded.check(), Ok(()));
+        assert_eq!(clamped, expected);
+        assert_eq!(clamped.check(), Ok(()));
     }
 }

@@ -1,4 +1,4 @@
-//! Files of a log's segments, opened when they are needed.
+//! Opens and removes the segment files of a log.
 
 use std::io;
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ use trimaran_types::Offset;
 
 use super::Log;
 use crate::dir::tail_budget::HasTail as _;
-use crate::disk::{DiskFile, OpenHow, if_there};
+use crate::disk::{DiskFile, OpenMode, ignore_not_found};
 use crate::log::reader::ReadError;
 use crate::log::shared::{SegmentView, Shared};
 use crate::segment::damage::Damage;
@@ -19,27 +19,27 @@ impl Shared {
         kind.path(&self.dir, base)
     }
 
-    /// An open file of a segment, from the bounded set.
+    /// Returns a segment's file from the open file cache.
     pub(crate) fn file(
         &self,
         segment: &SegmentView,
         kind: SegmentFile,
-        how: OpenHow,
+        mode: OpenMode,
     ) -> io::Result<Arc<dyn DiskFile>> {
         let path = self.path(kind, segment.base);
         self.context
             .files
-            .get(self.context.disk.as_ref(), (segment.id, kind), &path, how)
+            .get(self.context.disk.as_ref(), (segment.id, kind), &path, mode)
     }
 
-    /// That the log file of the segment that starts at `base` cannot be read.
-    pub(crate) fn unread(&self, base: Offset, source: io::Error) -> ReadError {
+    /// Builds the error for a failed read of the segment at `base`.
+    pub(crate) fn io_error(&self, base: Offset, source: io::Error) -> ReadError {
         let path = self.path(SegmentFile::Log, base);
         ReadError::Io { path, source }
     }
 
-    /// That the log file of the segment that starts at `base` is damaged at a place, which has an offset.
-    pub(crate) fn damaged(
+    /// Builds the error for corruption at a position and offset in the segment at `base`.
+    pub(crate) fn corruption_error(
         &self,
         base: Offset,
         (position, offset): (u64, Offset),
@@ -53,52 +53,54 @@ impl Shared {
         }
     }
 
-    /// Removes all files of a segment; one that is not there is fine.
+    /// Removes all files of a segment, ignoring missing ones.
     pub(crate) fn remove_segment_files(&self, base: Offset) -> io::Result<()> {
         let mut kinds = SegmentFile::ALL.into_iter();
-        kinds.try_for_each(|kind| self.remove_file_of(kind, base))
+        kinds.try_for_each(|kind| self.remove_segment_file(kind, base))
     }
 
-    /// Removes a file of a segment; it is fine when it is not there.
-    pub(crate) fn remove_file_of(&self, kind: SegmentFile, base: Offset) -> io::Result<()> {
-        if_there(self.context.disk.remove_file(&self.path(kind, base))).map(drop)
+    /// Removes one file of a segment, if it exists.
+    pub(crate) fn remove_segment_file(&self, kind: SegmentFile, base: Offset) -> io::Result<()> {
+        ignore_not_found(self.context.disk.remove_file(&self.path(kind, base))).map(drop)
     }
 
-    /// The same, but that the large one only gets another name, which is told: whoever owns a log must
-    /// not wait for its removal, which may begin when the name is durable.
-    pub(crate) fn take_segment_out(&self, base: Offset) -> io::Result<Option<PathBuf>> {
+    /// Removes a segment's small files, renames its log file for deletion and returns the new path.
+    /// The owner thus avoids waiting for a large removal, which may start once the rename is
+    /// durable.
+    pub(crate) fn detach_segment(&self, base: Offset) -> io::Result<Option<PathBuf>> {
         let small = SegmentFile::ALL.into_iter();
         small
             .filter(|kind| *kind != SegmentFile::Log)
-            .try_for_each(|kind| self.remove_file_of(kind, base))?;
+            .try_for_each(|kind| self.remove_segment_file(kind, base))?;
         let path = self.path(SegmentFile::Log, base);
-        let aside = SegmentFile::Log.deleted_path(&self.dir, base);
-        if self.context.disk.rename(&path, &aside).is_ok() {
-            return Ok(Some(aside));
+        let deleted_path = SegmentFile::Log.deleted_path(&self.dir, base);
+        if self.context.disk.rename(&path, &deleted_path).is_ok() {
+            return Ok(Some(deleted_path));
         }
-        // A longer name may need a block in the directory.
-        self.remove_file_of(SegmentFile::Log, base).map(|()| None)
+        // The rename can fail on a full disk, because a longer name may need a directory block.
+        // Remove the file directly instead.
+        self.remove_segment_file(SegmentFile::Log, base).map(|()| None)
     }
 }
 
 impl Log {
-    /// The file that is appended to, opened at the first use and then kept.
+    /// Returns the active segment's file, opening it on first use.
     pub(super) fn active_file(&mut self) -> io::Result<Arc<dyn DiskFile>> {
         if let Some(file) = &self.active.file {
             return Ok(Arc::clone(file));
         }
         let path = self.shared.path(SegmentFile::Log, self.active.base);
-        let file = self.context().open(&path, OpenHow::Existing)?;
+        let file = self.context().open(&path, OpenMode::Existing)?;
         self.active.file = Some(Arc::clone(&file));
         Ok(file)
     }
 
-    /// Closes the file that is appended to, if everything that was written through it has been
-    /// synced through it; the next append opens it again. For logs that nobody writes: a broker may
-    /// have ten thousand of them. What is not synced keeps its descriptor, since only that one tells
-    /// of a failed write; so does what has preallocated space, which the next checkpoint truncates.
+    /// Closes the active segment's file if all its writes are synced; the next append reopens it.
+    /// This saves descriptors on a broker with thousands of idle logs. The file stays open if it
+    /// has unsynced writes, because only that descriptor reports a write failure, or preallocated
+    /// space, which the next checkpoint truncates.
     ///
-    /// Readers find the newest records in the file from then on, not in memory.
+    /// Also clears the tail cache, so readers get the newest records from the file.
     pub fn close_idle_file(&mut self) {
         self.shared.drop_tail();
         if let Some(unsynced) = &mut self.unsynced {

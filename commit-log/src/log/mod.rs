@@ -1,8 +1,8 @@
 //! [`Log`]: one replica of a partition on disk.
 //!
-//! One owner appends, truncates and asks for flushes; any number of readers read beside it. What
-//! is appended can be read at once; it is durable when [`Log::flushed_end`] has passed it.
-//! `log_start ≤ flushed_end ≤ log_end`.
+//! A single owner appends, truncates and requests flushes, while any number of readers read
+//! concurrently. An appended record is readable immediately, and durable once [`Log::flushed_end`]
+//! has passed it. Invariant: `log_start ≤ flushed_end ≤ log_end`.
 
 pub(crate) mod cleaner;
 pub(crate) mod config;
@@ -26,55 +26,57 @@ use std::sync::Arc;
 use trimaran_types::{LeaderEpoch, Offset, Timestamp, TopicPartition};
 
 pub use open::OpenError;
-pub(crate) use open::replay::Replay;
+pub(crate) use open::replay::ProducerReplay;
 pub use recover::{RecoveryReport, TornTail};
 pub use retention::delete_segments::DeleteError;
-pub use retention::retain::Retained;
+pub use retention::retain::RetentionOutcome;
 pub(crate) use swap::finish_swap::finish_swap as end_swaps;
-pub use swap::replace_segments::{ReplaceError, Replaced};
+pub use swap::replace_segments::{ReplaceError, ReplacedFiles};
 pub use sync::checkpoint::CloseError;
 pub use truncate::TruncateError;
-pub use write::append::{AppendError, Appended, AppendedBatch};
+pub use write::append::{AppendError, AppendInfo, AppendedBatch};
 
 use crate::dir::context::LogContext;
 use crate::disk::DiskFile;
 use crate::log::config::{InvalidLogConfig, LogConfig};
 use crate::log::reader::LogReader;
 use crate::log::shared::{SegmentView, Shared};
-use crate::segment::aborted::AbortedSums;
+use crate::segment::aborted::TxnIndexChecksums;
 use crate::segment::epochs::{EpochCache, EpochStart, StaleEpoch};
 use crate::segment::index::Indexer;
 use crate::segment::names::SegmentFile;
 use crate::segment::open_files::SegmentId;
 use crate::segment::producers::{ProducerStates, SnapshotFiles};
-use retention::retain::KnownAge;
+use retention::retain::CachedAge;
 use sync::flush::FlushState;
 use sync::journalled::UnsyncedAppends;
-use write::age::Began;
+use write::age::SegmentStartTime;
 use write::flush_sizes::FlushSizes;
 use write::preallocated::Preallocated;
 
-/// The segment that is being written, as the owner sees it.
+/// The owner's state for the active segment.
 #[derive(Debug)]
-struct Active {
+struct ActiveSegment {
     id: SegmentId,
     base: Offset,
-    /// Opened at the first append and kept: a sync must go through the descriptor that wrote.
+    /// Opened on the first append and kept open, because a sync must use the descriptor that did
+    /// the writes.
     file: Option<Arc<dyn DiskFile>>,
-    /// Bytes of whole batches; the file is longer by `preallocated`.
+    /// The size of the complete batches. The file is longer by `preallocated`.
     bytes: u64,
     preallocated: Preallocated,
-    /// When it began; `None` when empty or not known yet.
-    began: Option<Began>,
-    /// When it was last appended to, by the owner's clock; `None` when this process has not.
+    /// When the segment was started; `None` if it is empty or the time is not known yet.
+    start_time: Option<SegmentStartTime>,
+    /// The time of the last append by the owner's clock; `None` if this process has not appended.
     last_append: Option<Timestamp>,
     indexer: Indexer,
-    /// Held for the moment at which the segment is finished; else others have them.
+    /// Index files that are held open only while the segment is rolled. Otherwise the open file
+    /// cache holds them.
     indexes: Vec<(SegmentFile, Arc<dyn DiskFile>)>,
 }
 
-impl Active {
-    /// A segment that is written from now on.
+impl ActiveSegment {
+    /// Creates the state for a segment that becomes active.
     fn new(segment: SegmentView, indexer: Indexer, context: &LogContext) -> Self {
         Self {
             id: segment.id,
@@ -82,7 +84,7 @@ impl Active {
             file: None,
             bytes: segment.bytes,
             preallocated: Preallocated::none(Arc::clone(&context.preallocated)),
-            began: None,
+            start_time: None,
             last_append: None,
             indexer,
             indexes: Vec::new(),
@@ -98,18 +100,18 @@ pub struct Log {
     topic_partition: Option<TopicPartition>,
     config: LogConfig,
     epochs: EpochCache,
-    /// What `leader-epoch-checkpoint` holds; `None` after a write that failed half way.
+    /// The content of `leader-epoch-checkpoint`; `None` after a failed write.
     epochs_on_disk: Option<Vec<EpochStart>>,
-    /// What `txnindex-checksums` holds; `None` when it is damaged, or after a write that failed half way.
-    aborted_on_disk: Option<AbortedSums>,
-    active: Active,
+    /// The content of `txnindex-checksums`; `None` if it is corrupt or after a failed write.
+    txn_checksums_on_disk: Option<TxnIndexChecksums>,
+    active: ActiveSegment,
     log_start: Offset,
     log_end: Offset,
     flush: FlushState,
     flush_sizes: FlushSizes,
     /// `None` where the directory has no journal.
     unsynced: Option<UnsyncedAppends>,
-    oldest_age: Option<KnownAge>,
+    oldest_age: Option<CachedAge>,
     producers: ProducerStates,
     snapshots: SnapshotFiles,
 }
@@ -125,34 +127,35 @@ impl Log {
         self.log_end
     }
 
-    /// Every record below it is durable.
+    /// Returns the flushed end offset. All records below it are durable.
     pub const fn flushed_end(&self) -> Offset {
         self.flush.flushed_end
     }
 
-    /// The latest leader epoch that the log knows, with or without records.
+    /// Returns the latest leader epoch, whether or not it has records.
     pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
         self.epochs.latest()
     }
 
-    /// All leader epochs that the log knows.
+    /// Returns the log's leader epoch cache.
     pub const fn epochs(&self) -> &EpochCache {
         &self.epochs
     }
 
-    /// The largest known epoch not above `epoch`, and where its records end (KIP-101, KIP-279).
+    /// Returns the largest epoch in the log that is at most `epoch`, and its end offset (KIP-101,
+    /// KIP-279).
     pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
         self.epochs.end_offset_for(epoch, self.log_end)
     }
 
-    /// Notes that `epoch` starts at the log's end: a leader's first deed, before any append.
+    /// Starts `epoch` at the log end offset. A new leader calls this before its first append.
     ///
-    /// Touches no disk. The entry becomes durable at the next checkpoint; before that, recovery
-    /// learns it from the batches themselves, because the recovery point never passes an epoch
-    /// that is not on disk. An epoch without records needs no memory at all.
+    /// This performs no I/O; the entry becomes durable at the next checkpoint. Until then, recovery
+    /// rebuilds it from the batches, because the recovery point never passes an epoch that is not
+    /// on disk. An epoch without records does not need to be persisted.
     ///
     /// # Errors
-    /// The log knows a later epoch, or records already follow the start.
+    /// Fails if the log has a later epoch, or `start` is not the log end offset.
     pub fn assign_epoch(
         &mut self,
         epoch: LeaderEpoch,
@@ -168,21 +171,20 @@ impl Log {
         Ok(self.epochs.assign(epoch, start)?)
     }
 
-    /// A reader that needs no owner. Cheap to clone and to send.
+    /// Returns a reader that works independently of the owner. It is cheap to clone and send.
     pub fn reader(&self) -> LogReader {
         LogReader::new(Arc::clone(&self.shared))
     }
 
-    /// The settings in force.
+    /// Returns the current settings.
     pub const fn config(&self) -> &LogConfig {
         &self.config
     }
 
-    /// Puts other settings in force. Whether offsets may have gaps stays as it is; see
-    /// [`Log::allow_gaps`].
+    /// Replaces the settings, except for whether offsets may have gaps; see [`Log::allow_gaps`].
     ///
     /// # Errors
-    /// A setting out of bounds; the old ones stay.
+    /// Fails if a setting is out of bounds. The old settings then remain.
     pub fn set_config(&mut self, config: LogConfig) -> Result<(), InvalidLogConfig> {
         config.check()?;
         self.config = LogConfig {
@@ -197,22 +199,22 @@ impl Log {
         &self.shared.dir
     }
 
-    /// Raises the log's start, never past its end; lower offsets can no longer be read. Their
-    /// files stay until [`Log::delete_segments`]. The caller makes it durable with the log-start
-    /// checkpoint, which has taken note of it.
-    pub fn raise_log_start(&mut self, to: Offset) {
+    /// Advances the log start offset, at most to the log end offset. Lower offsets become
+    /// unreadable, but their files remain until [`Log::delete_segments`]. The caller makes the
+    /// change durable by writing the log start offset checkpoint.
+    pub fn advance_log_start(&mut self, to: Offset) {
         let to = to.min(self.log_end);
         if to <= self.log_start {
             return;
         }
         self.log_start = to;
-        self.epochs.raise_start(to);
+        self.epochs.advance_start(to);
         self.shared.write().log_start = to;
-        self.note_log_start();
+        self.record_log_start();
     }
 
-    /// Puts the log start where the directory's next checkpoint finds it.
-    fn note_log_start(&self) {
+    /// Records the log start offset for the directory's next checkpoint.
+    fn record_log_start(&self) {
         if let Some(partition) = &self.topic_partition {
             self.context().log_starts.set(partition, self.log_start);
         }
@@ -223,20 +225,20 @@ impl Log {
     }
 }
 
-/// Why an epoch cannot start where it should.
+/// The reason why a leader epoch cannot be assigned.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AssignEpochError {
-    /// It is older than what the log knows.
+    /// The epoch is older than the log's latest epoch.
     #[error(transparent)]
     Stale(#[from] StaleEpoch),
-    /// A leader's epoch starts at the end of its log.
+    /// A new epoch must start at the log end offset.
     #[error("leader epoch {epoch} cannot start at offset {start}, the log ends at {log_end}")]
     NotAtEnd {
         /// The epoch.
         epoch: LeaderEpoch,
-        /// Where it was to start.
+        /// The requested start offset.
         start: Offset,
-        /// Where the log ends.
+        /// The log end offset.
         log_end: Offset,
     },
 }

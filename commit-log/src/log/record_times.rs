@@ -15,10 +15,10 @@ use trimaran_records::{
 };
 use trimaran_types::{Offset, Timestamp};
 
-use crate::disk::{DiskFile, OpenHow};
+use crate::disk::{DiskFile, OpenMode};
 use crate::log::reader::{LogReader, largest_timestamp};
 use crate::log::shared::{SegmentView, Shared};
-use crate::segment::header_hop::{HeaderHop, HopError};
+use crate::segment::header_iter::{HeaderIter, HeaderIterError};
 use crate::segment::names::SegmentFile;
 use crate::segment::open_files::SegmentId;
 
@@ -55,11 +55,11 @@ struct Scan {
 impl Scan {
     /// Continues to `end`, or until about `budget` bytes were read or decompressed.
     fn extend(&mut self, file: &dyn DiskFile, end: u64, mut budget: usize) -> io::Result<()> {
-        for placed in HeaderHop::new(file, self.bytes, end) {
+        for placed in HeaderIter::new(file, self.bytes, end) {
             let placed = match placed {
                 Ok(placed) => placed,
-                Err(HopError::Io(error)) => return Err(error),
-                Err(HopError::Batch { .. }) => {
+                Err(HeaderIterError::Io(error)) => return Err(error),
+                Err(HeaderIterError::Batch { .. }) => {
                     (self.bytes, self.largest) = (end, UNKNOWN);
                     break;
                 }
@@ -120,7 +120,7 @@ impl Shared {
                 largest: Timestamp(-1),
             });
         if scan.bytes < segment.bytes {
-            let file = self.file(segment, SegmentFile::Log, OpenHow::Existing)?;
+            let file = self.file(segment, SegmentFile::Log, OpenMode::Existing)?;
             scan.extend(file.as_ref(), segment.bytes, budget)?;
             self.cache_scan(segment.base, scan);
         }
@@ -148,8 +148,8 @@ impl Shared {
         now: Timestamp,
     ) -> Option<Timestamp> {
         let by_headers = largest_timestamp(self, segment).ok().flatten()?;
-        let file = self.file(segment, SegmentFile::Log, OpenHow::Existing);
-        let written = file.ok()?.written_at().ok()?;
+        let file = self.file(segment, SegmentFile::Log, OpenMode::Existing);
+        let written = file.ok()?.modified_at().ok()?;
         let is_recent = |time: Timestamp| time.0.saturating_add_unsigned(lag_ms) > now.0;
         let Some(written) = written.filter(|time| is_recent(*time) && !is_recent(by_headers))
         else {
@@ -162,7 +162,7 @@ impl Shared {
 }
 
 impl LogReader {
-    /// The base offset of the segment that the last [`Log::retain`](crate::Log::retain) kept only because its record
+    /// The base offset of the segment that the last [`Log::apply_retention`](crate::Log::apply_retention) kept only because its record
     /// timestamps have not been read yet.
     pub fn pending_retention_scan(&self) -> Option<Offset> {
         Some(self.shared.record_times.lock().requested?.base)

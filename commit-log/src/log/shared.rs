@@ -1,8 +1,8 @@
-//! [`Shared`]: what the owner of a log and its readers both see.
+//! [`Shared`]: the state that a log's owner shares with its readers.
 //!
-//! The owner writes a batch to its file first and shows it here afterwards. A reader takes a plan
-//! under the lock, reads without it, and believes what it read only if the generation has not
-//! changed: the owner raises it before it truncates anything.
+//! The owner writes a batch to its file before publishing it here. A reader plans a read under the
+//! lock, reads without the lock, and uses the result only if the generation is unchanged. The owner
+//! increments the generation before it truncates anything.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -15,8 +15,8 @@ use crate::dir::tail_budget::HasTail;
 use crate::log::cleaner::CleaningGate;
 use crate::log::record_times::RecordTimes;
 use crate::log::swap::purged_end::Purges;
-use crate::log::tail::HotTail;
-use crate::segment::aborted::{AbortedSums, AbortedTail};
+use crate::log::tail::TailCache;
+use crate::segment::aborted::{TxnIndexChecksums, TxnIndexTail};
 use crate::segment::epochs::EpochCache;
 use crate::segment::index::{IndexTail, OffsetEntry, TimeEntry};
 use crate::segment::open_files::SegmentId;
@@ -26,43 +26,43 @@ use crate::segment::open_files::SegmentId;
 pub(crate) struct SegmentView {
     pub id: SegmentId,
     pub base: Offset,
-    /// Bytes of whole batches that are written.
+    /// The size of the complete batches written so far.
     pub bytes: u64,
 }
 
-/// The part that changes.
+/// The mutable part of the shared state.
 #[derive(Debug)]
 pub(crate) struct ReadState {
-    /// Raised by every truncation, before it touches a file, and with every swap of segments.
+    /// Incremented by every segment swap, and by every truncation before it modifies a file.
     pub generation: u64,
-    /// Raised by truncations alone, before they lower any checkpoint.
+    /// Incremented only by truncations, before they lower any checkpoint.
     pub truncations: u64,
     pub log_start: Offset,
     pub log_end: Offset,
-    /// Those of the records; the owner may know a later one that has none yet.
+    /// The epochs that have records. The owner may have a later epoch without records.
     pub epochs: EpochCache,
-    /// Oldest first, never empty; the last one is being written.
+    /// Oldest first and never empty. The last segment is the active one.
     pub segments: Vec<SegmentView>,
-    /// Indexes of the last segment.
+    /// The active segment's offset index, followed by its time and transaction indexes.
     pub offsets: IndexTail<OffsetEntry>,
     pub times: IndexTail<TimeEntry>,
-    pub aborted: AbortedTail,
-    /// Of finished segments that have a file of aborted transactions.
-    pub aborted_in: AbortedSums,
-    pub tail: HotTail,
+    pub aborted: TxnIndexTail,
+    /// The checksums of the transaction indexes of sealed segments.
+    pub sealed_txn_checksums: TxnIndexChecksums,
+    pub tail: TailCache,
 }
 
-/// A log, as its owner and its readers share it.
+/// The state shared between a log's owner and its readers.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub context: LogContext,
     pub dir: PathBuf,
-    /// Keeps the cleaner and the end of the log apart.
+    /// Prevents a cleaner pass from running while or after the log is closed.
     pub cleaning: CleaningGate,
     pub record_times: Mutex<RecordTimes>,
     pub purges: Purges,
     gaps_allowed: AtomicBool,
-    has_ended: AtomicBool,
+    is_retired: AtomicBool,
     state: RwLock<ReadState>,
     last_append: AtomicU64,
 }
@@ -77,63 +77,64 @@ impl Shared {
         Self {
             context,
             dir,
-            cleaning: CleaningGate::open(),
+            cleaning: CleaningGate::new(),
             record_times: Mutex::new(RecordTimes::new()),
             purges: Purges::none(),
             gaps_allowed: AtomicBool::new(gaps_allowed),
-            has_ended: AtomicBool::new(false),
+            is_retired: AtomicBool::new(false),
             state: RwLock::new(state),
             last_append: AtomicU64::new(0),
         }
     }
 
-    /// Whether compaction may have left gaps between offsets. Never goes back to no.
+    /// Returns whether compaction may have left offset gaps. Once true, it stays true.
     pub(crate) fn gaps_allowed(&self) -> bool {
         self.gaps_allowed.load(Ordering::Acquire)
     }
 
-    /// From now on there may be gaps; the mark on disk says so already.
+    /// Allows offset gaps from now on. The marker file must already be on disk.
     pub(crate) fn allow_gaps(&self) {
         self.gaps_allowed.store(true, Ordering::Release);
     }
 
-    /// Whether the log's files are about to go, and perhaps to be followed by others of their names. To be
-    /// asked after a look at the state: that of a log which had ended before does not say so.
-    pub(crate) fn has_ended(&self) -> bool {
-        self.has_ended.load(Ordering::Acquire)
+    /// Returns whether the log's files are about to be removed, and possibly replaced by others of
+    /// the same name. Check this after reading the state, because the state of an already retired
+    /// log does not show it.
+    pub(crate) fn is_retired(&self) -> bool {
+        self.is_retired.load(Ordering::Acquire)
     }
 
-    /// From now on readers believe nothing that they read in the log's files.
-    pub(crate) fn end(&self) {
-        self.has_ended.store(true, Ordering::Release);
+    /// Retires the log, so that readers discard anything they read from its files.
+    pub(crate) fn retire(&self) {
+        self.is_retired.store(true, Ordering::Release);
         let mut state = self.write();
         state.generation += 1;
         for segment in &state.segments {
-            self.context.files.forget(segment.id);
+            self.context.files.close_segment(segment.id);
         }
     }
 
-    /// The state, to look at.
+    /// Locks the state for reading.
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, ReadState> {
         self.state.read()
     }
 
-    /// The state, to change; only the owner of the log does, but for the tail.
+    /// Locks the state for writing. Only the log's owner modifies it, except for the tail cache.
     pub(crate) fn write(&self) -> RwLockWriteGuard<'_, ReadState> {
         self.state.write()
     }
 
-    /// Notes an append.
+    /// Records an append, for the eviction order of tail caches.
     pub(crate) fn touch(&self) {
         self.last_append
             .store(self.context.tails.tick(), Ordering::Relaxed);
     }
 
-    /// Changes the tail and keeps the account of its memory.
-    pub(crate) fn with_tail(&self, state: &mut ReadState, change: impl FnOnce(&mut HotTail)) {
+    /// Modifies the tail cache and updates the memory accounting.
+    pub(crate) fn with_tail(&self, state: &mut ReadState, change: impl FnOnce(&mut TailCache)) {
         let before = state.tail.bytes();
         change(&mut state.tail);
-        self.context.tails.changed(before, state.tail.bytes());
+        self.context.tails.record_resize(before, state.tail.bytes());
     }
 }
 
@@ -144,13 +145,13 @@ impl HasTail for Shared {
 
     fn drop_tail(&self) {
         let mut state = self.write();
-        self.with_tail(&mut state, HotTail::clear);
+        self.with_tail(&mut state, TailCache::clear);
     }
 }
 
 impl Drop for Shared {
     fn drop(&mut self) {
-        let held = self.read().tail.bytes();
-        self.context.tails.changed(held, 0);
+        let tail_bytes = self.read().tail.bytes();
+        self.context.tails.record_resize(tail_bytes, 0);
     }
 }

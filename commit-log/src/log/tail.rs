@@ -1,6 +1,6 @@
-//! [`HotTail`]: the newest batches of a log, kept in memory as they were written.
+//! [`TailCache`]: an in-memory cache of the newest batches of a log.
 //!
-//! Invariant: chunks follow each other without a gap, each holds whole batches.
+//! Invariant: the chunks are contiguous, and each holds only complete batches.
 
 use std::collections::VecDeque;
 
@@ -8,10 +8,11 @@ use bytes::{Bytes, BytesMut};
 use trimaran_records::BatchHeader;
 use trimaran_types::Offset;
 
-/// Most chunks of one tail: bounds what single-record appends cost beyond their bytes.
+/// The maximum number of chunks in one cache, which bounds the overhead of single-record appends.
 const CHUNKS_MAX: usize = 4096;
 
-/// A chunk that yields this much is handed out as it is; less is copied together with the next.
+/// A chunk that yields at least this much is returned without copying. Smaller ones are
+/// concatenated with the next.
 const WITHOUT_COPY_BYTES_MIN: usize = 64 * 1024;
 
 #[derive(Debug, Clone)]
@@ -23,18 +24,18 @@ struct Chunk {
 
 /// The newest batches of a log.
 #[derive(Debug, Default)]
-pub(crate) struct HotTail {
+pub(crate) struct TailCache {
     chunks: VecDeque<Chunk>,
     bytes: usize,
 }
 
-impl HotTail {
-    /// Bytes held.
+impl TailCache {
+    /// Returns the number of cached bytes.
     pub(crate) const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Takes batches that were written at the log's end; drops the oldest beyond `bytes_max`.
+    /// Adds newly appended batches, and evicts the oldest ones beyond `bytes_max`.
     pub(crate) fn push(&mut self, base: Offset, end: Offset, bytes: Bytes, bytes_max: usize) {
         if self.chunks.back().is_some_and(|chunk| chunk.end != base) {
             self.clear();
@@ -49,14 +50,14 @@ impl HotTail {
         }
     }
 
-    /// Lets go of everything.
+    /// Clears the cache.
     pub(crate) fn clear(&mut self) {
         self.chunks = VecDeque::new();
         self.bytes = 0;
     }
 
-    /// Lets go of what begins below `end`; the files tell it differently now.
-    pub(crate) fn forget_before(&mut self, end: Offset) {
+    /// Evicts the chunks that start below `end`, because they no longer match the files.
+    pub(crate) fn evict_before(&mut self, end: Offset) {
         while self.chunks.front().is_some_and(|chunk| chunk.base < end) {
             if let Some(chunk) = self.chunks.pop_front() {
                 self.bytes -= chunk.bytes.len();
@@ -64,34 +65,35 @@ impl HotTail {
         }
     }
 
-    /// The chunks from the one that holds `from`, enough for `bytes_max`; `None` when `from` is
-    /// older than the tail. Only takes shares, so that a lock around it is short.
+    /// Returns enough chunks for `bytes_max`, starting with the one that contains `from`, or `None`
+    /// if `from` is not cached. It only clones references, so the lock is held briefly.
     pub(crate) fn chunks_from(&self, from: Offset, bytes_max: usize) -> Option<Vec<Bytes>> {
         self.chunks.front().filter(|chunk| chunk.base <= from)?;
         let first = self.chunks.partition_point(|chunk| chunk.end <= from);
-        let mut found = Vec::new();
-        let mut more = 0;
+        let mut selected = Vec::new();
+        let mut later_bytes = 0;
         for chunk in self.chunks.range(first..) {
-            if more >= bytes_max {
+            if later_bytes >= bytes_max {
                 break;
             }
-            // What the first chunk yields is known only after its headers were walked.
-            if !found.is_empty() {
-                more += chunk.bytes.len();
+            // The first chunk's contribution is unknown until its headers are parsed, so it is not
+            // counted.
+            if !selected.is_empty() {
+                later_bytes += chunk.bytes.len();
             }
-            found.push(chunk.bytes.clone());
+            selected.push(chunk.bytes.clone());
         }
-        (!found.is_empty()).then_some(found)
+        (!selected.is_empty()).then_some(selected)
     }
 }
 
-/// The whole batches in `chunks` from the one that holds `from`, ending at or before `end`: at
-/// least one if there is one, and no more than `bytes_max` beyond it.
-pub(crate) fn part(chunks: &[Bytes], from: Offset, end: Offset, bytes_max: usize) -> Bytes {
+/// Returns the complete batches in `chunks` from the one that contains `from` up to the offset
+/// `end`. The result is limited to `bytes_max`, but always includes the first batch.
+pub(crate) fn slice_batches(chunks: &[Bytes], from: Offset, end: Offset, bytes_max: usize) -> Bytes {
     let mut parts: Vec<Bytes> = Vec::new();
     let mut total = 0;
     for chunk in chunks {
-        let (start, stop) = window(
+        let (start, stop) = batch_range(
             chunk,
             from,
             end,
@@ -115,13 +117,13 @@ pub(crate) fn part(chunks: &[Bytes], from: Offset, end: Offset, bytes_max: usize
     joined.freeze()
 }
 
-/// Which bytes of a chunk are wanted.
-fn window(
+/// Returns the byte range of the requested batches within a chunk.
+fn batch_range(
     chunk: &[u8],
     from: Offset,
     end: Offset,
-    room: usize,
-    first_counts: bool,
+    bytes_left: usize,
+    always_include_first: bool,
 ) -> (usize, usize) {
     let (mut start, mut stop) = (None, 0);
     while let Ok(header) = BatchHeader::parse(&chunk[stop..]) {
@@ -131,8 +133,8 @@ fn window(
             continue;
         }
         let begin = start.unwrap_or(stop);
-        let is_first = first_counts && start.is_none();
-        if header.next_offset() > end || next > chunk.len() || (next - begin > room && !is_first) {
+        let is_first = always_include_first && start.is_none();
+        if header.next_offset() > end || next > chunk.len() || (next - begin > bytes_left && !is_first) {
             break;
         }
         start = Some(begin);

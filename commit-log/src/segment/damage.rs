@@ -1,29 +1,29 @@
-//! [`Damage`]: what can be wrong with the bytes of a log.
+//! [`Damage`]: the kinds of corruption that a log can have.
 
 use trimaran_records::BatchError;
 use trimaran_types::{LeaderEpoch, Offset};
 
 use trimaran_records::DecompressError;
 
-/// Why bytes in a log are not what was written there.
+/// A kind of corruption found in a log.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
-    /// No good batch: cut short, impossible fields, or a wrong checksum.
+    /// A batch is truncated, or has invalid fields or a wrong checksum.
     #[error(transparent)]
     Batch(#[from] BatchError),
-    /// A good batch whose records cannot be decompressed.
+    /// The records of an otherwise valid batch cannot be decompressed.
     #[error(transparent)]
     Records(#[from] DecompressError),
-    /// A good batch at a place where its offset cannot be.
+    /// A valid batch has an unexpected base offset.
     #[error("batch has base offset {found} where {expected} comes next")]
     OffsetOutOfOrder {
-        /// The offset that comes next.
+        /// The expected base offset.
         expected: Offset,
         /// The batch's base offset.
         found: Offset,
     },
-    /// A good batch that does not end where what lies behind it begins: one of the two offsets is
-    /// wrong, and neither lies under a checksum.
+    /// A valid batch is not contiguous with what follows it. One of the two offsets is wrong;
+    /// neither is covered by a checksum.
     #[error(
         "batch ends before offset {end}, after it {}",
         match found {
@@ -31,50 +31,50 @@ pub enum Damage {
             None => "the file ends too early".to_owned(),
         }
     )]
-    NotJoined {
-        /// The first offset behind the batch.
+    NotContiguous {
+        /// The first offset after the batch.
         end: Offset,
-        /// The offset that comes next; `None` where no whole one is.
+        /// The offset that follows the batch, or `None` if that field is truncated.
         found: Option<Offset>,
     },
     /// A batch whose leader epoch is missing or older than the one before it.
     #[error("batch has {} after {}", epoch_text(*found), epoch_text(*latest))]
     EpochOutOfOrder {
-        /// The epoch before it.
+        /// The epoch of the preceding batch.
         latest: Option<LeaderEpoch>,
         /// The batch's epoch.
         found: Option<LeaderEpoch>,
     },
-    /// A batch has another leader epoch than the log had at its offset (KIP-101).
+    /// A batch's leader epoch differs from the epoch cache's entry for its offset (KIP-101).
     #[error("batch has {} where the log is in epoch {expected}", epoch_text(*found))]
-    EpochOutOfPlace {
-        /// The epoch that the log knows.
+    EpochMismatch {
+        /// The epoch according to the epoch cache.
         expected: LeaderEpoch,
         /// The batch's epoch.
         found: Option<LeaderEpoch>,
     },
-    /// The log ends before a place up to which it was synced.
+    /// The log ends before the offset up to which it was synced.
     #[error("log ends at offset {end} but was synced up to {synced_end}")]
     EndsTooEarly {
-        /// Where it ends.
+        /// The log end offset.
         end: Offset,
-        /// The end of what was synced.
+        /// The offset up to which the log was synced.
         synced_end: Offset,
     },
-    /// Entries of a `.txnindex` file that cannot be.
-    #[error("entries of aborted transactions are not what was written")]
+    /// A `.txnindex` file has invalid entries.
+    #[error("the index of aborted transactions is corrupt")]
     AbortedTransactions,
     /// A segment does not start where the one before it ends.
     #[error("segment starts at offset {found} where {expected} comes next")]
-    SegmentOutOfPlace {
-        /// Where the segment before it ends.
+    SegmentNotContiguous {
+        /// The end offset of the preceding segment.
         expected: Offset,
-        /// Where it starts.
+        /// The segment's base offset.
         found: Offset,
     },
 }
 
-/// An epoch as messages name it.
+/// Formats an optional leader epoch for error messages.
 pub(crate) fn epoch_text(epoch: Option<LeaderEpoch>) -> String {
     epoch.map_or_else(
         || "no leader epoch".to_owned(),

@@ -1,10 +1,11 @@
-//! `leader-epoch-checkpoint`: a version line, a count line, then one `epoch start` line each.
+//! The format of `leader-epoch-checkpoint`: a version line, a count line, then one `epoch start`
+//! line per entry.
 
 use trimaran_types::{LeaderEpoch, Offset};
 
 use crate::segment::epochs::{EpochCache, EpochStart};
 
-/// The file's content.
+/// Formats the file's content.
 pub(crate) fn format(entries: &[EpochStart]) -> String {
     let mut text = format!("0\n{}\n", entries.len());
     for entry in entries {
@@ -13,7 +14,7 @@ pub(crate) fn format(entries: &[EpochStart]) -> String {
     text
 }
 
-/// Reads the file's content; `None` when it is damaged.
+/// Parses the file's content. Returns `None` if it is corrupt.
 pub(crate) fn parse(text: &str) -> Option<EpochCache> {
     let mut lines = text.lines();
     if lines.next()?.trim() != "0" {
@@ -26,7 +27,8 @@ pub(crate) fn parse(text: &str) -> Option<EpochCache> {
         let epoch = LeaderEpoch(epoch.parse().ok().filter(|&e| e >= 0)?);
         let start = Offset(start.trim().parse().ok().filter(|&s| s >= 0)?);
         let entry = EpochStart { epoch, start };
-        // Looked at on the way: numbers that grow take more space as text than in memory.
+        // Checking the order while parsing bounds memory use: increasing numbers take more space as
+        // text than as entries.
         if entries.last().is_some_and(|last| !entry.follows(last)) {
             return None;
         }

@@ -1,7 +1,7 @@
-//! [`EpochCache`]: which leader epoch started at which offset (KIP-101, KIP-279). Pure.
+//! [`EpochCache`] maps leader epochs to their start offsets (KIP-101, KIP-279). It performs no I/O.
 //!
-//! Invariant: epochs and start offsets both grow strictly. An epoch without records is forgotten
-//! when the next one starts at the same offset.
+//! Invariant: both epochs and start offsets are strictly increasing. An epoch without records is
+//! dropped when the next epoch starts at the same offset.
 
 use std::sync::Arc;
 
@@ -12,35 +12,36 @@ use trimaran_types::{LeaderEpoch, Offset};
 pub struct EpochStart {
     /// The epoch.
     pub epoch: LeaderEpoch,
-    /// The offset of its first record, or where that will go.
+    /// The offset of the epoch's first record, whether or not it has been appended yet.
     pub start: Offset,
 }
 
 impl EpochStart {
-    /// Whether it may come right after `before`.
-    pub(crate) fn follows(&self, before: &Self) -> bool {
-        before.epoch < self.epoch && before.start < self.start
+    /// Returns whether this entry may directly follow `previous`.
+    pub(crate) fn follows(&self, previous: &Self) -> bool {
+        previous.epoch < self.epoch && previous.start < self.start
     }
 }
 
-/// An epoch older than one that the log already knows.
+/// An epoch is older than the log's latest epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("leader epoch {epoch} is older than the log's latest epoch {latest}")]
 pub struct StaleEpoch {
-    /// The epoch that was to start.
+    /// The rejected epoch.
     pub epoch: LeaderEpoch,
-    /// The latest one.
+    /// The log's latest epoch.
     pub latest: LeaderEpoch,
 }
 
-/// The epochs of one log, oldest first. Cheap to clone: readers hold it as it was when they began.
+/// The leader epochs of one log, oldest first. It is cheap to clone, so that readers can hold a
+/// snapshot.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EpochCache {
     entries: Arc<[EpochStart]>,
 }
 
 impl EpochCache {
-    /// Takes entries each of which follows the one before.
+    /// Creates a cache from strictly increasing entries.
     pub(crate) fn from_entries(entries: Vec<EpochStart>) -> Self {
         Self {
             entries: entries.into(),
@@ -57,10 +58,10 @@ impl EpochCache {
         self.entries.last().map(|entry| entry.epoch)
     }
 
-    /// Starts `epoch` at `start`. The latest epoch again changes nothing.
+    /// Starts `epoch` at `start`. Assigning the latest epoch again has no effect.
     ///
     /// # Errors
-    /// The epoch is older than the latest.
+    /// Fails if the epoch is older than the latest epoch.
     pub fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> Result<(), StaleEpoch> {
         match self.latest() {
             Some(latest) if latest > epoch => return Err(StaleEpoch { epoch, latest }),
@@ -73,33 +74,34 @@ impl EpochCache {
         Ok(())
     }
 
-    /// Forgets the epochs that start at `end` or later: their records are gone.
+    /// Removes the epochs that start at or after `end`, because their records were truncated.
     pub fn truncate_from(&mut self, end: Offset) {
-        let kept = self.entries.partition_point(|entry| entry.start < end);
-        if kept < self.entries.len() {
-            self.entries = self.entries[..kept].into();
+        let retained = self.entries.partition_point(|entry| entry.start < end);
+        if retained < self.entries.len() {
+            self.entries = self.entries[..retained].into();
         }
     }
 
-    /// Forgets the epochs whose records all lie below `start`, the log's new start, so that the
-    /// list stays short. The one that holds `start` goes on starting where it did: its records may
-    /// all be gone, but it is no epoch without records, which a truncation forgets.
-    pub fn raise_start(&mut self, start: Offset) {
+    /// Removes the epochs that end below the new log start offset `start`, to keep the list short.
+    /// The epoch that contains `start` keeps its original start offset: otherwise it could look
+    /// like an epoch without records, which a truncation would remove.
+    pub fn advance_start(&mut self, start: Offset) {
         let covered = self.entries.partition_point(|entry| entry.start <= start);
-        if let Some(gone @ 1..) = covered.checked_sub(1) {
-            self.entries = self.entries[gone..].into();
+        if let Some(removed @ 1..) = covered.checked_sub(1) {
+            self.entries = self.entries[removed..].into();
         }
     }
 
-    /// The epoch of the record at `offset`, which is in the log; `None` before the first one known.
+    /// Returns the epoch of the record at `offset`, which must be in the log, or `None` if the
+    /// offset precedes the first epoch.
     pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
         let next = self.entries.partition_point(|entry| entry.start <= offset);
         Some(self.entries[next.checked_sub(1)?].epoch)
     }
 
-    /// The largest known epoch not above `epoch`, and where its records end; `None` when `epoch`
-    /// is newer than the latest or nothing is known. Before the first epoch the answer is `epoch`
-    /// itself, ending where the first one starts.
+    /// Returns the largest cached epoch that is at most `epoch`, and its end offset. Returns `None`
+    /// if the cache is empty or `epoch` is newer than the latest epoch. If `epoch` precedes the
+    /// first cached epoch, returns `epoch` with that first epoch's start offset.
     pub fn end_offset_for(
         &self,
         epoch: LeaderEpoch,
@@ -154,8 +156,8 @@ mod tests {
             (8, None),
         ];
         for (epoch, expected) in table {
-            let found = cache.end_offset_for(LeaderEpoch(epoch), Offset(50));
-            assert_eq!(found.map(|(e, o)| (e.0, o.0)), expected, "epoch {epoch}");
+            let result = cache.end_offset_for(LeaderEpoch(epoch), Offset(50));
+            assert_eq!(result.map(|(e, o)| (e.0, o.0)), expected, "epoch {epoch}");
         }
         assert_eq!(
             EpochCache::default().end_offset_for(LeaderEpoch(0), Offset(5)),
@@ -164,13 +166,13 @@ mod tests {
     }
 
     #[test]
-    fn assigning_keeps_both_columns_growing() {
+    fn assign_keeps_epochs_and_offsets_increasing() {
         assert_eq!(
             pairs(&cache(&[(1, 0), (2, 0), (3, 5), (3, 9)])),
             [(2, 0), (3, 5)]
         );
-        let mut known = cache(&[(1, 0), (5, 5)]);
-        let error = known.assign(LeaderEpoch(4), Offset(9));
+        let mut epochs = cache(&[(1, 0), (5, 5)]);
+        let error = epochs.assign(LeaderEpoch(4), Offset(9));
         assert_eq!(
             error,
             Err(StaleEpoch {
@@ -178,21 +180,21 @@ mod tests {
                 latest: LeaderEpoch(5)
             })
         );
-        known.assign(LeaderEpoch(6), Offset(3)).expect("newer");
-        assert_eq!(pairs(&known), [(1, 0), (6, 3)]);
+        epochs.assign(LeaderEpoch(6), Offset(3)).expect("newer");
+        assert_eq!(pairs(&epochs), [(1, 0), (6, 3)]);
     }
 
     #[test]
-    fn truncation_forgets_epochs_without_records() {
-        let mut known = cache(&[(1, 0), (2, 10), (3, 20)]);
-        known.truncate_from(Offset(11));
-        assert_eq!(pairs(&known), [(1, 0), (2, 10)]);
-        known.truncate_from(Offset(10));
-        assert_eq!(pairs(&known), [(1, 0)]);
+    fn truncation_removes_epochs_without_records() {
+        let mut epochs = cache(&[(1, 0), (2, 10), (3, 20)]);
+        epochs.truncate_from(Offset(11));
+        assert_eq!(pairs(&epochs), [(1, 0), (2, 10)]);
+        epochs.truncate_from(Offset(10));
+        assert_eq!(pairs(&epochs), [(1, 0)]);
     }
 
     #[test]
-    fn a_raised_start_forgets_what_lies_below_it() {
+    fn advancing_the_start_removes_earlier_epochs() {
         let table: [(i64, &[(i32, i64)]); 5] = [
             (-1, &[(1, 0), (2, 10), (3, 20)]),
             (5, &[(1, 0), (2, 10), (3, 20)]),
@@ -201,12 +203,12 @@ mod tests {
             (90, &[(3, 20)]),
         ];
         for (start, expected) in table {
-            let mut known = cache(&[(1, 0), (2, 10), (3, 20)]);
-            known.raise_start(Offset(start));
-            assert_eq!(pairs(&known), expected, "start {start}");
+            let mut epochs = cache(&[(1, 0), (2, 10), (3, 20)]);
+            epochs.advance_start(Offset(start));
+            assert_eq!(pairs(&epochs), expected, "start {start}");
         }
         let mut empty = EpochCache::default();
-        empty.raise_start(Offset(5));
+        empty.advance_start(Offset(5));
         assert_eq!(empty, EpochCache::default());
     }
 }

@@ -1,8 +1,8 @@
-//! The two indexes of a segment: offset to position, and timestamp to offset.
+//! The two indexes of a segment: offset to file position, and timestamp to offset.
 //!
-//! Kafka's files: entries of 8 and 12 bytes, big-endian, both columns growing. They carry no
-//! checksum, so whoever uses an entry checks it against the batch that it points to. New entries
-//! wait in memory and go to the file some hundreds at a time, those of both indexes together.
+//! The files use Kafka's format: big-endian entries of 8 and 12 bytes, with both fields increasing.
+//! They have no checksum, so a reader must check an entry against the batch that it points to. New
+//! entries are buffered in memory and written a few hundred at a time, for both indexes together.
 
 use std::io;
 
@@ -11,18 +11,18 @@ use trimaran_types::{Offset, Timestamp};
 
 use crate::disk::DiskFile;
 
-/// What a record without a timestamp says.
+/// The timestamp value that means "no timestamp".
 const NO_TIMESTAMP: Timestamp = Timestamp(-1);
 
 /// One entry of an index file.
 pub(crate) trait IndexEntry: Copy + PartialEq {
-    /// Bytes in the file.
+    /// The encoded size of an entry.
     const BYTES: usize;
-    fn put(self, into: &mut Vec<u8>);
+    fn encode(self, into: &mut Vec<u8>);
     /// Decodes an entry from exactly [`Self::BYTES`].
-    fn take(bytes: &[u8]) -> Option<Self>;
-    /// Whether `self` may come right after `before`.
-    fn follows(self, before: Self) -> bool;
+    fn decode(bytes: &[u8]) -> Option<Self>;
+    /// Returns whether `self` may directly follow `previous`.
+    fn follows(self, previous: Self) -> bool;
 }
 
 /// A batch's last offset, relative to the segment's base, and where the batch starts.
@@ -36,52 +36,53 @@ pub(crate) struct OffsetEntry {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TimeEntry {
     pub timestamp: Timestamp,
-    pub last: u32,
+    pub relative_offset: u32,
 }
 
 impl IndexEntry for OffsetEntry {
     const BYTES: usize = 8;
 
-    fn put(self, into: &mut Vec<u8>) {
+    fn encode(self, into: &mut Vec<u8>) {
         into.extend_from_slice(&self.last.to_be_bytes());
         into.extend_from_slice(&self.position.to_be_bytes());
     }
 
-    fn take(bytes: &[u8]) -> Option<Self> {
-        let (last, position) = bytes.split_first_chunk()?;
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let (relative_offset, position) = bytes.split_first_chunk()?;
         Some(Self {
-            last: u32::from_be_bytes(*last),
+            last: u32::from_be_bytes(*relative_offset),
             position: u32::from_be_bytes(position.try_into().ok()?),
         })
     }
 
-    fn follows(self, before: Self) -> bool {
-        self.last > before.last && self.position > before.position
+    fn follows(self, previous: Self) -> bool {
+        self.last > previous.last && self.position > previous.position
     }
 }
 
 impl IndexEntry for TimeEntry {
     const BYTES: usize = 12;
 
-    fn put(self, into: &mut Vec<u8>) {
+    fn encode(self, into: &mut Vec<u8>) {
         into.extend_from_slice(&self.timestamp.0.to_be_bytes());
-        into.extend_from_slice(&self.last.to_be_bytes());
+        into.extend_from_slice(&self.relative_offset.to_be_bytes());
     }
 
-    fn take(bytes: &[u8]) -> Option<Self> {
-        let (timestamp, last) = bytes.split_first_chunk()?;
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let (timestamp, relative_offset) = bytes.split_first_chunk()?;
         Some(Self {
             timestamp: Timestamp(i64::from_be_bytes(*timestamp)),
-            last: u32::from_be_bytes(last.try_into().ok()?),
+            relative_offset: u32::from_be_bytes(relative_offset.try_into().ok()?),
         })
     }
 
-    fn follows(self, before: Self) -> bool {
-        self.timestamp > before.timestamp && self.last > before.last
+    fn follows(self, previous: Self) -> bool {
+        self.timestamp > previous.timestamp && self.relative_offset > previous.relative_offset
     }
 }
 
-/// The index of the segment that is being written: entries in the file, and those still waiting.
+/// An index of the active segment: the number of entries in the file, and the entries not yet
+/// written.
 #[derive(Debug, Clone)]
 pub(crate) struct IndexTail<E> {
     pub written: usize,
@@ -98,15 +99,15 @@ impl<E> Default for IndexTail<E> {
 }
 
 impl<E: IndexEntry> IndexTail<E> {
-    /// Bytes of the whole index.
+    /// Returns the size of the index, including pending entries.
     pub(crate) const fn bytes(&self) -> usize {
         (self.written + self.pending.len()) * E::BYTES
     }
 
-    /// The waiting entries as the file has them.
+    /// Encodes the pending entries in the file format.
     pub(crate) fn encode_pending(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.pending.len() * E::BYTES);
-        self.pending.iter().for_each(|entry| entry.put(&mut bytes));
+        self.pending.iter().for_each(|entry| entry.encode(&mut bytes));
         bytes
     }
 }
@@ -115,44 +116,44 @@ impl<E: IndexEntry> IndexTail<E> {
 fn entry_at<E: IndexEntry>(file: &dyn DiskFile, at: usize) -> io::Result<Option<E>> {
     let mut bytes = Vec::with_capacity(E::BYTES);
     file.read_at((at * E::BYTES) as u64, E::BYTES, &mut bytes)?;
-    Ok(E::take(&bytes))
+    Ok(E::decode(&bytes))
 }
 
-/// The last of the first `count` entries for which `is_at_most` holds, which it does for a run at
-/// the front.
+/// Binary-searches the first `count` entries for the last one that satisfies `is_at_most`. The
+/// predicate must hold for a prefix of the entries.
 pub(crate) fn floor_in_file<E: IndexEntry>(
     file: &dyn DiskFile,
     count: usize,
     is_at_most: impl Fn(E) -> bool,
 ) -> io::Result<Option<E>> {
-    Ok(around_in_file(file, count, is_at_most)?.0)
+    Ok(floor_and_next_in_file(file, count, is_at_most)?.0)
 }
 
-/// The same, and the entry behind it among them.
-pub(crate) fn around_in_file<E: IndexEntry>(
+/// Returns the entry that `floor_in_file` finds, and the entry after it.
+pub(crate) fn floor_and_next_in_file<E: IndexEntry>(
     file: &dyn DiskFile,
     count: usize,
     is_at_most: impl Fn(E) -> bool,
 ) -> io::Result<(Option<E>, Option<E>)> {
     let (mut low, mut high) = (0, count);
-    let (mut found, mut behind) = (None, None);
+    let (mut floor, mut next) = (None, None);
     while low < high {
         let middle = low + (high - low) / 2;
         match entry_at::<E>(file, middle)? {
             Some(entry) if is_at_most(entry) => {
-                found = Some(entry);
+                floor = Some(entry);
                 low = middle + 1;
             }
             entry => {
-                behind = entry;
+                next = entry;
                 high = middle;
             }
         }
     }
-    Ok((found, behind))
+    Ok((floor, next))
 }
 
-/// The last whole entry of an index file.
+/// Returns the last complete entry of an index file.
 pub(crate) fn last_in_file<E: IndexEntry>(file: &dyn DiskFile) -> io::Result<Option<E>> {
     match count_in_file::<E>(file)?.checked_sub(1) {
         Some(at) => entry_at(file, at),
@@ -160,13 +161,13 @@ pub(crate) fn last_in_file<E: IndexEntry>(file: &dyn DiskFile) -> io::Result<Opt
     }
 }
 
-/// How many whole entries an index file has.
+/// Returns the number of complete entries in an index file.
 pub(crate) fn count_in_file<E: IndexEntry>(file: &dyn DiskFile) -> io::Result<usize> {
     Ok(usize::try_from(file.bytes()?).unwrap_or(0) / E::BYTES)
 }
 
-/// All entries of an index file; `None` when it is longer than `bytes_max`, ends inside an entry,
-/// or its columns do not grow.
+/// Loads all entries of an index file. Returns `None` if the file exceeds `bytes_max`, ends in a
+/// partial entry, or is not increasing.
 pub(crate) fn load<E: IndexEntry>(
     file: &dyn DiskFile,
     bytes_max: u64,
@@ -177,36 +178,35 @@ pub(crate) fn load<E: IndexEntry>(
     }
     let mut raw = Vec::new();
     file.read_at(0, usize::try_from(bytes).unwrap_or(0), &mut raw)?;
-    let entries: Vec<E> = raw.chunks_exact(E::BYTES).filter_map(E::take).collect();
-    let grows = entries.windows(2).all(|pair| pair[1].follows(pair[0]));
-    Ok(grows.then_some(entries))
+    let entries: Vec<E> = raw.chunks_exact(E::BYTES).filter_map(E::decode).collect();
+    let is_increasing = entries.windows(2).all(|pair| pair[1].follows(pair[0]));
+    Ok(is_increasing.then_some(entries))
 }
 
-/// Decides which batches get an entry: the same while appending and while rebuilding.
+/// Decides which batches get an index entry. Appends and index rebuilds both use it.
 #[derive(Debug, Clone)]
 pub(crate) struct Indexer {
     base: Offset,
     bytes_since_entry: u64,
-    /// The largest timestamp of the segment and the last offset of the first batch that has it. A batch
-    /// whose records have none, which its header tells by a number below 0, does not count: Kafka gives it
-    /// no entry either.
+    /// The segment's largest timestamp, and the last offset of the first batch that has it. As in
+    /// Kafka, batches without a timestamp (a negative value) are ignored.
     largest: Option<(Timestamp, Offset)>,
     last_time_entry: Option<Timestamp>,
 }
 
 impl Indexer {
-    /// For a segment that starts at `base`, from its first batch on, or from a batch right after
-    /// `last_time_entry` was made.
+    /// Creates an indexer for the segment at `base`. It starts either at the first batch, or at the
+    /// batch just after `last_time_entry` was created.
     pub(crate) fn new(base: Offset, last_time_entry: Option<TimeEntry>) -> Self {
         Self {
             base,
             bytes_since_entry: 0,
-            largest: last_time_entry.map(|e| (e.timestamp, base.plus(i64::from(e.last)))),
+            largest: last_time_entry.map(|e| (e.timestamp, base.plus(i64::from(e.relative_offset)))),
             last_time_entry: last_time_entry.map(|e| e.timestamp),
         }
     }
 
-    /// Takes note of the batch at `position` and pushes the entries that are due.
+    /// Processes the batch at `position` and pushes any index entries that are due.
     pub(crate) fn on_batch(
         &mut self,
         header: &BatchHeader,
@@ -222,28 +222,28 @@ impl Indexer {
             self.largest = Some((header.max_timestamp, header.last_offset()));
         }
         if self.bytes_since_entry > u64::from(interval_bytes)
-            && let (Some(last), Ok(position)) =
+            && let (Some(relative_offset), Ok(position)) =
                 (self.relative(header.last_offset()), u32::try_from(position))
         {
-            offsets.push(OffsetEntry { last, position });
+            offsets.push(OffsetEntry { last: relative_offset, position });
             times.extend(self.take_time_entry());
             self.bytes_since_entry = 0;
         }
         self.bytes_since_entry += header.total_bytes() as u64;
     }
 
-    /// The entry for the largest timestamp, unless the index has it.
+    /// Returns an entry for the largest timestamp, unless the index already has one.
     pub(crate) fn take_time_entry(&mut self) -> Option<TimeEntry> {
         let (timestamp, offset) = self.largest?;
         if self.last_time_entry.is_some_and(|last| last >= timestamp) {
             return None;
         }
-        let last = self.relative(offset)?;
+        let relative_offset = self.relative(offset)?;
         self.last_time_entry = Some(timestamp);
-        Some(TimeEntry { timestamp, last })
+        Some(TimeEntry { timestamp, relative_offset })
     }
 
-    /// The largest timestamp so far; `None` without a record that has one.
+    /// Returns the largest timestamp so far, or `None` if no record has a timestamp.
     pub(crate) fn largest_timestamp(&self) -> Option<Timestamp> {
         self.largest.map(|(timestamp, _)| timestamp)
     }

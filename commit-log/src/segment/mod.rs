@@ -1,12 +1,12 @@
-//! The files of one log's folder, Kafka's own and ours: their names, their bytes, and what is wrong with
-//! them. Knows no log.
+//! The files in a log's directory, both Kafka's and Trimaran's own: their names, formats and kinds
+//! of corruption. This layer does not depend on `Log`.
 
 pub(crate) mod aborted;
-pub(crate) mod behind;
+pub(crate) mod successor;
 pub(crate) mod damage;
 pub(crate) mod epoch_file;
 pub(crate) mod epochs;
-pub(crate) mod header_hop;
+pub(crate) mod header_iter;
 pub(crate) mod index;
 pub(crate) mod names;
 pub(crate) mod open_files;

@@ -1,43 +1,43 @@
-//! The names of files in a partition's directory, as Kafka has them.
+//! The file names in a partition directory, which follow Kafka's conventions.
 
 use std::path::{Path, PathBuf};
 
 use trimaran_types::Offset;
 
-/// Epochs and where they start.
+/// The file that lists leader epochs and their start offsets.
 pub(crate) const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
-/// The topic's id.
+/// The file that holds the topic id.
 pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
-/// Ends the name of a file that is on its way out.
+/// The suffix of a file that is waiting to be removed.
 pub(crate) const DELETED_SUFFIX: &str = ".deleted";
 
-/// Ends the name of a file that the cleaner is writing: worth nothing after a stop.
+/// The suffix of a file that the cleaner is writing. It is discarded after a restart.
 pub(crate) const CLEANED_SUFFIX: &str = ".cleaned";
-/// Ends the name of a cleaned file that is whole and takes the place of older ones.
+/// The suffix of a complete cleaned file that replaces older segments.
 pub(crate) const SWAP_SUFFIX: &str = ".swap";
-/// Says that offsets in the log may have gaps.
+/// A marker file whose presence allows offset gaps in the log.
 pub(crate) const GAPS_ALLOWED: &str = "gaps-allowed";
-/// What each index of aborted transactions holds.
-pub(crate) const ABORTED_SUMS: &str = "txnindex-checksums";
+/// The file that holds the entry count and checksum of each transaction index.
+pub(crate) const TXN_INDEX_CHECKSUMS: &str = "txnindex-checksums";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum SegmentFile {
     Log,
     OffsetIndex,
     TimeIndex,
-    /// Aborted transactions; only where there are some.
-    Aborted,
-    /// Producers, as they stood where the segment starts. Named like a segment's file, but one is
-    /// also taken where the log was closed.
+    /// The index of aborted transactions. It exists only if the segment has any.
+    TxnIndex,
+    /// A snapshot of the producer state at the segment's base offset. One is also written at the
+    /// log end offset when the log is closed.
     Snapshot,
 }
 
 impl SegmentFile {
-    /// All of them, in the order in which they are removed: a segment may lack what is derived from
-    /// it, which may not lack its segment.
+    /// All kinds, in removal order. Derived files go first, because a segment is valid without them
+    /// but they are not valid without the segment.
     pub(crate) const ALL: [Self; 5] = [
         Self::Snapshot,
-        Self::Aborted,
+        Self::TxnIndex,
         Self::TimeIndex,
         Self::OffsetIndex,
         Self::Log,
@@ -48,24 +48,24 @@ impl SegmentFile {
             Self::Log => "log",
             Self::OffsetIndex => "index",
             Self::TimeIndex => "timeindex",
-            Self::Aborted => "txnindex",
+            Self::TxnIndex => "txnindex",
             Self::Snapshot => "snapshot",
         }
     }
 
-    /// The path of this file of the segment that starts at `base`.
+    /// Returns the path of this file for the segment at `base`.
     pub(crate) fn path(self, dir: &Path, base: Offset) -> PathBuf {
         dir.join(format!("{:020}.{}", base.0, self.extension()))
     }
 
-    /// The path that this file has between its deletion and its removal.
+    /// Returns the path that this file has while it waits to be removed.
     pub(crate) fn deleted_path(self, dir: &Path, base: Offset) -> PathBuf {
         let mut path = self.path(dir, base).into_os_string();
         path.push(DELETED_SUFFIX);
         path.into()
     }
 
-    /// Which file of which segment `name` is.
+    /// Parses a file name into its kind and the segment's base offset.
     pub(crate) fn parse(name: &str) -> Option<(Self, Offset)> {
         let (digits, extension) = name.split_once('.')?;
         let kind = Self::ALL

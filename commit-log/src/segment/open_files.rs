@@ -1,11 +1,11 @@
-//! [`OpenFiles`]: a bounded set of open files of segments that are not being written.
+//! [`OpenFiles`]: a bounded cache of open files of inactive segments.
 //!
-//! Keyed by the segment's number in this process, not by its name: a segment that was removed and
-//! made again under the same name is another one, and a reader that was late cannot mix them up.
+//! Entries are keyed by a process-unique segment id rather than by name, so a slow reader cannot
+//! confuse a removed segment with a new one of the same name.
 //!
-//! Which one goes when another is opened is found by the clock algorithm: a hand goes round, passes
-//! over what was used since it came by last, and closes the first that was not. So a hit sets a
-//! flag, and finding space takes constant time on the average, however many files there are.
+//! Eviction uses the clock algorithm: the hand skips files that were used since its last pass and
+//! closes the first one that was not. A hit only sets a flag, and eviction takes amortised constant
+//! time.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -15,35 +15,34 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
-use crate::disk::{Disk, DiskFile, OpenHow, lacks_descriptor};
+use crate::disk::{Disk, DiskFile, OpenMode, is_out_of_descriptors};
 use crate::segment::names::SegmentFile;
 
-/// The number of a segment, drawn once for every segment that this process opens or makes.
+/// A process-unique id, assigned to every segment that is opened or created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct SegmentId(u64);
 
 type Key = (SegmentId, SegmentFile);
 
-/// Open files, at most a given number.
+/// A bounded cache of open segment files.
 #[derive(Debug)]
 pub struct OpenFiles {
     files_max: usize,
     last_id: AtomicU64,
-    cached: Mutex<Cached>,
+    cache: Mutex<FileCache>,
 }
 
 #[derive(Debug, Default)]
-struct Cached {
-    files: HashMap<Key, Cell>,
-    /// Every key of `files` once, in the order in which the hand comes by; and perhaps some that
-    /// were forgotten meanwhile.
-    round: VecDeque<Key>,
+struct FileCache {
+    files: HashMap<Key, CacheEntry>,
+    /// Every key of `files` once, in clock order. May also contain stale keys of closed segments.
+    clock: VecDeque<Key>,
 }
 
 #[derive(Debug)]
-struct Cell {
+struct CacheEntry {
     file: Arc<dyn DiskFile>,
-    /// Since the hand, or a look for idle files, came by.
+    /// Whether the file was used since the last pass of the clock hand or of `close_idle`.
     was_used: bool,
 }
 
@@ -53,103 +52,105 @@ impl OpenFiles {
         Self {
             files_max: files_max.max(1),
             last_id: AtomicU64::new(0),
-            cached: Mutex::new(Cached::default()),
+            cache: Mutex::new(FileCache::default()),
         }
     }
 
-    /// How many files are open.
-    pub fn open(&self) -> usize {
-        self.cached.lock().files.len()
+    /// Returns the number of open files.
+    pub fn open_count(&self) -> usize {
+        self.cache.lock().files.len()
     }
 
     /// Closes the files that were not used since the last call.
     pub fn close_idle(&self) {
-        let mut cached = self.cached.lock();
-        let Cached { files, round } = &mut *cached;
-        files.retain(|_, cell| std::mem::take(&mut cell.was_used));
-        round.retain(|key| files.contains_key(key));
+        let mut cache = self.cache.lock();
+        let FileCache { files, clock } = &mut *cache;
+        files.retain(|_, entry| std::mem::take(&mut entry.was_used));
+        clock.retain(|key| files.contains_key(key));
     }
 
-    /// Opens something; where the process has no descriptor left, once more after all that the set
-    /// holds were closed. What is in use elsewhere stays open.
+    /// Calls `open`. If file descriptors are exhausted, clears the cache and retries once. Files
+    /// still in use elsewhere stay open.
     ///
     /// # Errors
-    /// Those of the last try.
-    pub(crate) fn make_way<T>(&self, open: impl Fn() -> io::Result<T>) -> io::Result<T> {
+    /// Returns the error of the last attempt.
+    pub(crate) fn open_with_retry<T>(&self, open: impl Fn() -> io::Result<T>) -> io::Result<T> {
         match open() {
-            Err(error) if lacks_descriptor(&error) && self.close_all() => open(),
+            Err(error) if is_out_of_descriptors(&error) && self.close_all() => open(),
             opened => opened,
         }
     }
 
-    /// Closes all files; whether there were any.
+    /// Closes all cached files and returns whether there were any.
     fn close_all(&self) -> bool {
-        let closed = std::mem::take(&mut *self.cached.lock());
+        let closed = std::mem::take(&mut *self.cache.lock());
         !closed.files.is_empty()
     }
 
-    /// A number that no other segment has.
+    /// Allocates a new segment id.
     pub(crate) fn next_id(&self) -> SegmentId {
         SegmentId(self.last_id.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// The open file of a segment, opened now if it was not.
+    /// Returns a segment's file, opening it if it is not cached.
     pub(crate) fn get(
         &self,
         disk: &dyn Disk,
         key: Key,
         path: &Path,
-        how: OpenHow,
+        mode: OpenMode,
     ) -> io::Result<Arc<dyn DiskFile>> {
-        if let Some(cell) = self.cached.lock().files.get_mut(&key) {
-            cell.was_used = true;
-            return Ok(Arc::clone(&cell.file));
+        if let Some(entry) = self.cache.lock().files.get_mut(&key) {
+            entry.was_used = true;
+            return Ok(Arc::clone(&entry.file));
         }
-        // Opened outside the lock: a slow disk holds up only those who need this file.
-        let file = self.make_way(|| disk.open(path, how))?;
-        self.cached
+        // Open the file outside the lock, so that a slow disk delays only the callers that need
+        // this file.
+        let file = self.open_with_retry(|| disk.open(path, mode))?;
+        self.cache
             .lock()
             .add(key, Arc::clone(&file), self.files_max);
         Ok(file)
     }
 
-    /// Closes the files of a segment that is gone.
-    pub(crate) fn forget(&self, id: SegmentId) {
-        let mut cached = self.cached.lock();
+    /// Closes the files of a removed segment.
+    pub(crate) fn close_segment(&self, id: SegmentId) {
+        let mut cache = self.cache.lock();
         for kind in SegmentFile::ALL {
-            cached.files.remove(&(id, kind));
+            cache.files.remove(&(id, kind));
         }
     }
 }
 
-impl Cached {
+impl FileCache {
     fn add(&mut self, key: Key, file: Arc<dyn DiskFile>, files_max: usize) {
-        let cell = Cell {
+        let entry = CacheEntry {
             file,
             was_used: true,
         };
-        // Somebody else may have opened it meanwhile; or it was forgotten and its key is still there.
-        let is_new = self.files.insert(key, cell).is_none();
+        // Another thread may have opened the file in the meantime, or a stale key may still be in
+        // `clock`.
+        let is_new = self.files.insert(key, entry).is_none();
         while self.files.len() > files_max {
             self.close_one();
         }
         if is_new {
-            self.round.push_back(key);
+            self.clock.push_back(key);
         }
-        // Forgotten keys may pile up while nothing has to be closed.
-        if self.round.len() > 2 * files_max {
-            let mut left: HashMap<Key, ()> = self.files.keys().map(|key| (*key, ())).collect();
-            self.round.retain(|key| left.remove(key).is_some());
+        // Stale keys accumulate when nothing is evicted, so prune them.
+        if self.clock.len() > 2 * files_max {
+            let mut live_keys: HashMap<Key, ()> = self.files.keys().map(|key| (*key, ())).collect();
+            self.clock.retain(|key| live_keys.remove(key).is_some());
         }
     }
 
-    /// The hand goes on to the first file that was not used since it came by.
+    /// Advances the clock hand and closes the first file that was not used since the last pass.
     fn close_one(&mut self) {
-        while let Some(key) = self.round.pop_front() {
+        while let Some(key) = self.clock.pop_front() {
             match self.files.get_mut(&key) {
-                Some(cell) if cell.was_used => {
-                    cell.was_used = false;
-                    self.round.push_back(key);
+                Some(entry) if entry.was_used => {
+                    entry.was_used = false;
+                    self.clock.push_back(key);
                 }
                 Some(_) => {
                     self.files.remove(&key);
@@ -166,66 +167,66 @@ mod tests {
     use super::*;
     use crate::disk::RealDisk;
 
-    struct Rig {
-        folder: tempfile::TempDir,
+    struct Fixture {
+        dir: tempfile::TempDir,
         files: OpenFiles,
     }
 
-    impl Rig {
+    impl Fixture {
         fn new(files_max: usize) -> Self {
             Self {
-                folder: tempfile::tempdir().unwrap(),
+                dir: tempfile::tempdir().unwrap(),
                 files: OpenFiles::new(files_max),
             }
         }
 
-        /// Whether the file was open already.
+        /// Opens the file and returns whether it was already cached.
         fn get(&self, number: u64) -> bool {
-            let path = self.folder.path().join(number.to_string());
+            let path = self.dir.path().join(number.to_string());
             let key = (SegmentId(number), SegmentFile::Log);
-            let was_open = self.files.cached.lock().files.contains_key(&key);
+            let was_open = self.files.cache.lock().files.contains_key(&key);
             self.files
-                .get(&RealDisk, key, &path, OpenHow::OrCreate)
+                .get(&RealDisk, key, &path, OpenMode::OrCreate)
                 .unwrap();
-            assert!(self.files.open() <= self.files.files_max);
-            assert!(self.files.cached.lock().round.len() <= 2 * self.files.files_max);
+            assert!(self.files.open_count() <= self.files.files_max);
+            assert!(self.files.cache.lock().clock.len() <= 2 * self.files.files_max);
             was_open
         }
     }
 
     #[test]
-    fn what_is_used_stays_and_the_rest_goes_in_turn() {
-        let rig = Rig::new(4);
-        assert!((0..4).all(|number| !rig.get(number)));
-        // One more: the hand clears all flags and closes the first.
-        assert!(!rig.get(4));
-        assert!(rig.get(1), "1 is used again");
-        assert!(!rig.get(5));
-        assert!(rig.get(1));
-        assert!(!rig.get(6));
-        assert!(rig.get(1), "the hand passes over what is used");
-        assert!(!rig.get(2) && !rig.get(3), "the others went");
+    fn recently_used_files_survive_eviction() {
+        let fixture = Fixture::new(4);
+        assert!((0..4).all(|number| !fixture.get(number)));
+        // A fifth file makes the hand clear all flags and close the first file.
+        assert!(!fixture.get(4));
+        assert!(fixture.get(1), "1 is used again");
+        assert!(!fixture.get(5));
+        assert!(fixture.get(1));
+        assert!(!fixture.get(6));
+        assert!(fixture.get(1), "eviction skips recently used files");
+        assert!(!fixture.get(2) && !fixture.get(3), "the unused files were evicted");
     }
 
     #[test]
-    fn what_is_forgotten_or_idle_is_closed() {
-        let rig = Rig::new(3);
+    fn removed_and_idle_files_are_closed() {
+        let fixture = Fixture::new(3);
         for number in 0..100 {
-            rig.get(number);
-            rig.files.forget(SegmentId(number));
-            rig.get(number);
+            fixture.get(number);
+            fixture.files.close_segment(SegmentId(number));
+            fixture.get(number);
         }
-        assert_eq!(rig.files.open(), 3);
-        rig.files.close_idle();
-        assert_eq!(rig.files.open(), 3, "used since the last look");
-        assert!(rig.get(99));
-        rig.files.close_idle();
-        assert_eq!(rig.files.open(), 1);
-        assert!(rig.get(99) && !rig.get(98));
-        rig.files.close_idle();
-        rig.files.close_idle();
+        assert_eq!(fixture.files.open_count(), 3);
+        fixture.files.close_idle();
+        assert_eq!(fixture.files.open_count(), 3, "the files were used since the last sweep");
+        assert!(fixture.get(99));
+        fixture.files.close_idle();
+        assert_eq!(fixture.files.open_count(), 1);
+        assert!(fixture.get(99) && !fixture.get(98));
+        fixture.files.close_idle();
+        fixture.files.close_idle();
         assert_eq!(
-            (rig.files.open(), rig.files.cached.lock().round.len()),
+            (fixture.files.open_count(), fixture.files.cache.lock().clock.len()),
             (0, 0)
         );
     }

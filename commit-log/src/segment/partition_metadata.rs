@@ -1,4 +1,5 @@
-//! `partition.metadata`: which topic the directory belongs to, by id (KIP-516).
+//! The `partition.metadata` file, which holds the id of the topic that a partition directory
+//! belongs to (KIP-516).
 
 use std::path::Path;
 
@@ -7,18 +8,19 @@ use trimaran_types::TopicId;
 use super::names::PARTITION_METADATA;
 use crate::disk::{Disk, atomic_file};
 
-/// The topic id that the directory of a log says; `None` when it says none that is good.
+/// Reads the topic id of a log's directory. Returns `None` if the file is missing, unreadable or
+/// invalid.
 pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Option<TopicId> {
     let text = atomic_file::read_text(disk, &dir.join(PARTITION_METADATA));
     parse(&text.ok()??)
 }
 
-/// The file's content. Kafka ends the last line with the file.
+/// Formats the file's content. As in Kafka, there is no trailing newline.
 pub(crate) fn format(topic_id: TopicId) -> String {
     format!("version: 0\ntopic_id: {topic_id}")
 }
 
-/// The topic id in the file's content; `None` when it is damaged.
+/// Parses the topic id from the file's content. Returns `None` if it is corrupt.
 pub(crate) fn parse(text: &str) -> Option<TopicId> {
     let mut version = None;
     let mut topic_id = None;
@@ -41,7 +43,7 @@ mod tests {
         let text = include_str!("../../tests/golden/t-0/partition.metadata");
         let id = parse(text).expect("good");
         assert_eq!(format(id), text);
-        // As it was written here once.
+        // Earlier versions wrote a trailing newline.
         assert_eq!(parse(&format!("{text}\n")), Some(id));
         for damaged in [
             "",

@@ -1,5 +1,5 @@
-//! The walk that believes nothing: every batch of a segment by checksum, offset and epoch, with the
-//! indexes rebuilt on the way.
+//! A full scan of a segment, which verifies the checksum, offset and epoch of every batch and
+//! rebuilds the indexes.
 
 use std::io;
 
@@ -13,7 +13,7 @@ use crate::segment::index::{Indexer, OffsetEntry, TimeEntry};
 
 const WINDOW_BYTES: usize = 1024 * 1024;
 
-/// What the walk goes by.
+/// The settings for a scan.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ScanRules {
     /// Offsets may have gaps.
@@ -22,39 +22,39 @@ pub(crate) struct ScanRules {
     pub index_interval_bytes: u32,
 }
 
-/// Where the walk starts, and what is known there.
+/// The position and state from which a scan starts.
 #[derive(Debug, Clone)]
 pub(crate) struct ScanStart {
     pub position: u64,
     /// Base offset that the first batch must have.
     pub expected: Offset,
-    /// Latest epoch before it.
+    /// The latest epoch before the start position.
     pub latest_epoch: Option<LeaderEpoch>,
     pub indexer: Indexer,
 }
 
-/// What the walk found.
+/// The result of a scan.
 #[derive(Debug)]
-pub(crate) struct Scanned {
+pub(crate) struct ScanResult {
     /// New index entries, in order.
     pub offsets: Vec<OffsetEntry>,
     pub times: Vec<TimeEntry>,
     pub indexer: Indexer,
-    /// Epochs that start in what was walked, unless they ran before.
+    /// The epochs that start within the scanned range.
     pub epochs: Vec<EpochStart>,
     pub batches: u64,
-    /// Whether one of them names a producer.
+    /// Whether any scanned batch has a producer id.
     pub has_producers: bool,
-    /// Where the good batches end, in the file and in the log.
+    /// The file position after the last valid batch. `end` is the corresponding offset.
     pub position: u64,
     pub end: Offset,
-    /// Where the last of them begins, in the file and in the log.
+    /// The file position and base offset of the last valid batch.
     pub last: Option<(u64, Offset)>,
-    /// Why the walk stopped before the end of the file.
+    /// The corruption that stopped the scan before the end of the file, if any.
     pub damage: Option<Damage>,
 }
 
-/// A piece of a file. What is reserved for it is no more than the file has.
+/// A buffered window on a file. It never allocates more than the file's size.
 struct Window<'a> {
     file: &'a dyn DiskFile,
     end: u64,
@@ -63,18 +63,19 @@ struct Window<'a> {
 }
 
 impl Window<'_> {
-    /// The bytes from `position` on, at least `need` of them unless the file ends before.
-    fn from(&mut self, position: u64, need: usize) -> io::Result<&[u8]> {
-        let held = |window: &Self| {
+    /// Returns the bytes from `position` onwards: at least `expected_bytes` bytes, unless the file
+    /// ends first.
+    fn bytes_from(&mut self, position: u64, need: usize) -> io::Result<&[u8]> {
+        let buffered_offset = |window: &Self| {
             let skip = usize::try_from(position.checked_sub(window.at)?).ok()?;
             (window.buffer.len() >= skip.checked_add(need)?).then_some(skip)
         };
-        let skip = match held(self) {
+        let skip = match buffered_offset(self) {
             Some(skip) => skip,
             None => {
                 self.buffer.clear();
-                let want = need.max(WINDOW_BYTES).min(left(position, self.end));
-                self.file.read_at(position, want, &mut self.buffer)?;
+                let read_bytes = need.max(WINDOW_BYTES).min(remaining_bytes(position, self.end));
+                self.file.read_at(position, read_bytes, &mut self.buffer)?;
                 self.at = position;
                 0
             }
@@ -83,17 +84,17 @@ impl Window<'_> {
     }
 }
 
-fn left(position: u64, end: u64) -> usize {
+fn remaining_bytes(position: u64, end: u64) -> usize {
     usize::try_from(end.saturating_sub(position)).unwrap_or(usize::MAX)
 }
 
-/// Walks the batches of a file of `bytes` bytes.
+/// Scans the batches of a file whose length is `bytes`.
 pub(crate) fn scan(
     file: &dyn DiskFile,
     bytes: u64,
     start: ScanStart,
     rules: ScanRules,
-) -> io::Result<Scanned> {
+) -> io::Result<ScanResult> {
     let mut window = Window {
         file,
         end: bytes,
@@ -101,7 +102,7 @@ pub(crate) fn scan(
         at: 0,
     };
     let mut latest_epoch = start.latest_epoch;
-    let mut found = Scanned {
+    let mut result = ScanResult {
         offsets: Vec::new(),
         times: Vec::new(),
         indexer: start.indexer,
@@ -113,35 +114,35 @@ pub(crate) fn scan(
         last: None,
         damage: None,
     };
-    while found.position < bytes {
-        let verdict = read_batch(&mut window, found.position, bytes)?
-            .and_then(|header| check_order(header, found.end, latest_epoch, rules.compacted));
-        let (header, epoch) = match verdict {
+    while result.position < bytes {
+        let checked = read_batch(&mut window, result.position, bytes)?
+            .and_then(|header| check_order(header, result.end, latest_epoch, rules.compacted));
+        let (header, epoch) = match checked {
             Ok(good) => good,
             Err(damage) => {
-                found.damage = Some(damage);
+                result.damage = Some(damage);
                 break;
             }
         };
         if latest_epoch != Some(epoch) {
-            found.epochs.push(EpochStart {
+            result.epochs.push(EpochStart {
                 epoch,
                 start: header.base_offset,
             });
             latest_epoch = Some(epoch);
         }
-        let (offsets, times) = (&mut found.offsets, &mut found.times);
+        let (offsets, times) = (&mut result.offsets, &mut result.times);
         let interval_bytes = rules.index_interval_bytes;
-        found
+        result
             .indexer
-            .on_batch(&header, found.position, interval_bytes, offsets, times);
-        found.batches += 1;
-        found.has_producers |= header.producer.is_some();
-        found.last = Some((found.position, header.base_offset));
-        found.position += header.total_bytes() as u64;
-        found.end = header.next_offset();
+            .on_batch(&header, result.position, interval_bytes, offsets, times);
+        result.batches += 1;
+        result.has_producers |= header.producer.is_some();
+        result.last = Some((result.position, header.base_offset));
+        result.position += header.total_bytes() as u64;
+        result.end = header.next_offset();
     }
-    Ok(found)
+    Ok(result)
 }
 
 fn read_batch(
@@ -149,70 +150,72 @@ fn read_batch(
     position: u64,
     bytes: u64,
 ) -> io::Result<Result<BatchHeader, Damage>> {
-    let header = match BatchHeader::parse(window.from(position, BATCH_HEADER_BYTES)?) {
+    let header = match BatchHeader::parse(window.bytes_from(position, BATCH_HEADER_BYTES)?) {
         Ok(header) => header,
         Err(error) => return Ok(Err(error.into())),
     };
     let need = header.total_bytes();
-    let have = left(position, bytes);
+    let have = remaining_bytes(position, bytes);
     if need > have {
-        return Ok(Err(BatchError::Truncated { have, need }.into()));
+        return Ok(Err(BatchError::Truncated { actual_bytes: have, expected_bytes: need }.into()));
     }
-    Ok(RecordBatch::verify_front(window.from(position, need)?).map_err(Damage::from))
+    Ok(RecordBatch::verify_first(window.bytes_from(position, need)?).map_err(Damage::from))
 }
 
-/// Checks that a batch may follow what came before it.
+/// Checks a batch's offset and epoch against the preceding batch.
 pub(crate) fn check_order(
     header: BatchHeader,
     expected: Offset,
     latest: Option<LeaderEpoch>,
     compacted: bool,
 ) -> Result<(BatchHeader, LeaderEpoch), Damage> {
-    let found = header.base_offset;
-    if found < expected || (found != expected && !compacted) {
-        return Err(Damage::OffsetOutOfOrder { expected, found });
+    let actual = header.base_offset;
+    if actual < expected || (actual != expected && !compacted) {
+        return Err(Damage::OffsetOutOfOrder { expected, found: actual });
     }
     match header.leader_epoch {
         Some(epoch) if latest.is_none_or(|latest| epoch >= latest) => Ok((header, epoch)),
-        found => Err(Damage::EpochOutOfOrder { latest, found }),
+        actual => Err(Damage::EpochOutOfOrder { latest, found: actual }),
     }
 }
 
-/// Checks that a batch has the leader epoch that the log had at its offset, as far as that is known.
+/// Checks a batch's leader epoch against the epoch cache, if the cache covers its offset.
 pub(crate) fn check_epoch(header: &BatchHeader, epochs: &EpochCache) -> Result<(), Damage> {
-    let found = header.leader_epoch;
+    let actual = header.leader_epoch;
     match epochs.epoch_at(header.base_offset) {
-        Some(expected) if found != Some(expected) => {
-            Err(Damage::EpochOutOfPlace { expected, found })
+        Some(expected) if actual != Some(expected) => {
+            Err(Damage::EpochMismatch { expected, found: actual })
         }
         _ => Ok(()),
     }
 }
 
-/// Looks for a good batch at or after `position` whose offset could follow `expected`: the sign
-/// that damage before it is no torn tail. May answer yes without proof when looking costs too much.
-pub(crate) fn has_good_batch_after(
+/// Searches from `position` for a valid batch whose base offset is at least `expected`. Such a
+/// batch shows that the corruption before it is not a torn tail. Conservatively returns `true` if
+/// the search exceeds its budget.
+pub(crate) fn has_valid_batch_after(
     file: &dyn DiskFile,
     position: u64,
     bytes: u64,
     expected: Offset,
 ) -> io::Result<bool> {
-    // Hostile records may hold any number of false headers; each costs a checksum.
+    // Malicious records can embed any number of fake headers, and each one costs a checksum
+    // computation.
     let mut budget = bytes.saturating_mul(4).saturating_add(64 << 20);
     let mut buffer = Vec::new();
-    let mut whole = Vec::new();
+    let mut batch_bytes = Vec::new();
     let mut at = position;
     while at.saturating_add(BATCH_HEADER_BYTES as u64) <= bytes {
         buffer.clear();
-        file.read_at(at, WINDOW_BYTES.min(left(at, bytes)), &mut buffer)?;
-        let Some(places) = (buffer.len() + 1).checked_sub(BATCH_HEADER_BYTES) else {
+        file.read_at(at, WINDOW_BYTES.min(remaining_bytes(at, bytes)), &mut buffer)?;
+        let Some(candidates) = (buffer.len() + 1).checked_sub(BATCH_HEADER_BYTES) else {
             break;
         };
-        for place in (0..places).filter(|place| buffer[place + 16] == 2) {
-            let Ok(header) = BatchHeader::parse(&buffer[place..]) else {
+        for candidate in (0..candidates).filter(|candidate| buffer[candidate + 16] == 2) {
+            let Ok(header) = BatchHeader::parse(&buffer[candidate..]) else {
                 continue;
             };
-            let start = at + place as u64;
+            let start = at + candidate as u64;
             let total = header.total_bytes() as u64;
             if header.base_offset < expected
                 || header.leader_epoch.is_none()
@@ -220,20 +223,20 @@ pub(crate) fn has_good_batch_after(
             {
                 continue;
             }
-            let Some(left) = budget.checked_sub(total) else {
+            let Some(remaining_budget) = budget.checked_sub(total) else {
                 return Ok(true);
             };
-            budget = left;
-            whole.clear();
-            file.read_at(start, header.total_bytes(), &mut whole)?;
-            if RecordBatch::verify_front(&whole).is_ok() {
+            budget = remaining_budget;
+            batch_bytes.clear();
+            file.read_at(start, header.total_bytes(), &mut batch_bytes)?;
+            if RecordBatch::verify_first(&batch_bytes).is_ok() {
                 return Ok(true);
             }
         }
-        if places == 0 {
+        if candidates == 0 {
             break;
         }
-        at += places as u64;
+        at += candidates as u64;
     }
     Ok(false)
 }

@@ -1,11 +1,12 @@
-//! Flipped bits in every kind of file: whoever opens and reads everything gets exactly what was
-//! written, or an error that names the damage. What is derived is made anew, and nobody notices.
+//! Flips bits in every kind of file. Opening and reading the logs must return either exactly what
+//! was written or an error that reports the corruption. Derived files are rebuilt transparently.
 //!
-//! Of a small file every byte is flipped, of one up to 4 KiB every seventh, of larger ones every 97th.
+//! The tests flip a bit in every byte of a small file, every 7th byte of a file up to 4 KiB, and
+//! every 97th byte of a larger file.
 
-mod scene;
-mod scenes;
-mod shown;
+mod fixture;
+mod all_fixtures;
+mod observed;
 
 use std::sync::Arc;
 
@@ -14,65 +15,66 @@ use trimaran_records::BatchHeader;
 use trimaran_sim_disk::{Node, SimDisk, Tree};
 use trimaran_types::Offset;
 
-use crate::producers::oracle::Known;
-use crate::promises::open_dir;
-use scene::{Scene, Stop};
-use shown::{Outcome, Shown, Unproven, look};
+use crate::producers::oracle::ProducerOracle;
+use crate::expectations::open_dir;
+use fixture::{DirFixture, Stop};
+use observed::{Outcome, ObservedLog, UndetectableFields, observe};
 
 const SMALL_BYTES_END: usize = 97;
 const STEP_BYTES: usize = 7;
 const LARGE_BYTES_MIN: usize = 4097;
 const LARGE_STEP_BYTES: usize = 97;
 
-/// What a flipped bit in a kind of file may lead to.
+/// The permitted effect of a flipped bit in a kind of file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fate {
-    /// The truth stands there alone: it is given whole, or an error says that it is not.
-    Told,
-    /// It follows from other files, is a bound that may be lower, or says nothing.
-    Unnoticed,
+enum FlipEffect {
+    /// The file holds primary data, which must be either returned intact or reported as corrupt.
+    MayBeReported,
+    /// The file is derived from other files, holds a bound that may safely be lower, or has no
+    /// meaningful content.
+    Harmless,
 }
 
-use Fate::{Told, Unnoticed};
+use FlipEffect::{MayBeReported, Harmless};
 
-/// Every file that a directory of logs may have is of one of these, by the end of its name.
-const KINDS: [(&str, Fate); 26] = [
-    (".log", Told),
-    (".index", Unnoticed),
-    (".timeindex", Unnoticed),
-    (".txnindex", Unnoticed),
-    (".snapshot", Unnoticed),
-    ("leader-epoch-checkpoint", Told),
-    ("partition.metadata", Told),
-    ("txnindex-checksums", Unnoticed),
-    ("gaps-allowed", Unnoticed),
-    (".log.swap", Told),
-    (".index.swap", Unnoticed),
-    (".timeindex.swap", Unnoticed),
-    (".txnindex.swap", Unnoticed),
-    (".log.cleaned", Unnoticed),
-    (".index.cleaned", Unnoticed),
-    (".timeindex.cleaned", Unnoticed),
-    (".txnindex.cleaned", Unnoticed),
-    (".deleted", Unnoticed),
-    ("meta.properties", Told),
-    (".kafka_cleanshutdown", Unnoticed),
-    ("recovery-point-offset-checkpoint", Unnoticed),
-    ("flushed-ends", Unnoticed),
-    ("replication-offset-checkpoint", Unnoticed),
-    ("log-start-offset-checkpoint", Unnoticed),
-    ("cleaner-offset-checkpoint", Unnoticed),
-    ("reserved-space", Unnoticed),
+/// Every kind of file in a log directory, identified by the suffix of its name.
+const KINDS: [(&str, FlipEffect); 26] = [
+    (".log", MayBeReported),
+    (".index", Harmless),
+    (".timeindex", Harmless),
+    (".txnindex", Harmless),
+    (".snapshot", Harmless),
+    ("leader-epoch-checkpoint", MayBeReported),
+    ("partition.metadata", MayBeReported),
+    ("txnindex-checksums", Harmless),
+    ("gaps-allowed", Harmless),
+    (".log.swap", MayBeReported),
+    (".index.swap", Harmless),
+    (".timeindex.swap", Harmless),
+    (".txnindex.swap", Harmless),
+    (".log.cleaned", Harmless),
+    (".index.cleaned", Harmless),
+    (".timeindex.cleaned", Harmless),
+    (".txnindex.cleaned", Harmless),
+    (".deleted", Harmless),
+    ("meta.properties", MayBeReported),
+    (".kafka_cleanshutdown", Harmless),
+    ("recovery-point-offset-checkpoint", Harmless),
+    ("flushed-ends", Harmless),
+    ("replication-offset-checkpoint", Harmless),
+    ("log-start-offset-checkpoint", Harmless),
+    ("cleaner-offset-checkpoint", Harmless),
+    ("reserved-space", Harmless),
 ];
 
-fn fate_of(path: &str) -> Fate {
+fn effect_of(path: &str) -> FlipEffect {
     let kind = KINDS.iter().find(|(kind, _)| path.ends_with(kind));
-    kind.unwrap_or_else(|| panic!("{path} is of no kind")).1
+    kind.unwrap_or_else(|| panic!("{path} has an unknown file kind")).1
 }
 
-/// Every file with its path.
+/// Returns every file with its path.
 fn files(tree: &Tree) -> Vec<(String, Node)> {
-    let mut found = Vec::new();
+    let mut all_files = Vec::new();
     let mut dirs = vec![(String::new(), 0)];
     while let Some((path, dir)) = dirs.pop() {
         for (name, node) in &tree.dirs[&dir] {
@@ -80,149 +82,151 @@ fn files(tree: &Tree) -> Vec<(String, Node)> {
             if tree.dirs.contains_key(node) {
                 dirs.push((path, *node));
             } else {
-                found.push((path, *node));
+                all_files.push((path, *node));
             }
         }
     }
-    found.sort();
-    found
+    all_files.sort();
+    all_files
 }
 
-fn flipped_files(scene: &Scene) -> Vec<(String, Node)> {
-    let mut files = files(&scene.tree);
-    files.retain(|(path, _)| (scene.is_flipped)(path));
+fn flipped_files(fixture: &DirFixture) -> Vec<(String, Node)> {
+    let mut files = files(&fixture.tree);
+    files.retain(|(path, _)| (fixture.is_flipped)(path));
     files
 }
 
-/// The number of the log that the file belongs to.
+/// Returns the number of the log that the file belongs to.
 fn log_of(path: &str) -> Option<usize> {
     let (_, rest) = path.split_once("/logs/t-")?;
     rest.split_once('/')?.0.parse().ok()
 }
 
-/// The base offset in the name of a segment, also of one that waits to be swapped in.
+/// Parses the base offset from a segment's name, including a `.swap` segment.
 fn base_of(path: &str) -> Option<i64> {
     let name = path.rsplit_once('/')?.1;
     let name = name.strip_suffix(".swap").unwrap_or(name);
     name.strip_suffix(".log")?.parse().ok()
 }
 
-/// What of a flipped bit nothing contradicts. The epoch of a batch lies outside its checksum: in what a
-/// start walks, one that fits between its neighbours is believed; elsewhere the log knows better. So
-/// does its offset, and where there may be gaps only the neighbours bound it.
-fn unproven(scene: &Scene, path: &str, content: &[u8], at: usize) -> Unproven {
+/// Returns which header fields this flip may change undetectably. A batch's leader epoch is outside
+/// its checksum: in segments that recovery scans, any epoch that fits between its neighbours is
+/// accepted, while elsewhere the epoch history exposes it. The base offset is also outside the
+/// checksum, and in a log with gaps only its neighbours bound it.
+fn undetectable(fixture: &DirFixture, path: &str, content: &[u8], at: usize) -> UndetectableFields {
     let Some(base) = base_of(path) else {
-        return Unproven::default();
+        return UndetectableFields::default();
     };
-    let mut place = 0;
-    while let Ok(header) = BatchHeader::parse(&content[place..])
-        && place + header.total_bytes() <= at
+    let mut batch_start = 0;
+    while let Ok(header) = BatchHeader::parse(&content[batch_start..])
+        && batch_start + header.total_bytes() <= at
     {
-        place += header.total_bytes();
+        batch_start += header.total_bytes();
     }
-    let in_batch = at - place;
-    let folder = path.rsplit_once('/').map(|(folder, _)| folder);
-    let is_walked = !files(&scene.tree).iter().any(|(other, _)| {
-        let is_beside = other.rsplit_once('/').map(|(folder, _)| folder) == folder;
-        let next = base_of(other).filter(|other| is_beside && *other > base);
-        next.is_some_and(|next| next <= scene.walked_from)
+    let in_batch = at - batch_start;
+    let directory = path.rsplit_once('/').map(|(directory, _)| directory);
+    let is_scanned = !files(&fixture.tree).iter().any(|(other, _)| {
+        let is_same_dir = other.rsplit_once('/').map(|(directory, _)| directory) == directory;
+        let next = base_of(other).filter(|other| is_same_dir && *other > base);
+        next.is_some_and(|next| next <= fixture.scanned_from)
     });
-    Unproven {
-        epochs: is_walked && (12..16).contains(&in_batch),
-        offsets: scene.has_gaps && in_batch < 8,
+    UndetectableFields {
+        epochs: is_scanned && (12..16).contains(&in_batch),
+        offsets: fixture.has_gaps && in_batch < 8,
     }
 }
 
-/// What each log shows while no bit is flipped.
-fn truths(scene: &Scene) -> Vec<Shown> {
-    let look_at = |tree: Tree| -> Vec<Shown> {
-        let dir = open_dir(&SimDisk::holding(tree)).unwrap();
-        let look = |number| look(scene, &dir, (number, Offset(i64::MAX)), &scene.name).unwrap();
-        (0..scene.logs).map(look).collect()
+/// Returns the expected contents of each log, read before any bit is flipped.
+fn expected_contents(fixture: &DirFixture) -> Vec<ObservedLog> {
+    let read_logs = |tree: Tree| -> Vec<ObservedLog> {
+        let dir = open_dir(&SimDisk::from_tree(tree)).unwrap();
+        let read_one = |number| observe(fixture, &dir, (number, Offset(i64::MAX)), &fixture.name).unwrap();
+        (0..fixture.logs).map(read_one).collect()
     };
-    // What lies before the log's start is known, too.
-    let mut from_zero = scene.tree.clone();
+    // Also collect the batches below the log start offset.
+    let mut from_zero = fixture.tree.clone();
     for names in from_zero.dirs.values_mut() {
         names.remove("log-start-offset-checkpoint");
     }
-    let mut truths = look_at(scene.tree.clone());
-    for (truth, all) in truths.iter_mut().zip(look_at(from_zero)) {
-        truth.batches = all.batches;
+    let mut expected_logs = read_logs(fixture.tree.clone());
+    for (expected, all) in expected_logs.iter_mut().zip(read_logs(from_zero)) {
+        expected.batches = all.batches;
     }
-    truths
+    expected_logs
 }
 
-/// Looks at what a flipped bit in the file may concern.
-fn judge(scene: &Scene, truths: &[Shown], dir: &LogDir, flip: (&str, Unproven)) -> Outcome {
-    let (name, unproven) = flip;
+/// Checks the logs that a flipped bit in this file can affect.
+fn check_logs(fixture: &DirFixture, expected_logs: &[ObservedLog], dir: &LogDir, flip: (&str, UndetectableFields)) -> Outcome {
+    let (name, undetectable) = flip;
     let numbers = match log_of(name) {
         Some(number) => number..number + 1,
-        None => 0..truths.len(),
+        None => 0..expected_logs.len(),
     };
     let mut outcome = Outcome::Exact;
     for number in numbers {
-        let truth = &truths[number];
-        let found = match look(scene, dir, (number, truth.end), name) {
-            None => Outcome::Named,
-            Some(shown) => truth.judge(&shown, scene, unproven, name),
+        let expected = &expected_logs[number];
+        let log_outcome = match observe(fixture, dir, (number, expected.end), name) {
+            None => Outcome::Reported,
+            Some(batches) => expected.compare(&batches, fixture, undetectable, name),
         };
-        if found == Outcome::Named {
-            outcome = Outcome::Named;
+        if log_outcome == Outcome::Reported {
+            outcome = Outcome::Reported;
         }
     }
     outcome
 }
 
-fn flip_everywhere(scene: &Scene) {
-    let truths = truths(scene);
+fn flip_everywhere(fixture: &DirFixture) {
+    let expected_logs = expected_contents(fixture);
     let identity = {
-        let dir = open_dir(&SimDisk::holding(scene.tree.clone())).unwrap();
+        let dir = open_dir(&SimDisk::from_tree(fixture.tree.clone())).unwrap();
         dir.directory_id()
     };
-    let (mut exact, mut named) = (0, 0);
-    for (path, node) in flipped_files(scene) {
-        let fate = fate_of(&path);
-        let whole = Arc::clone(&scene.tree.files[&node]);
-        let step = match whole.len() {
+    let (mut exact, mut reported) = (0, 0);
+    for (path, node) in flipped_files(fixture) {
+        let effect = effect_of(&path);
+        let original = Arc::clone(&fixture.tree.files[&node]);
+        let step = match original.len() {
             0..SMALL_BYTES_END => 1,
             SMALL_BYTES_END..LARGE_BYTES_MIN => STEP_BYTES,
             _ => LARGE_STEP_BYTES,
         };
-        for at in (0..whole.len()).step_by(step) {
-            let mut flipped = whole.to_vec();
+        for at in (0..original.len()).step_by(step) {
+            let mut flipped = original.to_vec();
             flipped[at] ^= 1 << (at % 8);
-            let mut damaged = scene.tree.clone();
-            damaged.files.insert(node, Arc::new(flipped));
-            let name = format!("{}: {path} at {at}", scene.name);
-            let outcome = match open_dir(&SimDisk::holding(damaged)) {
-                // Its logs are then those of another directory, which nobody counts on (ADR 0006).
-                Ok(dir) if dir.directory_id() != identity => Outcome::Named,
+            let mut corrupt = fixture.tree.clone();
+            corrupt.files.insert(node, Arc::new(flipped));
+            let name = format!("{}: {path} at {at}", fixture.name);
+            let outcome = match open_dir(&SimDisk::from_tree(corrupt)) {
+                // With a different directory id, the cluster does not rely on these logs (ADR
+                // 0006).
+                Ok(dir) if dir.directory_id() != identity => Outcome::Reported,
                 Ok(dir) => {
-                    let unproven = unproven(scene, &path, &whole, at);
-                    judge(scene, &truths, &dir, (&name, unproven))
+                    let undetectable = undetectable(fixture, &path, &original, at);
+                    check_logs(fixture, &expected_logs, &dir, (&name, undetectable))
                 }
-                Err(_) => Outcome::Named,
+                Err(_) => Outcome::Reported,
             };
-            assert!(fate == Told || outcome == Outcome::Exact, "{name}");
+            assert!(effect == MayBeReported || outcome == Outcome::Exact, "{name}");
             match outcome {
                 Outcome::Exact => exact += 1,
-                Outcome::Named => named += 1,
+                Outcome::Reported => reported += 1,
             }
         }
     }
-    println!("{}: {exact} flips unnoticed, {named} named", scene.name);
-    assert!(exact + named > 0);
+    println!("{}: {exact} flips harmless, {reported} reported", fixture.name);
+    assert!(exact + reported > 0);
 }
 
-/// The truth of a scene whose offsets have no gaps is what its batches say.
-fn check_truth(scene: &Scene) {
-    let dir = open_dir(&SimDisk::holding(scene.tree.clone())).unwrap();
-    for number in 0..scene.logs {
-        let mut log = scene.open(&dir, number).unwrap();
-        let shown = crate::batches::batches(&log.reader(), 1).unwrap();
-        Known::of(&shown).check(&mut log).unwrap();
-        let next: Vec<_> = shown.iter().map(|it| it.header().next_offset()).collect();
-        let base: Vec<_> = shown.iter().map(|it| it.header().base_offset).collect();
+/// Checks that the offsets and producer state of a gapless fixture match its batches.
+fn check_baseline(fixture: &DirFixture) {
+    let dir = open_dir(&SimDisk::from_tree(fixture.tree.clone())).unwrap();
+    for number in 0..fixture.logs {
+        let mut log = fixture.open(&dir, number).unwrap();
+        let batches = crate::batches::batches(&log.reader(), 1).unwrap();
+        ProducerOracle::from_batches(&batches).check(&mut log).unwrap();
+        let next: Vec<_> = batches.iter().map(|it| it.header().next_offset()).collect();
+        let base: Vec<_> = batches.iter().map(|it| it.header().base_offset).collect();
         assert_eq!(base[1..], next[..next.len() - 1]);
         assert_eq!(next.last(), Some(&log.log_end()));
     }
@@ -230,56 +234,56 @@ fn check_truth(scene: &Scene) {
 
 const STOPS: [Stop; 2] = [Stop::Clean, Stop::Killed];
 
-fn flip_after_each_stop(make: fn(Stop) -> Scene) {
-    for scene in STOPS.map(make) {
-        if !scene.has_gaps {
-            check_truth(&scene);
+fn flip_after_each_stop(make: fn(Stop) -> DirFixture) {
+    for fixture in STOPS.map(make) {
+        if !fixture.has_gaps {
+            check_baseline(&fixture);
         }
-        flip_everywhere(&scene);
+        flip_everywhere(&fixture);
     }
 }
 
 #[test]
-fn in_segments_indexes_epochs_and_checkpoints() {
-    flip_after_each_stop(scenes::plain);
+fn flips_in_segments_indexes_epochs_and_checkpoints() {
+    flip_after_each_stop(all_fixtures::plain);
 }
 
 #[test]
-fn in_what_is_known_of_producers() {
-    flip_after_each_stop(scenes::producers);
+fn flips_in_producer_state() {
+    flip_after_each_stop(all_fixtures::producers);
 }
 
 #[test]
-fn in_compressed_batches() {
-    flip_after_each_stop(scenes::codecs);
+fn flips_in_compressed_batches() {
+    flip_after_each_stop(all_fixtures::codecs);
 }
 
 #[test]
-fn in_compacted_logs() {
-    flip_after_each_stop(scenes::compacted);
+fn flips_in_compacted_logs() {
+    flip_after_each_stop(all_fixtures::compacted);
 }
 
 #[test]
-fn in_what_a_swap_leaves_when_it_is_interrupted() {
-    scenes::swaps().iter().for_each(flip_everywhere);
+fn flips_in_files_of_an_interrupted_swap() {
+    all_fixtures::swaps().iter().for_each(flip_everywhere);
 }
 
-/// There is a scene for every kind of file, and a kind for every file.
+/// Checks that the fixtures cover every kind of file.
 #[test]
 fn every_kind_of_file_is_flipped() {
-    let made = [
-        scenes::plain as fn(Stop) -> Scene,
-        scenes::producers,
-        scenes::codecs,
-        scenes::compacted,
+    let builders = [
+        all_fixtures::plain as fn(Stop) -> DirFixture,
+        all_fixtures::producers,
+        all_fixtures::codecs,
+        all_fixtures::compacted,
     ];
-    let stopped = made.into_iter().flat_map(|make| STOPS.map(make));
-    let scenes = stopped.chain(scenes::swaps());
-    let paths: Vec<String> = scenes
-        .flat_map(|scene| {
-            let flipped = flipped_files(&scene).into_iter();
+    let stopped = builders.into_iter().flat_map(|make| STOPS.map(make));
+    let all_fixtures = stopped.chain(all_fixtures::swaps());
+    let paths: Vec<String> = all_fixtures
+        .flat_map(|fixture| {
+            let flipped = flipped_files(&fixture).into_iter();
             let has_bytes = |(path, node): (String, Node)| {
-                (!scene.tree.files[&node].is_empty()).then_some(path)
+                (!fixture.tree.files[&node].is_empty()).then_some(path)
             };
             flipped.filter_map(has_bytes).collect::<Vec<_>>()
         })
@@ -290,27 +294,27 @@ fn every_kind_of_file_is_flipped() {
 }
 
 #[test]
-fn no_bit_of_the_checkpoint_of_starts_hides_a_record() {
-    let scene = scenes::plain(Stop::Clean);
+fn flips_in_the_log_start_checkpoint_hide_no_record() {
+    let fixture = all_fixtures::plain(Stop::Clean);
     let is_starts = |path: &str| path.ends_with("log-start-offset-checkpoint");
-    let (path, node) = files(&scene.tree)
+    let (path, node) = files(&fixture.tree)
         .into_iter()
         .find(|(path, _)| is_starts(path))
         .unwrap();
-    let whole = Arc::clone(&scene.tree.files[&node]);
-    let truths = truths(&scene);
-    for at in 0..whole.len() {
+    let original = Arc::clone(&fixture.tree.files[&node]);
+    let expected_logs = expected_contents(&fixture);
+    for at in 0..original.len() {
         for bit in 0..8 {
-            let mut flipped = whole.to_vec();
+            let mut flipped = original.to_vec();
             flipped[at] ^= 1 << bit;
-            let mut damaged = scene.tree.clone();
-            damaged.files.insert(node, Arc::new(flipped));
-            let dir = open_dir(&SimDisk::holding(damaged)).unwrap();
-            for (number, truth) in truths.iter().enumerate() {
-                let start = scene.open(&dir, number).unwrap().log_start();
-                let right = truth.start;
-                let is_right = start == right || start == Offset::ZERO;
-                assert!(is_right, "{path}, byte {at}, bit {bit}: {start}");
+            let mut corrupt = fixture.tree.clone();
+            corrupt.files.insert(node, Arc::new(flipped));
+            let dir = open_dir(&SimDisk::from_tree(corrupt)).unwrap();
+            for (number, expected) in expected_logs.iter().enumerate() {
+                let start = fixture.open(&dir, number).unwrap().log_start();
+                let expected_start = expected.start;
+                let is_acceptable = start == expected_start || start == Offset::ZERO;
+                assert!(is_acceptable, "{path}, byte {at}, bit {bit}: {start}");
             }
         }
     }

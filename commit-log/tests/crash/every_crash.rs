@@ -1,44 +1,44 @@
-//! A power cut after every change that a workload makes, in every way that the disk allows
-//! (reference: Pillai et al., OSDI 2014).
+//! Simulates a power cut after every disk operation of a workload, with each combination of
+//! surviving writes that the disk permits (see Pillai et al., OSDI 2014).
 //!
-//! And again while the next start recovers, and after it has written more.
+//! Some recovered states are crashed again, both during recovery and after further appends.
 
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Instant;
 
 use trimaran_commit_log::Flusher;
-use trimaran_sim_disk::{Limits, Op, PowerCut, SimDisk, Subsets, Tree, Tried as Subset, logs};
+use trimaran_sim_disk::{Limits, Op, PowerCut, SimDisk, Subsets, Tree, Coverage as Subset, logs};
 use trimaran_types::{LeaderEpoch, Timestamp};
 
-use crate::promises::{Branch, Promise, Promises, check, open_either, open_log};
+use crate::expectations::{Branch, LogExpectation, ExpectationHistory, check, open_dir_with, open_log};
 use crate::workload::Workload;
 
-/// Every so many states, the recovery itself is cut short at every change: without a journal, and with one.
+/// One in this many recovered states is also crashed during recovery: without and with a journal.
 const NESTED_EVERY: [usize; 2] = [2999, 799];
 
 const STEPS: usize = 60;
-/// But in a long run: of a workload without a journal, and with one.
+/// The number of steps unless this is a long run: without and with a journal.
 const STEPS_FEW: [usize; 2] = [45, 35];
 
 const LIMITS: Limits = Limits {
-    trees_whole_max: 1 << 12,
+    exhaustive_trees_max: 1 << 12,
     pairs_max: 20,
-    chances: 4,
+    random_subsets: 4,
 };
 const LIMITS_NESTED: Limits = Limits {
-    trees_whole_max: 1 << 6,
+    exhaustive_trees_max: 1 << 6,
     pairs_max: 0,
-    chances: 1,
+    random_subsets: 1,
 };
 
 #[derive(Debug, Default)]
-struct Tried {
+struct CrashStats {
     first: Subset,
     nested: Subset,
     recovered: usize,
-    cuts: usize,
-    cuts_before_good_batches: usize,
+    truncations: usize,
+    truncations_before_valid_batches: usize,
     preallocated: usize,
     replays: usize,
 }
@@ -48,92 +48,92 @@ struct Trial<'a> {
     has_journal: bool,
     base: &'a Tree,
     ops: &'a [Op],
-    promises: &'a Promises,
-    tried: &'a mut Tried,
+    expectations: &'a ExpectationHistory,
+    stats: &'a mut CrashStats,
 }
 
 impl Trial<'_> {
-    /// Tells which subsets were tried.
+    /// Crashes after each operation and returns the statistics of the subsets tested.
     fn at_every_change(&mut self, mut subsets: Subsets, nested: bool) -> Subset {
-        let mut cut = PowerCut::before_anything(self.base);
+        let mut cut = PowerCut::from_synced(self.base);
         for count in 0..=self.ops.len() {
             if let Some(last) = count.checked_sub(1) {
-                cut.after(&self.ops[last]);
+                cut.record(&self.ops[last]);
             }
-            let promises = self.promises.after(count);
-            let number = self.promises.number_after(count);
-            subsets.each(&cut, number, |way, tree| {
-                self.one(tree, count, way, &promises, nested);
+            let expectations = self.expectations.after(count);
+            let number = self.expectations.number_after(count);
+            subsets.for_each_tree(&cut, number, |surviving, tree| {
+                self.check_state(tree, count, surviving, &expectations, nested);
             });
         }
-        subsets.tried
+        subsets.coverage
     }
 
-    fn one(
+    fn check_state(
         &mut self,
         tree: Tree,
         count: usize,
-        way: &dyn Debug,
-        promises: &[Promise],
+        surviving: &dyn Debug,
+        expectations: &[LogExpectation],
         nested: bool,
     ) {
-        let disk = SimDisk::holding(tree.clone());
-        let recovered = check(&disk, promises, true).unwrap_or_else(|error| {
+        let disk = SimDisk::from_tree(tree.clone());
+        let recovered = check(&disk, expectations, true).unwrap_or_else(|error| {
             let last = count.checked_sub(1).map(|last| &self.ops[last]);
             panic!(
-                "seed {}, {count} changes, {way:.4000?}: {error}\nafter {last:.200?}\n{promises:.2000?}",
+                "seed {}, {count} changes, {surviving:.4000?}: {error}\nafter {last:.200?}\n{expectations:.2000?}",
                 self.seed
             )
         });
-        self.tried.recovered += 1;
-        self.tried.cuts += recovered.cuts;
-        self.tried.cuts_before_good_batches += recovered.cuts_before_good_batches;
-        self.tried.preallocated += recovered.preallocated;
-        self.tried.replays += recovered.replays;
+        self.stats.recovered += 1;
+        self.stats.truncations += recovered.truncations;
+        self.stats.truncations_before_valid_batches += recovered.truncations_before_valid_batches;
+        self.stats.preallocated += recovered.preallocated;
+        self.stats.replays += recovered.replays;
         let nested_every = NESTED_EVERY[usize::from(self.has_journal)];
-        if nested && self.tried.recovered.is_multiple_of(nested_every) {
-            self.go_on_from(&tree, count, promises);
+        if nested && self.stats.recovered.is_multiple_of(nested_every) {
+            self.crash_during_recovery(&tree, count, expectations);
         }
     }
 
-    /// Recovers, appends and flushes; with a power cut after every change of that.
-    fn go_on_from(&mut self, tree: &Tree, count: usize, promises: &[Promise]) {
-        let disk = SimDisk::holding(tree.clone());
-        let mut later = Promises::default();
-        let mut now = promises.to_vec();
-        later.set(0, &now);
+    /// Recovers, appends and flushes, with a power cut after each of those disk operations.
+    fn crash_during_recovery(&mut self, tree: &Tree, count: usize, expectations: &[LogExpectation]) {
+        let disk = SimDisk::from_tree(tree.clone());
+        let mut nested_history = ExpectationHistory::default();
+        let mut current = expectations.to_vec();
+        nested_history.set(0, &current);
         {
-            let dir = open_either(&disk, count.is_multiple_of(2)).unwrap();
+            let dir = open_dir_with(&disk, count.is_multiple_of(2)).unwrap();
             let flusher = Flusher::without_threads(Arc::clone(&dir.context().health));
-            for (number, promise) in now.clone().iter().enumerate() {
-                let Ok((mut log, _)) = open_log(&dir, number, promise.generation) else {
+            for (number, expectation) in current.clone().iter().enumerate() {
+                let Ok((mut log, _)) = open_log(&dir, number, expectation.generation) else {
                     continue;
                 };
                 let (start, end) = (log.log_start().0, log.log_end());
                 let latest = log.latest_epoch().map_or(0, |epoch| epoch.0);
                 let epoch = LeaderEpoch(latest + 1);
                 log.assign_epoch(epoch, end).unwrap();
-                let mut records = crate::promises::read_all(&log).unwrap();
+                let mut records = crate::expectations::read_all(&log).unwrap();
                 let value: std::sync::Arc<[u8]> = vec![7; 3000].into();
                 records.push((end.0, epoch.0, std::sync::Arc::clone(&value)));
                 let branch = Branch {
                     start,
                     records: std::sync::Arc::new(records),
                 };
-                now[number].allowed.push(branch.clone());
-                later.set(disk.ops_count(), &now);
+                current[number].allowed.push(branch.clone());
+                nested_history.set(disk.ops_count(), &current);
                 let batch = crate::workload::batch(&[value]);
                 log.append_as_leader(vec![batch], epoch, Timestamp(1))
                     .unwrap();
                 logs::flush(&flusher, &mut log);
-                now[number] = Promise {
+                current[number] = LogExpectation {
                     flushed_end: Some(branch.end()),
                     allowed: vec![branch],
                     may_be_empty: false,
-                    is_going: false,
-                    generation: promise.generation,
+                    is_being_deleted: false,
+                    generation: expectation.generation,
                 };
-                later.set(disk.ops_count(), &now);
+                nested_history.set(disk.ops_count(), &current);
             }
         }
         let (base, ops) = disk.recorded();
@@ -142,23 +142,23 @@ impl Trial<'_> {
             has_journal: self.has_journal,
             base: &base,
             ops: &ops,
-            promises: &later,
-            tried: &mut Tried::default(),
+            expectations: &nested_history,
+            stats: &mut CrashStats::default(),
         };
         let subsets = Subsets::new(LIMITS_NESTED, count as u64);
-        let tried = trial.at_every_change(subsets, false);
-        self.tried.nested.add(&tried);
+        let stats = trial.at_every_change(subsets, false);
+        self.stats.nested.add(&stats);
     }
 }
 
-fn crash_everywhere(seed: u64, has_journal: bool, steps: usize, tried: &mut Tried) {
+fn crash_everywhere(seed: u64, has_journal: bool, steps: usize, stats: &mut CrashStats) {
     let disk = SimDisk::empty();
     let mut workload = Workload::begin(disk.clone(), seed, has_journal);
     workload.run(steps);
     workload.check_readers().unwrap();
     workload.stop_cleanly();
-    assert_eq!(workload.refused, Vec::<String>::new(), "seed {seed}");
-    let promises = workload.promises.clone();
+    assert_eq!(workload.errors, Vec::<String>::new(), "seed {seed}");
+    let expectations = workload.history.clone();
     drop(workload);
     let (base, ops) = disk.recorded();
     let mut trial = Trial {
@@ -166,60 +166,60 @@ fn crash_everywhere(seed: u64, has_journal: bool, steps: usize, tried: &mut Trie
         has_journal,
         base: &base,
         ops: &ops,
-        promises: &promises,
-        tried,
+        expectations: &expectations,
+        stats,
     };
     let subsets = trial.at_every_change(Subsets::new(LIMITS, !seed), true);
-    tried.first.add(&subsets);
+    stats.first.add(&subsets);
 }
 
 #[test]
-fn a_power_cut_after_any_change_loses_nothing_synced_and_invents_nothing() {
-    let tried = crash_all(&crate::seeds(2, 24).collect::<Vec<_>>(), false);
-    // The hole that is closed must have been met, or the workload proves nothing about it.
-    assert!(tried.cuts_before_good_batches > 0, "{tried:?}");
-    assert!(tried.preallocated > 1000, "{tried:?}");
+fn power_cut_after_any_operation_preserves_synced_records() {
+    let stats = crash_all(&crate::seeds(2, 24).collect::<Vec<_>>(), false);
+    // The workload must produce a torn batch followed by valid ones, or that case is untested.
+    assert!(stats.truncations_before_valid_batches > 0, "{stats:?}");
+    assert!(stats.preallocated > 1000, "{stats:?}");
 }
 
 #[test]
-fn nor_does_it_with_a_journal_in_front_of_the_logs() {
-    let tried = crash_all(&crate::seeds(1, 24).collect::<Vec<_>>(), true);
-    assert!(tried.replays > 300 && tried.nested.trees > 0, "{tried:?}");
+fn power_cut_preserves_synced_records_with_a_journal() {
+    let stats = crash_all(&crate::seeds(1, 24).collect::<Vec<_>>(), true);
+    assert!(stats.replays > 300 && stats.nested.trees > 0, "{stats:?}");
 }
 
-fn crash_all(seeds: &[u64], has_journal: bool) -> Tried {
-    let began = Instant::now();
+fn crash_all(seeds: &[u64], has_journal: bool) -> CrashStats {
+    let started = Instant::now();
     let steps = if crate::is_long() {
         STEPS
     } else {
         STEPS_FEW[usize::from(has_journal)]
     };
-    let mut tried = Tried::default();
+    let mut stats = CrashStats::default();
     std::thread::scope(|scope| {
         let part = |seeds: Vec<u64>| {
             move || {
-                let mut tried = Tried::default();
+                let mut stats = CrashStats::default();
                 for seed in seeds {
-                    crash_everywhere(seed, has_journal, steps, &mut tried);
+                    crash_everywhere(seed, has_journal, steps, &mut stats);
                 }
-                tried
+                stats
             }
         };
         let (even, odd) = seeds.iter().copied().partition(|seed| seed % 2 == 0);
         for thread in [scope.spawn(part(even)), scope.spawn(part(odd))] {
             let part = thread.join().unwrap();
-            tried.first.add(&part.first);
-            tried.nested.add(&part.nested);
-            tried.recovered += part.recovered;
-            tried.cuts += part.cuts;
-            tried.cuts_before_good_batches += part.cuts_before_good_batches;
-            tried.preallocated += part.preallocated;
-            tried.replays += part.replays;
+            stats.first.add(&part.first);
+            stats.nested.add(&part.nested);
+            stats.recovered += part.recovered;
+            stats.truncations += part.truncations;
+            stats.truncations_before_valid_batches += part.truncations_before_valid_batches;
+            stats.preallocated += part.preallocated;
+            stats.replays += part.replays;
         }
     });
     println!(
-        "journal: {has_journal}: {tried:#?} in {:.1?}",
-        began.elapsed()
+        "journal: {has_journal}: {stats:#?} in {:.1?}",
+        started.elapsed()
     );
-    tried
+    stats
 }

@@ -1,19 +1,19 @@
-//! Every call of a workload to the disk fails once: with EIO, with ENOSPC, and half done.
+//! Fails each disk call of a workload once: with EIO, with ENOSPC and as a short write.
 //!
-//! Then the log is as it was, or the directory is out of service for good and nothing more is
-//! written there. What was synced is there after a restart on a healthy disk, and after a power cut.
+//! Afterwards, either the log is unchanged, or the directory is permanently offline and receives no
+//! further writes. Synced data must survive both a restart on a healthy disk and a power cut.
 
 use trimaran_sim_disk::{Fault, SimDisk};
 
-use crate::promises::check;
-use crate::sweep::{EIO, ENOSPC, Seen, left};
+use crate::expectations::check;
+use crate::sweep::{EIO, ENOSPC, FaultStats, restart_states};
 use crate::workload::Workload;
 
 const EMFILE: i32 = 24;
 const STEPS_BEFORE: usize = 60;
 const STEPS_AFTER: usize = 12;
 
-fn fail_call(seed: u64, call: usize, (fault, has_journal): (Fault, bool), seen: &mut Seen) -> bool {
+fn fail_call(seed: u64, call: usize, (fault, has_journal): (Fault, bool), stats: &mut FaultStats) -> bool {
     let name = format!("seed {seed}, call {call}, {fault:?}, journal: {has_journal}");
     let disk = SimDisk::empty();
     disk.fail_at(call, fault);
@@ -27,15 +27,15 @@ fn fail_call(seed: u64, call: usize, (fault, has_journal): (Fault, bool), seen: 
         return false;
     };
     let name = format!("{name} ({failed})");
-    seen.faults += 1;
+    stats.faults += 1;
     if fault.is_plain_for(failed) && !crate::is_long() {
-        seen.plain += 1;
+        stats.redundant += 1;
         return true;
     }
-    let shown = workload.check_readers();
-    shown.unwrap_or_else(|error| panic!("{name}: {error}"));
+    let readable = workload.check_readers();
+    readable.unwrap_or_else(|error| panic!("{name}: {error}"));
     if workload.has_failed() {
-        seen.offline += 1;
+        stats.offline += 1;
         let ops = disk.ops_count();
         for _ in 0..STEPS_AFTER {
             workload.step();
@@ -44,26 +44,26 @@ fn fail_call(seed: u64, call: usize, (fault, has_journal): (Fault, bool), seen: 
         assert_eq!(disk.ops_count(), ops, "{name}: written after the failure");
     } else {
         let is_sync = matches!(failed, "sync_data" | "sync_dir");
-        let may_go_on = !is_sync || workload.has_no_directory();
-        assert!(may_go_on, "{name}: a failed sync is forgotten");
-        if workload.refused.is_empty() {
-            seen.unnoticed += 1;
+        let may_continue = !is_sync || workload.has_no_directory();
+        assert!(may_continue, "{name}: a failed sync was ignored");
+        if workload.errors.is_empty() {
+            stats.tolerated += 1;
         } else {
-            seen.refused += 1;
+            stats.rejected += 1;
         }
         for _ in 0..STEPS_AFTER {
             workload.step();
         }
     }
-    let shown = workload.check_readers();
-    shown.unwrap_or_else(|error| panic!("{name}, later: {error}"));
-    let promises = workload.promises.clone();
+    let readable = workload.check_readers();
+    readable.unwrap_or_else(|error| panic!("{name}, later: {error}"));
+    let history = workload.history.clone();
     drop(workload);
-    // The next process, on a disk that is well again.
-    let promised = promises.after(disk.ops_count());
-    for (way, tree) in left(&disk, seed ^ call as u64) {
-        check(&SimDisk::holding(tree), &promised, true)
-            .unwrap_or_else(|error| panic!("{name}, {way:?}: {error}\n{promised:?}"));
+    // Restart on a disk that is healthy again.
+    let expectations = history.after(disk.ops_count());
+    for (surviving, tree) in restart_states(&disk, seed ^ call as u64) {
+        check(&SimDisk::from_tree(tree), &expectations, true)
+            .unwrap_or_else(|error| panic!("{name}, {surviving:?}: {error}\n{expectations:?}"));
     }
     true
 }
@@ -75,33 +75,33 @@ fn fail_every_call(fault: Fault) {
 }
 
 fn fail_every_call_of(fault: Fault, has_journal: bool) {
-    let mut seen = Seen::default();
+    let mut stats = FaultStats::default();
     for seed in crate::seeds(if has_journal { 2 } else { 5 }, 200) {
-        let what = (fault, has_journal);
-        let calls = (1..).take_while(|call| fail_call(seed, *call, what, &mut seen));
-        assert!(calls.count() > 150, "{seen:?}");
+        let scenario = (fault, has_journal);
+        let calls = (1..).take_while(|call| fail_call(seed, *call, scenario, &mut stats));
+        assert!(calls.count() > 150, "{stats:?}");
     }
-    println!("{fault:?}, journal: {has_journal}: {seen:?}");
-    assert!(seen.offline + seen.refused + seen.plain > 100, "{seen:?}");
+    println!("{fault:?}, journal: {has_journal}: {stats:?}");
+    assert!(stats.offline + stats.rejected + stats.redundant > 100, "{stats:?}");
 }
 
 #[test]
-fn an_io_error_at_any_call_ends_the_directory_or_changes_nothing() {
+fn io_error_at_any_call_fails_the_directory_or_changes_nothing() {
     fail_every_call(Fault::Errno(EIO));
 }
 
 #[test]
-fn a_full_disk_at_any_call_is_refused_and_changes_nothing() {
+fn enospc_at_any_call_is_reported_and_changes_nothing() {
     fail_every_call(Fault::Errno(ENOSPC));
 }
 
 #[test]
-fn want_of_descriptors_at_any_call_is_refused_and_changes_nothing() {
+fn emfile_at_any_call_is_reported_and_changes_nothing() {
     fail_every_call(Fault::Errno(EMFILE));
 }
 
 #[test]
-fn a_short_write_at_any_call_leaves_nothing_behind() {
+fn short_write_at_any_call_leaves_no_partial_data() {
     fail_every_call(Fault::Short(ENOSPC));
     fail_every_call(Fault::Short(EIO));
 }

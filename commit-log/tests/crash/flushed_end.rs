@@ -1,19 +1,20 @@
-//! What the noted flushed end is good for: below it damage is named, beyond it the tail is cut.
+//! Tests how recovery uses the recorded flushed end offset: it reports corruption below that offset
+//! and truncates an invalid tail above it.
 
 use std::sync::Arc;
 
-use trimaran_commit_log::{Disk, OpenError, OpenHow, inspect_flushed_ends};
-use trimaran_sim_disk::{Fault, SimDisk, Survives, logs};
+use trimaran_commit_log::{Disk, OpenError, OpenMode, inspect_flushed_ends};
+use trimaran_sim_disk::{Fault, SimDisk, CrashOutcome, logs};
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
-use crate::promises::{open_dir, open_log, partition, topic_id};
+use crate::expectations::{open_dir, open_log, partition, topic_id};
 use crate::workload::batch;
 
 const FLUSHED: i64 = 3;
 const WRITTEN: i64 = 6;
 const LOG: &str = "/data/logs/t-0/00000000000000000000.log";
 
-/// A log that was killed with half of its batches flushed, and no recovery point.
+/// Returns a disk whose log was killed with half of its batches flushed and no recovery point.
 fn killed() -> SimDisk {
     let disk = SimDisk::empty();
     let dir = open_dir(&disk).unwrap();
@@ -29,12 +30,12 @@ fn killed() -> SimDisk {
             log.flushed(&request.token());
         }
     }
-    SimDisk::holding(disk.live())
+    SimDisk::from_tree(disk.live())
 }
 
 /// Flips a bit in the middle of the batch with this offset.
-fn damage(disk: &SimDisk, offset: i64) {
-    let file = disk.open(LOG.as_ref(), OpenHow::Existing).unwrap();
+fn corrupt_batch(disk: &SimDisk, offset: i64) {
+    let file = disk.open(LOG.as_ref(), OpenMode::Existing).unwrap();
     let batch_bytes = file.bytes().unwrap() / u64::try_from(WRITTEN).unwrap();
     let at = batch_bytes * u64::try_from(offset).unwrap() + 100;
     let mut byte = Vec::new();
@@ -43,43 +44,43 @@ fn damage(disk: &SimDisk, offset: i64) {
 }
 
 #[test]
-fn damage_below_the_noted_end_is_corruption_and_nothing_is_cut() {
+fn corruption_below_the_flushed_end_is_reported_not_truncated() {
     for offset in 0..FLUSHED {
         let disk = killed();
-        damage(&disk, offset);
-        let file = disk.open(LOG.as_ref(), OpenHow::Existing).unwrap();
+        corrupt_batch(&disk, offset);
+        let file = disk.open(LOG.as_ref(), OpenMode::Existing).unwrap();
         let bytes = file.bytes().unwrap();
-        let found = open_log(&open_dir(&disk).unwrap(), 0, 0);
+        let result = open_log(&open_dir(&disk).unwrap(), 0, 0);
         assert!(
-            matches!(found, Err(OpenError::Corrupt { offset: at, .. }) if at == Offset(offset)),
-            "{found:?}"
+            matches!(result, Err(OpenError::Corrupt { offset: at, .. }) if at == Offset(offset)),
+            "{result:?}"
         );
         assert_eq!(file.bytes().unwrap(), bytes);
     }
 }
 
 #[test]
-fn a_log_that_ends_below_the_noted_end_is_corrupt() {
+fn log_that_ends_below_the_flushed_end_is_corrupt() {
     let disk = killed();
-    let file = disk.open(LOG.as_ref(), OpenHow::Existing).unwrap();
+    let file = disk.open(LOG.as_ref(), OpenMode::Existing).unwrap();
     file.truncate(file.bytes().unwrap() / 3).unwrap();
-    let found = open_log(&open_dir(&disk).unwrap(), 0, 0);
-    assert!(matches!(found, Err(OpenError::Corrupt { .. })), "{found:?}");
+    let result = open_log(&open_dir(&disk).unwrap(), 0, 0);
+    assert!(matches!(result, Err(OpenError::Corrupt { .. })), "{result:?}");
 }
 
 #[test]
-fn damage_beyond_the_noted_end_is_cut_whatever_follows() {
+fn corruption_above_the_flushed_end_is_always_truncated() {
     for offset in FLUSHED..WRITTEN {
         let disk = killed();
-        damage(&disk, offset);
+        corrupt_batch(&disk, offset);
         let dir = open_dir(&disk).unwrap();
         let (log, report) = open_log(&dir, 0, 0).unwrap();
-        let cut = report.torn_tail.unwrap();
+        let torn_tail = report.torn_tail.unwrap();
         assert_eq!(
-            (log.log_end(), cut.offset),
+            (log.log_end(), torn_tail.offset),
             (Offset(offset), Offset(offset))
         );
-        assert_eq!(cut.good_batches_follow, offset + 1 < WRITTEN);
+        assert_eq!(torn_tail.valid_batches_follow, offset + 1 < WRITTEN);
         drop((log, dir));
         let dir = open_dir(&disk).unwrap();
         let (log, report) = open_log(&dir, 0, 0).unwrap();
@@ -88,28 +89,28 @@ fn damage_beyond_the_noted_end_is_cut_whatever_follows() {
 }
 
 #[test]
-fn without_a_noted_end_a_good_batch_behind_damage_makes_it_corruption() {
-    for damaged in [None, Some(b"TRIMFLE2".as_slice())] {
+fn without_a_flushed_end_a_later_valid_batch_implies_corruption() {
+    for overwrite in [None, Some(b"TRIMFLE2".as_slice())] {
         let disk = killed();
         let path = "/data/logs/flushed-ends".as_ref();
-        match damaged {
+        match overwrite {
             None => disk.remove_file(path).unwrap(),
             Some(bytes) => {
-                let file = disk.open(path, OpenHow::Existing).unwrap();
+                let file = disk.open(path, OpenMode::Existing).unwrap();
                 file.write_all_at(0, bytes).unwrap();
             }
         }
-        damage(&disk, FLUSHED);
-        // And again: what was refused once is not cut by the next start.
+        corrupt_batch(&disk, FLUSHED);
+        // A second start must also report the corruption instead of truncating.
         for _ in 0..2 {
-            let found = open_log(&open_dir(&disk).unwrap(), 0, 0);
-            assert!(matches!(found, Err(OpenError::Corrupt { .. })), "{found:?}");
+            let result = open_log(&open_dir(&disk).unwrap(), 0, 0);
+            assert!(matches!(result, Err(OpenError::Corrupt { .. })), "{result:?}");
         }
     }
 }
 
 #[test]
-fn a_log_that_vanished_before_its_first_recovery_point_is_missed() {
+fn missing_log_is_detected_before_its_first_recovery_point() {
     let disk = killed();
     disk.remove_dir("/data/logs/t-0".as_ref()).unwrap();
     match open_log(&open_dir(&disk).unwrap(), 0, 0) {
@@ -118,41 +119,41 @@ fn a_log_that_vanished_before_its_first_recovery_point_is_missed() {
         }
         other => panic!("{other:?}"),
     }
-    // One of the same name for another topic is not measured by it.
+    // The recorded offset does not apply to a log of the same name with a different topic id.
     let (log, _) = open_log(&open_dir(&disk).unwrap(), 0, 1).unwrap();
     assert_eq!(log.log_end(), Offset::ZERO);
 }
 
 #[test]
-fn a_new_slot_that_was_refused_is_synced_when_it_is_claimed_again() {
+fn new_slot_is_synced_when_its_failed_claim_is_retried() {
     const ENOSPC: i32 = 28;
-    let mut refused = 0;
+    let mut failures = 0;
     for call in 1..200 {
         let disk = SimDisk::empty();
         let dir = open_dir(&disk).unwrap();
         disk.fail_at(disk.calls() + call, Fault::Errno(ENOSPC));
-        let again = match open_log(&dir, 0, 0) {
+        let retried = match open_log(&dir, 0, 0) {
             Ok(_) if disk.failed_call().is_none() => {
-                assert!(refused > 3, "{refused}");
+                assert!(failures > 3, "{failures}");
                 return;
             }
             Ok(opened) => Ok(opened),
             Err(_) => {
-                refused += 1;
+                failures += 1;
                 open_log(&dir, 0, 0)
             }
         };
-        // A sync that failed is final, so the second try is refused as well.
-        let Ok((log, _)) = again else {
+        // A failed sync is permanent, so the retry fails too.
+        let Ok((log, _)) = retried else {
             assert!(dir.context().health.failure().is_some(), "call {call}");
             continue;
         };
         drop(log);
         let cut = disk.cut();
-        let left = SimDisk::holding(cut.leaves(Survives::Nothing));
-        let ends = inspect_flushed_ends(&left, "/data/logs".as_ref()).unwrap();
-        let noted = ends.get(topic_id(0), partition(0).partition);
-        assert_eq!(noted, Some(Offset::ZERO), "call {call}");
+        let after_cut = SimDisk::from_tree(cut.tree_after(CrashOutcome::Nothing));
+        let ends = inspect_flushed_ends(&after_cut, "/data/logs".as_ref()).unwrap();
+        let recorded = ends.get(topic_id(0), partition(0).partition);
+        assert_eq!(recorded, Some(Offset::ZERO), "call {call}");
     }
     panic!("never opened");
 }

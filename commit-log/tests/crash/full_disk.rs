@@ -1,5 +1,5 @@
-//! A real file system without one free block: retention makes free space all the same, logs are cut, the
-//! directory stops cleanly, and appends go on by themselves.
+//! Tests on a completely full real file system: retention still frees space, logs can be truncated,
+//! the directory shuts down cleanly, and appends resume without intervention.
 
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -12,7 +12,7 @@ use trimaran_commit_log::{
 use trimaran_sim_disk::logs;
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
-use crate::promises::{partition, read_all, topic_id};
+use crate::expectations::{partition, read_all, topic_id};
 use crate::real_faults::{CHILD_DIR, CHILD_JOURNAL, on_file_system_of, run_test};
 
 const NOW: Timestamp = Timestamp(1_700_000_000_000);
@@ -21,12 +21,12 @@ const RESERVE_BYTES: u64 = 128 * 1024;
 const BLOCK_BYTES: u64 = 4096;
 const ROUNDS: usize = 12;
 
-/// The second half is being lengthened when the file system is full.
+/// With these limits, the file system fills up while the journal's second half is being extended.
 const JOURNAL: JournalLimits = JournalLimits {
     half_bytes: 288 * 1024,
-    flush_bytes_end: 20_000,
+    flush_bytes_limit: 20_000,
     chunk_bytes: 8 * 1024,
-    kept_bytes_max: 100_000,
+    buffered_bytes_max: 100_000,
     logs_min: 1,
 };
 
@@ -37,7 +37,7 @@ fn has_journal() -> bool {
 fn open(root: &Path) -> (LogDir, Log) {
     let mut dir = logs::open_dir(Arc::new(RealDisk), root).unwrap();
     if has_journal() {
-        dir.use_journal(JOURNAL).unwrap();
+        dir.enable_journal(JOURNAL).unwrap();
     }
     let config = LogConfig {
         segment_bytes: 64 * 1024,
@@ -60,16 +60,16 @@ fn flush(log: &mut Log, flusher: &Flusher) {
     while let Some(request) = log.begin_flush() {
         let token = request.token();
         logs::serve(flusher, request).unwrap();
-        flusher.run_cleaning();
+        flusher.run_reclaim();
         log.flushed(&token);
     }
 }
 
-/// Appends until nothing fits, tells how many did, and takes the last free block with a file of its
-/// own.
+/// Appends until the disk is full, then uses up the remaining space with the `filler` file. Returns
+/// the number of appends.
 fn fill_up(log: &mut Log, flusher: &Flusher, filler: &Path) -> usize {
     let mut appended = 0;
-    let refused = loop {
+    let append_error = loop {
         match append(log, 3000) {
             Ok(()) => {
                 appended += 1;
@@ -80,7 +80,7 @@ fn fill_up(log: &mut Log, flusher: &Flusher, filler: &Path) -> usize {
             Err(error) => break error,
         }
     };
-    assert!(matches!(refused, AppendError::NoSpace { .. }), "{refused}");
+    assert!(matches!(append_error, AppendError::NoSpace { .. }), "{append_error}");
     flush(log, flusher);
     let mut filler = File::options()
         .create(true)
@@ -99,9 +99,10 @@ fn is_full(root: &Path) -> bool {
     written.is_err_and(|error| error.raw_os_error() == Some(28))
 }
 
-/// What the broker's retention does, in its order; tells how many segments went.
+/// Runs the same retention steps as the broker, in the same order. Returns the number of deleted
+/// segments.
 fn retain(dir: &LogDir, log: &mut Log) -> Result<usize, LogDirError> {
-    let Some(retained) = log.retain(log.flushed_end(), NOW).unwrap() else {
+    let Some(retained) = log.apply_retention(log.flushed_end(), NOW).unwrap() else {
         return Ok(0);
     };
     if retained.rolled {
@@ -117,33 +118,33 @@ fn retain(dir: &LogDir, log: &mut Log) -> Result<usize, LogDirError> {
     Ok(segments)
 }
 
-struct Place {
+struct TestPaths {
     root: PathBuf,
     filler: PathBuf,
     reserved: PathBuf,
 }
 
-/// The folder on a small file system, when this process is the child that has one.
-fn place() -> Option<Place> {
+/// Returns the paths on the small file system, or `None` unless this is the child process.
+fn child_paths() -> Option<TestPaths> {
     let root = PathBuf::from(std::env::var_os(CHILD_DIR)?);
-    Some(Place {
+    Some(TestPaths {
         filler: root.join("filler"),
         reserved: root.join("logs/reserved-space"),
         root,
     })
 }
 
-fn reserved(place: &Place) -> u64 {
-    fs::metadata(&place.reserved).map_or(0, |meta| meta.len())
+fn reserved_bytes(paths: &TestPaths) -> u64 {
+    fs::metadata(&paths.reserved).map_or(0, |meta| meta.len())
 }
 
-/// What the children run.
+/// The test body, which runs only in a child process.
 #[test]
 fn child() {
-    let Some(place) = place() else {
+    let Some(paths) = child_paths() else {
         return;
     };
-    let (dir, mut log) = open(&place.root);
+    let (dir, mut log) = open(&paths.root);
     log.assign_epoch(LeaderEpoch(0), Offset::ZERO).unwrap();
     let flusher = Flusher::without_threads(Arc::clone(&dir.context().health));
     append(&mut log, 100).unwrap();
@@ -151,29 +152,31 @@ fn child() {
     dir.write_recovery_points().unwrap();
     dir.write_log_starts().unwrap();
 
-    // Without reserved blocks nothing would ever make free space again, but somebody from outside.
-    fs::write(&place.filler, [1; 64 * 1024]).unwrap();
-    fill_up(&mut log, &flusher, &place.filler);
-    assert!(is_full(&place.root));
+    // Without reserved space, only an operator could free space again.
+    fs::write(&paths.filler, [1; 64 * 1024]).unwrap();
+    fill_up(&mut log, &flusher, &paths.filler);
+    assert!(is_full(&paths.root));
     if has_journal() {
-        let journal = fs::read(place.root.join("logs/flush-journal.1")).unwrap();
+        let journal = fs::read(paths.root.join("logs/flush-journal.1")).unwrap();
         assert!(journal.starts_with(b"TRIMJNL1"));
         assert!((journal.len() as u64) < JOURNAL.half_bytes);
     }
     let stuck = retain(&dir, &mut log).unwrap_err();
     assert!(matches!(stuck, LogDirError::Io { .. }), "{stuck}");
-    fs::remove_file(&place.filler).unwrap();
+    fs::remove_file(&paths.filler).unwrap();
     assert!(retain(&dir, &mut log).unwrap() > 0);
 
     assert_eq!(dir.fill_reserve(RESERVE_BYTES).unwrap(), RESERVE_BYTES);
     for round in 0..ROUNDS {
-        let appended = fill_up(&mut log, &flusher, &place.filler);
+        let appended = fill_up(&mut log, &flusher, &paths.filler);
         assert!(round == 0 || appended > 10, "round {round}: {appended}");
-        assert!(is_full(&place.root), "round {round}");
-        // The epochs on disk and the recovery point lie beyond the cut, which lowers both first.
+        assert!(is_full(&paths.root), "round {round}");
+        // The stored epochs and the recovery point are above the truncation offset, so truncation
+        // must lower both first.
         let epoch = LeaderEpoch(1 + i32::try_from(round).unwrap());
         log.assign_epoch(epoch, log.log_end()).unwrap();
-        // The indexes may have no free space, and are not what this is about.
+        // The checkpoint may fail for lack of space for the indexes, which this test does not
+        // cover.
         if let Ok(Some(request)) = log.begin_checkpoint() {
             logs::sync(&request);
             log.flushed(&request.token());
@@ -183,39 +186,39 @@ fn child() {
         let cut = log.truncate_to(Offset(end.0 - 1)).unwrap();
         assert!(cut < end);
         log.assign_epoch(epoch, cut).unwrap();
-        fill_up(&mut log, &flusher, &place.filler);
-        assert!(is_full(&place.root), "round {round}");
+        fill_up(&mut log, &flusher, &paths.filler);
+        assert!(is_full(&paths.root), "round {round}");
 
         let before = log.log_start();
         assert!(retain(&dir, &mut log).unwrap() > 0, "round {round}");
         assert!(log.log_start() > before);
-        // Files that were not there before took some of it, and there is free space again.
-        let left = reserved(&place);
-        assert!(left >= RESERVE_BYTES - 4 * BLOCK_BYTES, "{round}: {left}");
+        // Newly created files used some of the reserve, and there is free space again.
+        let remaining = reserved_bytes(&paths);
+        assert!(remaining >= RESERVE_BYTES - 4 * BLOCK_BYTES, "{round}: {remaining}");
         assert_eq!(dir.fill_reserve(RESERVE_BYTES).unwrap(), RESERVE_BYTES);
     }
     assert!(dir.context().health.failure().is_none());
 
-    // A clean stop leaves its mark there, too.
-    fill_up(&mut log, &flusher, &place.filler);
-    assert!(is_full(&place.root));
+    // A clean shutdown can also write its marker on a full disk.
+    fill_up(&mut log, &flusher, &paths.filler);
+    assert!(is_full(&paths.root));
     let (start, end) = (log.log_start(), log.log_end());
     log.close().unwrap();
     dir.write_log_starts().unwrap();
     dir.mark_clean_shutdown(None).unwrap();
     drop(dir);
-    let (dir, log) = open(&place.root);
+    let (dir, log) = open(&paths.root);
     assert!(dir.clean_shutdown().is_some());
     assert_eq!((log.log_start(), log.log_end()), (start, end));
     let records = read_all(&log).unwrap();
     assert_eq!(records.last().unwrap().0 + 1, end.0);
-    // The mark took a block of it, which is not there again yet.
-    let left = dir.fill_reserve(RESERVE_BYTES).unwrap();
-    assert!(left >= RESERVE_BYTES - 4 * BLOCK_BYTES, "{left}");
+    // The marker used a block of the reserve, which cannot be refilled yet.
+    let remaining = dir.fill_reserve(RESERVE_BYTES).unwrap();
+    assert!(remaining >= RESERVE_BYTES - 4 * BLOCK_BYTES, "{remaining}");
     println!("child done");
 }
 
-fn clear(has_journal: bool) {
+fn run_on_full_disk(has_journal: bool) {
     let root = tempfile::tempdir().unwrap();
     let Some(mut command) = on_file_system_of(FILE_SYSTEM, root.path()) else {
         return;
@@ -223,16 +226,16 @@ fn clear(has_journal: bool) {
     if has_journal {
         command.env(CHILD_JOURNAL, "1");
     }
-    let said = run_test(&mut command, "full_disk::child", root.path());
-    println!("{said}");
+    let output = run_test(&mut command, "full_disk::child", root.path());
+    println!("{output}");
 }
 
 #[test]
-fn retention_makes_free_space_on_a_file_system_without_a_free_block() {
-    clear(false);
+fn retention_frees_space_on_a_full_file_system() {
+    run_on_full_disk(false);
 }
 
 #[test]
-fn so_it_does_with_a_journal_in_front_of_the_logs() {
-    clear(true);
+fn retention_frees_space_on_a_full_file_system_with_a_journal() {
+    run_on_full_disk(true);
 }

@@ -1,6 +1,6 @@
-//! Crashes and failing disks: whatever the disk does, what was synced is there.
+//! Crash and disk fault tests, which check that synced data survives every simulated failure.
 //!
-//! `TRIMARAN_LONG=1` tries many more seeds, and lifts the caps on what is tried of each.
+//! `TRIMARAN_LONG=1` runs many more seeds and lifts the limits on the cases tried per seed.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -9,24 +9,24 @@ mod batches;
 mod bit_flips;
 mod every_crash;
 mod failing_calls;
-mod failing_upkeep;
+mod failing_maintenance;
 mod flushed_end;
 mod full_disk;
-mod held_calls;
+mod blocked_calls;
 mod journal;
 mod producers;
-mod promises;
+mod expectations;
 mod real_faults;
-mod sealed_meanwhile;
+mod sealed_during_checkpoint;
 mod sweep;
-mod taken_back;
-mod upkeep;
-mod verdicts;
+mod rolled_back_append;
+mod maintenance;
+mod offline_verification;
 mod workload;
 
 use trimaran_sim_disk::is_long;
 
-/// How many seeds to try: few as a rule, many when asked.
+/// Returns `many` seeds in a long run and `few` otherwise.
 fn seeds(few: u64, many: u64) -> std::ops::Range<u64> {
     0..if is_long() { many } else { few }
 }

@@ -1,102 +1,103 @@
-//! Producers and transactions across power cuts and failing calls: what a recovered log knows of its
-//! producers is what its surviving batches say, and nothing of those that are gone.
+//! Tests producers and transactions across power cuts and failed calls. A recovered log's producer
+//! state must match exactly the batches that survived.
 //!
-//! So a repetition of a batch that survived is answered with its offsets, and one that was lost is
-//! taken as new (promise P-ONCE); the last stable offset and the aborted transactions are those of
-//! the surviving markers.
+//! A retry of a surviving batch therefore returns its original offsets, and a lost batch is
+//! accepted as new (invariant P-ONCE). The last stable offset and the aborted transactions follow
+//! from the surviving markers.
 
 pub(crate) mod oracle;
-mod sender;
+mod workload;
 
 use std::ops::Range;
 use std::time::Instant;
 
 use trimaran_commit_log::Log;
 use trimaran_records::RecordBatch;
-use trimaran_sim_disk::{Fault, Limits, Op, PowerCut, SimDisk, Subsets, Tried};
+use trimaran_sim_disk::{Fault, Limits, Op, PowerCut, SimDisk, Subsets, Coverage};
 
-use crate::promises::open_dir;
-use crate::sweep::{EIO, ENOSPC, Seen, left};
-use oracle::{Known, REMEMBERED};
-use sender::{NOW, Owed, Sender, find, is_marker, lead, open};
+use crate::expectations::open_dir;
+use crate::sweep::{EIO, ENOSPC, FaultStats, restart_states};
+use oracle::{ProducerOracle, DEDUP_WINDOW};
+use workload::{NOW, Expectation, ProducerWorkload, find_batch, is_marker, assign_next_epoch, open};
 
 const STEPS: usize = 45;
-/// Of a sender with a journal, but in a long run.
+/// The number of steps with a journal, unless this is a long run.
 const STEPS_JOURNALLED: usize = 25;
 const LIMITS: Limits = Limits {
-    trees_whole_max: 1 << 12,
+    exhaustive_trees_max: 1 << 12,
     pairs_max: 40,
-    chances: 4,
+    random_subsets: 4,
 };
 
-/// Every so many trees, the log that took the lost batches again is stopped and looked at.
+/// For one in this many recovered states, the log is stopped and checked again after the lost
+/// batches are resent.
 const STOPPED_EVERY: usize = 5;
 
 #[derive(Debug, Default)]
-struct Done {
-    subsets: Tried,
+struct CrashStats {
+    subsets: Coverage,
     recovered: usize,
     cuts: usize,
     restarts: usize,
     aborted: usize,
     committed: usize,
-    /// Files that were made.
+    /// The number of producer snapshot files created.
     snapshots: usize,
-    indexes_of_aborted: usize,
-    /// Of the recovered logs.
-    repetitions: usize,
-    taken_again: usize,
-    /// Writes that put in place what a journal had.
+    txn_indexes: usize,
+    /// The number of duplicates that recovered logs detected.
+    duplicates: usize,
+    reappended: usize,
+    /// The number of segment writes made by journal replay.
     replays: usize,
 }
 
-/// Bit for bit, but for the leader's epoch, which is the test's own.
+/// Compares two batches bit for bit, ignoring the leader epoch, which the test assigns.
 fn is_same(a: &RecordBatch, b: &RecordBatch) -> bool {
     let (a, b) = (a.bytes(), b.bytes());
     a.len() == b.len() && a[..12] == b[..12] && a[16..] == b[16..]
 }
 
-fn is_front(front: &[RecordBatch], of: &[RecordBatch]) -> bool {
-    front.len() <= of.len() && front.iter().zip(of).all(|(a, b)| is_same(a, b))
+fn is_prefix(prefix: &[RecordBatch], batches: &[RecordBatch]) -> bool {
+    prefix.len() <= batches.len() && prefix.iter().zip(batches).all(|(a, b)| is_same(a, b))
 }
 
-/// Opens the log and checks what it holds and knows.
-fn recovered(disk: &SimDisk, owed: &Owed) -> Result<(Log, Vec<RecordBatch>), String> {
+/// Opens the log and checks its batches and producer state.
+fn recover_and_check(disk: &SimDisk, expected: &Expectation) -> Result<(Log, Vec<RecordBatch>), String> {
     let dir = open_dir(disk).map_err(|error| format!("directory: {error:?}"))?;
-    let mut log = open(&dir, owed).map_err(|error| format!("log: {error:?}"))?;
+    let mut log = open(&dir, expected).map_err(|error| format!("log: {error:?}"))?;
     let end = log.log_end().0;
-    if end < owed.flushed_end {
-        return Err(format!("ends at {end}, promised {}", owed.flushed_end));
+    if end < expected.flushed_end {
+        return Err(format!("ends at {end}, promised {}", expected.flushed_end));
     }
     let batches = crate::batches::batches(&log.reader(), 700)?;
-    if !owed.allowed.iter().any(|all| is_front(&batches, all)) {
-        return Err(format!("up to {end} it holds what was never there"));
+    if !expected.allowed.iter().any(|all| is_prefix(&batches, all)) {
+        return Err(format!("up to {end}, the log contains batches that were never written"));
     }
-    Known::of(&batches).check(&mut log)?;
+    ProducerOracle::from_batches(&batches).check(&mut log)?;
     Ok((log, batches))
 }
 
-/// Producers send what they sent last, then what was lost.
-fn send_again(log: &mut Log, batches: &[RecordBatch], owed: &Owed) -> Result<[usize; 2], String> {
-    let epoch = lead(log);
+/// Resends each producer's most recent batches, and then the lost ones.
+fn resend(log: &mut Log, batches: &[RecordBatch], expected: &Expectation) -> Result<[usize; 2], String> {
+    let epoch = assign_next_epoch(log);
     let mut counts = [0, 0];
-    let known = Known::of(batches);
-    for producer in known.producers.values() {
-        for (base, last, _) in producer.batches.iter().rev().take(REMEMBERED) {
-            let batch = find(batches, *base).clone();
+    let expected_state = ProducerOracle::from_batches(batches);
+    for producer in expected_state.producers.values() {
+        for (base, last, _) in producer.batches.iter().rev().take(DEDUP_WINDOW) {
+            let batch = find_batch(batches, *base).clone();
             let end = log.log_end();
-            let answer = log
+            let appended_batch = log
                 .append_as_leader(vec![batch], epoch, NOW)
-                .map_err(|error| format!("repetition of {base}: {error}"))?
+                .map_err(|error| format!("duplicate of {base}: {error}"))?
                 .batches[0];
-            let is_right = answer.is_duplicate && (answer.base.0, answer.last.0) == (*base, *last);
+            let is_right = appended_batch.is_duplicate && (appended_batch.base.0, appended_batch.last.0) == (*base, *last);
             if !is_right || log.log_end() != end {
-                return Err(format!("repetition of {base}: {answer:?}"));
+                return Err(format!("duplicate of {base}: {appended_batch:?}"));
             }
             counts[0] += 1;
         }
     }
-    let fitting = owed.allowed.iter().filter(|all| is_front(batches, all));
+    let fitting = expected.allowed.iter().filter(|all| is_prefix(batches, all));
     let history = fitting.max_by_key(|all| all.len()).unwrap();
     for lost in &history[batches.len()..] {
         let base = lost.header().base_offset;
@@ -105,48 +106,48 @@ fn send_again(log: &mut Log, batches: &[RecordBatch], owed: &Owed) -> Result<[us
         } else {
             log.append_as_leader(vec![lost.clone()], epoch, NOW)
         };
-        let answer = appended
+        let appended_batch = appended
             .map_err(|error| format!("lost {base} again: {error}"))?
             .batches[0];
-        if answer.is_duplicate || answer.base != base {
-            return Err(format!("lost {base} again: {answer:?}"));
+        if appended_batch.is_duplicate || appended_batch.base != base {
+            return Err(format!("lost {base} again: {appended_batch:?}"));
         }
         counts[1] += usize::from(lost.header().producer.is_some());
     }
-    Known::of(history.iter()).check(log)?;
+    ProducerOracle::from_batches(history.iter()).check(log)?;
     Ok(counts)
 }
 
-/// Recovers twice, sends again, and now and then stops and looks once more. Tells how many repetitions
-/// and batches that were lost it sent, and how often a journal was put in place.
-fn check(disk: &SimDisk, owed: &Owed, stop: Option<bool>) -> Result<[usize; 3], String> {
+/// Recovers twice, resends, and optionally stops and recovers once more. Returns the numbers of
+/// duplicates, resent lost batches and journal replay writes.
+fn check(disk: &SimDisk, expected: &Expectation, stop: Option<bool>) -> Result<[usize; 3], String> {
     let written = disk.segment_writes();
-    let first = recovered(disk, owed)?.1.len();
+    let first = recover_and_check(disk, expected)?.1.len();
     let replays = disk.segment_writes() - written;
-    let (mut log, batches) = recovered(disk, owed).map_err(|error| format!("again: {error}"))?;
+    let (mut log, batches) = recover_and_check(disk, expected).map_err(|error| format!("again: {error}"))?;
     if batches.len() != first {
         return Err(format!("again: {} batches, then {}", first, batches.len()));
     }
-    let [repetitions, taken_again] = send_again(&mut log, &batches, owed)?;
+    let [duplicates, reappended] = resend(&mut log, &batches, expected)?;
     match stop {
         None => {}
         Some(true) => {
             let end = log.close().map_err(|error| format!("close: {error}"))?;
-            let (log, _) = recovered(disk, owed).map_err(|error| format!("closed: {error}"))?;
+            let (log, _) = recover_and_check(disk, expected).map_err(|error| format!("closed: {error}"))?;
             if log.log_end() != end {
                 return Err(format!("closed at {end}, then {}", log.log_end()));
             }
         }
         Some(false) => {
             drop(log);
-            recovered(disk, owed).map_err(|error| format!("killed: {error}"))?;
+            recover_and_check(disk, expected).map_err(|error| format!("killed: {error}"))?;
         }
     }
-    Ok([repetitions, taken_again, replays])
+    Ok([duplicates, reappended, replays])
 }
 
-fn crash_everywhere(seed: u64, has_journal: bool, done: &mut Done) {
-    let mut sender = Sender::begin(SimDisk::empty(), seed, has_journal);
+fn crash_everywhere(seed: u64, has_journal: bool, stats: &mut CrashStats) {
+    let mut sender = ProducerWorkload::begin(SimDisk::empty(), seed, has_journal);
     let steps = if has_journal && !crate::is_long() {
         STEPS_JOURNALLED
     } else {
@@ -154,82 +155,82 @@ fn crash_everywhere(seed: u64, has_journal: bool, done: &mut Done) {
     };
     for _ in 0..steps {
         sender.step();
-        sender.check_knowledge();
+        sender.check_producer_state();
     }
-    assert_eq!(sender.refused, Vec::<String>::new(), "seed {seed}");
-    let known = sender.known();
-    done.cuts += sender.cuts;
-    done.restarts += sender.restarts;
-    done.aborted += known.aborted.len();
-    done.committed += known.committed;
-    let (owed, disk) = (sender.owed, sender.disk);
+    assert_eq!(sender.errors, Vec::<String>::new(), "seed {seed}");
+    let expected_state = sender.oracle();
+    stats.cuts += sender.truncations;
+    stats.restarts += sender.restarts;
+    stats.aborted += expected_state.aborted.len();
+    stats.committed += expected_state.committed;
+    let (expected, disk) = (sender.expectations, sender.disk);
     drop((sender.log, sender.dir));
     let (base, ops) = disk.recorded();
-    let is_made = |kind: &str| {
-        let made = |op: &Op| matches!(op, Op::Make { name, .. } if name.ends_with(kind));
-        ops.iter().filter(|op| made(op)).count()
+    let count_created = |kind: &str| {
+        let is_created = |op: &Op| matches!(op, Op::Create { name, .. } if name.ends_with(kind));
+        ops.iter().filter(|op| is_created(op)).count()
     };
-    done.snapshots += is_made(".snapshot");
-    done.indexes_of_aborted += is_made(".txnindex");
-    let mut cut = PowerCut::before_anything(&base);
+    stats.snapshots += count_created(".snapshot");
+    stats.txn_indexes += count_created(".txnindex");
+    let mut cut = PowerCut::from_synced(&base);
     let mut subsets = Subsets::new(LIMITS, !seed);
     for (count, op) in (1..).zip(&ops) {
-        cut.after(op);
-        let at = owed.partition_point(|(from, _)| *from <= count) - 1;
-        let now = &owed[at].1;
-        subsets.each(&cut, at, |way, tree| {
-            done.recovered += 1;
-            let stops = done.recovered.is_multiple_of(STOPPED_EVERY);
-            let stop = stops.then_some(done.recovered.is_multiple_of(2));
-            let found = check(&SimDisk::holding(tree), now, stop);
-            let [repetitions, taken_again, replays] = found.unwrap_or_else(|error| {
-                panic!("seed {seed}, {count} changes, {way:.4000?}: {error}\nafter {op:.200?}")
+        cut.record(op);
+        let at = expected.partition_point(|(from, _)| *from <= count) - 1;
+        let current = &expected[at].1;
+        subsets.for_each_tree(&cut, at, |surviving, tree| {
+            stats.recovered += 1;
+            let stops = stats.recovered.is_multiple_of(STOPPED_EVERY);
+            let stop = stops.then_some(stats.recovered.is_multiple_of(2));
+            let result = check(&SimDisk::from_tree(tree), current, stop);
+            let [duplicates, reappended, replays] = result.unwrap_or_else(|error| {
+                panic!("seed {seed}, {count} changes, {surviving:.4000?}: {error}\nafter {op:.200?}")
             });
-            done.repetitions += repetitions;
-            done.taken_again += taken_again;
-            done.replays += replays;
+            stats.duplicates += duplicates;
+            stats.reappended += reappended;
+            stats.replays += replays;
         });
     }
-    done.subsets.add(&subsets.tried);
+    stats.subsets.add(&subsets.coverage);
 }
 
-fn crash_all(seeds: Range<u64>, has_journal: bool) -> Done {
-    let began = Instant::now();
-    let mut all = Done::default();
+fn crash_all(seeds: Range<u64>, has_journal: bool) -> CrashStats {
+    let started = Instant::now();
+    let mut all = CrashStats::default();
     for seed in seeds {
         crash_everywhere(seed, has_journal, &mut all);
     }
     println!(
         "journal: {has_journal}: {all:#?} in {:.1?}",
-        began.elapsed()
+        started.elapsed()
     );
     all
 }
 
 #[test]
-fn after_a_power_cut_a_log_knows_of_its_producers_what_its_batches_say() {
+fn producer_state_matches_batches_after_a_power_cut() {
     let all = crash_all(crate::seeds(2, 24), false);
     assert!(
         all.aborted > 2 && all.committed > 2 && all.cuts > 1 && all.restarts > 0,
         "{all:?}"
     );
-    assert!(all.snapshots > 5 && all.indexes_of_aborted > 1, "{all:?}");
-    assert!(all.repetitions > 1000 && all.taken_again > 1000, "{all:?}");
+    assert!(all.snapshots > 5 && all.txn_indexes > 1, "{all:?}");
+    assert!(all.duplicates > 1000 && all.reappended > 1000, "{all:?}");
 }
 
 #[test]
-fn so_it_does_with_a_journal_in_front_of_it() {
+fn producer_state_matches_batches_after_a_power_cut_with_a_journal() {
     let all = crash_all(crate::seeds(1, 24), true);
     assert!(all.replays > 100 && all.cuts > 0, "{all:?}");
-    assert!(all.repetitions > 1000 && all.taken_again > 300, "{all:?}");
+    assert!(all.duplicates > 1000 && all.reappended > 300, "{all:?}");
 }
 
-/// Fails one call. Then the state of producers is as it was or the directory has failed, and what
-/// was synced is there for the next process.
-fn fail_call(seed: u64, call: usize, (fault, has_journal): (Fault, bool), seen: &mut Seen) -> bool {
+/// Fails one call. Afterwards, either the producer state is unchanged or the directory has failed,
+/// and synced data survives a restart.
+fn fail_call(seed: u64, call: usize, (fault, has_journal): (Fault, bool), stats: &mut FaultStats) -> bool {
     let disk = SimDisk::empty();
     disk.fail_at(call, fault);
-    let mut sender = Sender::begin(disk.clone(), seed, has_journal);
+    let mut sender = ProducerWorkload::begin(disk.clone(), seed, has_journal);
     let mut steps = STEPS;
     while steps > 0 && disk.failed_call().is_none() {
         sender.step();
@@ -239,57 +240,57 @@ fn fail_call(seed: u64, call: usize, (fault, has_journal): (Fault, bool), seen: 
         return false;
     };
     let name = format!("seed {seed}, call {call}, {fault:?} ({failed}), journal: {has_journal}");
-    seen.faults += 1;
+    stats.faults += 1;
     if fault.is_plain_for(failed) && !crate::is_long() {
-        seen.plain += 1;
+        stats.redundant += 1;
         return true;
     }
     let has_failed = sender.has_failed();
     let ops = disk.ops_count();
     for _ in 0..10 {
         sender.step();
-        sender.check_knowledge();
+        sender.check_producer_state();
     }
     if has_failed {
-        seen.offline += 1;
+        stats.offline += 1;
         assert_eq!(disk.ops_count(), ops, "{name}: written after the failure");
-    } else if sender.refused.is_empty() {
-        seen.unnoticed += 1;
+    } else if sender.errors.is_empty() {
+        stats.tolerated += 1;
     } else {
-        seen.refused += 1;
+        stats.rejected += 1;
     }
     let is_sync = matches!(failed, "sync_data" | "sync_dir") && fault == Fault::Errno(EIO);
     let is_over = has_failed || sender.log.is_none();
-    assert!(!is_sync || is_over, "{name}: a failed sync is forgotten");
-    let owed = sender.owed.last().unwrap().1.clone();
+    assert!(!is_sync || is_over, "{name}: a failed sync was ignored");
+    let expected = sender.expectations.last().unwrap().1.clone();
     drop((sender.log, sender.dir));
-    for (way, tree) in left(&disk, seed ^ call as u64) {
-        check(&SimDisk::holding(tree), &owed, None)
-            .unwrap_or_else(|error| panic!("{name}, {way:?}: {error}"));
+    for (surviving, tree) in restart_states(&disk, seed ^ call as u64) {
+        check(&SimDisk::from_tree(tree), &expected, None)
+            .unwrap_or_else(|error| panic!("{name}, {surviving:?}: {error}"));
     }
     true
 }
 
-/// Fails every call in turn, or one in `every`.
-fn fail_every_call(fault: Fault, has_journal: bool, seeds: Range<u64>, every: usize) {
-    let mut seen = Seen::default();
+/// Fails one call in every `stride`, each in a separate run.
+fn fail_every_call(fault: Fault, has_journal: bool, seeds: Range<u64>, stride: usize) {
+    let mut stats = FaultStats::default();
     for seed in seeds {
-        let what = (fault, has_journal);
-        let calls = (1..).step_by(every);
-        let calls = calls.take_while(|call| fail_call(seed, *call, what, &mut seen));
-        assert!(calls.count() * every > 100, "{seen:?}");
+        let scenario = (fault, has_journal);
+        let calls = (1..).step_by(stride);
+        let calls = calls.take_while(|call| fail_call(seed, *call, scenario, &mut stats));
+        assert!(calls.count() * stride > 100, "{stats:?}");
     }
-    println!("{fault:?}, journal: {has_journal}: {seen:?}");
+    println!("{fault:?}, journal: {has_journal}: {stats:?}");
     assert!(
-        (seen.offline + seen.refused + seen.plain) * every > 100,
-        "{seen:?}"
+        (stats.offline + stats.rejected + stats.redundant) * stride > 100,
+        "{stats:?}"
     );
 }
 
 #[test]
-fn whatever_call_fails_a_log_knows_of_its_producers_what_its_batches_say() {
-    // Most calls are the same in both forms.
-    let every = if crate::is_long() { 1 } else { 3 };
+fn producer_state_matches_batches_after_any_failed_call() {
+    // Most calls are the same with and without a journal.
+    let stride = if crate::is_long() { 1 } else { 3 };
     for fault in [
         Fault::Errno(EIO),
         Fault::Errno(ENOSPC),
@@ -297,6 +298,6 @@ fn whatever_call_fails_a_log_knows_of_its_producers_what_its_batches_say() {
         Fault::Short(EIO),
     ] {
         fail_every_call(fault, false, crate::seeds(3, 60), 1);
-        fail_every_call(fault, true, crate::seeds(1, 60), every);
+        fail_every_call(fault, true, crate::seeds(1, 60), stride);
     }
 }

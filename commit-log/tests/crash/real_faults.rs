@@ -1,36 +1,37 @@
-//! The real thing: a child process whose system calls fail, and disks that are full.
+//! Tests real faults, using a child process with injected system call failures and with full file
+//! systems.
 //!
-//! Where the system lacks the tools, or forbids them, these tests say that they are skipped. With
-//! `TRIMARAN_REQUIRE_FAULTS=1` that is a failure.
+//! These tests report that they are skipped if the system lacks or forbids the necessary tools.
+//! With `TRIMARAN_REQUIRE_FAULTS=1`, they fail instead.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use trimaran_commit_log::{
-    AppendError, Aside, FlushRequest, Flusher, JournalLimits, Log, LogConfig, LogDir, RealDisk,
+    AppendError, RetireReason, FlushRequest, Flusher, JournalLimits, Log, LogConfig, LogDir, RealDisk,
     parse_partition_dir,
 };
 use trimaran_sim_disk::logs;
 use trimaran_types::{LeaderEpoch, Offset};
 
-use crate::promises::{PREALLOCATION, read_all, topic_id};
+use crate::expectations::{PREALLOCATION, read_all, topic_id};
 
 pub(crate) const CHILD_DIR: &str = "TRIMARAN_FAULT_TEST_DIR";
-/// Has the child use a journal.
+/// The environment variable that makes the child use a journal.
 pub(crate) const CHILD_JOURNAL: &str = "TRIMARAN_FAULT_TEST_JOURNAL";
 const ROUNDS: usize = 8;
 
 /// Three flushes fill a half.
 const JOURNAL: JournalLimits = JournalLimits {
     half_bytes: 11 * 4096,
-    flush_bytes_end: 20_000,
+    flush_bytes_limit: 20_000,
     chunk_bytes: 4 * 4096,
-    kept_bytes_max: 100_000,
+    buffered_bytes_max: 100_000,
     logs_min: 1,
 };
 
-/// Told or failed, as the environment wants it.
+/// Reports a skipped test, or fails it if `TRIMARAN_REQUIRE_FAULTS=1`.
 fn skip(reason: &str) {
     let is_required = std::env::var_os("TRIMARAN_REQUIRE_FAULTS").is_some_and(|it| it == "1");
     assert!(!is_required, "TRIMARAN_REQUIRE_FAULTS=1, but {reason}");
@@ -42,7 +43,7 @@ fn open(root: &Path) -> Result<(LogDir, Log), String> {
     let mut dir = opened.map_err(|error| error.to_string())?;
     dir.limit_preallocation(PREALLOCATION);
     if std::env::var_os(CHILD_JOURNAL).is_some() {
-        dir.use_journal(JOURNAL)
+        dir.enable_journal(JOURNAL)
             .map_err(|error| error.to_string())?;
     }
     let log = open_log(&dir, "t-0", 1 << 20)?;
@@ -53,7 +54,7 @@ fn open_log(dir: &LogDir, name: &str, segment_bytes: u64) -> Result<Log, String>
     let config = LogConfig {
         segment_bytes,
         tail_bytes_max: 0,
-        ..crate::promises::config()
+        ..crate::expectations::config()
     };
     logs::open_log(dir, name, topic_id(0), config)
         .map(|opened| opened.0)
@@ -66,12 +67,12 @@ fn value(offset: i64) -> Arc<[u8]> {
     value.into()
 }
 
-/// Has a flush done and says what is durable then.
+/// Runs a flush and prints the durable offset.
 fn flush(log: &mut Log, flusher: &Flusher, request: FlushRequest) {
     let token = request.token();
-    let done = logs::serve(flusher, request);
-    flusher.run_cleaning();
-    match done {
+    let result = logs::serve(flusher, request);
+    flusher.run_reclaim();
+    match result {
         Ok(()) => {
             log.flushed(&token);
             println!("durable {}", log.flushed_end());
@@ -80,10 +81,10 @@ fn flush(log: &mut Log, flusher: &Flusher, request: FlushRequest) {
     }
 }
 
-/// Appends and flushes, and says what is durable; goes on after a refusal. Then nothing is written
-/// for some minutes.
-fn work(dir: &LogDir, log: &mut Log, rounds: usize) {
-    // On this thread, so that nothing is under way elsewhere when a call fails.
+/// Appends, flushes and prints the durable offset, continuing after errors. Then simulates some
+/// minutes without writes.
+fn run_workload(dir: &LogDir, log: &mut Log, rounds: usize) {
+    // Flush on this thread, so that no other I/O is in progress when a call fails.
     let flusher = Flusher::without_threads(Arc::clone(&dir.context().health));
     if log.latest_epoch().is_none() {
         log.assign_epoch(LeaderEpoch(0), Offset::ZERO).unwrap();
@@ -130,8 +131,7 @@ fn work(dir: &LogDir, log: &mut Log, rounds: usize) {
     assert_eq!(records.len() as i64, log.log_end().0);
 }
 
-/// What gives files other names and removes them: another log loses its oldest segments, then all
-/// of it is deleted.
+/// Exercises renames and unlinks by deleting a second log's oldest segments and then the whole log.
 fn delete(dir: &LogDir) -> Result<(), Box<dyn std::error::Error>> {
     let partition = parse_partition_dir("t-1").unwrap();
     let mut log = open_log(dir, "t-1", 7000)?;
@@ -140,7 +140,7 @@ fn delete(dir: &LogDir) -> Result<(), Box<dyn std::error::Error>> {
         let batches = vec![crate::workload::batch(&[value(offset)])];
         log.append_as_leader(batches, LeaderEpoch(0), trimaran_types::Timestamp(1))?;
     }
-    // An index that cannot be written is dropped, and the append is taken.
+    // If an index cannot be written, it is dropped and the append still succeeds.
     let names = std::fs::read_dir(dir.partition_dir(&partition))?;
     let names: Vec<_> = names.map(|entry| entry.unwrap().path()).collect();
     let count = |kind: &str| {
@@ -158,18 +158,18 @@ fn delete(dir: &LogDir) -> Result<(), Box<dyn std::error::Error>> {
         logs::serve(&flusher, request)?;
         log.flushed(&token);
     }
-    log.raise_log_start(Offset(6));
+    log.advance_log_start(Offset(6));
     dir.write_log_starts()?;
     let deleted = log.delete_segments(Offset(6))?.ok_or("nothing to delete")?;
     deleted.sync()?;
     deleted.remove()?;
     log.discard();
-    dir.set_aside(&[partition], Aside::Delete)?;
+    dir.retire_logs(&[partition], RetireReason::Delete)?;
     dir.remove_deleted()?;
     Ok(())
 }
 
-/// What the children run.
+/// The test body, which runs only in a child process.
 #[test]
 fn child() {
     let Some(root) = std::env::var_os(CHILD_DIR) else {
@@ -177,13 +177,13 @@ fn child() {
     };
     match open(Path::new(&root)) {
         Ok((dir, mut log)) => {
-            work(&dir, &mut log, ROUNDS);
+            run_workload(&dir, &mut log, ROUNDS);
             if let Err(error) = delete(&dir) {
                 println!("failed {error}");
             }
             let (failed, end) = (dir.context().health.failure().is_some(), log.log_end());
             drop((dir, log));
-            // On a disk of its own nobody else can look afterwards.
+            // Verify here, because the parent cannot read the child's private file system.
             match if failed {
                 None
             } else {
@@ -203,8 +203,8 @@ fn child() {
 }
 
 fn check_values(log: &Log) {
-    for (expected, (offset, _, found)) in (0..).zip(read_all(log).unwrap()) {
-        assert_eq!((offset, found), (expected, value(expected)));
+    for (expected, (offset, _, actual)) in (0..).zip(read_all(log).unwrap()) {
+        assert_eq!((offset, actual), (expected, value(expected)));
     }
 }
 
@@ -212,7 +212,7 @@ fn run_child(command: &mut Command, root: &Path) -> String {
     run_test(command, "real_faults::child", root)
 }
 
-/// Runs one of these tests as a child that is told to play with `root`, and tells what it said.
+/// Runs the named test in a child process that uses `root`, and returns its standard output.
 pub(crate) fn run_test(command: &mut Command, test: &str, root: &Path) -> String {
     let output = command
         .args(["--exact", test, "--nocapture"])
@@ -220,22 +220,23 @@ pub(crate) fn run_test(command: &mut Command, test: &str, root: &Path) -> String
         .stderr(Stdio::piped())
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(
-        said.contains("child done"),
-        "{said}\n{}",
+        stdout.contains("child done"),
+        "{stdout}\n{}",
         String::from_utf8_lossy(&output.stderr)
     );
-    said
+    stdout
 }
 
-/// The highest end that the child called durable. None may come after a failure.
-fn durable(said: &str) -> i64 {
+/// Returns the last offset that the child reported as durable, and asserts that none follows a
+/// directory failure.
+fn last_durable_offset(stdout: &str) -> i64 {
     let mut durable = 0;
     let mut has_failed = false;
-    for line in said.lines() {
+    for line in stdout.lines() {
         if let Some(end) = line.strip_prefix("durable ") {
-            assert!(!has_failed, "durable after a failure:\n{said}");
+            assert!(!has_failed, "durable after a failure:\n{stdout}");
             durable = end.parse().unwrap();
         }
         has_failed |= line.starts_with("failed ") && line.contains("out of service");
@@ -243,27 +244,27 @@ fn durable(said: &str) -> i64 {
     durable
 }
 
-/// Whether strace can attach to a process here, or why it cannot.
+/// Checks that strace can trace a process on this system.
 fn strace_works() -> Result<(), String> {
-    let tried = Command::new("strace")
+    let probe = Command::new("strace")
         .args(["-o", "/dev/null", "true"])
         .output();
-    match tried {
+    match probe {
         Ok(output) if output.status.success() => Ok(()),
         Ok(output) => Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
         Err(error) => Err(error.to_string()),
     }
 }
 
-/// Not every system has all of them, which the mark says.
-const CHANGES: &str = "pwrite64,fdatasync,fsync,ftruncate,\
+/// The system calls that modify the disk. `?` marks those that not every platform has.
+const MUTATING_SYSCALLS: &str = "pwrite64,fdatasync,fsync,ftruncate,\
     ?rename,?renameat,?renameat2,?unlink,?unlinkat,?rmdir";
 
-/// Fails the n-th of these calls of the child for every n, until there is no n-th one; in a child with a
-/// journal, too.
+/// Fails the child's n-th use of each system call, for every n, without and with a journal.
 fn sweep(calls: &[&str], errno: &str, calls_min: usize) {
     for has_journal in [false, true] {
-        // A log whose flushes go through the journal makes no preallocated space, and cuts none.
+        // A log that flushes through the journal neither preallocates nor trims space, so it makes
+        // fewer calls.
         let calls_min = if has_journal {
             calls_min / 2
         } else {
@@ -277,8 +278,8 @@ fn sweep_all(calls: &[&str], errno: &str, calls_min: usize, has_journal: bool) {
     if let Err(reason) = strace_works() {
         return skip(&format!("strace cannot attach: {reason}"));
     }
-    let one = |call: &&str| sweep_one(call, errno, has_journal);
-    let injected: usize = calls.iter().map(one).sum();
+    let sweep_call = |call: &&str| sweep_one(call, errno, has_journal);
+    let injected: usize = calls.iter().map(sweep_call).sum();
     println!("{calls:?} = {errno}, journal: {has_journal}: {injected} calls failed in turn");
     assert!(injected >= calls_min, "{calls:?}");
 }
@@ -294,75 +295,75 @@ fn sweep_one(call: &str, errno: &str, has_journal: bool) -> usize {
             command.env(CHILD_JOURNAL, "1");
         }
         command
-            .args(["-f", "-qq", "-e", &format!("trace={CHANGES}")])
+            .args(["-f", "-qq", "-e", &format!("trace={MUTATING_SYSCALLS}")])
             .args(["-e", &format!("inject=?{call}:error={errno}:when={number}")])
             .arg("-o")
             .arg(&trace)
             .arg(std::env::current_exe().unwrap());
-        let said = run_child(&mut command, &data);
+        let stdout = run_child(&mut command, &data);
         let traced = std::fs::read_to_string(&trace).unwrap();
         let Some((_, after)) = traced.split_once("(INJECTED)") else {
             break;
         };
         injected += 1;
-        if said.contains("out of service") {
+        if stdout.contains("out of service") {
             let later: Vec<_> = after.lines().skip(1).collect();
             let is_change = |line: &&&str| line.contains('(') && !line.contains("+++");
             assert_eq!(
                 later.iter().find(is_change),
                 None,
-                "{call} {number}:\n{said}"
+                "{call} {number}:\n{stdout}"
             );
         } else {
             assert!(
-                errno == "ENOSPC" || said.starts_with("failed ") || said.contains("\nfailed "),
-                "{call} {number} went unseen:\n{said}"
+                errno == "ENOSPC" || stdout.starts_with("failed ") || stdout.contains("\nfailed "),
+                "{call} {number} was not reported:\n{stdout}"
             );
         }
-        let durable = durable(&said);
+        let durable = last_durable_offset(&stdout);
         let (_, log) = open(&data).unwrap_or_else(|error| panic!("{call} {number}: {error}"));
-        assert!(log.log_end() >= Offset(durable), "{call} {number}:\n{said}");
+        assert!(log.log_end() >= Offset(durable), "{call} {number}:\n{stdout}");
         check_values(&log);
     }
     injected
 }
 
 #[test]
-fn the_system_fails_any_fdatasync() {
+fn durable_records_survive_any_failed_fdatasync() {
     sweep(&["fdatasync"], "EIO", 6);
 }
 
 #[test]
-fn the_system_fails_any_sync_of_a_directory() {
+fn durable_records_survive_any_failed_directory_sync() {
     sweep(&["fsync"], "EIO", 6);
 }
 
 #[test]
-fn the_system_fails_any_write() {
+fn durable_records_survive_any_failed_write() {
     sweep(&["pwrite64"], "EIO", 6);
     sweep(&["pwrite64"], "ENOSPC", 6);
 }
 
 #[test]
-fn the_system_fails_any_cut_of_a_file() {
+fn durable_records_survive_any_failed_truncate() {
     sweep(&["ftruncate"], "EIO", 2);
     sweep(&["ftruncate"], "ENOSPC", 2);
 }
 
 #[test]
-fn the_system_fails_any_rename() {
+fn durable_records_survive_any_failed_rename() {
     let calls = ["rename", "renameat", "renameat2"];
     sweep(&calls, "EIO", 12);
     sweep(&calls, "ENOSPC", 12);
 }
 
 #[test]
-fn the_system_fails_any_removal_of_a_name() {
+fn durable_records_survive_any_failed_unlink() {
     sweep(&["unlink", "unlinkat"], "EIO", 6);
 }
 
-/// A command that runs this program on a file system of its own of `size`, which it finds at `root`;
-/// `None` where that cannot be had.
+/// Returns a command that runs this test binary with a private file system of `size` mounted at
+/// `root`, or `None` if the system does not allow that.
 pub(crate) fn on_file_system_of(size: &str, root: &Path) -> Option<Command> {
     let mount = format!(r#"mount -t tmpfs -o size={size} none "${CHILD_DIR}""#);
     let isolated = || {
@@ -380,18 +381,18 @@ pub(crate) fn on_file_system_of(size: &str, root: &Path) -> Option<Command> {
         }
         Ok(output) => {
             let reason = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-            skip(&format!("no file system of one's own here: {reason}"));
+            skip(&format!("cannot mount a private file system: {reason}"));
             None
         }
         Err(error) => {
-            skip(&format!("no unshare here: {error}"));
+            skip(&format!("cannot run unshare: {error}"));
             None
         }
     }
 }
 
 #[test]
-fn a_full_file_system_refuses_appends_and_keeps_the_rest() {
+fn full_file_system_rejects_appends_without_losing_records() {
     for has_journal in [false, true] {
         fill_a_file_system(has_journal);
     }
@@ -405,14 +406,14 @@ fn fill_a_file_system(has_journal: bool) {
     if has_journal {
         command.env(CHILD_JOURNAL, "1");
     }
-    let said = run_child(&mut command, root.path());
-    assert!(said.contains("\nrefused "), "{said}");
-    assert!(durable(&said) > 0, "{said}");
-    assert!(!said.contains("out of service"), "{said}");
+    let stdout = run_child(&mut command, root.path());
+    assert!(stdout.contains("\nrefused "), "{stdout}");
+    assert!(last_durable_offset(&stdout) > 0, "{stdout}");
+    assert!(!stdout.contains("out of service"), "{stdout}");
 }
 
 #[test]
-fn a_file_at_its_size_limit_refuses_appends_and_keeps_the_rest() {
+fn file_size_limit_rejects_appends_without_losing_records() {
     for has_journal in [false, true] {
         grow_to_the_size_limit(has_journal);
     }
@@ -427,10 +428,10 @@ fn grow_to_the_size_limit(has_journal: bool) {
     }
     command.args(["-c", script, "bash"]);
     command.arg(std::env::current_exe().unwrap());
-    let said = run_child(&mut command, root.path());
-    assert!(said.contains("\nrefused "), "{said}");
-    assert!(!said.contains("out of service"), "{said}");
+    let stdout = run_child(&mut command, root.path());
+    assert!(stdout.contains("\nrefused "), "{stdout}");
+    assert!(!stdout.contains("out of service"), "{stdout}");
     let (_, log) = open(root.path()).unwrap();
-    assert!(log.log_end() >= Offset(durable(&said).max(3)), "{said}");
+    assert!(log.log_end() >= Offset(last_durable_offset(&stdout).max(3)), "{stdout}");
     check_values(&log);
 }

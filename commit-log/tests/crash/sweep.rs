@@ -1,28 +1,29 @@
-//! What the sweeps share that fail each call of a workload in turn.
+//! Helpers for the tests that fail each disk call of a workload in turn.
 
-use trimaran_sim_disk::{Seeded, SimDisk, Survives, Tree};
+use trimaran_sim_disk::{Seeded, SimDisk, CrashOutcome, Tree};
 
 pub(crate) const EIO: i32 = 5;
 pub(crate) const ENOSPC: i32 = 28;
 
-/// What became of the calls that failed.
+/// Counts the outcomes of injected faults.
 #[derive(Debug, Default)]
-pub(crate) struct Seen {
+pub(crate) struct FaultStats {
     pub(crate) faults: usize,
-    /// Of these, calls that another sweep fails in the same way.
-    pub(crate) plain: usize,
+    /// The faults that were skipped because another sweep fails the call in the same way.
+    pub(crate) redundant: usize,
     pub(crate) offline: usize,
-    pub(crate) refused: usize,
-    pub(crate) unnoticed: usize,
-    /// Writes of starts that put in place what a journal had.
+    pub(crate) rejected: usize,
+    pub(crate) tolerated: usize,
+    /// The number of segment writes made by journal replay.
     pub(crate) replays: usize,
 }
 
-/// What the next process finds: all that was written, or what a power cut leaves of it.
-pub(crate) fn left(disk: &SimDisk, seed: u64) -> Vec<(Option<Survives>, Tree)> {
+/// Returns the disk states that the next process may find: with all writes, and after three kinds
+/// of power cut.
+pub(crate) fn restart_states(disk: &SimDisk, seed: u64) -> Vec<(Option<CrashOutcome>, Tree)> {
     let cut = disk.cut();
-    let chance = Survives::Some(Seeded(seed).next());
-    let ways = [Survives::Nothing, Survives::Everything, chance];
-    let trees = ways.map(|way| (Some(way), cut.leaves(way)));
+    let random = CrashOutcome::Random(Seeded(seed).next());
+    let outcomes = [CrashOutcome::Nothing, CrashOutcome::Everything, random];
+    let trees = outcomes.map(|surviving| (Some(surviving), cut.tree_after(surviving)));
     [(None, disk.live())].into_iter().chain(trees).collect()
 }

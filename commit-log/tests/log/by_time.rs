@@ -1,16 +1,17 @@
-//! Where a time lies, and where the latest record does: by index, without one, and with one that lies.
+//! Tests offset lookups by timestamp and by maximum timestamp, with valid, missing and corrupt
+//! indexes.
 
 use std::fs;
 
 use trimaran_commit_log::{Log, LogReader};
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
-use crate::rig::{NOW, Rig, batch_at, first_latest, segment_files, sync};
+use crate::rig::{NOW, Rig, batch_at, first_max_timestamp, segment_files, sync};
 
-/// Every batch has so many records.
+/// The number of records in each batch.
 const BATCH_RECORDS: usize = 3;
 
-/// Appends batches of records with these times, which fill several segments.
+/// Appends records with these timestamps, sized to fill several segments.
 fn append(log: &mut Log, times: &[i64]) {
     let epoch = log.latest_epoch().unwrap();
     for batch in times.chunks(BATCH_RECORDS) {
@@ -20,19 +21,20 @@ fn append(log: &mut Log, times: &[i64]) {
     }
 }
 
-fn latest(reader: &LogReader, before: i64) -> Option<(i64, i64)> {
-    let found = reader.offset_of_max_timestamp(Offset(before)).unwrap();
-    found.map(|(time, offset)| (time.0, offset.0))
+fn max_timestamp(reader: &LogReader, before: i64) -> Option<(i64, i64)> {
+    let actual = reader.offset_of_max_timestamp(Offset(before)).unwrap();
+    actual.map(|(time, offset)| (time.0, offset.0))
 }
 
-/// What a reader of whole batches below `before` is shown, from `start` on.
-fn shown(times: &[i64], start: i64, before: i64) -> impl Iterator<Item = (i64, i64)> {
+/// Returns the timestamps and offsets from `start` on that are in whole batches below `before`.
+fn visible_records(times: &[i64], start: i64, before: i64) -> impl Iterator<Item = (i64, i64)> {
     let before = usize::try_from(before).unwrap() / BATCH_RECORDS * BATCH_RECORDS;
-    let shown = times.iter().copied().zip(0_i64..).take(before);
-    shown.filter(move |(_, offset)| *offset >= start)
+    let visible = times.iter().copied().zip(0_i64..).take(before);
+    visible.filter(move |(_, offset)| *offset >= start)
 }
 
-/// Times that rise, fall, stand still, go up and down, and with one far ahead of all others.
+/// Returns timestamp sequences that are rising, falling, constant, irregular, and rising with one
+/// outlier.
 fn histories() -> Vec<Vec<i64>> {
     let count = 90_i64;
     let spike = |offset| if offset == 31 { 9_999 } else { offset };
@@ -46,7 +48,7 @@ fn histories() -> Vec<Vec<i64>> {
 }
 
 #[test]
-fn indexes_that_are_missing_or_lie_cost_time_and_nothing_else() {
+fn missing_or_corrupt_indexes_do_not_change_lookup_results() {
     for times in histories() {
         let rig = Rig::new();
         let mut log = rig.fresh();
@@ -54,29 +56,29 @@ fn indexes_that_are_missing_or_lie_cost_time_and_nothing_else() {
         let end = log.close().unwrap().0;
         for extension in ["index", "timeindex"] {
             for (base, path) in segment_files(&rig.dir(), extension) {
-                let whole = fs::read(&path).unwrap();
-                let garbage: Vec<u8> = whole.iter().map(|byte| byte ^ 0x55).collect();
-                let zeros = vec![0; whole.len()];
+                let original = fs::read(&path).unwrap();
+                let garbage: Vec<u8> = original.iter().map(|byte| byte ^ 0x55).collect();
+                let zeros = vec![0; original.len()];
                 for content in [Some(vec![]), Some(garbage), Some(zeros), None] {
-                    // Behind the back of a log that is open.
+                    // Change the index while the log is open.
                     let (log, _) = rig.open(end, true).unwrap();
                     match &content {
                         Some(content) => fs::write(&path, content).unwrap(),
                         None => fs::remove_file(&path).unwrap(),
                     }
                     for before in [end, end - 20] {
-                        let expected = first_latest(shown(&times, 0, before));
-                        let found = latest(&log.reader(), before);
-                        assert_eq!(found, expected, "{extension} of {base}: {content:?}");
+                        let expected = first_max_timestamp(visible_records(&times, 0, before));
+                        let actual = max_timestamp(&log.reader(), before);
+                        assert_eq!(actual, expected, "{extension} of {base}: {content:?}");
                     }
-                    fs::write(&path, &whole).unwrap();
+                    fs::write(&path, &original).unwrap();
                 }
             }
         }
     }
 }
 
-/// The timestamps in the time index of each segment.
+/// Returns the timestamps in each segment's time index.
 fn indexed(rig: &Rig) -> Vec<Vec<i64>> {
     let entry = |raw: &[u8]| i64::from_be_bytes(*raw.first_chunk().unwrap());
     let files = segment_files(&rig.dir(), "timeindex").into_values();
@@ -86,17 +88,17 @@ fn indexed(rig: &Rig) -> Vec<Vec<i64>> {
 }
 
 #[test]
-fn records_without_a_timestamp_get_no_entry_and_hide_none() {
+fn records_without_a_timestamp_are_not_indexed_and_do_not_affect_lookups() {
     const NONE: i64 = -1;
-    for follows in [false, true] {
+    for as_follower in [false, true] {
         let rig = Rig::new();
         let mut log = rig.fresh();
-        // Whole segments without one, and one in which some records have one.
+        // Most segments have no timestamps at all, and one has a few.
         let mut times = vec![NONE; 90];
         for at in [40, 42, 44] {
             times[at] = 1_000 + i64::try_from(at).unwrap();
         }
-        if follows {
+        if as_follower {
             for (number, chunk) in times.chunks(BATCH_RECORDS).enumerate() {
                 let records: Vec<(i64, &[u8])> =
                     chunk.iter().map(|it| (*it, &[7; 70][..])).collect();
@@ -108,32 +110,33 @@ fn records_without_a_timestamp_get_no_entry_and_hide_none() {
             append(&mut log, &times);
         }
         let end = log.close().unwrap().0;
-        let found = indexed(&rig);
+        let actual = indexed(&rig);
         assert!(
-            found.len() > 3 && found.concat().contains(&1_044),
-            "{found:?}"
+            actual.len() > 3 && actual.concat().contains(&1_044),
+            "{actual:?}"
         );
-        assert!(found.concat().iter().all(|time| *time >= 0), "{found:?}");
-        assert!(found.iter().filter(|times| times.is_empty()).count() > 1);
-        // And the same once they are made anew.
+        assert!(actual.concat().iter().all(|time| *time >= 0), "{actual:?}");
+        assert!(actual.iter().filter(|times| times.is_empty()).count() > 1);
+        // Rebuilt indexes must give the same results.
         for path in segment_files(&rig.dir(), "timeindex").into_values() {
             fs::remove_file(path).unwrap();
         }
         let (log, _) = rig.open(end, true).unwrap();
         let reader = log.reader();
-        assert_eq!(latest(&reader, end), Some((1_044, 44)));
+        assert_eq!(max_timestamp(&reader, end), Some((1_044, 44)));
         for (at_least, expected) in [(0, Some(40)), (1_041, Some(42)), (1_045, None)] {
-            let found = reader.offset_for_timestamp(Timestamp(at_least), Offset(end));
-            assert_eq!(found.unwrap().map(|it| it.1.0), expected, "{at_least}");
+            let actual = reader.offset_for_timestamp(Timestamp(at_least), Offset(end));
+            assert_eq!(actual.unwrap().map(|it| it.1.0), expected, "{at_least}");
         }
         log.close().unwrap();
-        assert_eq!(indexed(&rig), found);
+        assert_eq!(indexed(&rig), actual);
     }
 }
 
-/// The recovery point lies where the last segment begins, which is there though nobody synced its name.
+/// The recovery point is at the base offset of the last segment, whose directory entry survived
+/// without being synced.
 #[test]
-fn an_entry_that_a_power_cut_took_from_a_finished_segment_is_made_anew() {
+fn time_index_entry_lost_from_a_finished_segment_is_rebuilt() {
     let mut rig = Rig::new();
     rig.config.index_interval_bytes = 400;
     let mut log = rig.fresh();
@@ -147,7 +150,7 @@ fn an_entry_that_a_power_cut_took_from_a_finished_segment_is_made_anew() {
     let content = fs::read(&index).unwrap();
     assert!(
         !content.is_empty(),
-        "of the batches in front of the last one"
+        "the index has entries for the earlier batches"
     );
     log.append_as_leader(vec![batch_at(&[(5, &[7; 1700])])], LeaderEpoch(0), NOW)
         .unwrap();
@@ -158,27 +161,27 @@ fn an_entry_that_a_power_cut_took_from_a_finished_segment_is_made_anew() {
     fs::write(&index, content).unwrap();
     let (log, _) = rig.open(point, false).unwrap();
     assert_eq!(log.log_end(), Offset(point));
-    assert_eq!(latest(&log.reader(), point), Some((900, 9)));
-    let found = log
+    assert_eq!(max_timestamp(&log.reader(), point), Some((900, 9)));
+    let actual = log
         .reader()
         .offset_for_timestamp(Timestamp(899), Offset(point));
-    assert_eq!(found.unwrap(), Some((Timestamp(900), Offset(9))));
+    assert_eq!(actual.unwrap(), Some((Timestamp(900), Offset(9))));
 }
 
 #[test]
-fn records_without_a_time_are_never_the_latest() {
+fn max_timestamp_ignores_records_without_a_timestamp() {
     let rig = Rig::new();
     let mut log = rig.fresh();
-    assert_eq!(latest(&log.reader(), 1), None);
+    assert_eq!(max_timestamp(&log.reader(), 1), None);
     append(&mut log, &[-1; 60]);
-    assert_eq!(latest(&log.reader(), 60), None);
+    assert_eq!(max_timestamp(&log.reader(), 60), None);
     append(&mut log, &[-1, 0, 0]);
-    assert_eq!(latest(&log.reader(), 63), Some((0, 61)));
+    assert_eq!(max_timestamp(&log.reader(), 63), Some((0, 61)));
 }
 
-/// Such a header can only come from a broker that does not look into what it is given.
+/// Such a header can only come from a broker that does not validate the records in a batch.
 #[test]
-fn a_header_that_promises_more_than_its_records_have_hides_none() {
+fn overstated_max_timestamp_in_a_header_does_not_affect_lookups() {
     let rig = Rig::new();
     let mut log = rig.fresh();
     let mut times = histories().remove(3);
@@ -186,16 +189,16 @@ fn a_header_that_promises_more_than_its_records_have_hides_none() {
     for round in 0..20 {
         let real = [3, 60 + round * 2, 4];
         let records = real.map(|time| (time, &[7; 70][..]));
-        let lie = batch_at(&records).with_max_timestamp(Timestamp(777 - round));
-        log.append_as_leader(vec![lie], LeaderEpoch(0), NOW)
+        let overstated = batch_at(&records).with_max_timestamp(Timestamp(777 - round));
+        log.append_as_leader(vec![overstated], LeaderEpoch(0), NOW)
             .unwrap();
         times.extend(real);
-        let truth = [61 + round * 2, 59, 61 + round * 2];
-        append(&mut log, &truth);
-        times.extend(truth);
+        let accurate = [61 + round * 2, 59, 61 + round * 2];
+        append(&mut log, &accurate);
+        times.extend(accurate);
     }
     for before in (90..=log.log_end().0).step_by(BATCH_RECORDS) {
-        let expected = first_latest(shown(&times, 0, before));
-        assert_eq!(latest(&log.reader(), before), expected);
+        let expected = first_max_timestamp(visible_records(&times, 0, before));
+        assert_eq!(max_timestamp(&log.reader(), before), expected);
     }
 }

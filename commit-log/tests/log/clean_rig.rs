@@ -1,9 +1,9 @@
-//! What the tests of the cleaner share: keyed batches, and a control on this thread.
+//! Helpers for the cleaner tests: keyed batches, and a cleaner pass that runs on the test's thread.
 
 use bytes::Bytes;
 use trimaran_commit_log::{
     CleanControl, CleanError, CleanJob, CleanReport, CleanedSegment, Cleaner, CleanerSettings,
-    CompactionSettings, Log, LogReader, ProducerEnd, ReplaceError, Replaced,
+    CompactionSettings, Log, LogReader, ProducerPosition, ReplaceError, ReplacedFiles,
 };
 use trimaran_records::{
     BatchBuilder, BatchProducer, Codec, DecompressLimits, RecordBatch, TimestampType, compress,
@@ -16,14 +16,14 @@ use crate::rig::NOW;
 /// A key and a value or a tombstone.
 pub(crate) type Keyed<'a> = (&'a str, Option<&'a str>);
 
-/// Offset, key, value.
-pub(crate) type Found = (i64, String, Option<String>);
+/// A record's offset, key and value.
+pub(crate) type StoredRecord = (i64, String, Option<String>);
 
 pub(crate) fn keyed(records: &[Keyed<'_>]) -> RecordBatch {
-    built(None, records)
+    build_batch(None, records)
 }
 
-fn built(producer: Option<BatchProducer>, records: &[Keyed<'_>]) -> RecordBatch {
+fn build_batch(producer: Option<BatchProducer>, records: &[Keyed<'_>]) -> RecordBatch {
     let mut builder = BatchBuilder::new(TimestampType::CreateTime);
     if let Some(producer) = producer {
         builder = builder.producer(producer);
@@ -35,8 +35,8 @@ fn built(producer: Option<BatchProducer>, records: &[Keyed<'_>]) -> RecordBatch 
     builder.build().unwrap()
 }
 
-/// The same batch, not compressed or in one of the codecs.
-pub(crate) fn packed(batch: &RecordBatch, number: i64) -> RecordBatch {
+/// Returns the batch uncompressed or in the codec that `number` selects.
+pub(crate) fn with_codec(batch: &RecordBatch, number: i64) -> RecordBatch {
     let codec = match number.rem_euclid(5) {
         0 => return batch.clone(),
         1 => Codec::Gzip { level: 1 },
@@ -47,14 +47,14 @@ pub(crate) fn packed(batch: &RecordBatch, number: i64) -> RecordBatch {
     compress(batch, codec, &DecompressLimits::default()).unwrap()
 }
 
-/// A batch of a producer in epoch 0, from a sequence number on, with these attribute bits.
-pub(crate) fn produced(id: i64, sequence: i32, bits: u8, records: &[Keyed<'_>]) -> RecordBatch {
+/// Builds a batch for producer `id` in epoch 0, with the given base sequence and attribute bits.
+pub(crate) fn producer_batch(id: i64, sequence: i32, bits: u8, records: &[Keyed<'_>]) -> RecordBatch {
     let producer = BatchProducer {
         id: ProducerId(id),
         epoch: ProducerEpoch(0),
         base_sequence: sequence,
     };
-    let mut raw = built(Some(producer), records).into_bytes().to_vec();
+    let mut raw = build_batch(Some(producer), records).into_bytes().to_vec();
     raw[22] |= bits;
     let crc = crc32c::crc32c(&raw[21..]);
     raw[17..21].copy_from_slice(&crc.to_be_bytes());
@@ -64,13 +64,13 @@ pub(crate) fn produced(id: i64, sequence: i32, bits: u8, records: &[Keyed<'_>]) 
 pub(crate) const TRANSACTIONAL: u8 = 1 << 4;
 const CONTROL: u8 = 1 << 5;
 
-/// Keys of markers: version 0, type 0 or 1.
+/// The keys of transaction markers: version 0, followed by type 0 (abort) or 1 (commit).
 pub(crate) const ABORT: &str = "\0\0\0\0";
 pub(crate) const COMMIT: &str = "\0\0\0\u{1}";
 
-/// A marker that ends a producer's transaction; its value is a version and a coordinator's epoch.
+/// Builds a transaction marker. Its value is a version and a coordinator epoch.
 pub(crate) fn marker(id: i64, key: &str) -> RecordBatch {
-    produced(
+    producer_batch(
         id,
         -1,
         TRANSACTIONAL | CONTROL,
@@ -82,12 +82,12 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8(bytes.to_vec()).unwrap()
 }
 
-/// Every batch from the log's start on, in small reads.
+/// Reads every batch from the log start offset, using small reads.
 pub(crate) fn batches(reader: &LogReader) -> Vec<RecordBatch> {
     crate::batches::batches(reader, 200).unwrap()
 }
 
-pub(crate) fn records(reader: &LogReader) -> Vec<Found> {
+pub(crate) fn records(reader: &LogReader) -> Vec<StoredRecord> {
     let mut all = Vec::new();
     for batch in batches(reader) {
         let plain = decompress(&batch, &DecompressLimits::default()).unwrap();
@@ -100,47 +100,47 @@ pub(crate) fn records(reader: &LogReader) -> Vec<Found> {
     all
 }
 
-/// Lets the owner, who is right here, swap segments in.
-pub(crate) struct Owned<'a> {
+/// A cleaner control that swaps in segments directly, on the calling thread.
+pub(crate) struct InlineControl<'a> {
     pub(crate) log: &'a mut Log,
-    /// The pass is stopped after so many answers.
-    pub(crate) go_on: usize,
+    /// The pass is stopped after this many progress callbacks.
+    pub(crate) steps_max: usize,
     pub(crate) before_swap: fn(&mut Log),
     pub(crate) purge_limit: Option<Offset>,
 }
 
-impl CleanControl for Owned<'_> {
-    fn go_on_after(&mut self, bytes: u64) -> Option<std::time::Duration> {
+impl CleanControl for InlineControl<'_> {
+    fn throttle(&mut self, bytes: u64) -> Option<std::time::Duration> {
         assert!(bytes > 0);
-        self.go_on = self.go_on.saturating_sub(1);
-        (self.go_on > 0).then_some(std::time::Duration::ZERO)
+        self.steps_max = self.steps_max.saturating_sub(1);
+        (self.steps_max > 0).then_some(std::time::Duration::ZERO)
     }
 
     fn purge_limit(&mut self) -> Option<Offset> {
         self.purge_limit
     }
 
-    fn replace(&mut self, cleaned: CleanedSegment) -> Result<Replaced, ReplaceError> {
+    fn replace(&mut self, cleaned: CleanedSegment) -> Result<ReplacedFiles, ReplaceError> {
         (self.before_swap)(self.log);
         self.log.replace_segments(&cleaned)
     }
 }
 
-/// Everything that a pass over a log goes by.
+/// The parameters of a cleaner pass.
 #[derive(Clone)]
-pub(crate) struct Pass {
+pub(crate) struct CleanerPass {
     pub(crate) settings: CompactionSettings,
     pub(crate) cleaner: CleanerSettings,
-    /// Those of the log unless they are given.
-    pub(crate) producer_ends: Option<Vec<ProducerEnd>>,
+    /// Overrides the log's own producer state.
+    pub(crate) producer_ends: Option<Vec<ProducerPosition>>,
     pub(crate) now: Timestamp,
     pub(crate) limit: Offset,
-    pub(crate) go_on: usize,
+    pub(crate) steps_max: usize,
     pub(crate) before_swap: fn(&mut Log),
     pub(crate) purge_limit: Option<Offset>,
 }
 
-impl Default for Pass {
+impl Default for CleanerPass {
     fn default() -> Self {
         Self {
             settings: CompactionSettings {
@@ -155,15 +155,15 @@ impl Default for Pass {
             producer_ends: None,
             now: NOW,
             limit: Offset(i64::MAX),
-            go_on: usize::MAX,
+            steps_max: usize::MAX,
             before_swap: |_| {},
             purge_limit: None,
         }
     }
 }
 
-impl Pass {
-    /// Plans and cleans; `None` when nothing is due.
+impl CleanerPass {
+    /// Plans and runs the pass. Returns `None` if no cleaning is due.
     pub(crate) fn run(&self, log: &mut Log) -> Option<Result<CleanReport, CleanError>> {
         let reader = log.reader();
         let limit = self.limit.min(log.flushed_end());
@@ -173,7 +173,7 @@ impl Pass {
         }
         let config = log.config().clone();
         let ends = self.producer_ends.clone();
-        let ends = ends.unwrap_or_else(|| log.producer_ends());
+        let ends = ends.unwrap_or_else(|| log.producer_positions());
         let job = CleanJob {
             log: &reader,
             config: &config,
@@ -182,9 +182,9 @@ impl Pass {
             producer_ends: &ends,
             now: self.now,
         };
-        let mut control = Owned {
+        let mut control = InlineControl {
             log,
-            go_on: self.go_on,
+            steps_max: self.steps_max,
             before_swap: self.before_swap,
             purge_limit: self.purge_limit,
         };

@@ -1,28 +1,28 @@
-//! Producers, transactions and control batches in a compacted log.
+//! Tests how compaction treats producers, transactions and control batches.
 
 use trimaran_commit_log::Log;
 use trimaran_records::{BatchHeader, RecordBatch};
 use trimaran_types::{LeaderEpoch, Offset, ProducerId, Timestamp};
 
 use crate::clean_rig::{
-    ABORT, COMMIT, Pass, TRANSACTIONAL, batches, keyed, marker, produced, records,
+    ABORT, COMMIT, CleanerPass, TRANSACTIONAL, batches, keyed, marker, producer_batch, records,
 };
 use crate::cleaner::rig;
 use crate::rig::{NOW, Rig, flush, segment_files};
 
 fn append(log: &mut Log, batch: RecordBatch) -> Offset {
-    let done = log.append_as_leader(vec![batch], LeaderEpoch(0), NOW);
-    done.unwrap().base_offset
+    let result = log.append_as_leader(vec![batch], LeaderEpoch(0), NOW);
+    result.unwrap().base_offset
 }
 
 fn append_marker(log: &mut Log, key: &str) -> Offset {
-    let done = log.append_as_coordinator(vec![marker(5, key)], LeaderEpoch(0), NOW);
-    let end = done.unwrap().base_offset;
-    log.high_watermark_passed(log.log_end());
+    let result = log.append_as_coordinator(vec![marker(5, key)], LeaderEpoch(0), NOW);
+    let end = result.unwrap().base_offset;
+    log.on_high_watermark(log.log_end());
     end
 }
 
-/// Closes the active segment with records of a key of their own.
+/// Rolls the active segment by appending records with a filler key.
 fn fill(log: &mut Log) {
     let value = "x".repeat(400);
     for _ in 0..4 {
@@ -32,70 +32,71 @@ fn fill(log: &mut Log) {
 }
 
 fn clean(log: &mut Log, ms: i64) {
-    let pass = Pass {
+    let pass = CleanerPass {
         now: Timestamp(NOW.0 + ms),
-        ..Pass::default()
+        ..CleanerPass::default()
     };
     pass.run(log).unwrap().unwrap();
 }
 
 fn offsets_of(log: &Log, key: &str) -> Vec<i64> {
-    let found = records(&log.reader()).into_iter();
-    found.filter(|r| r.1 == key).map(|r| r.0).collect()
+    let stored = records(&log.reader()).into_iter();
+    stored.filter(|r| r.1 == key).map(|r| r.0).collect()
 }
 
 #[test]
-fn the_last_batch_of_a_live_producer_stays_empty() {
+fn last_batch_of_an_active_producer_is_retained_empty() {
     let rig = rig();
     let mut log = rig.fresh();
     append(&mut log, keyed(&[("first", Some("1"))]));
-    let gone = append(&mut log, produced(5, 0, 0, &[("k", Some("1"))]));
+    let removed = append(&mut log, producer_batch(5, 0, 0, &[("k", Some("1"))]));
     let last = [("k", Some("2")), ("l", Some("2"))];
-    let kept = append(&mut log, produced(5, 1, 0, &last));
+    let retained = append(&mut log, producer_batch(5, 1, 0, &last));
     append(&mut log, keyed(&[("k", Some("4")), ("l", Some("4"))]));
     fill(&mut log);
     clean(&mut log, 0);
-    let found = batches(&log.reader());
-    let of = |base: Offset| found.iter().find(|b| b.header().base_offset == base);
-    assert!(of(gone).is_none());
-    let header = of(kept).unwrap().header();
+    let stored = batches(&log.reader());
+    let batch_at = |base: Offset| stored.iter().find(|b| b.header().base_offset == base);
+    assert!(batch_at(removed).is_none());
+    let header = batch_at(retained).unwrap().header();
     assert_eq!(
         (header.record_count, header.last_offset()),
-        (0, kept.next())
+        (0, retained.next())
     );
     assert_eq!(header.producer.unwrap().id, ProducerId(5));
-    // The producer's state can be learned anew from what is left: its retry is recognised.
+    // The producer state is rebuilt from the remaining batches, so the retry is still detected.
     let end = log.log_end();
     drop(log);
     let (mut log, _) = rig.open(0, false).unwrap();
-    assert_eq!(append(&mut log, produced(5, 1, 0, &last)), kept);
+    assert_eq!(append(&mut log, producer_batch(5, 1, 0, &last)), retained);
     assert_eq!(log.log_end(), end);
-    // Nobody lives: it goes.
+    // Once the producer has expired, its empty batch is removed.
     fill(&mut log);
-    let pass = Pass {
+    let pass = CleanerPass {
         producer_ends: Some(Vec::new()),
-        ..Pass::default()
+        ..CleanerPass::default()
     };
     pass.run(&mut log).unwrap().unwrap();
-    let found = batches(&log.reader());
-    assert!(found.iter().all(|b| b.header().base_offset != kept));
+    let stored = batches(&log.reader());
+    assert!(stored.iter().all(|b| b.header().base_offset != retained));
 }
 
 #[test]
-fn aborted_records_go_at_once_and_hide_nothing() {
+fn aborted_records_are_removed_and_supersede_nothing() {
     let rig = rig();
     let mut log = rig.fresh();
     append(&mut log, keyed(&[("k", Some("good"))]));
     append(
         &mut log,
-        produced(5, 0, TRANSACTIONAL, &[("k", Some("bad"))]),
+        producer_batch(5, 0, TRANSACTIONAL, &[("k", Some("bad"))]),
     );
     let end = append_marker(&mut log, ABORT);
-    append(&mut log, produced(5, 1, 0, &[("other", Some("1"))]));
+    append(&mut log, producer_batch(5, 1, 0, &[("other", Some("1"))]));
     fill(&mut log);
     clean(&mut log, 0);
     assert_eq!(offsets_of(&log, "k"), [0]);
-    // Its batch was there in that pass, so the marker stays, and the next pass gives it a horizon.
+    // That pass still saw the transaction's batch, so the marker stays. The next pass sets its
+    // delete horizon.
     assert_eq!(offsets_of(&log, ABORT), [end.0]);
     for (ms, stays) in [(10, true), (1009, true), (1010, false)] {
         fill(&mut log);
@@ -106,10 +107,10 @@ fn aborted_records_go_at_once_and_hide_nothing() {
 }
 
 #[test]
-fn a_committed_marker_stays_while_a_record_of_it_does() {
+fn commit_marker_is_retained_while_its_records_exist() {
     let rig = rig();
     let mut log = rig.fresh();
-    append(&mut log, produced(5, 0, TRANSACTIONAL, &[("k", Some("1"))]));
+    append(&mut log, producer_batch(5, 0, TRANSACTIONAL, &[("k", Some("1"))]));
     let end = append_marker(&mut log, COMMIT);
     fill(&mut log);
     for ms in [0, 5_000, 10_000] {
@@ -119,54 +120,55 @@ fn a_committed_marker_stays_while_a_record_of_it_does() {
     }
 }
 
-/// Ends the log as a power cut would that takes all that is not flushed.
+/// Simulates a power cut that loses all unflushed batches.
 fn lose_unflushed(rig: &Rig, log: Log) {
     let flushed = log.flushed_end();
     drop(log);
     let active = rig.segments().into_values().next_back().unwrap();
     let bytes = std::fs::read(&active).unwrap();
-    let mut kept = 0;
-    while kept < bytes.len() {
-        let header = BatchHeader::parse(&bytes[kept..]).unwrap();
+    let mut retained = 0;
+    while retained < bytes.len() {
+        let header = BatchHeader::parse(&bytes[retained..]).unwrap();
         if header.base_offset >= flushed {
             break;
         }
-        kept += header.total_bytes();
+        retained += header.total_bytes();
     }
-    std::fs::write(&active, &bytes[..kept]).unwrap();
+    std::fs::write(&active, &bytes[..retained]).unwrap();
 }
 
 #[test]
-fn a_producers_last_batch_that_may_still_be_lost_does_not_free_the_one_before() {
+fn unflushed_batch_does_not_release_the_producers_previous_batch() {
     for has_snapshots in [true, false] {
         let rig = rig();
         let mut log = rig.fresh();
         append(&mut log, keyed(&[("first", Some("1"))]));
-        let sent = produced(5, 0, 0, &[("k", Some("1"))]);
-        let kept = append(&mut log, sent.clone());
+        let sent = producer_batch(5, 0, 0, &[("k", Some("1"))]);
+        let retained = append(&mut log, sent.clone());
         append(&mut log, keyed(&[("k", Some("2"))]));
         fill(&mut log);
-        append(&mut log, produced(5, 1, 0, &[("l", Some("1"))]));
+        append(&mut log, producer_batch(5, 1, 0, &[("l", Some("1"))]));
         if !has_snapshots {
             for path in segment_files(&rig.dir(), "snapshot").into_values() {
                 std::fs::remove_file(path).unwrap();
             }
         }
         clean(&mut log, 0);
-        let found = batches(&log.reader());
-        let batch = found.iter().find(|b| b.header().base_offset == kept);
+        let stored = batches(&log.reader());
+        let batch = stored.iter().find(|b| b.header().base_offset == retained);
         assert_eq!(batch.map(|b| b.header().record_count), Some(0));
         lose_unflushed(&rig, log);
         let (mut log, _) = rig.open(0, false).unwrap();
         let end = log.log_end();
-        assert_eq!(append(&mut log, sent), kept, "the repetition is known");
+        assert_eq!(append(&mut log, sent), retained, "the duplicate is detected");
         assert_eq!(log.log_end(), end);
-        // With a later batch in what is cleaned, this one goes.
-        append(&mut log, produced(5, 1, 0, &[("l", Some("1"))]));
+        // The empty batch is removed once the cleaned range contains a later batch from the
+        // producer.
+        append(&mut log, producer_batch(5, 1, 0, &[("l", Some("1"))]));
         fill(&mut log);
         clean(&mut log, 0);
-        let found = batches(&log.reader());
-        assert!(found.iter().all(|b| b.header().base_offset != kept));
+        let stored = batches(&log.reader());
+        assert!(stored.iter().all(|b| b.header().base_offset != retained));
     }
 }
 
@@ -176,9 +178,9 @@ fn the_purged_end_follows_expired_tombstones_and_markers_and_survives_a_crash() 
     let mut log = rig.fresh();
     append(&mut log, keyed(&[("k", Some("1"))]));
     let tombstone = append(&mut log, keyed(&[("k", None)]));
-    append(&mut log, produced(5, 0, TRANSACTIONAL, &[("t", Some("1"))]));
+    append(&mut log, producer_batch(5, 0, TRANSACTIONAL, &[("t", Some("1"))]));
     let marker = append_marker(&mut log, ABORT);
-    append(&mut log, produced(5, 1, 0, &[("other", Some("1"))]));
+    append(&mut log, producer_batch(5, 1, 0, &[("other", Some("1"))]));
     // A superseded tombstone is not purged: the later record replaces it on every replica.
     append(&mut log, keyed(&[("again", None)]));
     append(&mut log, keyed(&[("again", Some("1"))]));
@@ -192,8 +194,8 @@ fn the_purged_end_follows_expired_tombstones_and_markers_and_survives_a_crash() 
     for (ms, purged_end, count) in passes {
         fill(&mut log);
         clean(&mut log, ms);
-        let found = (log.purged_end(), log.reader().purge_count());
-        assert_eq!(found, (purged_end, count), "{ms}");
+        let stored = (log.purged_end(), log.reader().purge_count());
+        assert_eq!(stored, (purged_end, count), "{ms}");
     }
     drop(log);
     let (log, _) = rig.open(0, false).unwrap();
@@ -209,10 +211,10 @@ fn expired_tombstones_stay_from_the_purge_limit_on() {
     fill(&mut log);
     clean(&mut log, 0);
     fill(&mut log);
-    let pass = Pass {
+    let pass = CleanerPass {
         now: Timestamp(NOW.0 + 1000),
         purge_limit: Some(needed),
-        ..Pass::default()
+        ..CleanerPass::default()
     };
     pass.run(&mut log).unwrap().unwrap();
     assert!(offsets_of(&log, "copied").is_empty());

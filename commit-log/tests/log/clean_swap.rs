@@ -1,4 +1,4 @@
-//! A swap of segments that a failing disk has interrupted: what of it the next start believes.
+//! Tests recovery from a segment swap that a disk failure interrupted.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -8,20 +8,20 @@ use std::sync::Arc;
 use trimaran_commit_log::{CleanError, OpenError, RealDisk};
 use trimaran_records::BatchHeader;
 
-use crate::clean_rig::Pass;
+use crate::clean_rig::CleanerPass;
 use crate::cleaner::{append, last_values, rig};
 use crate::rig::{FaultyDisk, Rig, segment_files};
 
-/// What the log was before, and where its files are.
-struct Interrupted {
+/// A log with an interrupted swap, and its contents before the pass.
+struct InterruptedSwap {
     rig: Rig,
     values: Vec<(String, String)>,
     end: i64,
     indexes: BTreeMap<i64, Vec<u8>>,
 }
 
-/// A pass whose first swap meets one rename that fails, after so many good ones. Nothing else fails.
-fn interrupted(renames: usize) -> Interrupted {
+/// Runs a pass in which one rename of the first swap fails, after `renames` successful ones.
+fn interrupted(renames: usize) -> InterruptedSwap {
     let disk = FaultyDisk::default();
     let faults = Arc::clone(&disk.0);
     let mut rig = rig();
@@ -33,13 +33,13 @@ fn interrupted(renames: usize) -> Interrupted {
     let indexes = indexes.map(|(base, path)| (base, std::fs::read(path).unwrap()));
     let indexes = indexes.collect();
     *faults.renames.lock().unwrap() = Some((ErrorKind::Other, renames));
-    let cleaned = Pass::default().run(&mut log).unwrap();
+    let cleaned = CleanerPass::default().run(&mut log).unwrap();
     assert!(
         matches!(cleaned, Err(CleanError::DirFailed(_))),
         "{cleaned:?}"
     );
     rig.disk = Arc::new(RealDisk);
-    Interrupted {
+    InterruptedSwap {
         rig,
         values,
         end,
@@ -47,13 +47,13 @@ fn interrupted(renames: usize) -> Interrupted {
     }
 }
 
-impl Interrupted {
+impl InterruptedSwap {
     fn path(&self, name: &str) -> PathBuf {
         self.rig.dir().join(format!("{:020}.{name}", 0))
     }
 
-    /// Opens the log and finds it as it was before the pass, its first index included.
-    fn is_undone(&self) {
+    /// Opens the log and asserts that it is as before the pass, including its first index.
+    fn assert_rolled_back(&self) {
         let (log, _) = self.rig.open(self.end, false).unwrap();
         assert_eq!(
             (last_values(&log), log.log_end().0),
@@ -68,25 +68,26 @@ impl Interrupted {
 }
 
 #[test]
-fn what_tells_that_a_swap_was_not_committed_stays_in_a_failed_directory() {
+fn evidence_of_an_uncommitted_swap_remains_in_a_failed_directory() {
     let after = interrupted(2);
     assert!(after.path("timeindex.swap").exists());
     assert!(after.path("log.cleaned").exists());
-    after.is_undone();
+    after.assert_rolled_back();
 }
 
 #[test]
-fn indexes_of_another_log_do_not_make_a_swap() {
+fn swap_indexes_without_their_segment_are_discarded() {
     let after = interrupted(2);
     std::fs::remove_file(after.path("log.cleaned")).unwrap();
     assert!(after.path("timeindex.swap").exists());
-    after.is_undone();
+    after.assert_rolled_back();
 }
 
 #[test]
-fn a_new_segment_that_does_not_say_what_it_replaces_replaces_nothing() {
-    // The base offset of the last batch, which no checksum covers; its last offset; all bytes.
-    for damage in [Some((5, 1)), Some((26, 8)), None] {
+fn swap_segment_with_a_corrupt_offset_range_replaces_nothing() {
+    // Corrupt the last batch's base offset (which has no checksum) or last offset, or empty the
+    // file.
+    for corruption in [Some((5, 1)), Some((26, 8)), None] {
         let after = interrupted(3);
         let path = after.path("log.swap");
         let mut bytes = std::fs::read(&path).unwrap();
@@ -95,8 +96,8 @@ fn a_new_segment_that_does_not_say_what_it_replaces_replaces_nothing() {
             last = at;
             at += BatchHeader::parse(&bytes[at..]).unwrap().total_bytes();
         }
-        match damage {
-            Some((place, bit)) => bytes[last + place] ^= bit,
+        match corruption {
+            Some((position, bit)) => bytes[last + position] ^= bit,
             None => bytes.clear(),
         }
         std::fs::write(&path, &bytes).unwrap();
@@ -104,7 +105,7 @@ fn a_new_segment_that_does_not_say_what_it_replaces_replaces_nothing() {
         let opened = after.rig.open(after.end, false);
         assert!(
             matches!(opened, Err(OpenError::Corrupt { .. })),
-            "{damage:?}"
+            "{corruption:?}"
         );
         assert_eq!(after.rig.segments(), segments);
     }

@@ -1,9 +1,9 @@
-//! What a pass of the cleaner does to a log, step by step.
+//! Tests the basic behaviour of a cleaner pass.
 
 use trimaran_commit_log::{CleanError, CleanerSettings, Log, LogConfig};
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
-use crate::clean_rig::{Pass, keyed, records};
+use crate::clean_rig::{CleanerPass, keyed, records};
 use crate::rig::{NOW, Rig, batch_of, flush};
 
 pub(crate) fn rig() -> Rig {
@@ -16,7 +16,7 @@ pub(crate) fn rig() -> Rig {
     rig
 }
 
-/// Appends batches of one record, values `v<offset>`, key by key, and flushes.
+/// Appends a one-record batch with the value `v<offset>` for each key, and flushes.
 pub(crate) fn append(log: &mut Log, keys: &[&str]) {
     let epoch = log.latest_epoch().unwrap();
     for key in keys {
@@ -46,21 +46,21 @@ pub(crate) fn last_values(log: &Log) -> Vec<(String, String)> {
 }
 
 #[test]
-fn gaps_are_allowed_before_the_first_one() {
+fn gaps_must_be_allowed_before_compaction() {
     let mut rig = rig();
     rig.config.compacted = false;
     let mut log = rig.fresh();
     append(&mut log, &["a"].repeat(40));
-    assert!(Pass::default().run(&mut log).is_none(), "not compacted");
+    assert!(CleanerPass::default().run(&mut log).is_none(), "not compacted");
     assert!(!rig.dir().join("gaps-allowed").exists());
     log.allow_gaps().unwrap();
     assert!(rig.dir().join("gaps-allowed").exists());
-    Pass::default().run(&mut log).unwrap().unwrap();
+    CleanerPass::default().run(&mut log).unwrap().unwrap();
     assert_eq!(last_values(&log).len(), 1);
 }
 
 #[test]
-fn a_full_map_ends_the_pass_and_the_next_one_goes_on() {
+fn full_offset_map_ends_the_pass_and_the_next_pass_continues() {
     let rig = rig();
     let mut log = rig.fresh();
     let keys: Vec<String> = (0..120).map(|n| format!("k{}", n % 60)).collect();
@@ -68,12 +68,12 @@ fn a_full_map_ends_the_pass_and_the_next_one_goes_on() {
     append(&mut log, &keys);
     roll(&mut log, &rig);
     let before = last_values(&log);
-    let pass = Pass {
+    let pass = CleanerPass {
         cleaner: CleanerSettings {
             map_bytes_max: 24 * 20,
             io_bytes: 300,
         },
-        ..Pass::default()
+        ..CleanerPass::default()
     };
     let mut ends = Vec::new();
     while let Some(report) = pass.run(&mut log) {
@@ -81,71 +81,72 @@ fn a_full_map_ends_the_pass_and_the_next_one_goes_on() {
         assert_eq!(last_values(&log), before);
     }
     assert!(ends.len() > 3 && ends.is_sorted(), "{ends:?}");
-    let found = records(&log.reader());
-    let below: Vec<_> = found.iter().filter(|r| r.0 < 120).map(|r| &r.1).collect();
+    let stored = records(&log.reader());
+    let below: Vec<_> = stored.iter().filter(|r| r.0 < 120).map(|r| &r.1).collect();
     assert_eq!(below.len(), 60);
 }
 
 #[test]
-fn a_stopped_pass_leaves_a_good_log_and_nothing_behind() {
-    for go_on in 1..40 {
+fn stopped_pass_leaves_a_valid_log_and_no_temporary_files() {
+    for steps_max in 1..40 {
         let rig = rig();
         let mut log = rig.fresh();
         append(&mut log, &["a", "b", "c"].repeat(25));
         let before = last_values(&log);
-        let pass = Pass {
-            go_on,
-            ..Pass::default()
+        let pass = CleanerPass {
+            steps_max,
+            ..CleanerPass::default()
         };
         match pass.run(&mut log).unwrap() {
             Err(CleanError::Stopped) => {}
-            Ok(_) => assert!(go_on > 10),
+            Ok(_) => assert!(steps_max > 10),
             Err(error) => panic!("{error}"),
         }
-        assert_eq!(last_values(&log), before, "{go_on}");
-        let left = std::fs::read_dir(rig.dir()).unwrap();
-        for name in left.map(|entry| entry.unwrap().file_name().into_string().unwrap()) {
-            let is_known = ["log", "index", "timeindex", "leader-epoch-checkpoint"]
+        assert_eq!(last_values(&log), before, "{steps_max}");
+        let entries = std::fs::read_dir(rig.dir()).unwrap();
+        for name in entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()) {
+            let is_expected = ["log", "index", "timeindex", "leader-epoch-checkpoint"]
                 .iter()
                 .chain(&["partition.metadata", "gaps-allowed", "snapshot"])
                 .any(|end| name.ends_with(end));
-            assert!(is_known, "{name}");
+            assert!(is_expected, "{name}");
         }
-        Pass::default().run(&mut log).unwrap().unwrap();
+        CleanerPass::default().run(&mut log).unwrap().unwrap();
         assert_eq!(last_values(&log), before);
     }
 }
 
 #[test]
-fn what_is_appended_after_a_truncation_below_the_clean_end_is_dirty() {
+fn appends_after_truncation_below_the_clean_end_are_dirty() {
     let rig = rig();
     let mut log = rig.fresh();
     append(&mut log, &["a", "b"].repeat(40));
-    let clean_end = Pass::default().run(&mut log).unwrap().unwrap().clean_end;
+    let clean_end = CleanerPass::default().run(&mut log).unwrap().unwrap().clean_end;
     log.truncate_to(Offset(10)).unwrap();
-    // Past the old clean end: were it still believed, these would never meet in one pass.
+    // Append past the old clean end. If the cleaner still used it, no pass would deduplicate these
+    // records.
     append(&mut log, &["q"; 50]);
     append(&mut log, &["r"; 40]);
     assert!(log.log_end() > clean_end);
-    let report = Pass::default().run(&mut log).unwrap().unwrap();
-    let found = records(&log.reader()).into_iter();
-    let below = found.filter(|r| r.1 == "q" && r.0 < report.clean_end.0);
+    let report = CleanerPass::default().run(&mut log).unwrap().unwrap();
+    let stored = records(&log.reader()).into_iter();
+    let below = stored.filter(|r| r.1 == "q" && r.0 < report.clean_end.0);
     assert_eq!(below.count(), 1);
 }
 
 #[test]
-fn records_without_a_key_go_and_are_counted() {
+fn records_without_a_key_are_removed_and_counted() {
     let rig = rig();
     let mut log = rig.fresh();
     log.append_as_leader(vec![batch_of(&[b"x", b"y"])], LeaderEpoch(0), NOW)
         .unwrap();
     roll(&mut log, &rig);
-    let report = Pass::default().run(&mut log).unwrap().unwrap();
+    let report = CleanerPass::default().run(&mut log).unwrap().unwrap();
     assert_eq!(report.records_without_key, 2);
 }
 
 #[test]
-fn a_damaged_segment_is_reported_and_left_alone() {
+fn corrupt_segment_is_reported_and_not_modified() {
     let rig = rig();
     let mut log = rig.fresh();
     append(&mut log, &["a"].repeat(40));
@@ -153,13 +154,13 @@ fn a_damaged_segment_is_reported_and_left_alone() {
     let mut bytes = std::fs::read(&path).unwrap();
     bytes[70] ^= 1;
     std::fs::write(&path, &bytes).unwrap();
-    let error = Pass::default().run(&mut log).unwrap().unwrap_err();
-    assert!(error.is_lasting(), "{error}");
+    let error = CleanerPass::default().run(&mut log).unwrap().unwrap_err();
+    assert!(error.is_permanent(), "{error}");
     assert_eq!(std::fs::read(&path).unwrap(), bytes);
 }
 
 #[test]
-fn a_compacted_log_closes_its_segments_for_the_largest_lag() {
+fn max_compaction_lag_rolls_the_active_segment() {
     let mut rig = rig();
     rig.config.compaction_lag_ms_max = 50;
     let mut log = rig.fresh();
@@ -171,7 +172,7 @@ fn a_compacted_log_closes_its_segments_for_the_largest_lag() {
 }
 
 #[test]
-fn a_reader_in_flight_sees_every_last_value() {
+fn concurrent_reader_sees_every_key() {
     let rig = rig();
     let mut log = rig.fresh();
     append(&mut log, &["a", "b", "c", "d"].repeat(20));
@@ -190,7 +191,7 @@ fn a_reader_in_flight_sees_every_last_value() {
         });
         for _ in 0..30 {
             append(&mut log, &["a", "b", "c", "d"].repeat(6));
-            if let Some(result) = Pass::default().run(&mut log) {
+            if let Some(result) = CleanerPass::default().run(&mut log) {
                 result.unwrap();
             }
         }

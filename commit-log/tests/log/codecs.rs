@@ -1,4 +1,5 @@
-//! Compressed batches in a log: kept as they are, searched by time, stamped with the leader's.
+//! Tests compressed batches: they are stored unchanged, can be searched by timestamp and receive
+//! the leader's append time.
 
 use tempfile::TempDir;
 use trimaran_commit_log::{Log, LogConfig, LogContext, ReadError};
@@ -7,7 +8,7 @@ use trimaran_records::{
 };
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
-use crate::rig::{NOW, batch_at, log_in, real};
+use crate::rig::{NOW, batch_at, log_in, real_disk};
 
 const CODECS: [Codec; 4] = [
     Codec::Gzip { level: 6 },
@@ -17,11 +18,11 @@ const CODECS: [Codec; 4] = [
 ];
 
 fn open(root: &TempDir, config: &LogConfig) -> Log {
-    let context = LogContext::standalone(real(), root.path());
+    let context = LogContext::standalone(real_disk(), root.path());
     log_in(&context, &root.path().join("t-0"), config)
 }
 
-fn packed(records: &[(i64, &[u8])]) -> Vec<RecordBatch> {
+fn in_every_codec(records: &[(i64, &[u8])]) -> Vec<RecordBatch> {
     let plain = batch_at(records);
     let limits = DecompressLimits::default();
     CODECS
@@ -39,18 +40,18 @@ fn stored(log: &Log) -> Vec<RecordBatch> {
 }
 
 #[test]
-fn records_that_cannot_be_read_are_named_and_not_skipped() {
+fn undecodable_records_are_reported_not_skipped() {
     let root = TempDir::new().unwrap();
     let mut log = open(&root, &LogConfig::default());
-    let good = packed(&[(10, b"a")]).remove(0);
-    // A header that says gzip over bytes that are none, with a checksum that is right.
+    let good = in_every_codec(&[(10, b"a")]).remove(0);
+    // The header declares gzip and has a valid checksum, but the payload is not gzip.
     let bad = RecordBatch::assemble(good.header(), b"no gzip").unwrap();
     log.append_as_leader(vec![good.clone(), bad, good], LeaderEpoch(0), NOW)
         .unwrap();
     let reader = log.reader();
-    let found = reader.offset_for_timestamp(Timestamp(10), log.log_end());
-    assert_eq!(found.unwrap(), Some((Timestamp(10), Offset(0))));
-    log.raise_log_start(Offset(1));
+    let result = reader.offset_for_timestamp(Timestamp(10), log.log_end());
+    assert_eq!(result.unwrap(), Some((Timestamp(10), Offset(0))));
+    log.advance_log_start(Offset(1));
     match reader.offset_for_timestamp(Timestamp(10), log.log_end()) {
         Err(ReadError::Records { offset, cause }) => {
             assert_eq!(offset, Offset(1));
@@ -58,20 +59,20 @@ fn records_that_cannot_be_read_are_named_and_not_skipped() {
         }
         other => panic!("{other:?}"),
     }
-    // They may be the latest.
+    // The undecodable batch might contain the maximum timestamp.
     let latest = reader.offset_of_max_timestamp(log.log_end());
     assert!(matches!(latest, Err(ReadError::Records { offset, .. }) if offset == Offset(1)));
 }
 
 #[test]
-fn log_append_time_is_the_leader_s_and_the_records_stay_as_they_are() {
+fn log_append_time_changes_only_the_batch_header() {
     let root = TempDir::new().unwrap();
     let config = LogConfig {
         timestamp_type: TimestampType::LogAppendTime,
         ..LogConfig::default()
     };
     let mut log = open(&root, &config);
-    let mut sent = packed(&[(5, b"a"), (7, b"b")]);
+    let mut sent = in_every_codec(&[(5, b"a"), (7, b"b")]);
     sent.push(batch_at(&[(9, b"c")]));
     log.append_as_leader(sent.clone(), LeaderEpoch(0), NOW)
         .unwrap();
@@ -81,10 +82,10 @@ fn log_append_time_is_the_leader_s_and_the_records_stay_as_they_are() {
         .unwrap();
     sent.push(last);
     let check = |log: &Log| {
-        let kept = stored(log);
-        assert_eq!(kept.len(), sent.len());
-        for (kept, sent) in kept.iter().zip(&sent) {
-            let header = kept.header();
+        let stored_batch = stored(log);
+        assert_eq!(stored_batch.len(), sent.len());
+        for (stored_batch, sent) in stored_batch.iter().zip(&sent) {
+            let header = stored_batch.header();
             let is_last = header.next_offset() == log.log_end();
             let expected = if is_last { later } else { NOW };
             assert_eq!(
@@ -97,26 +98,26 @@ fn log_append_time_is_the_leader_s_and_the_records_stay_as_they_are() {
             );
             assert_eq!(header.max_timestamp, expected);
             assert_eq!(header.base_timestamp, sent.header().base_timestamp);
-            assert_eq!(kept.record_bytes(), sent.record_bytes());
-            let plain = decompress(kept, &DecompressLimits::default()).unwrap();
+            assert_eq!(stored_batch.record_bytes(), sent.record_bytes());
+            let plain = decompress(stored_batch, &DecompressLimits::default()).unwrap();
             assert!(
                 plain
                     .views()
                     .all(|record| record.unwrap().timestamp == expected)
             );
         }
-        let found = |at_least| {
+        let offset_at = |at_least| {
             let reader = log.reader();
-            let found = reader.offset_for_timestamp(at_least, log.log_end());
-            found.unwrap().map(|(_, offset)| offset)
+            let result = reader.offset_for_timestamp(at_least, log.log_end());
+            result.unwrap().map(|(_, offset)| offset)
         };
-        assert_eq!(found(NOW), Some(Offset(0)));
-        assert_eq!(found(Timestamp(NOW.0 + 1)), Some(Offset(9)));
+        assert_eq!(offset_at(NOW), Some(Offset(0)));
+        assert_eq!(offset_at(Timestamp(NOW.0 + 1)), Some(Offset(9)));
         let latest = log.reader().offset_of_max_timestamp(log.log_end());
         assert_eq!(latest.unwrap(), Some((later, Offset(9))));
     };
     check(&log);
-    // What is on the disk has good checksums, and the index the new times.
+    // After reopening, the checksums are valid and the index has the new timestamps.
     drop(log);
     check(&open(&root, &config));
 }

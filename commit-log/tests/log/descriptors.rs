@@ -1,28 +1,29 @@
-//! A process that has no descriptor left: whatever it cannot open now is refused, changes nothing and
-//! ends nothing, and goes on when there are some again. An open is no sync (ADR 0004).
+//! Tests a process that has run out of file descriptors. An operation that cannot open a file
+//! fails, changes nothing, leaves the directory online and succeeds once descriptors are available.
+//! Unlike a failed sync, a failed open is not fatal (ADR 0004).
 
 use std::sync::{Arc, mpsc};
 
 use trimaran_commit_log::{
-    AppendError, Aside, CleanError, DeleteError, Flusher, Log, LogConfig, LogContext, OpenError,
+    AppendError, RetireReason, CleanError, DeleteError, Flusher, Log, LogConfig, LogContext, OpenError,
     TruncateError,
 };
 use trimaran_records::TransactionEnd;
 use trimaran_sim_disk::logs;
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
-use crate::clean_rig::Pass;
+use crate::clean_rig::CleanerPass;
 use crate::cleaner;
 use crate::few_descriptors::{FewDescriptors, Limit};
-use crate::producers::{append, ended, sent};
+use crate::producers::{append, end_marker, sequenced_batch};
 use crate::rig::{NOW, Rig, batch_of, flush, log_in, read_all, segment_files, sync, topic_id};
 
 type Truncation = dyn Fn(&mut Log) -> Result<(), TruncateError>;
 
-/// More than any operation here opens.
+/// An upper bound on the number of files that any tested operation opens.
 const OPENS_MAX: usize = 60;
 
-fn few() -> (Rig, Arc<Limit>) {
+fn limited() -> (Rig, Arc<Limit>) {
     let disk = FewDescriptors::default();
     let limit = Arc::clone(&disk.0);
     (Rig::on(Arc::new(disk)), limit)
@@ -32,76 +33,76 @@ fn open(rig: &Rig, context: &LogContext) -> Log {
     log_in(context, &rig.dir(), &rig.config)
 }
 
-/// Truncates a log of several segments while the opens after the first `opens` are refused; whether none
-/// was refused.
-fn truncate(opens: usize, is_last_segment_kept: bool, how: &Truncation) -> bool {
-    let (rig, limit) = few();
+/// Truncates a log of several segments while allowing only `allow_opens` opens. Returns whether the
+/// first attempt succeeded.
+fn truncate(opens: usize, keeps_active_file_open: bool, truncation: &Truncation) -> bool {
+    let (rig, limit) = limited();
     let context = rig.context();
     let mut log = open(&rig, &context);
     rig.fill(&mut log, 30, 150);
     flush(&mut log);
-    if !is_last_segment_kept {
+    if !keeps_active_file_open {
         log.close_idle_file();
     }
     let (before, end) = (read_all(&log.reader(), 5000), log.log_end());
     let epochs = log.epochs().clone();
     context.files.close_idle();
     context.files.close_idle();
-    limit.opens(opens);
-    let was_refused = match how(&mut log) {
+    limit.allow_opens(opens);
+    let has_failed = match truncation(&mut log) {
         Ok(()) => false,
         Err(error) => {
             assert_eq!(context.health.failure(), None, "{opens}: {error}");
-            limit.opens(usize::MAX);
+            limit.allow_opens(usize::MAX);
             assert_eq!(read_all(&log.reader(), 5000), before, "{opens}");
             assert_eq!((log.log_end(), log.epochs()), (end, &epochs), "{opens}");
-            how(&mut log).unwrap();
+            truncation(&mut log).unwrap();
             true
         }
     };
-    limit.opens(usize::MAX);
-    // What is there now is there after a restart.
+    limit.allow_opens(usize::MAX);
+    // The current contents must survive a restart.
     let end = log.log_end();
     log.assign_epoch(LeaderEpoch(1), end).unwrap();
     rig.fill(&mut log, 3, 150);
     flush(&mut log);
-    let left = (read_all(&log.reader(), 5000), log.log_end());
+    let before_restart = (read_all(&log.reader(), 5000), log.log_end());
     drop(log);
     let log = open(&rig, &rig.context());
     assert_eq!(
         (read_all(&log.reader(), 5000), log.log_end()),
-        left,
+        before_restart,
         "{opens}"
     );
-    !was_refused
+    !has_failed
 }
 
 #[test]
-fn a_truncation_that_cannot_open_its_files_leaves_the_log_as_it_was() {
-    let ways: [&Truncation; 4] = [
+fn truncation_without_descriptors_leaves_the_log_unchanged() {
+    let truncations: [&Truncation; 4] = [
         &|log| log.truncate_to(Offset(29)).map(drop),
         &|log| log.truncate_to(Offset(4)).map(drop),
         &|log| log.truncate_fully_and_start_at(Offset(100)),
         &|log| log.truncate_fully_and_start_at(Offset(0)),
     ];
-    for (number, how) in ways.into_iter().enumerate() {
+    for (number, truncation) in truncations.into_iter().enumerate() {
         for keeps_file in [true, false] {
-            let whole = (0..OPENS_MAX).find(|opens| truncate(*opens, keeps_file, how));
+            let opens_needed = (0..OPENS_MAX).find(|opens| truncate(*opens, keeps_file, truncation));
             assert!(
-                whole.is_some_and(|opens| opens > 1),
-                "way {number}: {whole:?}"
+                opens_needed.is_some_and(|opens| opens > 1),
+                "truncation {number}: {opens_needed:?}"
             );
         }
     }
 }
 
 #[test]
-fn a_pass_that_cannot_open_a_file_ends_and_the_next_one_cleans() {
+fn cleaner_pass_without_descriptors_can_be_retried() {
     for opens in 0..OPENS_MAX {
-        let (few, limit) = few();
+        let (limited, limit) = limited();
         let rig = Rig {
             config: cleaner::rig().config,
-            ..few
+            ..limited
         };
         let context = rig.context();
         let mut log = open(&rig, &context);
@@ -109,23 +110,23 @@ fn a_pass_that_cannot_open_a_file_ends_and_the_next_one_cleans() {
         let before = cleaner::last_values(&log);
         context.files.close_idle();
         context.files.close_idle();
-        limit.opens(opens);
-        let passed = Pass::default().run(&mut log);
-        limit.opens(usize::MAX);
+        limit.allow_opens(opens);
+        let result = CleanerPass::default().run(&mut log);
+        limit.allow_opens(usize::MAX);
         assert_eq!(context.health.failure(), None, "{opens}");
-        match passed {
+        match result {
             Some(Ok(_)) => {
                 assert!(opens > 3, "{opens}");
                 return;
             }
             Some(Err(error)) => {
-                assert!(!error.is_lasting(), "{opens}: {error}");
+                assert!(!error.is_permanent(), "{opens}: {error}");
                 assert!(!matches!(error, CleanError::DirFailed(_)), "{error}");
             }
-            // Not even planned.
+            // The pass could not even be planned.
             None => {}
         }
-        if let Some(cleaned) = Pass::default().run(&mut log) {
+        if let Some(cleaned) = CleanerPass::default().run(&mut log) {
             cleaned.unwrap();
         }
         assert_eq!(cleaner::last_values(&log), before);
@@ -134,8 +135,8 @@ fn a_pass_that_cannot_open_a_file_ends_and_the_next_one_cleans() {
 }
 
 #[test]
-fn old_segments_stay_until_their_renaming_can_be_synced() {
-    let (rig, limit) = few();
+fn segments_are_not_deleted_until_their_renames_can_be_synced() {
+    let (rig, limit) = limited();
     let context = rig.context();
     let mut log = open(&rig, &context);
     rig.fill(&mut log, 12, 600);
@@ -145,19 +146,20 @@ fn old_segments_stay_until_their_renaming_can_be_synced() {
         ..log.config().clone()
     };
     log.set_config(config).unwrap();
-    let retained = log.retain(log.log_end(), NOW).unwrap().unwrap();
+    let retained = log.apply_retention(log.log_end(), NOW).unwrap().unwrap();
     let segments = rig.segments();
-    limit.opens(0);
-    let refused = log.delete_segments(retained.log_start);
+    limit.allow_opens(0);
+    let result = log.delete_segments(retained.log_start);
     assert!(
-        matches!(refused, Err(DeleteError::Io { .. })),
-        "{refused:?}"
+        matches!(result, Err(DeleteError::Io { .. })),
+        "{result:?}"
     );
     assert_eq!((rig.segments(), context.health.failure()), (segments, None));
-    limit.opens(usize::MAX);
+    limit.allow_opens(usize::MAX);
     let deleted = log.delete_segments(retained.log_start).unwrap().unwrap();
-    // The folder gets another name before the renaming is synced: no failure, and none needed.
-    limit.opens(0);
+    // The directory is renamed before the segment renames are synced, which must not cause a
+    // failure.
+    limit.allow_opens(0);
     log.discard();
     std::fs::rename(rig.dir(), rig.root.path().join("t-0.x-delete")).unwrap();
     deleted.sync().unwrap();
@@ -165,22 +167,22 @@ fn old_segments_stay_until_their_renaming_can_be_synced() {
 }
 
 #[test]
-fn an_age_that_could_not_be_read_is_asked_for_again() {
-    let (rig, limit) = few();
+fn retention_retries_reading_a_segment_age() {
+    let (rig, limit) = limited();
     let mut log = open(&rig, &rig.context());
     rig.fill(&mut log, 12, 600);
     let end = log.close().unwrap();
     let (mut log, _) = rig.open(end.0, true).unwrap();
     let later = Timestamp(NOW.0 + 8 * 24 * 3_600_000);
-    limit.opens(0);
-    assert_eq!(log.retain(end, later).unwrap(), None);
-    limit.opens(usize::MAX);
-    assert_eq!(log.retain(end, later).unwrap().unwrap().log_start, end);
+    limit.allow_opens(0);
+    assert_eq!(log.apply_retention(end, later).unwrap(), None);
+    limit.allow_opens(usize::MAX);
+    assert_eq!(log.apply_retention(end, later).unwrap().unwrap().log_start, end);
 }
 
 #[test]
-fn a_log_that_retention_has_emptied_holds_no_folder_open() {
-    let (rig, limit) = few();
+fn log_emptied_by_retention_releases_its_directory_descriptor() {
+    let (rig, limit) = limited();
     let mut log = open(&rig, &rig.context());
     rig.fill(&mut log, 1, 600);
     let checkpoint = |log: &mut Log| {
@@ -189,38 +191,38 @@ fn a_log_that_retention_has_emptied_holds_no_folder_open() {
     };
     while checkpoint(&mut log) {}
     let later = Timestamp(NOW.0 + 8 * 24 * 3_600_000);
-    log.retain(log.log_end(), later).unwrap().unwrap();
-    let held = limit.held();
+    log.apply_retention(log.log_end(), later).unwrap().unwrap();
+    let open_before = limit.held();
     assert!(checkpoint(&mut log));
-    assert!(limit.held() < held);
+    assert!(limit.held() < open_before);
     assert!(!checkpoint(&mut log), "once");
 }
 
 #[test]
-fn an_empty_segment_is_told_until_its_name_is_durable() {
+fn retention_reports_a_roll_until_the_new_segment_is_durable() {
     let (_rig, mut log) = Rig::filled(12, 600);
     flush(&mut log);
     let later = Timestamp(NOW.0 + 8 * 24 * 3_600_000);
     for _ in 0..2 {
-        let retained = log.retain(log.log_end(), later).unwrap().unwrap();
+        let retained = log.apply_retention(log.log_end(), later).unwrap().unwrap();
         assert!(retained.rolled);
     }
     flush(&mut log);
-    let retained = log.retain(log.log_end(), later).unwrap().unwrap();
+    let retained = log.apply_retention(log.log_end(), later).unwrap().unwrap();
     assert!(!retained.rolled);
 }
 
 #[test]
 fn finished_segments_keep_their_indexes_when_others_can_be_closed() {
-    let (rig, limit) = few();
+    let (rig, limit) = limited();
     let context = rig.context();
     let mut log = open(&rig, &context);
     rig.fill(&mut log, 40, 150);
     flush(&mut log);
     assert!(!read_all(&log.reader(), 500).is_empty());
-    assert!(context.files.open() > 4);
-    // All that is left is what readers hold of older segments.
-    limit.more_at_once(0);
+    assert!(context.files.open_count() > 4);
+    // Descriptors can now be freed only by closing the cached files of older segments.
+    limit.allow_additional_open(0);
     for _ in 0..30 {
         log.append_as_leader(vec![batch_of(&[&[1; 600]])], LeaderEpoch(0), NOW)
             .unwrap();
@@ -239,8 +241,8 @@ fn finished_segments_keep_their_indexes_when_others_can_be_closed() {
 }
 
 #[test]
-fn a_flush_needs_no_descriptor_and_no_folder_by_its_old_name() {
-    let (rig, limit) = few();
+fn flush_needs_no_new_descriptor_and_survives_a_directory_rename() {
+    let (rig, limit) = limited();
     let context = rig.context();
     let mut log = open(&rig, &context);
     let flusher = Flusher::start(Arc::clone(&context.health), 2).unwrap();
@@ -248,17 +250,17 @@ fn a_flush_needs_no_descriptor_and_no_folder_by_its_old_name() {
         let (sender, done) = mpsc::channel();
         let request = log.begin_flush().unwrap();
         let token = request.token();
-        assert!(request.names.is_some());
+        assert!(request.dir_handle.is_some());
         flusher.submit(request, Box::new(move |done| sender.send(done).unwrap()));
         done.recv().unwrap().unwrap();
         log.flushed(&token);
     };
-    // A new segment, so that the directory's names are to be synced.
+    // Roll a segment, so that the flush must sync the directory.
     rig.fill(&mut log, 10, 600);
-    limit.opens(0);
+    limit.allow_opens(0);
     flush(&mut log);
     assert_eq!(log.flushed_end(), log.log_end());
-    limit.opens(usize::MAX);
+    limit.allow_opens(usize::MAX);
     rig.fill(&mut log, 10, 600);
     std::fs::rename(rig.dir(), rig.root.path().join("elsewhere")).unwrap();
     flush(&mut log);
@@ -266,16 +268,16 @@ fn a_flush_needs_no_descriptor_and_no_folder_by_its_old_name() {
 }
 
 #[test]
-fn opening_closing_and_setting_aside_may_be_tried_again() {
+fn open_close_and_set_aside_can_be_retried() {
     let partition = trimaran_commit_log::parse_partition_dir("t-0").unwrap();
     let (mut opened, mut closed, mut aside) = (0, 0, 0);
     for opens in 0..OPENS_MAX {
-        let (rig, limit) = few();
+        let (rig, limit) = limited();
         let dir = logs::open_dir(Arc::clone(&rig.disk), rig.root.path()).unwrap();
         let open = || logs::open_log(&dir, "t-0", topic_id(), rig.config.clone());
-        limit.opens(opens);
+        limit.allow_opens(opens);
         let first = open();
-        limit.opens(usize::MAX);
+        limit.allow_opens(usize::MAX);
         let (mut log, _) = first.unwrap_or_else(|error| {
             assert!(matches!(error, OpenError::Io { .. }), "{opens}: {error}");
             opened += 1;
@@ -286,22 +288,22 @@ fn opening_closing_and_setting_aside_may_be_tried_again() {
         flush(&mut log);
         rig.fill(&mut log, 1, 60);
         let end = log.log_end();
-        limit.opens(opens);
-        let ended = log.close();
-        limit.opens(usize::MAX);
-        closed += usize::from(ended.is_err());
+        limit.allow_opens(opens);
+        let close_result = log.close();
+        limit.allow_opens(usize::MAX);
+        closed += usize::from(close_result.is_err());
         let (log, _) = open().unwrap();
         assert_eq!(log.log_end(), end, "{opens}");
         log.discard();
-        limit.opens(opens);
-        let moved = dir.set_aside(std::slice::from_ref(&partition), Aside::Stray);
-        limit.opens(usize::MAX);
+        limit.allow_opens(opens);
+        let moved = dir.retire_logs(std::slice::from_ref(&partition), RetireReason::Stray);
+        limit.allow_opens(usize::MAX);
         assert_eq!(dir.context().health.failure(), None, "{opens}");
         aside += usize::from(moved.is_err());
-        dir.set_aside(std::slice::from_ref(&partition), Aside::Stray)
+        dir.retire_logs(std::slice::from_ref(&partition), RetireReason::Stray)
             .unwrap();
         assert_eq!(dir.strays().unwrap(), 1);
-        // Whoever was about to sync its names has nothing left to sync.
+        // Syncing a log that has been set aside does nothing.
         dir.sync_log(&partition).unwrap();
         assert_eq!(dir.context().health.failure(), None);
     }
@@ -311,31 +313,31 @@ fn opening_closing_and_setting_aside_may_be_tried_again() {
     );
 }
 
-/// A segment is finished whole or not at all: who wants the next one is refused, and asks again.
+/// Rolling a segment is atomic: if it fails, the append is rejected and can be retried.
 #[test]
-fn no_segment_is_finished_without_its_indexes_for_want_of_descriptors() {
-    let me = (1, 0);
+fn roll_without_descriptors_never_drops_the_indexes() {
+    let producer = (1, 0);
     for has_aborted in [false, true] {
-        let mut refused = 0;
+        let mut failures = 0;
         for opens in 0..OPENS_MAX {
-            let (rig, limit) = few();
+            let (rig, limit) = limited();
             let context = rig.context();
             let mut log = open(&rig, &context);
             if has_aborted {
-                append(&mut log, vec![sent(me, 0, 1, true)]).unwrap();
-                let abort = ended(me, TransactionEnd::Abort);
+                append(&mut log, vec![sequenced_batch(producer, 0, 1, true)]).unwrap();
+                let abort = end_marker(producer, TransactionEnd::Abort);
                 log.append_as_coordinator(vec![abort], LeaderEpoch(0), NOW)
                     .unwrap();
             }
             rig.fill(&mut log, 5, 200);
             assert_eq!(rig.segments().len(), 1);
             let larger = || vec![batch_of(&[&[1; 1500]])];
-            limit.opens(opens);
+            limit.allow_opens(opens);
             let appended = log.append_as_leader(larger(), LeaderEpoch(0), NOW);
-            limit.opens(usize::MAX);
+            limit.allow_opens(usize::MAX);
             if let Err(error) = appended {
                 assert!(matches!(error, AppendError::NoSpace { .. }), "{error}");
-                refused += 1;
+                failures += 1;
                 log.append_as_leader(larger(), LeaderEpoch(0), NOW).unwrap();
             }
             assert_eq!(context.health.failure(), None, "{opens}");
@@ -348,6 +350,6 @@ fn no_segment_is_finished_without_its_indexes_for_want_of_descriptors() {
                 assert!(bytes > 0, "{opens} {kind}");
             }
         }
-        assert!(refused > 2, "{refused}");
+        assert!(failures > 2, "{failures}");
     }
 }

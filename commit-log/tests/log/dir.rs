@@ -1,11 +1,12 @@
-//! The data directory: whose it is, what a restart reads, what is never deleted.
+//! Tests the data directory: its ownership, the state that a restart reads, and the logs that are
+//! never deleted automatically.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use trimaran_commit_log::{Aside, Log, LogDir, LogDirError, RealDisk, parse_partition_dir};
+use trimaran_commit_log::{RetireReason, Log, LogDir, LogDirError, RealDisk, parse_partition_dir};
 use trimaran_sim_disk::logs;
 use trimaran_types::{
     BrokerEpoch, BrokerId, ClusterId, DirectoryId, LeaderEpoch, Offset, TopicPartition,
@@ -30,15 +31,15 @@ fn open_log(dir: &LogDir, name: &str) -> Log {
 }
 
 #[test]
-fn a_directory_whose_disk_is_gone_is_found_out_by_its_checkpoints() {
+fn checkpoint_write_detects_a_vanished_directory() {
     let root = tempfile::tempdir().unwrap();
     let dir = open(root.path(), 1, 1).unwrap();
     dir.write_high_watermarks(&BTreeMap::new()).unwrap();
     fs::rename(root.path().join("logs"), root.path().join("gone")).unwrap();
-    let refused = dir.write_high_watermarks(&BTreeMap::new());
+    let result = dir.write_high_watermarks(&BTreeMap::new());
     assert!(
-        matches!(refused, Err(LogDirError::DirFailed(_))),
-        "{refused:?}"
+        matches!(result, Err(LogDirError::DirFailed(_))),
+        "{result:?}"
     );
     assert!(dir.context().health.failure().is_some());
     assert!(matches!(
@@ -76,17 +77,17 @@ fn a_directory_has_one_owner() {
     fs::create_dir(root.path().join("logs/t-0")).unwrap();
     assert!(matches!(
         open(root.path(), 1, 1),
-        Err(LogDirError::NobodysLogs { .. })
+        Err(LogDirError::MissingMetaProperties { .. })
     ));
     fs::write(root.path().join("meta.properties"), "version=1\n").unwrap();
     assert!(matches!(
         open(root.path(), 1, 1),
-        Err(LogDirError::Meta { .. })
+        Err(LogDirError::InvalidMeta { .. })
     ));
 }
 
 #[test]
-fn a_clean_stop_is_known_once() {
+fn clean_shutdown_marker_is_consumed_by_the_next_start() {
     let root = tempfile::tempdir().unwrap();
     let rig = Rig::new();
     let dir = open(root.path(), 1, 1).unwrap();
@@ -100,12 +101,12 @@ fn a_clean_stop_is_known_once() {
     dir.mark_clean_shutdown(Some(BrokerEpoch(12))).unwrap();
     drop(dir);
     let read = |name: &str| fs::read_to_string(root.path().join("logs").join(name)).unwrap();
-    for (name, said) in [
+    for (name, content) in [
         ("recovery-point-offset-checkpoint", "0\n2\nt 3 100\n"),
         ("replication-offset-checkpoint", "0\n2\nt 3 90\n"),
     ] {
-        let checksum = crc32c::crc32c(said.as_bytes());
-        assert_eq!(read(name), format!("{said}#crc32c 0 {checksum}\n"));
+        let checksum = crc32c::crc32c(content.as_bytes());
+        assert_eq!(read(name), format!("{content}#crc32c 0 {checksum}\n"));
     }
     assert_eq!(
         read(".kafka_cleanshutdown"),
@@ -118,7 +119,7 @@ fn a_clean_stop_is_known_once() {
         Some(BrokerEpoch(12))
     );
     assert_eq!(dir.high_watermark(&partition("t-3")), Some(Offset(90)));
-    let start = dir.open_as(&partition("t-3"), topic_id());
+    let start = dir.open_params(&partition("t-3"), topic_id());
     assert_eq!(
         (start.recovery_point, start.clean_shutdown),
         (Offset(100), true)
@@ -129,7 +130,7 @@ fn a_clean_stop_is_known_once() {
 }
 
 #[test]
-fn what_is_set_aside_is_out_of_the_way_and_strays_stay() {
+fn set_aside_logs_free_their_name_and_strays_are_retained() {
     let root = tempfile::tempdir().unwrap();
     let rig = Rig::new();
     let dir = open(root.path(), 1, 1).unwrap();
@@ -141,65 +142,65 @@ fn what_is_set_aside_is_out_of_the_way_and_strays_stay() {
     }
     fs::create_dir(dir.logs_dir().join("notes")).unwrap();
     dir.write_recovery_points().unwrap();
-    let found = dir.partitions().unwrap();
+    let partitions = dir.partitions().unwrap();
     assert_eq!(
-        found
+        partitions
             .iter()
             .map(|f| f.partition.to_string())
             .collect::<Vec<_>>(),
         ["a-0", "b-1"]
     );
-    assert!(found.iter().all(|f| f.topic_id == Some(topic_id())));
+    assert!(partitions.iter().all(|f| f.topic_id == Some(topic_id())));
 
-    let gone = dir.set_aside(&[partition("a-0")], Aside::Delete).unwrap();
-    dir.set_aside(&[partition("b-1")], Aside::Stray).unwrap();
+    let moved = dir.retire_logs(&[partition("a-0")], RetireReason::Delete).unwrap();
+    dir.retire_logs(&[partition("b-1")], RetireReason::Stray).unwrap();
     assert!(
-        gone[0]
+        moved[0]
             .file_name()
             .unwrap()
             .to_str()
             .unwrap()
             .starts_with("a-0.")
-            && gone[0].exists()
+            && moved[0].exists()
     );
     assert_eq!(dir.partitions().unwrap(), []);
-    // A log of the same name is new, not one that lost its records.
-    let mut again = open_log(&dir, "a-0");
-    assert_eq!(again.log_end(), Offset(0));
-    again.assign_epoch(LeaderEpoch(0), Offset(0)).unwrap();
-    drop(again);
-    dir.set_aside(&[partition("a-0")], Aside::Delete).unwrap();
+    // A log with the same name is treated as new, not as having lost its records.
+    let mut recreated = open_log(&dir, "a-0");
+    assert_eq!(recreated.log_end(), Offset(0));
+    recreated.assign_epoch(LeaderEpoch(0), Offset(0)).unwrap();
+    drop(recreated);
+    dir.retire_logs(&[partition("a-0")], RetireReason::Delete).unwrap();
 
     assert_eq!(dir.remove_deleted().unwrap(), 2);
-    let mut left: Vec<_> = fs::read_dir(dir.logs_dir())
+    let mut remaining: Vec<_> = fs::read_dir(dir.logs_dir())
         .unwrap()
         .map(|entry| entry.unwrap())
         .filter(|entry| entry.file_type().unwrap().is_dir())
         .map(|entry| entry.file_name().into_string().unwrap())
         .collect();
-    left.sort();
-    assert_eq!(left.len(), 2);
-    assert!(left[0].starts_with("b-1.") && left[0].ends_with("-stray"));
-    assert_eq!(left[1], "notes");
+    remaining.sort();
+    assert_eq!(remaining.len(), 2);
+    assert!(remaining[0].starts_with("b-1.") && remaining[0].ends_with("-stray"));
+    assert_eq!(remaining[1], "notes");
 }
 
 #[test]
-fn a_log_that_vanished_is_told_from_one_that_never_was() {
+fn lost_log_is_distinguished_from_one_never_registered() {
     let root = tempfile::tempdir().unwrap();
     let dir = open(root.path(), 1, 1).unwrap();
-    assert!(dir.has_its_notes());
+    assert!(dir.has_checkpoints());
     for name in ["a-0", "b-1", "c-2"] {
         drop(open_log(&dir, name));
         if name != "c-2" {
-            dir.note_logs(&[partition(name)]).unwrap();
+            dir.register_logs(&[partition(name)]).unwrap();
         }
     }
     drop(dir);
     // No recovery point was ever written for any of them.
     let dir = open(root.path(), 1, 1).unwrap();
-    assert!(dir.has_its_notes());
-    assert_eq!(dir.noted_logs(), [partition("a-0"), partition("b-1")]);
-    let start = dir.open_as(&partition("a-0"), topic_id());
+    assert!(dir.has_checkpoints());
+    assert_eq!(dir.registered_logs(), [partition("a-0"), partition("b-1")]);
+    let start = dir.open_params(&partition("a-0"), topic_id());
     assert_eq!(start.recovery_point, Offset(0));
     assert!(!dir.is_lost(&partition("a-0")).unwrap());
     fs::remove_dir_all(dir.partition_dir(&partition("a-0"))).unwrap();
@@ -208,25 +209,25 @@ fn a_log_that_vanished_is_told_from_one_that_never_was() {
     fs::remove_dir_all(dir.partition_dir(&partition("c-2"))).unwrap();
     let lost = ["a-0", "b-1", "c-2"].map(|name| dir.is_lost(&partition(name)).unwrap());
     assert_eq!(lost, [true, true, false]);
-    // Given up, it may begin anew.
-    let gone = [partition("a-0"), partition("b-1")];
-    assert_eq!(dir.set_aside(&gone, Aside::Damaged).unwrap().len(), 1);
+    // Once set aside, the logs may be recreated.
+    let lost_partitions = [partition("a-0"), partition("b-1")];
+    assert_eq!(dir.retire_logs(&lost_partitions, RetireReason::Damaged).unwrap().len(), 1);
     assert_eq!(dir.damaged_logs().unwrap(), 1);
     assert!(!dir.is_lost(&partition("a-0")).unwrap());
-    assert_eq!(dir.remove_deleted().unwrap(), 0, "kept for a person");
+    assert_eq!(dir.remove_deleted().unwrap(), 0, "corrupt logs are retained for the operator");
     drop(dir);
-    assert_eq!(open(root.path(), 1, 1).unwrap().noted_logs(), []);
+    assert_eq!(open(root.path(), 1, 1).unwrap().registered_logs(), []);
 }
 
 #[test]
-fn a_directory_that_lost_its_notes_says_so() {
+fn missing_or_corrupt_recovery_checkpoint_is_reported() {
     let root = tempfile::tempdir().unwrap();
     drop(open(root.path(), 1, 1).unwrap());
-    let notes = root.path().join("logs/recovery-point-offset-checkpoint");
-    let content = fs::read_to_string(&notes).unwrap();
+    let checkpoint = root.path().join("logs/recovery-point-offset-checkpoint");
+    let content = fs::read_to_string(&checkpoint).unwrap();
     assert!(content.starts_with("0\n1\n#crc32c 0 "), "{content}");
-    fs::write(&notes, "garbage").unwrap();
-    assert!(!open(root.path(), 1, 1).unwrap().has_its_notes());
-    fs::remove_file(&notes).unwrap();
-    assert!(!open(root.path(), 1, 1).unwrap().has_its_notes());
+    fs::write(&checkpoint, "garbage").unwrap();
+    assert!(!open(root.path(), 1, 1).unwrap().has_checkpoints());
+    fs::remove_file(&checkpoint).unwrap();
+    assert!(!open(root.path(), 1, 1).unwrap().has_checkpoints());
 }

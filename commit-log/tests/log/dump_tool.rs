@@ -1,5 +1,5 @@
-//! Every kind of file that a log leaves, read by Apache Kafka's own dump tool (`tests/kafka-dump/check`). Where that
-//! cannot be run, the files are still written and inspected.
+//! Checks that Apache Kafka's dump tool can read every kind of log file (`tests/kafka-dump/check`).
+//! If the tool cannot run, the files are still written and inspected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -8,25 +8,25 @@ use std::path::Path;
 use std::process::Command;
 
 use trimaran_commit_log::{
-    Checkpointed, Log, LogConfig, LogDir, PreallocationLimits, RealDisk, Seen, Severity,
-    find_places, inspect_checkpoints, inspect_partition, parse_partition_dir,
+    Checkpointed, Log, LogConfig, LogDir, PreallocationLimits, RealDisk, InspectEvent, Severity,
+    find_inspect_targets, inspect_checkpoints, inspect_partition, parse_partition_dir,
 };
 use trimaran_records::{BatchBuilder, RecordBatch, TimestampType, TransactionEnd};
 use trimaran_sim_disk::logs::open_log;
 use trimaran_types::{BrokerEpoch, LeaderEpoch, Offset, Timestamp, TopicId, TopicPartition};
 use uuid::Uuid;
 
-use crate::clean_rig::{Pass, keyed, packed};
-use crate::producers::{ended, sent};
+use crate::clean_rig::{CleanerPass, keyed, with_codec};
+use crate::producers::{end_marker, sequenced_batch};
 use crate::retention::open_dir;
-use crate::rig::{NOW, Rig, batch_of, flush, real};
+use crate::rig::{NOW, Rig, batch_of, flush, real_disk};
 
-/// Exit code of the check where there is no Java, or no way to Kafka's jars.
+/// The check's exit code when Java or Kafka's jars are unavailable.
 const CANNOT_RUN: i32 = 3;
 
 const EPOCH: LeaderEpoch = LeaderEpoch(0);
 
-/// Preallocated space from the first flush on.
+/// Preallocates from the first flush.
 const EAGER: PreallocationLimits = PreallocationLimits {
     bytes_max: 1 << 20,
     chunk_bytes_min: 8192,
@@ -34,12 +34,12 @@ const EAGER: PreallocationLimits = PreallocationLimits {
     flushes_min: 1,
 };
 
-struct Written {
+struct DirWriter {
     dir: LogDir,
     ends: BTreeMap<TopicPartition, Offset>,
 }
 
-impl Written {
+impl DirWriter {
     fn open(root: &Path) -> Self {
         let mut dir = open_dir(root);
         dir.limit_preallocation(EAGER);
@@ -71,7 +71,7 @@ impl Written {
     }
 }
 
-/// Segments of some batches each.
+/// Returns a configuration whose segments hold only a few batches.
 fn small() -> LogConfig {
     Rig::new().config
 }
@@ -80,7 +80,7 @@ fn append(log: &mut Log, batch: RecordBatch) {
     log.append_as_leader(vec![batch], EPOCH, NOW).unwrap();
 }
 
-/// A batch whose records lack what records may lack.
+/// Builds a batch with null keys, values and header values.
 fn sparse(n: i64) -> RecordBatch {
     let mut builder = BatchBuilder::new(TimestampType::CreateTime);
     let at = Timestamp(NOW.0 + n * 37 % 100);
@@ -94,14 +94,14 @@ fn sparse(n: i64) -> RecordBatch {
     builder.build().unwrap()
 }
 
-/// A log that was killed with zeros ahead of its data.
+/// Writes a log that is killed with preallocated space after its data.
 fn killed(root: &Path) {
-    let written = Written::open(root);
+    let writer = DirWriter::open(root);
     let config = LogConfig {
         segment_bytes: 50_000,
         ..small()
     };
-    let mut log = written.log("killed-0", config);
+    let mut log = writer.log("killed-0", config);
     for n in 0..4 {
         append(&mut log, sparse(n));
         flush(&mut log);
@@ -113,98 +113,98 @@ fn killed(root: &Path) {
     );
 }
 
-fn plain_and_compressed(written: &mut Written) {
-    let mut log = written.log("plain-1", small());
+fn plain_and_compressed(writer: &mut DirWriter) {
+    let mut log = writer.log("plain-1", small());
     for n in 0..100 {
-        append(&mut log, packed(&sparse(n), n));
+        append(&mut log, with_codec(&sparse(n), n));
     }
-    written.close("plain-1", log);
-    let mut log = written.log("large-2", LogConfig::default());
+    writer.close("plain-1", log);
+    let mut log = writer.log("large-2", LogConfig::default());
     let value: Vec<u8> = (0..3_000_000_u32).map(|n| n.to_le_bytes()[1]).collect();
     for n in 0..5 {
-        append(&mut log, packed(&batch_of(&[&value]), n));
+        append(&mut log, with_codec(&batch_of(&[&value]), n));
     }
-    written.close("large-2", log);
+    writer.close("large-2", log);
     let config = LogConfig {
         timestamp_type: TimestampType::LogAppendTime,
         ..small()
     };
-    let mut log = written.log("append-time-3", config);
+    let mut log = writer.log("append-time-3", config);
     for n in 0..40 {
-        append(&mut log, packed(&sparse(n), n));
+        append(&mut log, with_codec(&sparse(n), n));
     }
-    written.close("append-time-3", log);
+    writer.close("append-time-3", log);
 }
 
-fn transactions(written: &mut Written) {
-    let mut log = written.log("transactions-4", small());
+fn transactions(writer: &mut DirWriter) {
+    let mut log = writer.log("transactions-4", small());
     let end = |log: &mut Log, producer, end| {
-        let marker = ended(producer, end);
+        let marker = end_marker(producer, end);
         log.append_as_coordinator(vec![marker], EPOCH, NOW).unwrap();
     };
     for round in 0..12 {
-        append(&mut log, sent((1, 0), round * 3, 3, false));
-        append(&mut log, sent((2, 0), round * 2, 2, true));
-        append(&mut log, sent((3, 0), round, 1, true));
+        append(&mut log, sequenced_batch((1, 0), round * 3, 3, false));
+        append(&mut log, sequenced_batch((2, 0), round * 2, 2, true));
+        append(&mut log, sequenced_batch((3, 0), round, 1, true));
         end(&mut log, (2, 0), TransactionEnd::Abort);
         end(&mut log, (3, 0), TransactionEnd::Commit);
     }
-    append(&mut log, sent((4, 0), 0, 2, true));
-    written.close("transactions-4", log);
+    append(&mut log, sequenced_batch((4, 0), 0, 2, true));
+    writer.close("transactions-4", log);
 }
 
-fn compacted(written: &mut Written) {
+fn compacted(writer: &mut DirWriter) {
     let config = LogConfig {
         compacted: true,
         segment_bytes: 1024,
         ..small()
     };
-    let mut log = written.log("compacted-5", config);
+    let mut log = writer.log("compacted-5", config);
     for n in 0..120 {
         let key = format!("k{}", n % 7);
         let value = format!("value {n}");
         let is_tombstone = n % 11 == 0;
         let batch = keyed(&[(&key, (!is_tombstone).then_some(&value))]);
-        append(&mut log, packed(&batch, n));
+        append(&mut log, with_codec(&batch, n));
     }
     flush(&mut log);
-    let report = Pass::default().run(&mut log).unwrap().unwrap();
+    let report = CleanerPass::default().run(&mut log).unwrap().unwrap();
     assert!(report.records_dropped > 50, "{report:?}");
-    written.close("compacted-5", log);
+    writer.close("compacted-5", log);
 }
 
-fn retained(written: &mut Written) {
-    let mut log = written.log("retained-6", small());
+fn retained(writer: &mut DirWriter) {
+    let mut log = writer.log("retained-6", small());
     for n in 0..40 {
         append(&mut log, sparse(n));
     }
     flush(&mut log);
-    // In the middle of a batch.
-    log.raise_log_start(Offset(110));
-    written.dir.write_log_starts().unwrap();
+    // This offset is in the middle of a batch.
+    log.advance_log_start(Offset(110));
+    writer.dir.write_log_starts().unwrap();
     let deleted = log.delete_segments(log.log_start()).unwrap().unwrap();
     deleted.remove().unwrap();
-    written.close("retained-6", log);
+    writer.close("retained-6", log);
 }
 
-/// Writes it all and stops cleanly.
+/// Writes all the logs and shuts down cleanly.
 fn write(root: &Path) {
     killed(root);
-    let mut written = Written::open(root);
-    let mut log = written.log("killed-0", small());
+    let mut writer = DirWriter::open(root);
+    let mut log = writer.log("killed-0", small());
     append(&mut log, sparse(4));
-    written.close("killed-0", log);
-    plain_and_compressed(&mut written);
-    transactions(&mut written);
-    compacted(&mut written);
-    retained(&mut written);
-    written.stop();
+    writer.close("killed-0", log);
+    plain_and_compressed(&mut writer);
+    transactions(&mut writer);
+    compacted(&mut writer);
+    retained(&mut writer);
+    writer.stop();
 }
 
-/// What inspection here finds.
+/// The totals from Trimaran's own inspection.
 #[derive(Debug, Default)]
 struct Inspected {
-    /// Those with batches.
+    /// The number of non-empty segments.
     segments: usize,
     batches: u64,
     records: u64,
@@ -214,25 +214,25 @@ struct Inspected {
 }
 
 impl Inspected {
-    fn of(root: &Path) -> Self {
+    fn from_root(root: &Path) -> Self {
         let mut all = Self::default();
-        let places = find_places(&RealDisk, root).unwrap();
+        let locations = find_inspect_targets(&RealDisk, root).unwrap();
         let checkpoints = inspect_checkpoints(&RealDisk, &root.join("logs")).unwrap();
-        for dir in places.partitions {
+        for dir in locations.partitions {
             let name = dir.file_name().unwrap().to_str().unwrap();
             let partition = parse_partition_dir(name).unwrap();
-            all.add(&dir, &Checkpointed::of(&checkpoints, &partition));
+            all.add(&dir, &Checkpointed::from_files(&checkpoints, &partition));
         }
         all
     }
 
-    fn add(&mut self, dir: &Path, known: &Checkpointed) {
-        let mut on_seen = |seen: &Seen<'_>| {
-            self.aborted += usize::from(matches!(seen, Seen::Aborted(_)));
-            self.producers += usize::from(matches!(seen, Seen::Producer(_)));
+    fn add(&mut self, dir: &Path, checkpointed: &Checkpointed) {
+        let mut on_event = |event: &InspectEvent<'_>| {
+            self.aborted += usize::from(matches!(event, InspectEvent::Aborted(_)));
+            self.producers += usize::from(matches!(event, InspectEvent::Producer(_)));
             ControlFlow::Continue(())
         };
-        let summary = inspect_partition(&real(), dir, known, &mut on_seen).unwrap();
+        let summary = inspect_partition(&real_disk(), dir, checkpointed, &mut on_event).unwrap();
         assert!(summary.worst <= Some(Severity::Note), "{summary:?}");
         self.batches += summary.batches;
         self.records += summary.records;
@@ -252,7 +252,7 @@ impl Inspected {
 fn kafka_reads_every_kind_of_file() {
     let root = tempfile::tempdir().unwrap();
     write(root.path());
-    let ours = Inspected::of(root.path());
+    let ours = Inspected::from_root(root.path());
     assert!(ours.aborted == 12 && ours.producers > 4, "{ours:?}");
     let expected = [
         "gaps-allowed",

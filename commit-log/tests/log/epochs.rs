@@ -1,4 +1,5 @@
-//! `leader-epoch-checkpoint`, which has no checksum, against the batches when a log is opened.
+//! Tests that opening a log validates `leader-epoch-checkpoint`, which has no checksum, against the
+//! batches.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -6,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use trimaran_commit_log::{Damage, Log, OpenError, RecoveryReport};
 use trimaran_records::BatchHeader;
-use trimaran_sim_disk::{Call, Fate, RuledDisk};
+use trimaran_sim_disk::{Call, CallAction, RuledDisk};
 use trimaran_types::{LeaderEpoch, Offset};
 
 use crate::rig::{NOW, Rig, batch_of, sync};
@@ -14,7 +15,7 @@ use crate::rig::{NOW, Rig, batch_of, sync};
 const EPOCHS: [(i32, i64); 3] = [(1, 0), (4, 40), (5, 60)];
 const END: i64 = 100;
 
-/// A log of seven segments, one record in each batch.
+/// Builds a log of seven segments with one record per batch.
 fn filled(rig: &Rig) -> Log {
     let (mut log, _) = rig.open(0, false).unwrap();
     for (at, (epoch, start)) in EPOCHS.into_iter().enumerate() {
@@ -25,7 +26,7 @@ fn filled(rig: &Rig) -> Log {
     log
 }
 
-/// Everything is on the disk: the log was closed, or killed right after a checkpoint.
+/// Makes the log durable, by closing it or by killing it right after a checkpoint.
 fn stop(mut log: Log, cleanly: bool) {
     let end = log.log_end();
     if cleanly {
@@ -53,15 +54,15 @@ fn write_epochs(rig: &Rig, entries: &[(i32, i64)]) {
     std::fs::write(rig.dir().join("leader-epoch-checkpoint"), text).unwrap();
 }
 
-/// The log of [`filled`], stopped, with another list.
-fn with_list(cleanly: bool, list: &[(i32, i64)]) -> Rig {
+/// Builds and stops the log of [`filled`], then overwrites its epoch checkpoint with `list`.
+fn with_epoch_checkpoint(cleanly: bool, list: &[(i32, i64)]) -> Rig {
     let rig = Rig::new();
     stop(filled(&rig), cleanly);
     write_epochs(&rig, list);
     rig
 }
 
-/// Gives the batch at `offset` another epoch, which its checksum does not cover.
+/// Changes the leader epoch of the batch at `offset`. The checksum does not cover that field.
 fn set_epoch(rig: &Rig, offset: i64, epoch: i32) {
     let (_, path) = rig.segments().range(..=offset).next_back().map_or_else(
         || panic!("no segment of {offset}"),
@@ -80,13 +81,13 @@ fn set_epoch(rig: &Rig, offset: i64, epoch: i32) {
 }
 
 #[test]
-fn a_list_that_is_not_what_the_batches_say_is_learned_anew() {
+fn checkpoint_that_contradicts_the_batches_is_rebuilt() {
     for cleanly in [true, false] {
         for list in [
             [(1, 0), (4, 40), (5, 70)],
             [(1, 0), (4, 40), (5, 50)],
             [(1, 0), (4, 40), (5, 62)],
-            // Found by nothing but the batch in front of where the walk begins.
+            // Only the batch just before the start of the recovery scan reveals this error.
             [(1, 0), (4, 40), (5, END - 1)],
             [(1, 0), (4, 40), (9, 60)],
             [(1, 0), (3, 40), (5, 60)],
@@ -95,14 +96,14 @@ fn a_list_that_is_not_what_the_batches_say_is_learned_anew() {
             [(0, 0), (4, 40), (5, 60)],
             [(1, 9), (4, 40), (5, 60)],
         ] {
-            let rig = with_list(cleanly, &list);
+            let rig = with_epoch_checkpoint(cleanly, &list);
             let (log, report) = reopen(&rig, cleanly).unwrap();
             assert_eq!(epochs(&log), EPOCHS, "{cleanly} {list:?}");
             assert_eq!(log.log_end(), Offset(END));
-            let found = log.end_offset_for_epoch(LeaderEpoch(4));
-            assert_eq!(found, Some((LeaderEpoch(4), Offset(60))));
+            let epoch_end = log.end_offset_for_epoch(LeaderEpoch(4));
+            assert_eq!(epoch_end, Some((LeaderEpoch(4), Offset(60))));
             assert!(report.scanned_batches >= 100, "{report:?}");
-            // And what was learned is what the disk says from now on.
+            // The rebuilt checkpoint has been persisted.
             stop(log, true);
             let (log, report) = reopen(&rig, true).unwrap();
             assert_eq!(epochs(&log), EPOCHS);
@@ -112,19 +113,19 @@ fn a_list_that_is_not_what_the_batches_say_is_learned_anew() {
 }
 
 #[test]
-fn a_list_that_lacks_epochs_is_learned_anew() {
+fn checkpoint_with_missing_epochs_is_rebuilt() {
     for cleanly in [true, false] {
         for list in [
             &[(1, 0), (5, 60)][..],
             &[(1, 0), (4, 40)],
             &[(1, 0)],
             &[],
-            // It was on the disk, and the later log start that it was truncated for was not.
+            // The checkpoint was trimmed for a new log start offset that was never persisted.
             &EPOCHS[1..],
             &[(4, 50), (5, 60)],
             &[(5, 80)],
         ] {
-            let rig = with_list(cleanly, list);
+            let rig = with_epoch_checkpoint(cleanly, list);
             let (log, _) = reopen(&rig, cleanly).unwrap();
             assert_eq!(epochs(&log), EPOCHS, "{cleanly} {list:?}");
         }
@@ -132,11 +133,11 @@ fn a_list_that_lacks_epochs_is_learned_anew() {
 }
 
 #[test]
-fn a_true_list_is_believed_without_a_walk() {
+fn valid_checkpoint_needs_no_full_scan() {
     for cleanly in [true, false] {
-        // The second one was truncated for a log start.
+        // The second checkpoint was trimmed to a log start offset of 50.
         for (list, start) in [(&EPOCHS[..], 0), (&[(4, 50), (5, 60)], 50)] {
-            let mut rig = with_list(cleanly, list);
+            let mut rig = with_epoch_checkpoint(cleanly, list);
             rig.log_start = Some(Offset(start));
             let (log, report) = reopen(&rig, cleanly).unwrap();
             assert_eq!(epochs(&log), list);
@@ -146,8 +147,8 @@ fn a_true_list_is_believed_without_a_walk() {
 }
 
 #[test]
-fn below_the_log_start_nothing_is_looked_at() {
-    let mut rig = with_list(true, &[(2, 5), (4, 40), (5, 60)]);
+fn epochs_below_the_log_start_are_not_validated() {
+    let mut rig = with_epoch_checkpoint(true, &[(2, 5), (4, 40), (5, 60)]);
     rig.log_start = Some(Offset(50));
     let (log, report) = reopen(&rig, true).unwrap();
     assert_eq!(epochs(&log), EPOCHS[1..]);
@@ -160,9 +161,9 @@ fn below_the_log_start_nothing_is_looked_at() {
     assert_eq!(at, Some(LeaderEpoch(4)));
 }
 
-/// All that there is is walked, so nothing is looked at first.
+/// Recovery scans the whole remaining log, so it makes no spot checks first.
 #[test]
-fn a_list_that_begins_with_a_later_epoch_than_the_log_is_learned_anew() {
+fn checkpoint_starting_with_too_high_an_epoch_is_rebuilt() {
     for cleanly in [true, false] {
         let mut rig = Rig::new();
         rig.config.index_interval_bytes = 1 << 20;
@@ -177,31 +178,31 @@ fn a_list_that_begins_with_a_later_epoch_than_the_log_is_learned_anew() {
 }
 
 #[test]
-fn one_batch_against_the_list_is_damage() {
-    let is_named = |rig: &Rig, offset: i64, what: &str| match reopen(rig, true) {
+fn single_batch_that_contradicts_the_checkpoint_is_corruption() {
+    let assert_corrupt_at = |rig: &Rig, offset: i64, context: &str| match reopen(rig, true) {
         Err(OpenError::Corrupt {
             offset: at,
-            cause: Damage::EpochOutOfPlace { .. },
+            cause: Damage::EpochMismatch { .. },
             ..
-        }) => assert_eq!(at, Offset(offset), "{what}"),
-        other => panic!("{what}: {other:?}"),
+        }) => assert_eq!(at, Offset(offset), "{context}"),
+        other => panic!("{context}: {other:?}"),
     };
     for (offset, epoch) in [(60, 4), (59, 5), (40, 1), (39, 4), (0, 0)] {
-        let rig = with_list(true, &EPOCHS);
+        let rig = with_epoch_checkpoint(true, &EPOCHS);
         set_epoch(&rig, offset, epoch);
-        is_named(&rig, offset, "another epoch in a batch");
+        assert_corrupt_at(&rig, offset, "wrong epoch in a batch");
     }
-    // The batch at 60 says 5 and may be the one that is wrong.
-    let rig = with_list(true, &[(1, 0), (4, 40), (5, 61)]);
-    is_named(&rig, 60, "another start in the list");
-    let rig = with_list(true, &[(1, 0), (4, 40), (5, 59)]);
-    is_named(&rig, 59, "another start in the list");
+    // The batch at offset 60 has epoch 5, and either it or the checkpoint may be wrong.
+    let rig = with_epoch_checkpoint(true, &[(1, 0), (4, 40), (5, 61)]);
+    assert_corrupt_at(&rig, 60, "wrong start offset in the checkpoint");
+    let rig = with_epoch_checkpoint(true, &[(1, 0), (4, 40), (5, 59)]);
+    assert_corrupt_at(&rig, 59, "wrong start offset in the checkpoint");
 }
 
 #[test]
-fn an_index_that_lies_or_lacks_costs_a_walk_over_its_segment() {
+fn validation_tolerates_missing_or_corrupt_indexes() {
     for content in [None, Some(&[0xff; 16][..]), Some(&[0; 13])] {
-        let rig = with_list(true, &EPOCHS);
+        let rig = with_epoch_checkpoint(true, &EPOCHS);
         for base in rig.segments().into_keys() {
             let path = rig.dir().join(format!("{base:020}.index"));
             match content {
@@ -238,8 +239,9 @@ fn the_first_batch_of_an_epoch_may_have_been_compacted_away() {
     }
 }
 
-/// The calls of a start after a clean stop of a log with so many epochs, each of so many batches.
-fn calls_of_a_start(epochs: i32, batches: usize, segment_bytes: u64) -> usize {
+/// Counts the disk calls needed to open a cleanly closed log with `epochs` epochs of `batches`
+/// batches each.
+fn count_open_calls(epochs: i32, batches: usize, segment_bytes: u64) -> usize {
     let calls = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&calls);
     let count = move |call: Call<'_>, _: &Path| {
@@ -249,7 +251,7 @@ fn calls_of_a_start(epochs: i32, batches: usize, segment_bytes: u64) -> usize {
         ) {
             counted.fetch_add(1, Ordering::SeqCst);
         }
-        Ok(Fate::Done)
+        Ok(CallAction::Execute)
     };
     let mut rig = Rig::on(Arc::new(RuledDisk::new(count)));
     rig.config.segment_bytes = segment_bytes;
@@ -266,18 +268,18 @@ fn calls_of_a_start(epochs: i32, batches: usize, segment_bytes: u64) -> usize {
 }
 
 #[test]
-fn a_look_at_an_epoch_is_a_few_calls() {
+fn validating_an_epoch_takes_few_disk_calls() {
     const LARGE: u64 = 1 << 20;
-    // Within the index interval, so that the walk is over all of it.
-    let tiny = calls_of_a_start(1, 2, LARGE);
-    let one = calls_of_a_start(1, 60, LARGE);
-    let many = calls_of_a_start(11, 60, LARGE);
-    let rolled = calls_of_a_start(1, 600, 2048);
-    let rolled_many = calls_of_a_start(11, 60, 2048);
+    // This log fits in one index interval, so recovery scans all of it.
+    let tiny = count_open_calls(1, 2, LARGE);
+    let one = count_open_calls(1, 60, LARGE);
+    let many = count_open_calls(11, 60, LARGE);
+    let rolled = count_open_calls(1, 600, 2048);
+    let rolled_many = count_open_calls(11, 60, 2048);
     println!("calls: {tiny}, {one}, {rolled}; with 11 epochs: {many}, {rolled_many}");
     assert!(tiny > 5 && one <= tiny + 6, "{tiny} {one}");
-    // Most of these are not for the epochs but for a longer walk.
+    // Most of the extra calls are for the longer scan, not for the epochs.
     assert!(many <= one + 10 * 4, "{one} {many}");
-    // Each in a segment of its own.
+    // Each epoch starts in a different segment.
     assert!(rolled_many <= rolled + 10 * 8, "{rolled} {rolled_many}");
 }

@@ -1,27 +1,28 @@
-//! A follower's records leave the page cache when they are synced and no longer new.
+//! Tests that a follower evicts records from the page cache once they are synced and no longer
+//! recent.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use trimaran_commit_log::{Log, LogConfig};
-use trimaran_sim_disk::{Call, Fate, RuledDisk};
+use trimaran_sim_disk::{Call, CallAction, RuledDisk};
 
 use crate::rig::{Rig, flush, log_in};
 
 const MIB: u64 = 1024 * 1024;
 
-/// From which MiB up to which, for each call.
+/// The range of each eviction call, in MiB.
 type Evicted = Arc<Mutex<Vec<(u64, u64)>>>;
 
 fn watched(compacted: bool) -> (Rig, Log, Evicted) {
     let evicted = Evicted::default();
-    let seen = Arc::clone(&evicted);
+    let recorded = Arc::clone(&evicted);
     let rig = Rig::on(Arc::new(RuledDisk::new(move |call: Call<'_>, _: &Path| {
         if let Call::Evict(start, end) = call {
-            seen.lock().push((start / MIB, end / MIB));
+            recorded.lock().push((start / MIB, end / MIB));
         }
-        Ok(Fate::Done)
+        Ok(CallAction::Execute)
     })));
     let config = LogConfig {
         segment_bytes: 40 * MIB,
@@ -32,7 +33,7 @@ fn watched(compacted: bool) -> (Rig, Log, Evicted) {
     (rig, log, evicted)
 }
 
-/// Appends a little more than so many MiB.
+/// Appends slightly more than `mib` MiB.
 fn append(rig: &Rig, log: &mut Log, mib: usize) {
     rig.fill(log, 2 * mib, 512 * 1024);
 }
@@ -43,7 +44,7 @@ fn flush_as_follower(log: &mut Log) {
 }
 
 #[test]
-fn a_follower_keeps_what_is_new_or_not_synced_and_what_it_wrote_as_a_leader() {
+fn only_old_synced_follower_writes_are_evicted() {
     let (rig, mut log, evicted) = watched(false);
     append(&rig, &mut log, 20);
     flush(&mut log);
@@ -57,14 +58,14 @@ fn a_follower_keeps_what_is_new_or_not_synced_and_what_it_wrote_as_a_leader() {
     flush_as_follower(&mut log);
     assert_eq!(*evicted.lock(), [(4, 8), (8, 14)]);
 
-    // The next segment is counted from its own start.
+    // Positions in the next segment start from zero.
     append(&rig, &mut log, 28);
     flush_as_follower(&mut log);
     assert_eq!(evicted.lock()[2..], [(0, 2)]);
 }
 
 #[test]
-fn a_compacted_log_keeps_everything() {
+fn compacted_log_is_never_evicted() {
     let (rig, mut log, evicted) = watched(true);
     append(&rig, &mut log, 20);
     flush_as_follower(&mut log);

@@ -1,4 +1,5 @@
-//! Disks that fail: a failed write ends the directory for good, want of free space for an index does not.
+//! Tests disk faults: a failed write permanently fails the directory, but a lack of space for an
+//! index does not.
 
 use std::io;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use trimaran_types::{LeaderEpoch, Offset};
 use crate::rig::{FaultyDisk, NOW, Rig, batch_of, flush, read_all};
 
 #[test]
-fn a_write_error_ends_the_directory() {
+fn write_error_fails_the_directory() {
     let (rig, faults) = Rig::faulty();
     let mut log = rig.fresh();
     rig.fill(&mut log, 5, 60);
@@ -31,16 +32,16 @@ fn a_write_error_ends_the_directory() {
 }
 
 #[test]
-fn names_that_the_last_process_made_are_durable_after_recovery() {
+fn recovery_syncs_directory_entries_of_the_previous_process() {
     let (rig, faults) = Rig::faulty();
     let mut log = rig.fresh();
     rig.fill(&mut log, 40, 60);
     assert!(rig.segments().len() > 1);
-    // Killed before the new segments' names were synced.
+    // Kill the log before the new segments' directory entries are synced.
     drop(log);
     faults.dirs_synced.lock().unwrap().clear();
     drop(rig.open(0, false).unwrap());
-    // Once for the names, once for the snapshots that recovery took back.
+    // One sync is for the segments, and one is for the snapshots that recovery removed.
     assert_eq!(*faults.dirs_synced.lock().unwrap(), [rig.dir(), rig.dir()]);
 
     let disk = FaultyDisk::default();
@@ -52,7 +53,7 @@ fn names_that_the_last_process_made_are_durable_after_recovery() {
 }
 
 #[test]
-fn an_index_that_cannot_be_truncated_does_not_end_the_directory() {
+fn failed_index_truncation_does_not_fail_the_directory() {
     for (count, to) in [(20, 3), (5, 2)] {
         let (rig, faults) = Rig::faulty();
         let mut log = rig.fresh();
@@ -89,7 +90,7 @@ fn a_log_closes_cleanly_without_free_space_for_its_indexes() {
 }
 
 #[test]
-fn a_log_opens_without_free_space_for_an_index_that_is_gone() {
+fn log_opens_without_space_to_rebuild_a_missing_index() {
     let (rig, faults) = Rig::faulty();
     let mut log = rig.fresh();
     rig.fill(&mut log, 40, 60);

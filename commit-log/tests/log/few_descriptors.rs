@@ -1,20 +1,19 @@
-//! [`FewDescriptors`]: the real file system in a process that may have so many files open and no more.
-//! Nothing is synced: no test here cuts the power.
+//! [`FewDescriptors`]: the real file system with a limit on open files. Syncs are skipped, because these tests do not simulate power cuts.
 
 use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use trimaran_sim_disk::{Call, Fate, Rule, RuledDisk, errno};
+use trimaran_sim_disk::{Call, CallAction, Rule, RuledDisk, errno};
 
-/// How many files there may be, and are.
+/// The limits on open files, and the current usage.
 #[derive(Debug)]
 pub(crate) struct Limit {
-    /// Opens that still succeed, whatever is closed meanwhile.
+    /// The number of further opens that will succeed, regardless of closes.
     opens_left: AtomicUsize,
     held_max: AtomicUsize,
     held: AtomicUsize,
-    held_most: AtomicUsize,
+    peak_held: AtomicUsize,
 }
 
 impl Default for Limit {
@@ -23,65 +22,65 @@ impl Default for Limit {
             opens_left: AtomicUsize::new(usize::MAX),
             held_max: AtomicUsize::new(usize::MAX),
             held: AtomicUsize::new(0),
-            held_most: AtomicUsize::new(0),
+            peak_held: AtomicUsize::new(0),
         }
     }
 }
 
 impl Limit {
-    /// After so many, no open succeeds.
-    pub(crate) fn opens(&self, left: usize) {
-        self.opens_left.store(left, Ordering::SeqCst);
+    /// Allows `remaining` more opens, after which all opens fail.
+    pub(crate) fn allow_opens(&self, remaining: usize) {
+        self.opens_left.store(remaining, Ordering::SeqCst);
     }
 
-    /// No more may be open at once than now are, and so many.
-    pub(crate) fn more_at_once(&self, more: usize) {
+    /// Limits the number of open files to the current number plus `more`.
+    pub(crate) fn allow_additional_open(&self, more: usize) {
         let held = self.held.load(Ordering::SeqCst);
         self.held_max.store(held + more, Ordering::SeqCst);
     }
 
-    /// How many are open.
+    /// Returns the number of open files.
     pub(crate) fn held(&self) -> usize {
         self.held.load(Ordering::SeqCst)
     }
 
-    /// How many were open at once.
-    pub(crate) fn held_most(&self) -> usize {
-        self.held_most.load(Ordering::SeqCst)
+    /// Returns the peak number of open files.
+    pub(crate) fn peak_held(&self) -> usize {
+        self.peak_held.load(Ordering::SeqCst)
     }
 
-    fn take(&self) -> io::Result<()> {
+    fn acquire(&self) -> io::Result<()> {
         const EMFILE: i32 = 24;
         if self.held() >= self.held_max.load(Ordering::SeqCst) {
             return Err(errno(EMFILE));
         }
-        let left = self.opens_left.load(Ordering::SeqCst);
-        let left = left.checked_sub(1).ok_or_else(|| errno(EMFILE))?;
-        self.opens_left.store(left, Ordering::SeqCst);
+        let remaining = self.opens_left.load(Ordering::SeqCst);
+        let remaining = remaining.checked_sub(1).ok_or_else(|| errno(EMFILE))?;
+        self.opens_left.store(remaining, Ordering::SeqCst);
         let held = self.held.fetch_add(1, Ordering::SeqCst) + 1;
-        self.held_most.fetch_max(held, Ordering::SeqCst);
+        self.peak_held.fetch_max(held, Ordering::SeqCst);
         Ok(())
     }
 
-    fn give_back(&self) {
+    fn release(&self) {
         self.held.fetch_sub(1, Ordering::SeqCst);
     }
 }
 
 impl Rule for Limit {
-    fn on(&self, call: Call<'_>, _: &Path) -> io::Result<Fate> {
+    fn on(&self, call: Call<'_>, _: &Path) -> io::Result<CallAction> {
         match call {
-            // As the system does: a file that is not opened is not made either.
-            Call::Open(_) | Call::OpenDir => self.take()?,
+            // As on a real system, a failed open does not create the file.
+            Call::Open(_) | Call::OpenDir => self.acquire()?,
             Call::List => {
-                self.take()?;
-                self.give_back();
+                self.acquire()?;
+                self.release();
             }
-            Call::Close => self.give_back(),
-            Call::Sync | Call::SyncDir => return Ok(Fate::LeftOut),
+            Call::Close => self.release(),
+            Call::Sync | Call::SyncDir => return Ok(CallAction::Skip),
             _ => {}
         }
-        Ok(Fate::Done)
+        Ok(CallAction::Execute)
     }
 }
 

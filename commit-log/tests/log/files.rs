@@ -1,4 +1,4 @@
-//! The files are Kafka's: names, index entries that its dump tool would accept, rolling, limits.
+//! Tests Kafka-compatible segment files: their names, rolling, size limits and offset gaps.
 
 use std::sync::atomic::Ordering;
 
@@ -10,7 +10,7 @@ use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 use crate::rig::{NOW, Rig, batch_at, batch_of, read_all};
 
 #[test]
-fn a_segment_is_closed_by_age() {
+fn segment_is_rolled_by_age() {
     let mut rig = Rig::new();
     rig.config = LogConfig {
         segment_bytes: 1 << 20,
@@ -28,7 +28,7 @@ fn a_segment_is_closed_by_age() {
         .for_each(&mut append);
     assert_eq!(rig.segments().into_keys().collect::<Vec<_>>(), [0, 3, 6]);
     drop(log);
-    // After a restart the first batch's timestamp stands for the age.
+    // After a restart, the segment's age is taken from its first batch's timestamp.
     let (mut log, _) = rig.open(0, false).unwrap();
     let now = Timestamp(NOW.0 + 5000);
     log.append_as_leader(vec![batch_of(&[b"x"])], LeaderEpoch(0), now)
@@ -37,7 +37,7 @@ fn a_segment_is_closed_by_age() {
 }
 
 #[test]
-fn a_segment_spans_no_more_of_its_records_time_than_it_may() {
+fn segment_is_rolled_by_the_span_of_its_record_timestamps() {
     let mut rig = Rig::new();
     rig.config = LogConfig {
         segment_bytes: 1 << 20,
@@ -45,8 +45,8 @@ fn a_segment_spans_no_more_of_its_records_time_than_it_may() {
         ..rig.config
     };
     let old = [-9000, -8500, -8000, -7999, -9500, -6999, -6998].map(|ms| NOW.0 + ms);
-    // The first of these closes the segment of old records. None makes a segment of its own, and
-    // none keeps the next one open.
+    // The first future timestamp rolls the segment of old records. The others neither force a roll
+    // nor delay the next one.
     let future = [
         i64::MAX,
         NOW.0 + 5000,
@@ -74,7 +74,7 @@ fn a_segment_spans_no_more_of_its_records_time_than_it_may() {
         .unwrap();
     assert_eq!(bases(&rig), [0, 3, 6, 7, 14]);
 
-    // All in one append, and what a follower gets.
+    // A single append and a follower append must roll at the same offsets.
     let at_once = Rig {
         config: rig.config.clone(),
         ..Rig::new()
@@ -100,7 +100,7 @@ fn a_segment_spans_no_more_of_its_records_time_than_it_may() {
 }
 
 #[test]
-fn batches_that_do_not_belong_are_refused_whole() {
+fn invalid_batch_fails_the_whole_append() {
     let mut rig = Rig::new();
     rig.config = LogConfig {
         batch_bytes_max: 500,
@@ -108,12 +108,12 @@ fn batches_that_do_not_belong_are_refused_whole() {
     };
     let mut log = rig.fresh();
     rig.fill(&mut log, 2, 10);
-    let refused = log
+    let error = log
         .append_as_leader(vec![batch_of(&[b"x"])], LeaderEpoch(1), NOW)
         .unwrap_err();
     let latest = Some(LeaderEpoch(0));
     assert_eq!(
-        refused,
+        error,
         AppendError::WrongEpoch {
             epoch: LeaderEpoch(1),
             latest
@@ -121,11 +121,11 @@ fn batches_that_do_not_belong_are_refused_whole() {
     );
     let large = batch_of(&[&[0; 500]]);
     let bytes = large.bytes().len();
-    let refused = log
+    let error = log
         .append_as_leader(vec![batch_of(&[b"x"]), large], LeaderEpoch(0), NOW)
         .unwrap_err();
     assert_eq!(
-        refused,
+        error,
         AppendError::BatchTooLarge {
             bytes,
             bytes_max: 500
@@ -169,7 +169,7 @@ fn batches_that_do_not_belong_are_refused_whole() {
 }
 
 #[test]
-fn gaps_are_taken_where_compaction_may_have_left_them() {
+fn compacted_log_accepts_offset_gaps() {
     let mut rig = Rig::new();
     rig.config = LogConfig {
         compacted: true,
@@ -186,14 +186,14 @@ fn gaps_are_taken_where_compaction_may_have_left_them() {
         .append_as_follower(stamped(5).into_bytes(), NOW)
         .unwrap_err();
     let AppendError::Invalid {
-        cause: Damage::OffsetOutOfOrder { expected, found },
+        cause: Damage::OffsetOutOfOrder { expected, found: actual },
         ..
     } = backwards
     else {
         panic!("{backwards}")
     };
-    assert_eq!((expected, found), (Offset(591), Offset(5)));
-    // A segment is named by the end of the one before it.
+    assert_eq!((expected, actual), (Offset(591), Offset(5)));
+    // Each segment is named after the end offset of the previous one.
     let segments: Vec<_> = rig.segments().into_iter().collect();
     assert!(segments.len() > 3);
     for pair in segments.windows(2) {
@@ -213,17 +213,17 @@ fn gaps_are_taken_where_compaction_may_have_left_them() {
 }
 
 #[test]
-fn a_gap_of_the_leader_makes_a_dense_log_one_with_gaps() {
+fn replicated_gap_marks_the_log_as_allowing_gaps() {
     let rig = Rig::new();
     let mut log = rig.fresh();
     let stamped = |base: i64| batch_of(&[&[1; 100]]).stamped(Offset(base), LeaderEpoch(0));
-    let mark = rig.dir().join("gaps-allowed");
+    let marker = rig.dir().join("gaps-allowed");
     log.append_as_follower(stamped(0).into_bytes(), NOW)
         .unwrap();
-    assert!(!mark.exists(), "dense so far");
+    assert!(!marker.exists(), "dense so far");
     let bytes = [stamped(5), stamped(6), stamped(9)].map(RecordBatch::into_bytes);
     log.append_as_follower(bytes.concat().into(), NOW).unwrap();
-    assert!(mark.exists());
+    assert!(marker.exists());
     let offsets = |log: &Log| -> Vec<i64> {
         let read = read_all(&log.reader(), 1);
         read.into_iter().map(|record| record.0).collect()
@@ -235,28 +235,28 @@ fn a_gap_of_the_leader_makes_a_dense_log_one_with_gaps() {
 }
 
 #[test]
-fn the_mark_of_gaps_is_durable_before_the_first_of_them() {
+fn gaps_marker_is_durable_before_the_first_gap() {
     let (rig, faults) = Rig::faulty();
     let mut log = rig.fresh();
     faults.sync.store(true, Ordering::SeqCst);
     let bytes = batch_of(&[b"a"]).stamped(Offset(5), LeaderEpoch(0));
-    let refused = log.append_as_follower(bytes.into_bytes(), NOW);
+    let result = log.append_as_follower(bytes.into_bytes(), NOW);
     assert!(
-        matches!(refused, Err(AppendError::DirFailed(_))),
-        "{refused:?}"
+        matches!(result, Err(AppendError::DirFailed(_))),
+        "{result:?}"
     );
     assert_eq!(log.log_end(), Offset(0));
 }
 
 #[test]
-fn nothing_appended_is_nothing_written() {
+fn empty_append_writes_nothing() {
     let rig = Rig::new();
     let mut log = rig.fresh();
-    let done = log
+    let appended = log
         .append_as_leader(Vec::new(), LeaderEpoch(0), NOW)
         .unwrap();
     assert_eq!(
-        (done.base_offset, done.end, done.bytes),
+        (appended.base_offset, appended.end, appended.bytes),
         (Offset(0), Offset(0), 0)
     );
     log.append_as_follower(Bytes::new(), NOW).unwrap();

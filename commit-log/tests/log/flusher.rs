@@ -1,4 +1,4 @@
-//! The flusher: group commit, and an end that leaves nobody waiting.
+//! Tests the flusher: group commit, and a shutdown that completes all pending requests.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, mpsc};
@@ -9,11 +9,11 @@ use trimaran_types::Offset;
 
 use crate::rig::{Gate, Rig};
 
-/// Only how long a broken flusher takes to fail the test.
+/// Determines only how long a broken flusher takes to fail the test.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
-fn requests_that_gather_during_a_sync_share_the_next() {
+fn requests_queued_during_a_sync_share_the_next_sync() {
     let (rig, faults) = Rig::faulty();
     let mut log = rig.fresh();
     let context = rig.context();
@@ -40,7 +40,7 @@ fn requests_that_gather_during_a_sync_share_the_next() {
             at_gate.recv_timeout(TIMEOUT).unwrap();
         }
     }
-    assert_eq!(flusher.waiting(), 6);
+    assert_eq!(flusher.pending_requests(), 6);
 
     release.send(()).unwrap();
     assert_eq!(results.recv_timeout(TIMEOUT).unwrap(), (0, Ok(())));
@@ -54,11 +54,11 @@ fn requests_that_gather_during_a_sync_share_the_next() {
     }
     assert_eq!(log.flushed_end(), Offset(6));
     assert_eq!(faults.syncs.load(Ordering::SeqCst) - before, 2);
-    assert_eq!(flusher.waiting(), 0);
+    assert_eq!(flusher.pending_requests(), 0);
 }
 
 #[test]
-fn many_logs_are_flushed_side_by_side_and_dropping_finishes_what_waits() {
+fn dropping_the_flusher_completes_pending_flushes_of_all_logs() {
     let rigs: Vec<_> = (0..8).map(|_| Rig::new()).collect();
     let flusher = Flusher::start(rigs[0].context().health, 3).unwrap();
     let (sender, results) = mpsc::channel();
@@ -77,13 +77,13 @@ fn many_logs_are_flushed_side_by_side_and_dropping_finishes_what_waits() {
     }
     drop(flusher);
     drop(sender);
-    let done: Vec<_> = results.iter().collect();
-    assert_eq!(done.len(), 80);
-    assert!(done.iter().all(|(_, _, result)| result.is_ok()));
+    let completed: Vec<_> = results.iter().collect();
+    assert_eq!(completed.len(), 80);
+    assert!(completed.iter().all(|(_, _, result)| result.is_ok()));
 }
 
 #[test]
-fn a_callback_that_panics_harms_nobody_else() {
+fn panicking_callback_does_not_affect_other_requests() {
     let rig = Rig::new();
     let mut log = rig.fresh();
     let flusher = Flusher::start(rig.context().health, 1).unwrap();

@@ -1,4 +1,4 @@
-//! The journal beside a running flusher, on a real file system, and as those see it who only look.
+//! Tests the journal with a running flusher on a real file system, and its offline inspection.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -8,25 +8,25 @@ use std::time::Duration;
 
 use trimaran_commit_log::{
     Checkpointed, Disk, Flusher, JournalFiles, JournalGroup, JournalLimits, Log, LogContext,
-    OpenHow, Problem, ReadThroughJournal, RealDisk, Seen, inspect_journal, inspect_partition,
+    OpenMode, Problem, ReadThroughJournal, RealDisk, InspectEvent, inspect_journal, inspect_partition,
 };
 use trimaran_sim_disk::RuledDisk;
 use trimaran_sim_disk::logs::flush;
 use trimaran_types::{LeaderEpoch, Offset};
 
-use crate::clean_rig::Pass;
+use crate::clean_rig::CleanerPass;
 use crate::cleaner;
 use crate::rig::{Faults, NOW, Rig, batch_of, log_in, new_log, read_all};
 
-/// Only how long a broken flusher takes to fail the test.
+/// Determines only how long a broken flusher takes to fail the test.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Sixteen blocks a half.
+/// Each half holds sixteen blocks.
 pub(crate) const LIMITS: JournalLimits = JournalLimits {
     half_bytes: 64 * 1024,
-    flush_bytes_end: 16 * 1024,
+    flush_bytes_limit: 16 * 1024,
     chunk_bytes: 64 * 1024,
-    kept_bytes_max: 1 << 20,
+    buffered_bytes_max: 1 << 20,
     logs_min: 1,
 };
 
@@ -48,7 +48,7 @@ pub(crate) fn open(context: &LogContext, root: &Path, number: usize) -> Log {
     log
 }
 
-/// A log that is appended a batch and flushed with each call.
+/// Returns a closure that appends one batch to a log and flushes it.
 fn busy(context: &LogContext, root: &Path) -> impl FnMut() + Send + use<> {
     let mut log = open(context, root, 0);
     let flusher = Flusher::without_threads(Arc::clone(&context.health));
@@ -101,8 +101,8 @@ fn many_logs_wrap_the_journal_with_many_threads_and_lose_nothing() {
 }
 
 #[test]
-fn the_cleaner_syncs_what_a_swap_would_have_the_owner_wait_for() {
-    /// With the compacted one they fit one half of the journal, a block each.
+fn cleaner_syncs_journalled_files_before_the_swap() {
+    /// These logs and the compacted one fit in one journal half, with one block each.
     const OTHERS: usize = 12;
     static FAULTS: LazyLock<Arc<Faults>> = LazyLock::new(Arc::default);
     static BEFORE_SWAP: OnceLock<usize> = OnceLock::new();
@@ -116,17 +116,17 @@ fn the_cleaner_syncs_what_a_swap_would_have_the_owner_wait_for() {
         .map(|n| open(&context, root.path(), n))
         .collect();
     for log in logs.iter_mut().chain([&mut compacted]) {
-        // The first one has a name to sync, too, and does not go through the journal.
+        // The first flush must also sync the directory, so it bypasses the journal.
         for _ in 0..2 {
             append(log, 50);
             flush(&flusher, log);
         }
     }
-    let pass = Pass {
+    let pass = CleanerPass {
         before_swap: |_| {
             BEFORE_SWAP.get_or_init(|| FAULTS.syncs.load(Ordering::SeqCst));
         },
-        ..Pass::default()
+        ..CleanerPass::default()
     };
     let before = syncs();
     pass.run(&mut compacted).unwrap().unwrap();
@@ -135,7 +135,7 @@ fn the_cleaner_syncs_what_a_swap_would_have_the_owner_wait_for() {
 }
 
 #[test]
-fn who_looks_sees_what_the_next_start_puts_in_place() {
+fn inspection_sees_the_data_that_replay_would_restore() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("t-0");
     {
@@ -147,57 +147,57 @@ fn who_looks_sees_what_the_next_start_puts_in_place() {
             flush(&flusher, &mut log);
         }
     }
-    // What a power cut may leave of bytes that were never synced: a hole, and no end.
+    // Simulate a power cut's effect on unsynced bytes: a hole and a missing tail.
     let segment = dir.join("00000000000000000000.log");
-    let file = RealDisk.open(&segment, OpenHow::Existing).unwrap();
+    let file = RealDisk.open(&segment, OpenMode::Existing).unwrap();
     let bytes = file.bytes().unwrap();
     file.write_all_at(bytes / 4, &[0; 200]).unwrap();
     file.truncate(bytes / 2 + 10).unwrap();
-    let through = ReadThroughJournal::over(Arc::new(RealDisk), root.path()).unwrap();
-    assert_eq!(through.bytes_of(&dir), bytes / 4 * 3);
-    let known = Checkpointed {
+    let view = ReadThroughJournal::open(Arc::new(RealDisk), root.path()).unwrap();
+    assert_eq!(view.journal_only_bytes(&dir), bytes / 4 * 3);
+    let checkpointed = Checkpointed {
         flushed_end: Some(Offset(4)),
         journalled_bytes: bytes / 4 * 3,
         ..Checkpointed::default()
     };
     let mut findings = Vec::new();
-    let mut on_seen = |seen: &Seen<'_>| {
-        if let Seen::Finding(finding) = seen {
+    let mut on_event = |event: &InspectEvent<'_>| {
+        if let InspectEvent::Finding(finding) = event {
             findings.push(finding.problem.clone());
         }
         ControlFlow::Continue(())
     };
-    let summary = inspect_partition(&through.disk(), &dir, &known, &mut on_seen).unwrap();
+    let summary = inspect_partition(&view.disk(), &dir, &checkpointed, &mut on_event).unwrap();
     assert_eq!((summary.records, summary.end), (4, Some(Offset(4))));
     assert_eq!(summary.bytes, bytes);
     let expected = Problem::Journalled {
         bytes: bytes / 4 * 3,
     };
     assert!(findings.contains(&expected), "{findings:?}");
-    assert_eq!(file.bytes().unwrap(), bytes / 2 + 10, "only looked at");
+    assert_eq!(file.bytes().unwrap(), bytes / 2 + 10, "inspection must not modify the file");
     drop(context(Arc::new(RealDisk), root.path()));
     assert_eq!(file.bytes().unwrap(), bytes);
-    let through = ReadThroughJournal::over(Arc::new(RealDisk), root.path()).unwrap();
-    assert_eq!(through.bytes_of(&dir), 0);
+    let view = ReadThroughJournal::open(Arc::new(RealDisk), root.path()).unwrap();
+    assert_eq!(view.journal_only_bytes(&dir), 0);
 }
 
-/// A broker that runs goes on between the look at all groups and the one at each.
+/// A running broker may overwrite groups between the initial scan and the reading of each group.
 #[test]
-fn groups_that_a_broker_writes_over_are_not_shown() {
+fn overwritten_groups_are_not_listed() {
     let root = tempfile::tempdir().unwrap();
     let context = context(Arc::new(RealDisk), root.path());
     let mut flush = busy(&context, root.path());
     (0..10).for_each(|_| flush());
-    let mut shown = Vec::new();
+    let mut listed = Vec::new();
     let mut on_group = |group: &JournalGroup| {
-        if shown.is_empty() {
+        if listed.is_empty() {
             (0..60).for_each(|_| flush());
         }
-        shown.push(group.number);
+        listed.push(group.number);
         ControlFlow::Continue(())
     };
     let files = JournalFiles::in_dir(root.path());
     let summary = inspect_journal(&RealDisk, &files, &mut on_group).unwrap();
     let groups = summary.unwrap().groups;
-    assert!(!shown.is_empty() && shown.len() < groups, "{shown:?}");
+    assert!(!listed.is_empty() && listed.len() < groups, "{listed:?}");
 }

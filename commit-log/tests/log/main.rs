@@ -1,4 +1,4 @@
-//! The commit log through its public face, on a real file system.
+//! Tests the commit log through its public API, on a real file system.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -9,10 +9,10 @@ mod by_time;
 mod clean_rig;
 mod clean_rules;
 mod clean_swap;
-mod clean_upkeep;
+mod clean_interactions;
 mod cleaner;
 mod codecs;
-mod damage;
+mod corruption;
 mod descriptors;
 mod dir;
 mod dump_tool;
@@ -23,19 +23,19 @@ mod few_descriptors;
 mod files;
 mod flusher;
 mod inspect;
-mod joins;
-mod joins_rig;
-mod joint;
+mod continuity;
+mod continuity_rig;
+mod clean_races;
 mod journal;
 mod journal_descriptors;
-mod journal_places;
-mod kafka_wrote;
+mod journal_admission;
+mod kafka_golden;
 mod preallocated;
 mod preallocation_recovery;
 mod producer_model;
 mod producers;
 mod readers;
-mod reads_by_need;
+mod read_allocation;
 mod removal;
 mod reserved;
 mod retention;

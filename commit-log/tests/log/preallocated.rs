@@ -1,4 +1,5 @@
-//! Zeros written ahead of the data: when there are some, who sees them, and when they go.
+//! Tests preallocation, which writes zeros after the data: when it happens, that readers never see
+//! it, and when it is released.
 
 use std::fs;
 use std::io;
@@ -14,7 +15,7 @@ use crate::rig::{Faults, FaultyDisk, NOW, Rig, batch_of, flush, log_in, read_all
 
 const PAGE_BYTES: u64 = 4096;
 
-/// Preallocated space after the first flush, 8 KiB at a time.
+/// Preallocates 8 KiB at a time after the first flush.
 const EAGER: PreallocationLimits = PreallocationLimits {
     bytes_max: 1 << 20,
     chunk_bytes_min: 8192,
@@ -66,7 +67,7 @@ pub(crate) fn preallocated_log(rig: &Rig) -> Log {
     log
 }
 
-/// As the owner does it every minute, when nothing happened.
+/// Runs the periodic checkpoint that the owner performs every minute on an idle log.
 pub(crate) fn idle_minute(log: &mut Log) {
     match log.begin_checkpoint().unwrap() {
         Some(request) => {
@@ -77,14 +78,14 @@ pub(crate) fn idle_minute(log: &mut Log) {
 }
 
 #[test]
-fn small_flushes_get_preallocated_space_and_appends_go_into_it() {
+fn small_flushes_trigger_preallocation_that_appends_reuse() {
     let rig = rig_on(Arc::new(RealDisk));
     let mut log = rig.fresh();
     rig.fill(&mut log, 3, 300);
     assert_eq!(
         preallocated_bytes(&rig, &log),
         0,
-        "nobody knows yet how it flushes"
+        "no space is preallocated before the first flush"
     );
     flush(&mut log);
     rig.fill(&mut log, 1, 300);
@@ -98,17 +99,17 @@ fn small_flushes_get_preallocated_space_and_appends_go_into_it() {
         if bytes != lengths[lengths.len() - 1] {
             lengths.push(bytes);
         }
-        // Zeros and nothing else.
-        let whole = fs::read(&rig.segments()[&0]).unwrap();
+        // Only zeros follow the data.
+        let contents = fs::read(&rig.segments()[&0]).unwrap();
         let data = usize::try_from(log.bytes()).unwrap();
-        assert!(whole[data..].iter().all(|byte| *byte == 0));
+        assert!(contents[data..].iter().all(|byte| *byte == 0));
     }
     assert!(lengths.windows(2).all(|pair| pair[1] - pair[0] >= 4096));
     assert_eq!(read_all(&log.reader(), 1000).len() as i64, log.log_end().0);
 }
 
 #[test]
-fn large_flushes_and_logs_that_want_none_grow() {
+fn no_preallocation_for_large_flushes_or_when_disabled() {
     for (preallocate, bytes) in [(true, 70_000), (false, 300)] {
         let mut rig = rig_on(Arc::new(RealDisk));
         rig.config = LogConfig {
@@ -126,7 +127,7 @@ fn large_flushes_and_logs_that_want_none_grow() {
 }
 
 #[test]
-fn preallocated_space_ends_with_the_segment_and_a_finished_one_has_none() {
+fn preallocation_is_bounded_by_the_segment_and_trimmed_on_roll() {
     let rig = rig_on(Arc::new(RealDisk));
     let mut log = rig.fresh();
     while rig.segments().len() < 4 {
@@ -143,7 +144,7 @@ fn preallocated_space_ends_with_the_segment_and_a_finished_one_has_none() {
 }
 
 #[test]
-fn preallocated_space_goes_when_the_log_is_closed_truncated_or_left_alone() {
+fn preallocation_is_released_on_close_truncation_and_idleness() {
     let rig = rig_on(Arc::new(RealDisk));
     preallocated_log(&rig).close().unwrap();
     let (log, report) = rig.open(3, true).unwrap();
@@ -161,14 +162,15 @@ fn preallocated_space_goes_when_the_log_is_closed_truncated_or_left_alone() {
 
     let rig = rig_on(Arc::new(RealDisk));
     let mut log = preallocated_log(&rig);
-    // The records' checkpoint; the truncation; the file is let go.
+    // The three idle periods checkpoint the records, trim the preallocated space and close the
+    // file.
     idle_minute(&mut log);
     assert!(preallocated_bytes(&rig, &log) > 0);
     log.close_idle_file();
     idle_minute(&mut log);
     assert_eq!(preallocated_bytes(&rig, &log), 0);
     idle_minute(&mut log);
-    // It shows anew that it is busy.
+    // The log must flush again before it preallocates again.
     rig.fill(&mut log, 1, 300);
     assert_eq!(preallocated_bytes(&rig, &log), 0);
     log.close().unwrap();
@@ -180,7 +182,7 @@ fn a_segment_that_retention_finishes_has_no_preallocated_space() {
     rig.config.retention_ms = Some(1);
     let mut log = preallocated_log(&rig);
     let later = trimaran_types::Timestamp(NOW.0 + 1000);
-    let retained = log.retain(log.log_end(), later).unwrap().unwrap();
+    let retained = log.apply_retention(log.log_end(), later).unwrap().unwrap();
     assert!(retained.rolled);
     assert_eq!(preallocated_bytes(&rig, &log), 0);
 }
@@ -200,14 +202,14 @@ fn the_budget_bounds_the_preallocated_space_of_all_logs() {
     let mut logs: Vec<Log> = dirs
         .map(|dir| log_in(&context, &dir, &rig.config))
         .collect();
-    let mut most = 0;
+    let mut peak = 0;
     for round in 0..60 {
         for log in &mut logs {
             rig.fill(log, 1, 300);
             flush(log);
         }
         let used = context.preallocated.used_bytes();
-        let there: u64 = logs
+        let on_disk: u64 = logs
             .iter()
             .map(|log| {
                 let files = crate::rig::segment_files(log.dir(), "log");
@@ -215,11 +217,11 @@ fn the_budget_bounds_the_preallocated_space_of_all_logs() {
                 bytes.sum::<u64>() - log.bytes()
             })
             .sum();
-        assert_eq!(used, there, "round {round}");
+        assert_eq!(used, on_disk, "round {round}");
         assert!(used <= 20_000);
-        most = most.max(used);
+        peak = peak.max(used);
     }
-    assert!(most > 10_000);
+    assert!(peak > 10_000);
     let last = logs.pop().unwrap();
     last.close().unwrap();
     drop(logs);
@@ -227,7 +229,7 @@ fn the_budget_bounds_the_preallocated_space_of_all_logs() {
 }
 
 #[test]
-fn files_are_the_same_with_preallocated_space_and_without_once_they_are_closed() {
+fn closed_files_are_identical_with_and_without_preallocation() {
     let run = |preallocate: bool| {
         let mut rig = rig_on(Arc::new(RealDisk));
         rig.config.preallocate = preallocate;
@@ -262,11 +264,11 @@ fn files_are_the_same_with_preallocated_space_and_without_once_they_are_closed()
 }
 
 #[test]
-fn a_disk_too_full_for_preallocated_space_takes_the_append() {
+fn append_succeeds_when_preallocation_runs_out_of_space() {
     let (rig, faults) = faulty_rig();
     let mut log = rig.fresh();
     fill_and_flush(&rig, &mut log, 1);
-    // The append's own write goes through, that of the preallocated space stops half way.
+    // The append's own write succeeds, but the preallocation write stops halfway.
     faults.writes_before.store(1, Ordering::SeqCst);
     *faults.write.lock().unwrap() = Some((io::ErrorKind::StorageFull, 1000));
     rig.fill(&mut log, 1, 300);
@@ -274,14 +276,14 @@ fn a_disk_too_full_for_preallocated_space_takes_the_append() {
     assert_eq!(preallocated_bytes(&rig, &log), 0);
     assert_eq!(log.log_end(), Offset(2));
     fill_and_flush(&rig, &mut log, 2);
-    assert!(preallocated_bytes(&rig, &log) > 0, "and looks anew later");
+    assert!(preallocated_bytes(&rig, &log) > 0, "preallocation resumes later");
     drop(log);
     let (log, report) = rig.open(0, false).unwrap();
     assert_eq!((log.log_end(), report.torn_tail), (Offset(4), None));
 }
 
 #[test]
-fn a_disk_that_fails_while_preallocated_space_is_written_ends_the_directory() {
+fn io_error_during_preallocation_fails_the_directory() {
     let (rig, faults) = faulty_rig();
     let mut log = rig.fresh();
     fill_and_flush(&rig, &mut log, 1);

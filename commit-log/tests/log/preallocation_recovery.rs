@@ -1,4 +1,4 @@
-//! Preallocated space that an unclean stop has left: what the next start and `inspect` make of zeros.
+//! Tests how recovery and `inspect` treat the preallocated zeros that an unclean shutdown leaves.
 
 use std::fs;
 use std::path::Path;
@@ -7,18 +7,18 @@ use std::sync::Arc;
 use trimaran_commit_log::{Checkpointed, Damage, Finding, OpenError, Problem, RealDisk, Severity};
 use trimaran_types::Offset;
 
-use crate::inspect::inspect_knowing;
+use crate::inspect::inspect_with_checkpoints;
 use crate::preallocated::{
     fill_and_flush, idle_minute, preallocated_bytes, preallocated_log, rig_on,
 };
 use crate::rig::read_all;
 
 fn findings(dir: &Path, recovery_point: Option<Offset>) -> Vec<Finding> {
-    let known = Checkpointed {
+    let checkpointed = Checkpointed {
         recovery_point,
         ..Checkpointed::default()
     };
-    inspect_knowing(dir, &known).1
+    inspect_with_checkpoints(dir, &checkpointed).1
 }
 
 #[test]
@@ -36,17 +36,17 @@ fn a_torn_batch_before_preallocated_space_is_truncated_with_it() {
 }
 
 #[test]
-fn zeros_below_the_synced_end_are_damage() {
+fn zeros_below_the_synced_end_are_corruption() {
     let rig = rig_on(Arc::new(RealDisk));
     let log = preallocated_log(&rig);
     let (path, data) = (rig.segments()[&0].clone(), log.bytes());
     drop(log);
-    let whole = fs::read(&path).unwrap();
-    let one = usize::try_from(data / 3).unwrap();
-    // The last batch, and all that lies behind; the second of three.
+    let original = fs::read(&path).unwrap();
+    let batch_bytes = usize::try_from(data / 3).unwrap();
+    // Zero either the last batch and everything after it, or the second of the three batches.
     let bytes = usize::try_from(data).unwrap();
-    for hole in [2 * one..whole.len(), one..2 * one] {
-        let mut holed = whole.clone();
+    for hole in [2 * batch_bytes..original.len(), batch_bytes..2 * batch_bytes] {
+        let mut holed = original.clone();
         holed[hole.clone()].fill(0);
         fs::write(&path, &holed).unwrap();
         let opened = rig.open(3, false);
@@ -58,20 +58,20 @@ fn zeros_below_the_synced_end_are_damage() {
             ),
             "{opened:?}"
         );
-        let found = findings(&rig.dir(), Some(Offset(3)));
-        assert_eq!(found[0].severity, Severity::Damage, "{found:?}");
+        let reported = findings(&rig.dir(), Some(Offset(3)));
+        assert_eq!(reported[0].severity, Severity::Damage, "{reported:?}");
         assert_eq!(fs::read(&path).unwrap(), holed, "nothing was cut");
     }
-    // Beyond it they are preallocated space.
-    let mut holed = whole;
-    holed[2 * one..bytes].fill(0);
+    // Above the synced end offset, zeros are preallocated space.
+    let mut holed = original;
+    holed[2 * batch_bytes..bytes].fill(0);
     fs::write(&path, &holed).unwrap();
     let (log, _) = rig.open(2, false).unwrap();
     assert_eq!(log.log_end(), Offset(2));
 }
 
 #[test]
-fn after_a_clean_stop_zeros_are_damage() {
+fn zeros_after_a_clean_shutdown_are_corruption() {
     let rig = rig_on(Arc::new(RealDisk));
     preallocated_log(&rig).close().unwrap();
     let path = rig.segments()[&0].clone();
@@ -85,7 +85,8 @@ fn after_a_clean_stop_zeros_are_damage() {
     );
 }
 
-/// Power cut after a roll: the next segment's name came through, the cut of the preallocated space did not.
+/// Simulates a power cut after a roll, in which the new segment's directory entry survived but the
+/// trimming of the old segment did not.
 #[test]
 fn preallocated_space_in_a_finished_segment_hides_nothing_and_is_truncated() {
     for recovery_point_is_the_next_base in [false, true] {
@@ -102,9 +103,9 @@ fn preallocated_space_in_a_finished_segment_hides_nothing_and_is_truncated() {
         let exact = fs::metadata(&second).unwrap().len();
         let file = fs::OpenOptions::new().write(true).open(&second).unwrap();
         file.set_len(exact + 777).unwrap();
-        let found = findings(&rig.dir(), None);
-        assert_eq!(found[0].problem, Problem::Preallocated { bytes: 777 });
-        assert!(found.iter().all(|found| found.severity == Severity::Note));
+        let reported = findings(&rig.dir(), None);
+        assert_eq!(reported[0].problem, Problem::Preallocated { bytes: 777 });
+        assert!(reported.iter().all(|reported| reported.severity == Severity::Note));
         let recovery_point = if recovery_point_is_the_next_base {
             base
         } else {
@@ -118,7 +119,7 @@ fn preallocated_space_in_a_finished_segment_hides_nothing_and_is_truncated() {
     }
 }
 
-/// As before, and the log start has passed the finished segment, so that nobody walks it.
+/// An untrimmed finished segment lies below the log start offset, so recovery does not scan it.
 #[test]
 fn preallocated_space_in_a_segment_below_the_log_start_is_truncated() {
     let mut rig = rig_on(Arc::new(RealDisk));

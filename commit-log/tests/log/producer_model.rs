@@ -1,5 +1,6 @@
-//! Producers against a plain list of batches: any order of appends, repetitions, transactions,
-//! truncations, checkpoints, stops and damaged snapshots gives the answers that the list gives.
+//! Checks producer state against a model, which is a plain list of batches. The log must match it
+//! after any sequence of appends, duplicates, transactions, truncations, checkpoints, restarts and
+//! corrupt snapshots.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,7 +10,7 @@ use trimaran_commit_log::{AppendError, Log, LogConfig};
 use trimaran_records::{RecordBatch, TransactionEnd};
 use trimaran_types::{Offset, ProducerId};
 
-use crate::producers::{EPOCH, append, ended, sent};
+use crate::producers::{EPOCH, append, end_marker, sequenced_batch};
 use crate::rig::{NOW, Rig, batch_of, flush, segment_files, sync};
 
 const PRODUCERS: i64 = 3;
@@ -18,78 +19,78 @@ const PRODUCERS: i64 = 3;
 enum Step {
     Plain(usize),
     Send {
-        who: i64,
+        producer: i64,
         count: usize,
         transactional: bool,
     },
-    /// Sends everything that is remembered again, in one call.
-    Repeat(i64),
-    Skip(i64),
-    Bump(i64),
-    Old(i64),
+    /// Resends all of the producer's cached batches in one call.
+    Resend(i64),
+    SkipSequence(i64),
+    BumpEpoch(i64),
+    StaleEpoch(i64),
     End {
-        who: i64,
+        producer: i64,
         abort: bool,
     },
-    /// To this share of the log.
+    /// Truncates to this fraction of the log, out of 255.
     Truncate(u8),
     Checkpoint,
     Close,
     Kill,
-    /// Damages a snapshot, then stops.
+    /// Corrupts a snapshot and restarts.
     Damage {
-        which: usize,
+        index: usize,
         clean: bool,
     },
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let who = 0..PRODUCERS;
+    let producer = 0..PRODUCERS;
     let step = prop_oneof![
         2 => (1_usize..4).prop_map(Step::Plain),
-        8 => (who.clone(), 1_usize..4, any::<bool>())
-            .prop_map(|(who, count, transactional)| Step::Send { who, count, transactional }),
-        3 => who.clone().prop_map(Step::Repeat),
-        1 => who.clone().prop_map(Step::Skip),
-        1 => who.clone().prop_map(Step::Bump),
-        1 => who.clone().prop_map(Step::Old),
-        4 => (who, any::<bool>()).prop_map(|(who, abort)| Step::End { who, abort }),
+        8 => (producer.clone(), 1_usize..4, any::<bool>())
+            .prop_map(|(producer, count, transactional)| Step::Send { producer, count, transactional }),
+        3 => producer.clone().prop_map(Step::Resend),
+        1 => producer.clone().prop_map(Step::SkipSequence),
+        1 => producer.clone().prop_map(Step::BumpEpoch),
+        1 => producer.clone().prop_map(Step::StaleEpoch),
+        4 => (producer, any::<bool>()).prop_map(|(producer, abort)| Step::End { producer, abort }),
         1 => any::<u8>().prop_map(Step::Truncate),
         1 => Just(Step::Checkpoint),
         1 => Just(Step::Close),
         1 => Just(Step::Kill),
-        1 => (any::<usize>(), any::<bool>()).prop_map(|(which, clean)| Step::Damage { which, clean }),
+        1 => (any::<usize>(), any::<bool>()).prop_map(|(index, clean)| Step::Damage { index, clean }),
     ];
     prop::collection::vec(step, 1..80)
 }
 
 #[derive(Debug, Clone)]
-enum What {
+enum BatchKind {
     Data { first: i32, transactional: bool },
     End { abort: bool },
 }
 
 /// A producer's batch in the log.
 #[derive(Debug, Clone)]
-struct Placed {
-    who: i64,
+struct ModelBatch {
+    producer: i64,
     epoch: i16,
     base: i64,
     last: i64,
-    what: What,
+    kind: BatchKind,
 }
 
-/// What the list says about one producer.
+/// The model's state for one producer.
 #[derive(Debug, Clone, Default)]
-struct Known {
+struct ProducerState {
     epoch: i16,
-    /// First sequence, base, last: of this epoch.
+    /// The base sequence, base offset and last offset of each batch in this epoch.
     batches: Vec<(i32, i64, i64)>,
     open: Option<i64>,
 }
 
-impl Known {
-    fn next(&self) -> i32 {
+impl ProducerState {
+    fn next_sequence(&self) -> i32 {
         let last = self.batches.last();
         last.map_or(0, |(first, base, last)| {
             first + i32::try_from(last - base).unwrap() + 1
@@ -99,47 +100,47 @@ impl Known {
 
 #[derive(Default)]
 struct Model {
-    list: Vec<Placed>,
+    list: Vec<ModelBatch>,
     aborted: Vec<(i64, i64, i64)>,
-    known: BTreeMap<i64, Known>,
+    producers: BTreeMap<i64, ProducerState>,
 }
 
 impl Model {
-    fn push(&mut self, placed: Placed) {
-        let known = self.known.entry(placed.who).or_insert_with(|| Known {
-            epoch: placed.epoch,
-            ..Known::default()
+    fn push(&mut self, entry: ModelBatch) {
+        let state = self.producers.entry(entry.producer).or_insert_with(|| ProducerState {
+            epoch: entry.epoch,
+            ..ProducerState::default()
         });
-        if known.epoch != placed.epoch {
-            known.epoch = placed.epoch;
-            known.batches.clear();
+        if state.epoch != entry.epoch {
+            state.epoch = entry.epoch;
+            state.batches.clear();
         }
-        match placed.what {
-            What::Data {
+        match entry.kind {
+            BatchKind::Data {
                 first,
                 transactional,
             } => {
-                known.batches.push((first, placed.base, placed.last));
+                state.batches.push((first, entry.base, entry.last));
                 if transactional {
-                    known.open.get_or_insert(placed.base);
+                    state.open.get_or_insert(entry.base);
                 }
             }
-            What::End { abort } => {
-                if let Some(first) = known.open.take()
+            BatchKind::End { abort } => {
+                if let Some(first) = state.open.take()
                     && abort
                 {
-                    self.aborted.push((placed.who, first, placed.last));
+                    self.aborted.push((entry.producer, first, entry.last));
                 }
             }
         }
-        self.list.push(placed);
+        self.list.push(entry);
     }
 
     fn truncate(&mut self, to: i64) {
         let list = std::mem::take(&mut self.list);
         *self = Self::default();
-        for placed in list.into_iter().filter(|placed| placed.last < to) {
-            self.push(placed);
+        for entry in list.into_iter().filter(|entry| entry.last < to) {
+            self.push(entry);
         }
     }
 }
@@ -171,30 +172,30 @@ impl Run {
         self.log.as_mut().unwrap()
     }
 
-    fn known(&self, who: i64) -> Known {
-        self.model.known.get(&who).cloned().unwrap_or_default()
+    fn producer_state(&self, producer: i64) -> ProducerState {
+        self.model.producers.get(&producer).cloned().unwrap_or_default()
     }
 
-    fn send(&mut self, (who, epoch): (i64, i16), first: i32, count: usize, transactional: bool) {
+    fn send(&mut self, (producer, epoch): (i64, i16), first: i32, count: usize, transactional: bool) {
         let end = self.log().log_end().0;
         let last = end + i64::try_from(count).unwrap() - 1;
-        let batch = sent((who, epoch), first, count, transactional);
-        let placed = append(self.log(), vec![batch]).unwrap();
-        assert_eq!(placed, [(end, last, false)]);
-        let what = What::Data {
+        let batch = sequenced_batch((producer, epoch), first, count, transactional);
+        let offsets = append(self.log(), vec![batch]).unwrap();
+        assert_eq!(offsets, [(end, last, false)]);
+        let kind = BatchKind::Data {
             first,
             transactional,
         };
-        self.model.push(Placed {
-            who,
+        self.model.push(ModelBatch {
+            producer,
             epoch,
             base: end,
             last,
-            what,
+            kind,
         });
     }
 
-    fn refused(&mut self, batch: RecordBatch) {
+    fn assert_rejected(&mut self, batch: RecordBatch) {
         let end = self.log().log_end();
         let result = append(self.log(), vec![batch]);
         assert!(
@@ -211,21 +212,21 @@ impl Run {
                 append(self.log(), vec![batch]).unwrap();
             }
             Step::Send {
-                who,
+                producer,
                 count,
                 transactional,
             } => {
-                let known = self.known(who);
-                let me = (who, known.epoch);
-                if known.open.is_some() && !transactional {
-                    self.refused(sent(me, known.next(), count, false));
+                let state = self.producer_state(producer);
+                let identity = (producer, state.epoch);
+                if state.open.is_some() && !transactional {
+                    self.assert_rejected(sequenced_batch(identity, state.next_sequence(), count, false));
                 } else {
-                    self.send(me, known.next(), count, transactional);
+                    self.send(identity, state.next_sequence(), count, transactional);
                 }
             }
-            Step::Repeat(who) => self.repeat(who),
-            Step::Skip(_) | Step::Bump(_) | Step::Old(_) => self.known_producer(step),
-            Step::End { who, abort } => self.end(who, abort),
+            Step::Resend(producer) => self.resend(producer),
+            Step::SkipSequence(_) | Step::BumpEpoch(_) | Step::StaleEpoch(_) => self.step_existing_producer(step),
+            Step::End { producer, abort } => self.end(producer, abort),
             Step::Truncate(share) => {
                 let log_end = self.log().log_end().0;
                 let end = self
@@ -234,7 +235,7 @@ impl Run {
                     .unwrap();
                 self.model.truncate(end.0);
                 self.checkpointed = self.checkpointed.min(end.0);
-                self.lead();
+                self.assign_epoch();
             }
             Step::Checkpoint => {
                 if let Some(request) = self.log().begin_checkpoint().unwrap() {
@@ -244,11 +245,11 @@ impl Run {
             }
             Step::Close => self.reopen(true),
             Step::Kill => self.reopen(false),
-            Step::Damage { which, clean } => {
+            Step::Damage { index, clean } => {
                 let snapshots = segment_files(&self.rig.dir(), "snapshot");
-                if let Some(path) = snapshots.values().nth(which % (snapshots.len() + 1)) {
+                if let Some(path) = snapshots.values().nth(index % (snapshots.len() + 1)) {
                     let mut bytes = fs::read(path).unwrap();
-                    let at = which % bytes.len();
+                    let at = index % bytes.len();
                     bytes[at] ^= 1;
                     fs::write(path, bytes).unwrap();
                 }
@@ -257,34 +258,34 @@ impl Run {
         }
     }
 
-    /// Steps that need a producer of whom something is known.
-    fn known_producer(&mut self, step: &Step) {
-        let (Step::Skip(who) | Step::Bump(who) | Step::Old(who)) = *step else {
+    /// Runs the steps that apply only to a producer with existing state.
+    fn step_existing_producer(&mut self, step: &Step) {
+        let (Step::SkipSequence(producer) | Step::BumpEpoch(producer) | Step::StaleEpoch(producer)) = *step else {
             return;
         };
-        let Some(known) = self.model.known.get(&who).cloned() else {
+        let Some(state) = self.model.producers.get(&producer).cloned() else {
             return;
         };
-        let (epoch, next) = (known.epoch, known.next());
+        let (epoch, next_sequence) = (state.epoch, state.next_sequence());
         match step {
-            Step::Skip(_) => self.refused(sent((who, epoch), next + 3, 1, true)),
-            Step::Bump(_) => {
-                self.refused(sent((who, epoch + 1), 1, 1, true));
-                self.send((who, epoch + 1), 0, 2, known.open.is_some());
+            Step::SkipSequence(_) => self.assert_rejected(sequenced_batch((producer, epoch), next_sequence + 3, 1, true)),
+            Step::BumpEpoch(_) => {
+                self.assert_rejected(sequenced_batch((producer, epoch + 1), 1, 1, true));
+                self.send((producer, epoch + 1), 0, 2, state.open.is_some());
             }
-            _ if epoch > 0 => self.refused(sent((who, epoch - 1), next, 1, true)),
+            _ if epoch > 0 => self.assert_rejected(sequenced_batch((producer, epoch - 1), next_sequence, 1, true)),
             _ => {}
         }
     }
 
-    fn repeat(&mut self, who: i64) {
-        let known = self.known(who);
-        let recent = known.batches.iter().rev().take(5).rev();
+    fn resend(&mut self, producer: i64) {
+        let state = self.producer_state(producer);
+        let recent = state.batches.iter().rev().take(5).rev();
         let (batches, expected): (Vec<_>, Vec<_>) = recent
             .map(|&(first, base, last)| {
                 let count = usize::try_from(last - base + 1).unwrap();
                 (
-                    sent((who, known.epoch), first, count, true),
+                    sequenced_batch((producer, state.epoch), first, count, true),
                     (base, last, true),
                 )
             })
@@ -292,32 +293,32 @@ impl Run {
         let end = self.log().log_end();
         assert_eq!(append(self.log(), batches).unwrap(), expected);
         assert_eq!(self.log().log_end(), end);
-        // The one before the last five is no repetition any more.
-        if let Some(&(first, base, last)) = known.batches.iter().rev().nth(5) {
+        // Only the last five batches are detected as duplicates.
+        if let Some(&(first, base, last)) = state.batches.iter().rev().nth(5) {
             let count = usize::try_from(last - base + 1).unwrap();
-            self.refused(sent((who, known.epoch), first, count, true));
+            self.assert_rejected(sequenced_batch((producer, state.epoch), first, count, true));
         }
     }
 
-    fn end(&mut self, who: i64, abort: bool) {
+    fn end(&mut self, producer: i64, abort: bool) {
         let end = self.log().log_end().0;
-        let epoch = self.known(who).epoch;
-        let how = if abort {
+        let epoch = self.producer_state(producer).epoch;
+        let outcome = if abort {
             TransactionEnd::Abort
         } else {
             TransactionEnd::Commit
         };
-        let marker = ended((who, epoch), how);
+        let marker = end_marker((producer, epoch), outcome);
         self.log()
             .append_as_coordinator(vec![marker], EPOCH, NOW)
             .unwrap();
-        let what = What::End { abort };
-        self.model.push(Placed {
-            who,
+        let kind = BatchKind::End { abort };
+        self.model.push(ModelBatch {
+            producer,
             epoch,
             base: end,
             last: end,
-            what,
+            kind,
         });
     }
 
@@ -333,11 +334,11 @@ impl Run {
         let (log, _) = self.rig.open(recovery_point, clean).unwrap();
         self.log = Some(log);
         self.checkpointed = recovery_point;
-        self.lead();
+        self.assign_epoch();
     }
 
-    /// An empty log forgets the epoch.
-    fn lead(&mut self) {
+    /// Assigns the leader epoch again, because an empty log has none.
+    fn assign_epoch(&mut self) {
         let log = self.log();
         let end = log.log_end();
         log.assign_epoch(EPOCH, end).unwrap();
@@ -347,23 +348,23 @@ impl Run {
         let log = self.log.as_mut().unwrap();
         let end = log.log_end();
         let ends: Vec<_> = log
-            .producer_ends()
+            .producer_positions()
             .iter()
             .map(|end| (end.producer.0, end.epoch.0, end.last_offset.map(|at| at.0)))
             .collect();
         let expected: Vec<_> = self
             .model
-            .known
+            .producers
             .iter()
-            .map(|(who, known)| (*who, known.epoch, known.batches.last().map(|batch| batch.2)))
+            .map(|(producer, state)| (*producer, state.epoch, state.batches.last().map(|batch| batch.2)))
             .collect();
         assert_eq!(ends, expected);
-        log.high_watermark_passed(end);
+        log.on_high_watermark(end);
         let open = self
             .model
-            .known
+            .producers
             .values()
-            .filter_map(|known| known.open)
+            .filter_map(|state| state.open)
             .min();
         assert_eq!(log.first_unstable_offset().map(|at| at.0), open);
         let end = end.0;
@@ -373,21 +374,21 @@ impl Run {
             (end / 2, end + 1),
             (0, end / 4),
         ] {
-            let found: Vec<_> = log
+            let actual: Vec<_> = log
                 .reader()
                 .aborted_transactions(Offset(from), Offset(before))
                 .unwrap()
                 .iter()
                 .map(|entry| (entry.producer.0, entry.first.0, entry.last.0))
                 .collect();
-            let touches = |entry: &&(i64, i64, i64)| entry.2 >= from && entry.1 < before;
-            let expected: Vec<_> = self.model.aborted.iter().filter(touches).copied().collect();
-            assert_eq!(found, expected, "{from}..{before}");
+            let overlaps = |entry: &&(i64, i64, i64)| entry.2 >= from && entry.1 < before;
+            let expected: Vec<_> = self.model.aborted.iter().filter(overlaps).copied().collect();
+            assert_eq!(actual, expected, "{from}..{before}");
         }
     }
 }
 
-/// Few by default; thousands with `TRIMARAN_LONG=1`.
+/// Returns the number of cases: few by default, and thousands with `TRIMARAN_LONG=1`.
 fn cases() -> u32 {
     if std::env::var_os("TRIMARAN_LONG").is_some() {
         2000
@@ -400,7 +401,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: cases(), ..ProptestConfig::default() })]
 
     #[test]
-    fn a_log_knows_what_the_list_of_its_batches_says(steps in steps()) {
+    fn producer_state_matches_the_model(steps in steps()) {
         let mut run = Run::new();
         for step in &steps {
             run.step(step);
@@ -409,11 +410,11 @@ proptest! {
         for clean in [false, true] {
             run.reopen(clean);
             run.check();
-            for who in 0..PRODUCERS {
-                run.repeat(who);
+            for producer in 0..PRODUCERS {
+                run.resend(producer);
             }
         }
-        let ids = run.log().producer_ends();
+        let ids = run.log().producer_positions();
         prop_assert!(ids.iter().all(|end| end.producer >= ProducerId(0)));
     }
 }

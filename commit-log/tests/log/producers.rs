@@ -1,8 +1,8 @@
-//! Producers, through the log: repetitions, refusals, transactions, and what a restart knows.
+//! Tests producer state through the log: duplicates, rejections, transactions and restarts.
 
 use std::fs;
 
-use trimaran_commit_log::{AppendError, Log, LogConfig, ProducerRefusal};
+use trimaran_commit_log::{AppendError, Log, LogConfig, ProducerStateError};
 use trimaran_records::{
     BatchBuilder, BatchProducer, EndMarker, RecordBatch, TimestampType, TransactionEnd,
 };
@@ -12,8 +12,8 @@ use crate::rig::{NOW, Rig, batch_of, flush, read_all, segment_files};
 
 pub(crate) const EPOCH: LeaderEpoch = LeaderEpoch(0);
 
-/// A batch of `count` records that starts at `sequence`.
-pub(crate) fn sent(
+/// Builds a batch of `count` records that starts at `sequence`.
+pub(crate) fn sequenced_batch(
     (producer, epoch): (i64, i16),
     sequence: i32,
     count: usize,
@@ -33,7 +33,7 @@ pub(crate) fn sent(
     builder.build().unwrap()
 }
 
-pub(crate) fn ended((producer, epoch): (i64, i16), end: TransactionEnd) -> RecordBatch {
+pub(crate) fn end_marker((producer, epoch): (i64, i16), end: TransactionEnd) -> RecordBatch {
     let marker = EndMarker {
         end,
         coordinator_epoch: 0,
@@ -42,67 +42,68 @@ pub(crate) fn ended((producer, epoch): (i64, i16), end: TransactionEnd) -> Recor
     marker.to_batch(ProducerId(producer), ProducerEpoch(epoch))
 }
 
-/// Appends as a client; first and last offset of each batch, and whether it was a repetition.
+/// Appends as a client. Returns each batch's first and last offset, and whether it was a duplicate.
 pub(crate) fn append(
     log: &mut Log,
     batches: Vec<RecordBatch>,
 ) -> Result<Vec<(i64, i64, bool)>, AppendError> {
     let appended = log.append_as_leader(batches, EPOCH, NOW)?;
     assert_eq!(appended.end, log.log_end());
-    let placed = |batch: &trimaran_commit_log::AppendedBatch| {
+    let offsets = |batch: &trimaran_commit_log::AppendedBatch| {
         (batch.base.0, batch.last.0, batch.is_duplicate)
     };
-    Ok(appended.batches.iter().map(placed).collect())
+    Ok(appended.batches.iter().map(offsets).collect())
 }
 
-fn refusal(result: Result<Vec<(i64, i64, bool)>, AppendError>) -> (usize, ProducerRefusal) {
+fn expect_rejection(result: Result<Vec<(i64, i64, bool)>, AppendError>) -> (usize, ProducerStateError) {
     match result {
         Err(AppendError::Producer { number, cause }) => (number, cause),
-        other => panic!("not refused for its producer: {other:?}"),
+        other => panic!("expected a producer error: {other:?}"),
     }
 }
 
 #[test]
-fn a_repetition_is_answered_with_its_offsets_and_not_written() {
+fn duplicate_returns_its_original_offsets_and_is_not_written() {
     let rig = Rig::new();
     let mut log = rig.fresh();
-    let me = (1, 0);
-    let first = append(&mut log, vec![batch_of(&[b"x"]), sent(me, 0, 3, false)]);
+    let identity = (1, 0);
+    let first = append(&mut log, vec![batch_of(&[b"x"]), sequenced_batch(identity, 0, 3, false)]);
     assert_eq!(first.unwrap(), [(0, 0, false), (1, 3, false)]);
-    // Not flushed yet: the caller must wait for these offsets like for any others.
+    // The batch is not flushed yet, so the caller must wait for a duplicate's offsets as for new
+    // ones.
     assert_eq!(log.flushed_end(), Offset(0));
-    let again = append(&mut log, vec![sent(me, 0, 3, false)]);
-    assert_eq!(again.unwrap(), [(1, 3, true)]);
+    let retried = append(&mut log, vec![sequenced_batch(identity, 0, 3, false)]);
+    assert_eq!(retried.unwrap(), [(1, 3, true)]);
     assert_eq!(log.log_end(), Offset(4));
     let mixed = vec![
-        sent(me, 3, 2, false),
-        sent(me, 0, 3, false),
-        sent(me, 3, 2, false),
+        sequenced_batch(identity, 3, 2, false),
+        sequenced_batch(identity, 0, 3, false),
+        sequenced_batch(identity, 3, 2, false),
         batch_of(&[b"y"]),
     ];
-    let placed = append(&mut log, mixed).unwrap();
+    let offsets = append(&mut log, mixed).unwrap();
     assert_eq!(
-        placed,
+        offsets,
         [(4, 5, false), (1, 3, true), (4, 5, true), (6, 6, false)]
     );
     assert_eq!(read_all(&log.reader(), 1 << 20).len(), 7);
 }
 
-/// The snapshot of the segment that retention began is lost in a power cut; an older one is there, from
-/// before batches that are deleted.
+/// A power cut loses the snapshot of the segment that retention created, leaving an older snapshot
+/// that predates deleted batches.
 #[test]
-fn a_snapshot_from_before_what_was_deleted_refuses_no_producer() {
+fn snapshot_older_than_deleted_batches_rejects_no_producer() {
     let mut rig = Rig::new();
     rig.config.retention_bytes = Some(0);
     let mut log = rig.fresh();
-    let me = (1, 0);
-    append(&mut log, vec![sent(me, 0, 1, false)]).unwrap();
+    let identity = (1, 0);
+    append(&mut log, vec![sequenced_batch(identity, 0, 1, false)]).unwrap();
     let point = log.close().unwrap().0;
     let (mut log, _) = rig.open(point, true).unwrap();
-    append(&mut log, vec![sent(me, 1, 1, false)]).unwrap();
+    append(&mut log, vec![sequenced_batch(identity, 1, 1, false)]).unwrap();
     flush(&mut log);
     let end = log.log_end();
-    let retained = log.retain(end, NOW).unwrap().unwrap();
+    let retained = log.apply_retention(end, NOW).unwrap().unwrap();
     assert_eq!(retained.log_start, end);
     drop(log.delete_segments(end).unwrap());
     drop(log);
@@ -115,51 +116,51 @@ fn a_snapshot_from_before_what_was_deleted_refuses_no_producer() {
     rig.log_start = Some(end);
     let (mut log, _) = rig.open(point, false).unwrap();
     log.assign_epoch(EPOCH, end).unwrap();
-    let placed = append(&mut log, vec![sent(me, 2, 1, false)]).unwrap();
-    assert_eq!(placed, [(end.0, end.0, false)]);
+    let offsets = append(&mut log, vec![sequenced_batch(identity, 2, 1, false)]).unwrap();
+    assert_eq!(offsets, [(end.0, end.0, false)]);
 }
 
 #[test]
-fn a_refused_batch_stops_the_whole_append_before_anything_is_written() {
+fn rejected_batch_fails_the_whole_append_before_any_write() {
     let rig = Rig::new();
     let mut log = rig.fresh();
-    let me = (1, 0);
-    append(&mut log, vec![sent(me, 0, 3, false)]).unwrap();
+    let identity = (1, 0);
+    append(&mut log, vec![sequenced_batch(identity, 0, 3, false)]).unwrap();
     let before = fs::read(&rig.segments()[&0]).unwrap();
-    let batches = vec![sent((2, 0), 0, 1, false), sent(me, 4, 1, false)];
+    let batches = vec![sequenced_batch((2, 0), 0, 1, false), sequenced_batch(identity, 4, 1, false)];
     let groups: Vec<&[RecordBatch]> = batches.chunks(1).collect();
-    let refusals = log.producer_refusals(&groups, NOW);
-    assert!(refusals[0].is_none() && refusals[1].is_some());
-    let (number, cause) = refusal(append(&mut log, batches));
-    assert_eq!((number, Some(cause)), (1, refusals[1]));
-    assert!(matches!(cause, ProducerRefusal::OutOfOrderSequence { .. }));
+    let errors = log.validate_producer_batches(&groups, NOW);
+    assert!(errors[0].is_none() && errors[1].is_some());
+    let (number, cause) = expect_rejection(append(&mut log, batches));
+    assert_eq!((number, Some(cause)), (1, errors[1]));
+    assert!(matches!(cause, ProducerStateError::OutOfOrderSequence { .. }));
     assert_eq!(log.log_end(), Offset(3));
     assert_eq!(fs::read(&rig.segments()[&0]).unwrap(), before);
-    // Nor does the state remember the neighbour.
+    // The valid batch in the rejected append must not have changed the producer state either.
     assert_eq!(
-        append(&mut log, vec![sent((2, 0), 9, 1, false)]).unwrap(),
+        append(&mut log, vec![sequenced_batch((2, 0), 9, 1, false)]).unwrap(),
         [(3, 3, false)]
     );
 }
 
 #[test]
-fn a_refused_group_leaves_its_neighbours_alone() {
+fn rejected_group_does_not_affect_other_groups() {
     let rig = Rig::new();
     let mut log = rig.fresh();
-    let me = (1, 0);
+    let identity = (1, 0);
     let groups = [
-        vec![sent(me, 0, 2, false)],
-        vec![sent((2, 0), 0, 1, false), sent(me, 9, 1, false)],
-        vec![sent(me, 2, 1, false), sent((2, 0), 5, 1, false)],
+        vec![sequenced_batch(identity, 0, 2, false)],
+        vec![sequenced_batch((2, 0), 0, 1, false), sequenced_batch(identity, 9, 1, false)],
+        vec![sequenced_batch(identity, 2, 1, false), sequenced_batch((2, 0), 5, 1, false)],
         vec![batch_of(&[b"plain"])],
     ];
     let groups: Vec<&[RecordBatch]> = groups.iter().map(Vec::as_slice).collect();
-    let refused: Vec<_> = log
-        .producer_refusals(&groups, NOW)
+    let rejected: Vec<_> = log
+        .validate_producer_batches(&groups, NOW)
         .iter()
         .map(Option::is_some)
         .collect();
-    assert_eq!(refused, [false, true, false, false]);
+    assert_eq!(rejected, [false, true, false, false]);
     assert_eq!(log.log_end(), Offset(0));
 }
 
@@ -167,16 +168,16 @@ fn a_refused_group_leaves_its_neighbours_alone() {
 fn a_client_cannot_write_markers() {
     let rig = Rig::new();
     let mut log = rig.fresh();
-    let marker = ended((1, 0), TransactionEnd::Commit);
-    let (_, cause) = refusal(append(&mut log, vec![marker.clone()]));
-    assert_eq!(cause, ProducerRefusal::NotFromProducer);
+    let marker = end_marker((1, 0), TransactionEnd::Commit);
+    let (_, cause) = expect_rejection(append(&mut log, vec![marker.clone()]));
+    assert_eq!(cause, ProducerStateError::InvalidClientBatch);
     assert_eq!(cause.kafka_error().name(), "INVALID_RECORD");
     log.append_as_coordinator(vec![marker], EPOCH, NOW).unwrap();
     assert_eq!(log.log_end(), Offset(1));
 }
 
 #[test]
-fn an_idle_log_without_producers_costs_what_kafka_pays() {
+fn log_without_producers_writes_the_same_snapshots_as_kafka() {
     let (rig, log) = Rig::filled(40, 60);
     log.close().unwrap();
     let snapshots = segment_files(&rig.dir(), "snapshot");
@@ -203,19 +204,19 @@ fn producers_expire_by_the_clock_of_the_log_and_not_of_their_records() {
     let mut log = rig.fresh();
     let later = |ms: i64| trimaran_types::Timestamp(NOW.0 * 2 + ms);
     let send = |log: &mut Log, producer: i64, sequence: i32, at: i64| {
-        let batches = vec![sent((producer, 0), sequence, 1, false)];
+        let batches = vec![sequenced_batch((producer, 0), sequence, 1, false)];
         log.append_as_leader(batches, EPOCH, later(at))
             .unwrap()
             .batches[0]
             .is_duplicate
     };
-    // The records are older than the period by far.
+    // The record timestamps are far older than the expiration period.
     assert!(!send(&mut log, 1, 0, 0));
     assert!(!send(&mut log, 2, 0, 3_000_000));
     assert!(send(&mut log, 1, 0, 3_500_000));
     assert!(!send(&mut log, 2, 1, 4_200_000));
     let ids: Vec<_> = log
-        .producer_ends()
+        .producer_positions()
         .iter()
         .map(|end| end.producer.0)
         .collect();
@@ -223,28 +224,28 @@ fn producers_expire_by_the_clock_of_the_log_and_not_of_their_records() {
 }
 
 #[test]
-fn a_short_expiration_is_looked_at_in_time_whoever_writes() {
+fn short_expiration_is_enforced_on_leader_and_coordinator_appends() {
     for append in [Log::append_as_leader, Log::append_as_coordinator] {
         let mut rig = Rig::new();
         rig.config.producer_id_expiration_ms = 2_000;
         let mut log = rig.fresh();
-        // The first look comes with the second append, the next one two seconds later.
+        // The first expiration check runs on the second append, and the next one two seconds later.
         for (producer, sequence, at) in [(1, 0, 0), (2, 0, 1_500), (2, 1, 3_000), (2, 2, 3_600)] {
-            let batches = vec![sent((producer, 0), sequence, 1, false)];
+            let batches = vec![sequenced_batch((producer, 0), sequence, 1, false)];
             let now = trimaran_types::Timestamp(NOW.0 + at);
             append(&mut log, batches, EPOCH, now).unwrap();
         }
-        let ends = log.producer_ends();
+        let ends = log.producer_positions();
         let ids: Vec<_> = ends.iter().map(|end| end.producer.0).collect();
         assert_eq!(ids, [2]);
     }
 }
 
-/// Fails making the snapshot that the next segment starts with.
+/// Rolls a segment while writes of its producer snapshot fail.
 fn roll_without_snapshot(kind: std::io::ErrorKind) -> (Rig, Log) {
     let (rig, faults) = Rig::faulty();
     let mut log = rig.fresh();
-    append(&mut log, vec![sent((1, 0), 0, 1, false)]).unwrap();
+    append(&mut log, vec![sequenced_batch((1, 0), 0, 1, false)]).unwrap();
     *faults.snapshots.lock().unwrap() = Some(kind);
     while rig.segments().len() == 1 {
         rig.fill(&mut log, 1, 400);
@@ -253,20 +254,20 @@ fn roll_without_snapshot(kind: std::io::ErrorKind) -> (Rig, Log) {
 }
 
 #[test]
-fn a_snapshot_that_cannot_be_written_ends_the_directory_unless_the_disk_is_full() {
+fn failed_snapshot_write_fails_the_directory_unless_the_disk_is_full() {
     let (_rig, log) = roll_without_snapshot(std::io::ErrorKind::StorageFull);
-    log.close().expect("a full disk ends nothing");
+    log.close().expect("a full disk does not fail the directory");
     let (rig, mut log) = roll_without_snapshot(std::io::ErrorKind::Other);
-    let refused = log.append_as_leader(vec![sent((1, 0), 1, 1, false)], EPOCH, NOW);
+    let rejected = log.append_as_leader(vec![sequenced_batch((1, 0), 1, 1, false)], EPOCH, NOW);
     assert!(
-        matches!(refused, Err(AppendError::DirFailed(_))),
-        "{refused:?}"
+        matches!(rejected, Err(AppendError::DirFailed(_))),
+        "{rejected:?}"
     );
     drop(rig);
 }
 
 #[test]
-fn a_look_that_must_end_early_keeps_what_is_near() {
+fn bounded_duplicate_search_covers_recent_batches() {
     let mut rig = Rig::new();
     rig.config = LogConfig {
         segment_bytes: 64 << 20,
@@ -274,66 +275,66 @@ fn a_look_that_must_end_early_keeps_what_is_near() {
         ..rig.config
     };
     let mut log = rig.fresh();
-    let me = (1, 0);
-    // More batches than are looked at, and nearer ones.
+    let identity = (1, 0);
+    // Append more batches than the search reads, followed by the producer's recent ones.
     for _ in 0..50 {
         append(&mut log, vec![batch_of(&[b"x"]); 2001]).unwrap();
     }
     for n in 0..3 {
-        append(&mut log, vec![sent(me, n, 1, false)]).unwrap();
+        append(&mut log, vec![sequenced_batch(identity, n, 1, false)]).unwrap();
         append(&mut log, vec![batch_of(&[b"x"]); 20_000]).unwrap();
     }
     let last = log.log_end().0;
-    append(&mut log, vec![sent(me, 3, 1, false)]).unwrap();
+    append(&mut log, vec![sequenced_batch(identity, 3, 1, false)]).unwrap();
     let end = log.close().unwrap();
     let (mut log, _) = rig.open(end.0, true).unwrap();
     for n in [2, 1, 0] {
         let at = last - i64::from(3 - n) * 20_001;
-        let placed = append(&mut log, vec![sent(me, n, 1, false)]).unwrap();
-        assert_eq!(placed, [(at, at, true)], "batch {n}");
+        let offsets = append(&mut log, vec![sequenced_batch(identity, n, 1, false)]).unwrap();
+        assert_eq!(offsets, [(at, at, true)], "batch {n}");
     }
     assert_eq!(log.log_end(), end);
 }
 
-/// A snapshot has a producer's last batch; the others are looked for in the log, and are believed as little
-/// as by any reader.
+/// A snapshot holds only a producer's last batch. Earlier ones are read from the log and validated
+/// like any other read.
 #[test]
-fn no_repetition_is_answered_with_an_offset_that_nothing_vouches_for() {
-    let me = (1, 0);
-    let batch_bytes = sent(me, 0, 1, false).bytes().len();
-    // The bytes from inside the front of the batch at 1 to the same place in the next one; a bit in what
-    // its checksum covers.
-    let damage = |bytes: &mut Vec<u8>, loses: bool| {
-        if loses {
+fn duplicate_is_never_resolved_from_a_corrupt_batch() {
+    let identity = (1, 0);
+    let batch_bytes = sequenced_batch(identity, 0, 1, false).bytes().len();
+    // Either drop the bytes from inside the header of batch 1 to the same position in batch 2, or
+    // flip a bit that the checksum of batch 2 covers.
+    let corrupt = |bytes: &mut Vec<u8>, drops_bytes: bool| {
+        if drops_bytes {
             bytes.drain(batch_bytes + 17..2 * batch_bytes + 17);
         } else {
             bytes[2 * batch_bytes + 30] ^= 1;
         }
     };
-    for loses in [true, false] {
+    for drops_bytes in [true, false] {
         let rig = Rig::new();
         let mut log = rig.fresh();
         for sequence in 0..4 {
-            append(&mut log, vec![sent(me, sequence, 1, false)]).unwrap();
+            append(&mut log, vec![sequenced_batch(identity, sequence, 1, false)]).unwrap();
         }
         let end = log.close().unwrap();
-        for is_damaged in [false, true] {
+        for is_corrupt in [false, true] {
             let (mut log, _) = rig.open(end.0, true).unwrap();
             let path = &rig.segments()[&0];
-            let whole = fs::read(path).unwrap();
-            if is_damaged {
-                let mut bytes = whole.clone();
-                damage(&mut bytes, loses);
+            let original = fs::read(path).unwrap();
+            if is_corrupt {
+                let mut bytes = original.clone();
+                corrupt(&mut bytes, drops_bytes);
                 fs::write(path, bytes).unwrap();
             }
-            let again = append(&mut log, vec![sent(me, 2, 1, false)]);
-            if is_damaged {
-                let (_, cause) = refusal(again);
-                let is_refused = matches!(cause, ProducerRefusal::OutOfOrderSequence { .. });
-                assert!(is_refused, "{loses}: {cause:?}");
-                fs::write(path, whole).unwrap();
+            let retried = append(&mut log, vec![sequenced_batch(identity, 2, 1, false)]);
+            if is_corrupt {
+                let (_, cause) = expect_rejection(retried);
+                let is_rejected = matches!(cause, ProducerStateError::OutOfOrderSequence { .. });
+                assert!(is_rejected, "{drops_bytes}: {cause:?}");
+                fs::write(path, original).unwrap();
             } else {
-                assert_eq!(again.unwrap(), [(2, 2, true)]);
+                assert_eq!(retried.unwrap(), [(2, 2, true)]);
             }
         }
     }

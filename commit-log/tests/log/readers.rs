@@ -1,21 +1,22 @@
-//! Readers beside the owner: memory or file, the same bytes; truncation under their feet.
+//! Tests readers that run concurrently with the owner: cached and file reads, non-blocking reads,
+//! and truncation during a read.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use trimaran_commit_log::{
-    Log, LogConfig, LogContext, ReadError, TailBudget, may_wait, without_waiting,
+    Log, LogConfig, LogContext, ReadError, TailBudget, check_blocking_allowed, without_blocking,
 };
-use trimaran_sim_disk::{Call, Fate, RuledDisk};
+use trimaran_sim_disk::{Call, CallAction, RuledDisk};
 use trimaran_types::{LeaderEpoch, Offset};
 
 use crate::rig::{NOW, Rig, batch_of, log_in, read_all, records_in};
 
 #[test]
-fn offsets_out_of_range_are_named() {
+fn out_of_range_error_reports_the_log_bounds() {
     let (_rig, mut log) = Rig::filled(10, 10);
-    log.raise_log_start(Offset(4));
+    log.advance_log_start(Offset(4));
     let reader = log.reader();
     for offset in [3, 11] {
         match reader.read(Offset(offset), Offset(10), 100) {
@@ -28,7 +29,7 @@ fn offsets_out_of_range_are_named() {
         }
     }
     assert!(reader.read(Offset(10), Offset(10), 100).unwrap().is_empty());
-    log.raise_log_start(Offset(99));
+    log.advance_log_start(Offset(99));
     assert_eq!(
         (log.log_start(), reader.log_start()),
         (Offset(10), Offset(10))
@@ -36,7 +37,7 @@ fn offsets_out_of_range_are_named() {
 }
 
 #[test]
-fn tails_of_idle_logs_go_first_when_memory_is_short() {
+fn tails_of_idle_logs_are_evicted_first_when_memory_is_short() {
     let rig = Rig::new();
     let context = LogContext {
         tails: Arc::new(TailBudget::new(100_000)),
@@ -62,9 +63,9 @@ fn tails_of_idle_logs_go_first_when_memory_is_short() {
     assert_eq!(context.tails.used_bytes(), 0);
 }
 
-/// An index that is damaged costs a walk over the segment; one that is not in memory must not.
+/// A corrupt index falls back to a segment scan, but an index that is merely not cached must not.
 #[test]
-fn a_read_that_must_not_wait_ends_at_the_first_thing_that_is_not_in_memory() {
+fn non_blocking_read_stops_at_the_first_cache_miss() {
     let cold = Arc::new(Mutex::new(""));
     let log_reads = Arc::new(AtomicUsize::new(0));
     let (is_cold, reads) = (Arc::clone(&cold), Arc::clone(&log_reads));
@@ -73,10 +74,10 @@ fn a_read_that_must_not_wait_ends_at_the_first_thing_that_is_not_in_memory() {
         if matches!(call, Call::Read(..)) {
             reads.fetch_add(usize::from(extension == "log"), Ordering::SeqCst);
             if extension == *is_cold.lock().unwrap() {
-                may_wait()?;
+                check_blocking_allowed()?;
             }
         }
-        Ok(Fate::Done)
+        Ok(CallAction::Execute)
     });
     let mut rig = Rig::on(Arc::new(disk));
     rig.config.segment_bytes = 100_000;
@@ -86,20 +87,21 @@ fn a_read_that_must_not_wait_ends_at_the_first_thing_that_is_not_in_memory() {
     let read = || reader.read(Offset(80), Offset(200), 3000).unwrap();
     let expected = read();
     assert_eq!(records_in(expected.clone())[0].0, 80);
-    assert_eq!(without_waiting(read), Some(expected.clone()));
+    assert_eq!(without_blocking(read), Some(expected.clone()));
     for extension in ["index", "log"] {
         *cold.lock().unwrap() = extension;
         log_reads.store(0, Ordering::SeqCst);
-        let found = without_waiting(|| reader.read(Offset(80), Offset(200), 3000).ok());
-        assert_eq!(found, None, "{extension}");
+        let result = without_blocking(|| reader.read(Offset(80), Offset(200), 3000).ok());
+        assert_eq!(result, None, "{extension}");
         assert!(log_reads.load(Ordering::SeqCst) <= 2, "{extension}");
         assert_eq!(read(), expected);
     }
 }
 
-/// Values say where they belong; a reader must never see one elsewhere, nor a torn batch.
+/// Each value encodes its epoch and offset, so the readers can detect a misplaced record or a torn
+/// batch.
 #[test]
-fn a_truncation_under_a_reader_shows_the_old_or_the_new() {
+fn read_during_truncation_returns_old_or_new_records() {
     for tail_bytes_max in [0, 1000] {
         let mut rig = Rig::new();
         rig.config = LogConfig {
@@ -112,7 +114,7 @@ fn a_truncation_under_a_reader_shows_the_old_or_the_new() {
             .map(|seed| {
                 let (reader, stop) = (log.reader(), Arc::clone(&stop));
                 std::thread::spawn(move || {
-                    let (mut from, mut seen) = (seed, 0_u64);
+                    let (mut from, mut record_count) = (seed, 0_u64);
                     while !stop.load(Ordering::Relaxed) {
                         from = (from * 31 + 7) % 120;
                         match reader.read(Offset(from), Offset(i64::MAX), 900) {
@@ -122,14 +124,14 @@ fn a_truncation_under_a_reader_shows_the_old_or_the_new() {
                                         &value[..],
                                         format!("{epoch}:{offset:090}").as_bytes()
                                     );
-                                    seen += 1;
+                                    record_count += 1;
                                 }
                             }
                             Err(ReadError::OutOfRange { .. }) => {}
                             Err(error) => panic!("{error}"),
                         }
                     }
-                    seen
+                    record_count
                 })
             })
             .collect();
@@ -145,10 +147,10 @@ fn a_truncation_under_a_reader_shows_the_old_or_the_new() {
             log.truncate_to(Offset(keep)).unwrap();
         }
         stop.store(true, Ordering::Relaxed);
-        let seen: u64 = readers
+        let record_count: u64 = readers
             .into_iter()
             .map(|reader| reader.join().unwrap())
             .sum();
-        assert!(seen > 0);
+        assert!(record_count > 0);
     }
 }

@@ -1,25 +1,25 @@
-//! A disk without a free block: what must go on there draws on the directory's reserve.
+//! Checks that essential operations use the directory's reserved space when the disk is full.
 
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use trimaran_commit_log::{Aside, Disk, parse_partition_dir};
+use trimaran_commit_log::{RetireReason, Disk, parse_partition_dir};
 use trimaran_records::TransactionEnd;
 use trimaran_sim_disk::logs::open_dir;
-use trimaran_sim_disk::{Call, Fate, RuledDisk};
+use trimaran_sim_disk::{Call, CallAction, RuledDisk};
 use trimaran_types::Timestamp;
 
-use crate::clean_rig::Pass;
+use crate::clean_rig::CleanerPass;
 use crate::cleaner;
-use crate::producers::{EPOCH, append, ended, sent};
+use crate::producers::{EPOCH, append, end_marker, sequenced_batch};
 use crate::rig::{NOW, Rig, flush, log_in, segment_files};
 
 const RESERVED: &str = "reserved-space";
 
-/// A disk that is full for such calls from when the switch is set until a reserve gives up blocks,
-/// which begins with opening it.
+/// Returns a disk and a switch. Once the switch is set, the calls that `needs_block` selects fail
+/// with ENOSPC until the reserve file is accessed.
 fn disk(needs_block: fn(Call<'_>, &Path) -> bool) -> (Arc<dyn Disk>, Arc<AtomicBool>) {
     let is_full = Arc::new(AtomicBool::new(false));
     let switch = Arc::clone(&is_full);
@@ -29,13 +29,13 @@ fn disk(needs_block: fn(Call<'_>, &Path) -> bool) -> (Arc<dyn Disk>, Arc<AtomicB
         } else if is_full.load(Ordering::SeqCst) && needs_block(call, path) {
             return Err(ErrorKind::StorageFull.into());
         }
-        Ok(Fate::Done)
+        Ok(CallAction::Execute)
     };
     (Arc::new(RuledDisk::new(rule)), switch)
 }
 
 #[test]
-fn a_segment_is_finished_with_its_aborted_transactions() {
+fn roll_writes_the_transaction_index_on_a_full_disk() {
     let (disk, is_full) = disk(|call, path| {
         matches!(call, Call::Write(_)) && path.extension().is_some_and(|it| it == "txnindex")
     });
@@ -43,13 +43,13 @@ fn a_segment_is_finished_with_its_aborted_transactions() {
     std::fs::write(rig.root.path().join(RESERVED), [1; 65_536]).unwrap();
     let context = rig.context();
     let mut log = log_in(&context, &rig.dir(), &rig.config);
-    append(&mut log, vec![sent((1, 0), 0, 1, true)]).unwrap();
-    let marker = ended((1, 0), TransactionEnd::Abort);
+    append(&mut log, vec![sequenced_batch((1, 0), 0, 1, true)]).unwrap();
+    let marker = end_marker((1, 0), TransactionEnd::Abort);
     log.append_as_coordinator(vec![marker], EPOCH, NOW).unwrap();
     flush(&mut log);
     is_full.store(true, Ordering::SeqCst);
     let later = Timestamp(NOW.0 + 30 * 24 * 3_600_000);
-    log.retain(log.log_end(), later).unwrap().unwrap();
+    log.apply_retention(log.log_end(), later).unwrap().unwrap();
     assert_eq!(context.health.failure(), None);
     assert!(!is_full.load(Ordering::SeqCst));
     let (_, index) = segment_files(&rig.dir(), "txnindex").pop_first().unwrap();
@@ -57,7 +57,7 @@ fn a_segment_is_finished_with_its_aborted_transactions() {
 }
 
 #[test]
-fn a_compacted_segment_is_swapped_in() {
+fn compacted_segment_is_swapped_in_on_a_full_disk() {
     let (disk, is_full) = disk(|call, path| {
         matches!(call, Call::Rename(_)) && path.extension().is_some_and(|it| it == "cleaned")
     });
@@ -70,13 +70,13 @@ fn a_compacted_segment_is_swapped_in() {
     cleaner::append(&mut log, &["a", "b"].repeat(40));
     let values = cleaner::last_values(&log);
     is_full.store(true, Ordering::SeqCst);
-    Pass::default().run(&mut log).unwrap().unwrap();
+    CleanerPass::default().run(&mut log).unwrap().unwrap();
     assert!(!is_full.load(Ordering::SeqCst));
     assert_eq!(cleaner::last_values(&log), values);
 }
 
 #[test]
-fn a_deleted_log_is_set_aside() {
+fn deleted_log_is_set_aside_on_a_full_disk() {
     let (disk, is_full) =
         disk(|call, path| matches!(call, Call::Rename(_)) && path.ends_with("t-0"));
     let root = tempfile::tempdir().unwrap();
@@ -88,7 +88,7 @@ fn a_deleted_log_is_set_aside() {
         .close()
         .unwrap();
     is_full.store(true, Ordering::SeqCst);
-    let moved = dir.set_aside(&[partition], Aside::Delete).unwrap();
+    let moved = dir.retire_logs(&[partition], RetireReason::Delete).unwrap();
     assert!(!is_full.load(Ordering::SeqCst));
     assert!(!path.exists() && moved[0].exists());
 }

@@ -1,5 +1,5 @@
-//! Retention and deletion of records: what goes, what a stop in between leaves, and what readers
-//! see of it.
+//! Tests retention and record deletion: which segments are deleted, in what order, and what
+//! concurrent readers see.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -7,15 +7,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use trimaran_commit_log::{DeleteError, Log, LogConfig, LogDir, ReadError, RealDisk, Retained};
-use trimaran_sim_disk::{Call, Fate, RuledDisk, errno, logs};
+use trimaran_commit_log::{DeleteError, Log, LogConfig, LogDir, ReadError, RealDisk, RetentionOutcome};
+use trimaran_sim_disk::{Call, CallAction, RuledDisk, errno, logs};
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use crate::rig::{Faults, NOW, Rig, batch_at, flush, read_all, segment_files};
 
 const WEEK_MS: i64 = 7 * 24 * 3_600_000;
 
-/// A log of several small segments, committed to its end.
+/// Builds a fully flushed log with several small segments.
 fn filled(rig: &Rig) -> Log {
     let mut log = rig.fresh();
     rig.fill(&mut log, 12, 600);
@@ -24,7 +24,7 @@ fn filled(rig: &Rig) -> Log {
     log
 }
 
-fn keep_bytes(log: &mut Log, bytes: u64) {
+fn set_retention_bytes(log: &mut Log, bytes: u64) {
     let config = LogConfig {
         retention_bytes: Some(bytes),
         ..log.config().clone()
@@ -32,7 +32,7 @@ fn keep_bytes(log: &mut Log, bytes: u64) {
     log.set_config(config).unwrap();
 }
 
-pub(crate) fn names(dir: &Path, suffix: &str) -> Vec<String> {
+pub(crate) fn file_names(dir: &Path, suffix: &str) -> Vec<String> {
     let entries = std::fs::read_dir(dir).unwrap();
     let mut names: Vec<String> = entries
         .map(|entry| entry.unwrap().file_name().into_string().unwrap())
@@ -42,39 +42,39 @@ pub(crate) fn names(dir: &Path, suffix: &str) -> Vec<String> {
     names
 }
 
-fn wall() -> Timestamp {
+fn wall_clock() -> Timestamp {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     Timestamp(i64::try_from(since.as_millis()).unwrap())
 }
 
 #[test]
-fn the_start_moves_first_the_files_later() {
+fn log_start_advances_before_files_are_deleted() {
     let rig = Rig::new();
     let mut log = filled(&rig);
     let before = rig.segments();
-    keep_bytes(&mut log, 2500);
+    set_retention_bytes(&mut log, 2500);
     let end = log.log_end();
-    let retained = log.retain(end, NOW).unwrap().unwrap();
+    let retained = log.apply_retention(end, NOW).unwrap().unwrap();
     assert!(!retained.rolled);
     assert_eq!(log.log_start(), retained.log_start);
     assert_eq!(
         rig.segments(),
         before,
-        "no file goes before the start is durable"
+        "no file is deleted before the log start offset is durable"
     );
 
     assert!(log.delete_segments(Offset::ZERO).unwrap().is_none());
     let deleted = log.delete_segments(retained.log_start).unwrap().unwrap();
-    assert!(deleted.is_all());
-    let kept = rig.segments();
-    assert_eq!(kept.keys().next(), Some(&retained.log_start.0));
-    assert_eq!(deleted.segments(), before.len() - kept.len());
-    let renamed = names(&rig.dir(), ".deleted");
-    // Every segment but the first has a snapshot of the producers beside its three files.
+    assert!(deleted.is_last_round());
+    let remaining = rig.segments();
+    assert_eq!(remaining.keys().next(), Some(&retained.log_start.0));
+    assert_eq!(deleted.segments(), before.len() - remaining.len());
+    let renamed = file_names(&rig.dir(), ".deleted");
+    // Every segment but the first has a producer snapshot in addition to its three files.
     assert_eq!(renamed.len(), 4 * deleted.segments() - 1, "{renamed:?}");
     deleted.remove().unwrap();
-    assert!(names(&rig.dir(), ".deleted").is_empty());
-    assert_eq!(log.retain(end, NOW).unwrap(), None);
+    assert!(file_names(&rig.dir(), ".deleted").is_empty());
+    assert_eq!(log.apply_retention(end, NOW).unwrap(), None);
     let first = read_all(&log.reader(), 1000)[0].0;
     assert_eq!(Offset(first), retained.log_start);
 }
@@ -83,20 +83,20 @@ fn the_start_moves_first_the_files_later() {
 fn a_timestamp_in_the_future_does_not_keep_a_segment_for_ever() {
     let rig = Rig::new();
     let mut log = rig.fresh();
-    let far = wall().0 + 1000 * WEEK_MS;
+    let future = wall_clock().0 + 1000 * WEEK_MS;
     for _ in 0..8 {
-        let batch = batch_at(&[(far, &[7; 600])]);
-        log.append_as_leader(vec![batch], LeaderEpoch(0), wall())
+        let batch = batch_at(&[(future, &[7; 600])]);
+        log.append_as_leader(vec![batch], LeaderEpoch(0), wall_clock())
             .unwrap();
     }
     flush(&mut log);
     let end = log.log_end();
-    assert_eq!(log.retain(end, wall()).unwrap(), None, "written just now");
-    let soon = Timestamp(wall().0 + WEEK_MS + 60_000);
-    let retained = log.retain(end, soon).unwrap();
+    assert_eq!(log.apply_retention(end, wall_clock()).unwrap(), None, "written just now");
+    let soon = Timestamp(wall_clock().0 + WEEK_MS + 60_000);
+    let retained = log.apply_retention(end, soon).unwrap();
     assert_eq!(
         retained,
-        Some(Retained {
+        Some(RetentionOutcome {
             log_start: end,
             rolled: true
         })
@@ -111,23 +111,23 @@ fn the_age_of_a_segment_without_its_index_is_read_from_its_records() {
         std::fs::write(path, b"not an index").unwrap();
     }
     let end = log.log_end();
-    assert_eq!(log.retain(end, Timestamp(NOW.0 + WEEK_MS)).unwrap(), None);
-    let retained = log.retain(end, Timestamp(NOW.0 + WEEK_MS + 1)).unwrap();
+    assert_eq!(log.apply_retention(end, Timestamp(NOW.0 + WEEK_MS)).unwrap(), None);
+    let retained = log.apply_retention(end, Timestamp(NOW.0 + WEEK_MS + 1)).unwrap();
     assert_eq!(retained.unwrap().log_start, end);
 }
 
 #[test]
-fn an_age_of_which_a_part_could_not_be_read_deletes_nothing() {
+fn segment_whose_age_cannot_be_fully_read_is_retained() {
     let fails = Arc::new(AtomicBool::new(false));
     let rule = Arc::clone(&fails);
     let disk = RuledDisk::new(move |call: Call<'_>, path: &Path| match call {
         Call::Read(1.., _) if is_log(path) && rule.load(Ordering::Relaxed) => Err(errno(5)),
-        _ => Ok(Fate::Done),
+        _ => Ok(CallAction::Execute),
     });
     let mut rig = Rig::on(Arc::new(disk));
     rig.config.segment_bytes = 16 << 10;
     let mut log = rig.fresh();
-    // A segment begins with old records and ends with young ones.
+    // The first segment starts with old records and ends with recent ones.
     for number in 0..40 {
         let at = NOW.0 + if number < 10 { 0 } else { WEEK_MS };
         let batch = batch_at(&[(at, &[7; 600])]);
@@ -140,11 +140,11 @@ fn an_age_of_which_a_part_could_not_be_read_deletes_nothing() {
     }
     let (end, later) = (log.log_end(), Timestamp(NOW.0 + WEEK_MS + 1));
     fails.store(true, Ordering::Relaxed);
-    assert_eq!(log.retain(end, later).unwrap(), None);
+    assert_eq!(log.apply_retention(end, later).unwrap(), None);
     fails.store(false, Ordering::Relaxed);
-    assert_eq!(log.retain(end, later).unwrap(), None);
+    assert_eq!(log.apply_retention(end, later).unwrap(), None);
     let much_later = Timestamp(later.0 + WEEK_MS);
-    let retained = log.retain(end, much_later).unwrap();
+    let retained = log.apply_retention(end, much_later).unwrap();
     assert_eq!(retained.unwrap().log_start, end);
 }
 
@@ -153,7 +153,7 @@ fn is_log(path: &Path) -> bool {
 }
 
 #[test]
-fn a_compacted_log_goes_by_its_start_alone() {
+fn compact_only_log_deletes_segments_only_below_its_start() {
     let rig = Rig::new();
     let mut log = filled(&rig);
     let config = LogConfig {
@@ -163,14 +163,14 @@ fn a_compacted_log_goes_by_its_start_alone() {
     };
     log.set_config(config).unwrap();
     let (end, later) = (log.log_end(), Timestamp(NOW.0 + 9 * WEEK_MS));
-    assert_eq!(log.retain(end, later).unwrap(), None);
+    assert_eq!(log.apply_retention(end, later).unwrap(), None);
     let second = Offset(*rig.segments().keys().nth(1).unwrap());
-    log.raise_log_start(second.next());
-    let retained = log.retain(end, later).unwrap().unwrap();
+    log.advance_log_start(second.next());
+    let retained = log.apply_retention(end, later).unwrap().unwrap();
     assert_eq!(
         retained.log_start,
         second.next(),
-        "a part of a segment does not go"
+        "a segment is never partly deleted"
     );
     assert_eq!(
         log.delete_segments(second.next())
@@ -182,38 +182,38 @@ fn a_compacted_log_goes_by_its_start_alone() {
 }
 
 #[test]
-fn a_reader_in_flight_hears_out_of_range_and_never_garbage() {
+fn concurrent_reader_gets_valid_records_or_out_of_range() {
     let rig = Rig::new();
     let mut log = filled(&rig);
     let reader = log.reader();
     let stop = Arc::new(AtomicBool::new(false));
-    let seen = std::thread::spawn({
+    let reader_thread = std::thread::spawn({
         let stop = Arc::clone(&stop);
         move || {
-            let mut refused = 0_u64;
+            let mut out_of_range = 0_u64;
             while !stop.load(Ordering::Relaxed) {
                 for offset in (0..12).map(Offset) {
                     match reader.read(offset, Offset(i64::MAX), 700) {
                         Ok(bytes) => {
-                            let found = crate::rig::records_in(bytes);
-                            assert_eq!(found[0].0, offset.0);
-                            assert_eq!(found[0].2, vec![u8::try_from(offset.0).unwrap(); 600]);
+                            let records = crate::rig::records_in(bytes);
+                            assert_eq!(records[0].0, offset.0);
+                            assert_eq!(records[0].2, vec![u8::try_from(offset.0).unwrap(); 600]);
                         }
                         Err(ReadError::OutOfRange { log_start, .. }) => {
                             assert!(offset < log_start);
-                            refused += 1;
+                            out_of_range += 1;
                         }
                         Err(error) => panic!("{error}"),
                     }
                 }
             }
-            refused
+            out_of_range
         }
     });
     let end = log.log_end();
     for bytes in (0..=8000).rev().step_by(50) {
-        keep_bytes(&mut log, bytes);
-        if let Some(retained) = log.retain(end, NOW).unwrap() {
+        set_retention_bytes(&mut log, bytes);
+        if let Some(retained) = log.apply_retention(end, NOW).unwrap() {
             while let Some(deleted) = log.delete_segments(retained.log_start).unwrap() {
                 deleted.remove().unwrap();
             }
@@ -226,25 +226,25 @@ fn a_reader_in_flight_hears_out_of_range_and_never_garbage() {
         "{after:?}"
     );
     stop.store(true, Ordering::Relaxed);
-    seen.join().unwrap();
+    reader_thread.join().unwrap();
 }
 
 #[test]
-fn a_full_disk_ends_nothing_and_the_segment_stays() {
+fn segment_deletion_on_a_full_disk_can_be_retried() {
     let faults = Arc::new(Faults::default());
     let rig = Rig::on(Arc::new(RuledDisk(Arc::clone(&faults))));
     let mut log = filled(&rig);
-    keep_bytes(&mut log, 2500);
-    let retained = log.retain(log.log_end(), NOW).unwrap().unwrap();
+    set_retention_bytes(&mut log, 2500);
+    let retained = log.apply_retention(log.log_end(), NOW).unwrap().unwrap();
     *faults.renames.lock().unwrap() = Some((ErrorKind::StorageFull, 2));
-    let refused = log.delete_segments(retained.log_start);
+    let result = log.delete_segments(retained.log_start);
     assert!(
-        matches!(refused, Err(DeleteError::Io { .. })),
-        "{refused:?}"
+        matches!(result, Err(DeleteError::Io { .. })),
+        "{result:?}"
     );
     *faults.renames.lock().unwrap() = None;
     let deleted = log.delete_segments(retained.log_start).unwrap().unwrap();
-    assert!(deleted.is_all());
+    assert!(deleted.is_last_round());
     assert_eq!(rig.segments().keys().next(), Some(&retained.log_start.0));
     rig.fill(&mut log, 1, 10);
 }
@@ -254,7 +254,7 @@ pub(crate) fn open_dir(root: &Path) -> LogDir {
 }
 
 #[test]
-fn segments_are_closed_early_by_their_own_jitter() {
+fn segments_roll_early_by_a_deterministic_jitter() {
     let rolled_at = |jitter_ms: u64, base: i64| {
         let mut rig = Rig::new();
         rig.config.segment_bytes = 1 << 20;

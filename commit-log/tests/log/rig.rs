@@ -1,4 +1,4 @@
-//! What the tests share: a directory, batches, and a disk that fails or waits on command.
+//! Shared test helpers: a log directory, batch builders, and a disk that fails or blocks on demand.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,22 +9,22 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use tempfile::TempDir;
 use trimaran_commit_log::{
-    Disk, FlushRequest, JournalLimits, Log, LogConfig, LogContext, LogReader, OpenAs, OpenError,
-    OpenHow, PreallocationBudget, PreallocationLimits, RealDisk, RecoveryReport,
+    Disk, FlushRequest, JournalLimits, Log, LogConfig, LogContext, LogReader, LogOpenParams, OpenError,
+    OpenMode, PreallocationBudget, PreallocationLimits, RealDisk, RecoveryReport,
 };
 use trimaran_records::{BatchBuilder, RecordBatch, TimestampType, split};
 pub(crate) use trimaran_sim_disk::logs::{log_in, new_log, topic_id};
-use trimaran_sim_disk::{Call, Fate, Rule, RuledDisk};
+use trimaran_sim_disk::{Call, CallAction, Rule, RuledDisk};
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 pub(crate) const NOW: Timestamp = Timestamp(1_700_000_000_000);
 
-/// The operating system's file system.
-pub(crate) fn real() -> Arc<dyn Disk> {
+/// Returns the real file system.
+pub(crate) fn real_disk() -> Arc<dyn Disk> {
     Arc::new(RealDisk)
 }
 
-/// A batch with these values, one record each.
+/// Builds a batch with one record per value.
 pub(crate) fn batch_of(values: &[&[u8]]) -> RecordBatch {
     batch_at(
         &values
@@ -34,7 +34,7 @@ pub(crate) fn batch_of(values: &[&[u8]]) -> RecordBatch {
     )
 }
 
-/// A batch with these timestamps and values.
+/// Builds a batch from timestamps and values.
 pub(crate) fn batch_at(records: &[(i64, &[u8])]) -> RecordBatch {
     let mut builder = BatchBuilder::new(TimestampType::CreateTime);
     for (timestamp, value) in records {
@@ -45,7 +45,7 @@ pub(crate) fn batch_at(records: &[(i64, &[u8])]) -> RecordBatch {
     builder.build().unwrap()
 }
 
-/// Offset, epoch, value of every record in `bytes`.
+/// Returns the offset, leader epoch and value of every record in `bytes`.
 pub(crate) fn records_in(bytes: Bytes) -> Vec<(i64, i32, Vec<u8>)> {
     let mut records = Vec::new();
     for batch in split(bytes) {
@@ -59,12 +59,12 @@ pub(crate) fn records_in(bytes: Bytes) -> Vec<(i64, i32, Vec<u8>)> {
     records
 }
 
-/// The first of these that has the largest timestamp: timestamp and offset.
-pub(crate) fn first_latest(records: impl Iterator<Item = (i64, i64)>) -> Option<(i64, i64)> {
+/// Returns the timestamp and offset of the first record with the largest timestamp.
+pub(crate) fn first_max_timestamp(records: impl Iterator<Item = (i64, i64)>) -> Option<(i64, i64)> {
     records.min_by_key(|(time, offset)| (std::cmp::Reverse(*time), *offset))
 }
 
-/// Everything that a reader gives, in small reads.
+/// Reads all records, at most `bytes_max` bytes at a time.
 pub(crate) fn read_all(reader: &LogReader, bytes_max: usize) -> Vec<(i64, i32, Vec<u8>)> {
     let mut all = Vec::new();
     let mut from = reader.log_start();
@@ -79,15 +79,15 @@ pub(crate) fn read_all(reader: &LogReader, bytes_max: usize) -> Vec<(i64, i32, V
     }
 }
 
-/// A directory with one log.
+/// A temporary directory with one log.
 pub(crate) struct Rig {
     pub(crate) root: TempDir,
     pub(crate) config: LogConfig,
-    /// What the log start checkpoint says when a log is opened.
+    /// The checkpointed log start offset to use when opening the log.
     pub(crate) log_start: Option<Offset>,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) preallocation: PreallocationLimits,
-    /// The directory has a journal.
+    /// The journal's limits, if the directory has a journal.
     pub(crate) journal: Option<JournalLimits>,
 }
 
@@ -96,7 +96,7 @@ impl Rig {
         Self::on(Arc::new(RealDisk))
     }
 
-    /// On a disk that fails as it is told.
+    /// Creates a rig on a disk whose faults the test controls.
     pub(crate) fn faulty() -> (Self, Arc<Faults>) {
         let disk = FaultyDisk::default();
         let faults = Arc::clone(&disk.0);
@@ -140,7 +140,7 @@ impl Rig {
         recovery_point: i64,
         clean_shutdown: bool,
     ) -> Result<(Log, RecoveryReport), OpenError> {
-        let start = OpenAs {
+        let start = LogOpenParams {
             topic_id: topic_id(),
             recovery_point: Offset(recovery_point),
             log_start: self.log_start,
@@ -149,14 +149,14 @@ impl Rig {
         Log::open(&self.context(), &self.dir(), self.config.clone(), start)
     }
 
-    /// A new log in epoch 0.
+    /// Opens a new log in epoch 0.
     pub(crate) fn fresh(&self) -> Log {
         let (mut log, _) = self.open(0, false).unwrap();
         log.assign_epoch(LeaderEpoch(0), Offset::ZERO).unwrap();
         log
     }
 
-    /// A directory with a log of `count` batches, of one record each.
+    /// Creates a rig and a log of `count` one-record batches.
     pub(crate) fn filled(count: usize, bytes: usize) -> (Self, Log) {
         let rig = Self::new();
         let mut log = rig.fresh();
@@ -164,7 +164,7 @@ impl Rig {
         (rig, log)
     }
 
-    /// Appends `count` batches of one record each and returns the values.
+    /// Appends `count` one-record batches with values of `bytes` bytes.
     pub(crate) fn fill(&self, log: &mut Log, count: usize, bytes: usize) {
         let epoch = log.latest_epoch().unwrap();
         for number in 0..count {
@@ -174,7 +174,7 @@ impl Rig {
         }
     }
 
-    /// Base offset and path of each segment's log file.
+    /// Returns the path of each segment's log file, by base offset.
     pub(crate) fn segments(&self) -> BTreeMap<i64, PathBuf> {
         segment_files(&self.dir(), "log")
     }
@@ -201,14 +201,14 @@ pub(crate) fn flush(log: &mut Log) {
     }
 }
 
-/// Serves a request on this thread, and tells the log.
+/// Executes a flush request on this thread and notifies the log.
 pub(crate) fn sync(log: &mut Log, request: &FlushRequest) {
     let files = request.files.iter();
     files.for_each(|file| file.sync_data().unwrap());
     log.flushed(&request.token());
 }
 
-/// What the next calls of a [`FaultyDisk`] do.
+/// The faults that a [`FaultyDisk`] injects, and counts of its calls.
 #[derive(Debug, Default)]
 pub(crate) struct Faults {
     /// Fails every `sync_data` and `sync_dir` while set.
@@ -217,17 +217,17 @@ pub(crate) struct Faults {
     pub(crate) reads: AtomicUsize,
     /// Every directory that was synced.
     pub(crate) dirs_synced: Mutex<Vec<PathBuf>>,
-    /// Fails opening and truncating indexes with this error while there.
+    /// While set, opening an index fails with this error.
     pub(crate) indexes: Mutex<Option<io::ErrorKind>>,
-    /// Fails making snapshots of producers with this error while there.
+    /// While set, creating a producer snapshot fails with this error.
     pub(crate) snapshots: Mutex<Option<io::ErrorKind>>,
-    /// Fails the next write with this error, after so many of its bytes.
+    /// Fails the next write with this error, after writing this many bytes.
     pub(crate) write: Mutex<Option<(io::ErrorKind, usize)>>,
-    /// Fails renames with this error, after so many good ones.
+    /// Fails renames with this error, after this many successful ones.
     pub(crate) renames: Mutex<Option<(io::ErrorKind, usize)>>,
-    /// Fails the write after this many more.
+    /// The number of writes that succeed before the `write` fault applies.
     pub(crate) writes_before: AtomicUsize,
-    /// When there, a sync announces itself on the first and waits for the second.
+    /// While set, each sync signals `entered` and then waits for `release`.
     pub(crate) gate: Mutex<Option<Gate>>,
 }
 
@@ -238,16 +238,16 @@ pub(crate) struct Gate {
 }
 
 impl Faults {
-    fn on_write(&self) -> Fate {
+    fn on_write(&self) -> CallAction {
         let mut fault = self.write.lock().unwrap();
-        let left = self.writes_before.load(Ordering::SeqCst);
-        if fault.is_some() && left > 0 {
-            self.writes_before.store(left - 1, Ordering::SeqCst);
-            return Fate::Done;
+        let remaining = self.writes_before.load(Ordering::SeqCst);
+        if fault.is_some() && remaining > 0 {
+            self.writes_before.store(remaining - 1, Ordering::SeqCst);
+            return CallAction::Execute;
         }
         let due = fault.take();
-        due.map_or(Fate::Done, |(kind, written)| {
-            Fate::Short(written, kind.into())
+        due.map_or(CallAction::Execute, |(kind, written)| {
+            CallAction::ShortWrite(written, kind.into())
         })
     }
 
@@ -272,22 +272,22 @@ impl Faults {
 }
 
 impl Rule for Faults {
-    fn on(&self, call: Call<'_>, path: &Path) -> io::Result<Fate> {
-        let refuse = |kind: Option<io::ErrorKind>| match kind {
+    fn on(&self, call: Call<'_>, path: &Path) -> io::Result<CallAction> {
+        let fail_with = |kind: Option<io::ErrorKind>| match kind {
             Some(kind) => Err(io::Error::from(kind)),
             None => Ok(()),
         };
         let extension = path.extension().and_then(|it| it.to_str());
         match (call, extension) {
-            (Call::Open(_), Some("index" | "timeindex")) => refuse(*self.indexes.lock().unwrap())?,
-            (Call::Open(OpenHow::Empty), Some("snapshot")) => {
-                refuse(*self.snapshots.lock().unwrap())?;
+            (Call::Open(_), Some("index" | "timeindex")) => fail_with(*self.indexes.lock().unwrap())?,
+            (Call::Open(OpenMode::Empty), Some("snapshot")) => {
+                fail_with(*self.snapshots.lock().unwrap())?;
             }
             (Call::Read(..), _) => drop(self.reads.fetch_add(1, Ordering::SeqCst)),
             (Call::Write(_), _) => return Ok(self.on_write()),
             (Call::Rename(_), _) => match &mut *self.renames.lock().unwrap() {
                 Some((kind, 0)) => return Err((*kind).into()),
-                Some((_, left)) => *left -= 1,
+                Some((_, remaining)) => *remaining -= 1,
                 None => {}
             },
             (Call::Sync, _) => self.on_sync()?,
@@ -297,7 +297,7 @@ impl Rule for Faults {
             }
             _ => {}
         }
-        Ok(Fate::Done)
+        Ok(CallAction::Execute)
     }
 }
 

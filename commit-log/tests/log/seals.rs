@@ -1,15 +1,16 @@
-//! A finished segment is synced whole: its indexes and its snapshot, too, before anything says so.
+//! Checks that all files of a finished segment, including its indexes and snapshot, are synced
+//! before it is reported as durable.
 
 use std::sync::atomic::Ordering;
 
 use trimaran_commit_log::{Checkpointed, Log};
 use trimaran_types::{Offset, Timestamp};
 
-use crate::clean_rig::{TRANSACTIONAL, produced};
-use crate::inspect::inspect_knowing;
+use crate::clean_rig::{TRANSACTIONAL, producer_batch};
+use crate::inspect::inspect_with_checkpoints;
 use crate::rig::{NOW, Rig, batch_of, flush, segment_files, sync};
 
-/// Files of a finished segment: log, two indexes, the snapshot at its end.
+/// The files of a finished segment: the log, two indexes and the snapshot at its end.
 const SEALED_FILES: usize = 4;
 
 fn append(log: &mut Log) {
@@ -23,7 +24,8 @@ fn a_flush_that_began_before_a_segment_was_finished_does_not_cover_its_indexes()
     let rig = Rig::new();
     let mut log = rig.fresh();
     while log.reader().log_end() == Offset(0) || rig.segments().len() == 1 {
-        // In flight while the next append finishes the segment where the flush ends.
+        // The flush is in flight while the next append finishes the segment at the flush's end
+        // offset.
         let request = log.begin_flush();
         append(&mut log);
         if let Some(request) = request {
@@ -38,13 +40,13 @@ fn a_flush_that_began_before_a_segment_was_finished_does_not_cover_its_indexes()
 }
 
 #[test]
-fn a_log_without_new_records_syncs_what_it_finished_before_it_is_closed() {
+fn close_syncs_finished_segments_even_without_new_records() {
     let (rig, faults) = Rig::faulty();
     let mut log = rig.fresh();
     append(&mut log);
     flush(&mut log);
     let later = Timestamp(NOW.0 + 30 * 24 * 3_600_000);
-    let retained = log.retain(log.log_end(), later).unwrap().unwrap();
+    let retained = log.apply_retention(log.log_end(), later).unwrap().unwrap();
     assert!(retained.rolled);
     log.begin_checkpoint().unwrap();
     let syncs = faults.syncs.load(Ordering::SeqCst);
@@ -55,7 +57,7 @@ fn a_log_without_new_records_syncs_what_it_finished_before_it_is_closed() {
 }
 
 #[test]
-fn a_time_entry_that_lies_is_made_anew_at_the_next_start() {
+fn wrong_time_index_entry_is_rebuilt_on_open() {
     let rig = Rig::new();
     let mut log = rig.fresh();
     (0..5).for_each(|_| append(&mut log));
@@ -65,8 +67,8 @@ fn a_time_entry_that_lies_is_made_anew_at_the_next_start() {
     let last = bytes.len() - 12;
     bytes[last + 2] ^= 1;
     std::fs::write(&path, &bytes).unwrap();
-    let known = Checkpointed::default();
-    let findings = || inspect_knowing(&rig.dir(), &known).1.len();
+    let checkpointed = Checkpointed::default();
+    let findings = || inspect_with_checkpoints(&rig.dir(), &checkpointed).1.len();
     assert_eq!(findings(), 1);
     for clean in [true, false] {
         std::fs::write(&path, &bytes).unwrap();
@@ -77,17 +79,18 @@ fn a_time_entry_that_lies_is_made_anew_at_the_next_start() {
 }
 
 #[test]
-fn what_was_deleted_is_not_asked_about_producers() {
+fn producer_state_rebuild_skips_deleted_segments() {
     let mut rig = Rig::new();
     let mut log = rig.fresh();
     let epoch = log.latest_epoch().unwrap();
     for sequence in 0..30 {
         let value = "v".repeat(200);
-        let batch = produced(7, sequence, TRANSACTIONAL, &[("k", Some(&value))]);
+        let batch = producer_batch(7, sequence, TRANSACTIONAL, &[("k", Some(&value))]);
         log.append_as_leader(vec![batch], epoch, NOW).unwrap();
     }
     let end = log.close().unwrap();
-    // A deletion that was broken off: the start is durable, the oldest file is there in part.
+    // Simulate an interrupted deletion: the log start offset is durable, and part of the oldest
+    // file remains.
     let mut segments = rig.segments().into_iter();
     let (_, first) = segments.next().unwrap();
     rig.log_start = Some(Offset(segments.next().unwrap().0));
@@ -104,12 +107,12 @@ fn what_was_deleted_is_not_asked_about_producers() {
     remove_snapshots();
     for clean in [true, false] {
         let (log, _) = rig.open(end.0, clean).unwrap();
-        let known = log.producer_ends();
-        assert_eq!(known.len(), 1, "{clean}");
+        let producers = log.producer_positions();
+        assert_eq!(producers.len(), 1, "{clean}");
     }
-    // Nor by a truncation.
+    // A truncation must not read the deleted segment either.
     let (mut log, _) = rig.open(end.0, true).unwrap();
     remove_snapshots();
     assert_eq!(log.truncate_to(Offset(end.0 - 3)).unwrap().0, end.0 - 3);
-    assert_eq!(log.producer_ends().len(), 1);
+    assert_eq!(log.producer_positions().len(), 1);
 }

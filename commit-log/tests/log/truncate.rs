@@ -1,4 +1,4 @@
-//! Truncation, and what it does to epochs, recovery points, flushes and readers.
+//! Tests truncation and its effects on epochs, flushes and indexes.
 
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
@@ -8,11 +8,11 @@ use trimaran_commit_log::{AssignEpochError, Disk as _, Log};
 use trimaran_sim_disk::{PowerCut, Seeded, SimDisk};
 use trimaran_types::{LeaderEpoch, Offset};
 
-use crate::clean_rig::{keyed, produced};
+use crate::clean_rig::{keyed, producer_batch};
 use crate::rig::{Faults, NOW, Rig, batch_at, batch_of, flush};
 
 #[test]
-fn a_flush_that_spans_two_truncations_claims_nothing_above_the_lower_one() {
+fn flush_spanning_two_truncations_is_capped_at_the_lower_offset() {
     for empties in [false, true] {
         let (rig, mut log) = Rig::filled(15, 60);
         flush(&mut log);
@@ -43,7 +43,7 @@ fn overlapping_flushes_each_cover_what_is_not_yet_durable() {
     let (rig, mut log) = Rig::filled(40, 60);
     let first = log.begin_flush().unwrap();
     assert!(rig.segments().len() > 1);
-    assert!(first.files.len() > 1 && first.names.is_some());
+    assert!(first.files.len() > 1 && first.dir_handle.is_some());
     rig.fill(&mut log, 40, 60);
     let second = log.begin_flush().unwrap();
     assert!(second.files.len() > first.files.len());
@@ -52,11 +52,11 @@ fn overlapping_flushes_each_cover_what_is_not_yet_durable() {
     assert_eq!(log.flushed_end(), Offset(80));
     rig.fill(&mut log, 1, 60);
     let third = log.begin_flush().unwrap();
-    assert_eq!((third.files.len(), third.names.is_none()), (1, true));
+    assert_eq!((third.files.len(), third.dir_handle.is_none()), (1, true));
 }
 
 #[test]
-fn an_epoch_starts_at_the_end_and_never_goes_back() {
+fn epoch_must_start_at_the_log_end_and_not_decrease() {
     let (_rig, mut log) = Rig::filled(3, 10);
     let early = log.assign_epoch(LeaderEpoch(1), Offset(2));
     assert!(matches!(early, Err(AssignEpochError::NotAtEnd { .. })));
@@ -67,17 +67,17 @@ fn an_epoch_starts_at_the_end_and_never_goes_back() {
 }
 
 #[test]
-fn an_epoch_without_records_does_not_keep_a_follower_from_an_earlier_one() {
-    let of_epoch = |offset: i64, epoch: i32| {
+fn empty_epoch_does_not_block_replicating_an_earlier_epoch() {
+    let batch_in_epoch = |offset: i64, epoch: i32| {
         batch_of(&[b"copied"])
             .stamped(Offset(offset), LeaderEpoch(epoch))
             .into_bytes()
     };
     let (_rig, mut log) = Rig::filled(3, 10);
-    // It led in epoch 5 and wrote nothing; the next leader has records of epoch 4.
+    // This replica led epoch 5 without appending, and the next leader has records from epoch 4.
     log.assign_epoch(LeaderEpoch(5), Offset(3)).unwrap();
-    log.append_as_follower(of_epoch(3, 4), NOW).unwrap();
-    log.append_as_follower(of_epoch(4, 6), NOW).unwrap();
+    log.append_as_follower(batch_in_epoch(3, 4), NOW).unwrap();
+    log.append_as_follower(batch_in_epoch(4, 6), NOW).unwrap();
     let epochs: Vec<_> = log
         .epochs()
         .entries()
@@ -85,8 +85,8 @@ fn an_epoch_without_records_does_not_keep_a_follower_from_an_earlier_one() {
         .map(|e| (e.epoch.0, e.start.0))
         .collect();
     assert_eq!(epochs, [(0, 0), (4, 3), (6, 4)]);
-    // One that has records is not forgotten.
-    assert!(log.append_as_follower(of_epoch(5, 4), NOW).is_err());
+    // An epoch that has records is never removed.
+    assert!(log.append_as_follower(batch_in_epoch(5, 4), NOW).is_err());
     assert_eq!(log.latest_epoch(), Some(LeaderEpoch(6)));
 
     log.assign_epoch(LeaderEpoch(9), Offset(5)).unwrap();
@@ -95,7 +95,7 @@ fn an_epoch_without_records_does_not_keep_a_follower_from_an_earlier_one() {
 }
 
 #[test]
-fn a_log_that_begins_anew_is_never_without_a_segment() {
+fn full_truncation_never_leaves_the_log_without_a_segment() {
     for start in [0, 7, 5000] {
         let disk = SimDisk::empty();
         let rig = Rig::on(Arc::new(disk.clone()));
@@ -112,29 +112,29 @@ fn a_log_that_begins_anew_is_never_without_a_segment() {
             entries.map(|entry| entry.name).collect()
         };
         let (base, ops) = disk.recorded();
-        let mut cut = PowerCut::before_anything(&base);
-        let mut cuts = 0;
+        let mut cut = PowerCut::from_synced(&base);
+        let mut checked_states = 0;
         for (count, op) in (1..).zip(&ops) {
-            cut.after(op);
-            let ways = cut.ways(8, &mut Seeded(count));
-            for way in ways.into_iter().filter(|_| count > before as u64) {
-                let left = names(&SimDisk::holding(cut.leaves(way)));
-                let has_segment = left.iter().any(|name| name.ends_with(".log"));
-                assert!(has_segment, "{start}, {way:?}: {left:?}");
-                cuts += 1;
+            cut.record(op);
+            let outcomes = cut.outcomes(8, &mut Seeded(count));
+            for surviving in outcomes.into_iter().filter(|_| count > before as u64) {
+                let remaining = names(&SimDisk::from_tree(cut.tree_after(surviving)));
+                let has_segment = remaining.iter().any(|name| name.ends_with(".log"));
+                assert!(has_segment, "{start}, {surviving:?}: {remaining:?}");
+                checked_states += 1;
             }
         }
-        assert!(cuts > 20);
-        let of_segments = |name: &String| name.ends_with(".log") || name.ends_with("index");
-        let left: Vec<_> = names(&disk).into_iter().filter(of_segments).collect();
-        assert_eq!(left, [format!("{start:020}.log")]);
+        assert!(checked_states > 20);
+        let is_segment_file = |name: &String| name.ends_with(".log") || name.ends_with("index");
+        let remaining: Vec<_> = names(&disk).into_iter().filter(is_segment_file).collect();
+        assert_eq!(remaining, [format!("{start:020}.log")]);
     }
 }
 
-/// The last time entry that a truncation leaves is where the index goes on from.
+/// After a truncation, the time index continues from its last remaining entry.
 #[test]
-fn a_damaged_time_entry_does_not_outlive_a_truncation() {
-    for damaged in [true, false] {
+fn corrupt_time_index_entry_does_not_survive_a_truncation() {
+    for is_corrupt in [true, false] {
         let mut rig = Rig::new();
         rig.config.segment_bytes = 1 << 20;
         let mut log = rig.fresh();
@@ -148,35 +148,36 @@ fn a_damaged_time_entry_does_not_outlive_a_truncation() {
         append(&mut log, 60);
         let end = log.close().unwrap();
         let path = rig.segments()[&0].with_extension("timeindex");
-        let whole = std::fs::read(&path).unwrap();
+        let original = std::fs::read(&path).unwrap();
         let (mut log, _) = rig.open(end.0, true).unwrap();
         let last_of = |entry: &[u8]| u32::from_be_bytes(entry[8..].try_into().unwrap());
-        let kept = whole.chunks(12).filter(|entry| last_of(entry) < 30).count();
-        assert!(kept > 3);
-        if damaged {
+        let retained = original.chunks(12).filter(|entry| last_of(entry) < 30).count();
+        assert!(retained > 3);
+        if is_corrupt {
             let file = std::fs::OpenOptions::new().write(true).open(&path).unwrap();
-            // A little later, so that the column still grows.
-            let at = (kept - 1) * 12 + 7;
-            file.write_all_at(&[whole[at] + 1], at as u64).unwrap();
+            // Increase the timestamp only slightly, so that the index stays sorted.
+            let at = (retained - 1) * 12 + 7;
+            file.write_all_at(&[original[at] + 1], at as u64).unwrap();
         }
         log.truncate_to(Offset(30)).unwrap();
         append(&mut log, 30);
         log.close().unwrap();
-        assert_eq!(std::fs::read(&path).unwrap(), whole, "damaged: {damaged}");
+        assert_eq!(std::fs::read(&path).unwrap(), original, "damaged: {is_corrupt}");
     }
 }
 
-/// How many reads `act` makes.
-fn reads_of(faults: &Faults, act: impl FnOnce()) -> usize {
+/// Returns the number of reads that `operation` makes.
+fn count_reads(faults: &Faults, operation: impl FnOnce()) -> usize {
     let before = faults.reads.load(Ordering::SeqCst);
-    act();
+    operation();
     faults.reads.load(Ordering::SeqCst) - before
 }
 
-/// A truncation happens while others wait: it looks at the place, and not at all that lies before it.
+/// Truncation blocks other operations, so it must read only near the truncation point instead of
+/// scanning from the start.
 #[test]
-fn a_truncation_reads_what_lies_around_it() {
-    /// Two searches in an index of a thousand entries, and what lies behind one of them.
+fn truncation_reads_only_near_the_truncation_point() {
+    /// Enough for two searches in a 1,000-entry index and the batches after one entry.
     const READS_MAX: usize = 40;
     for (gaps_allowed, has_producers) in [(false, false), (true, false), (false, true)] {
         let (mut rig, faults) = Rig::faulty();
@@ -189,7 +190,7 @@ fn a_truncation_reads_what_lies_around_it() {
                 let value = "v".repeat(900);
                 let records = [("k", Some(value.as_str()))];
                 let batch = match has_producers {
-                    true => produced(7, sequence, 0, &records),
+                    true => producer_batch(7, sequence, 0, &records),
                     false => keyed(&records),
                 };
                 log.append_as_leader(vec![batch], LeaderEpoch(0), NOW)
@@ -197,17 +198,17 @@ fn a_truncation_reads_what_lies_around_it() {
             }
         };
         append(&mut log, 2000);
-        // Its producers are noted at its end.
+        // Closing writes a producer snapshot at the log end offset.
         let end = log.close().unwrap();
         let (mut log, _) = rig.open(end.0, true).unwrap();
         append(&mut log, 30);
-        let cuts: &[i64] = if has_producers {
+        let targets: &[i64] = if has_producers {
             &[2021]
         } else {
             &[2021, 1500]
         };
-        for &to in cuts {
-            let reads = reads_of(&faults, || {
+        for &to in targets {
+            let reads = count_reads(&faults, || {
                 assert_eq!(log.truncate_to(Offset(to)).unwrap(), Offset(to));
             });
             assert!(
@@ -215,10 +216,10 @@ fn a_truncation_reads_what_lies_around_it() {
                 "{gaps_allowed} {has_producers} {to}: {reads}"
             );
         }
-        let expected = log.producer_ends();
+        let expected = log.producer_positions();
         assert_eq!(expected.len(), usize::from(has_producers));
         let end = log.close().unwrap();
         let (log, _) = rig.open(end.0, true).unwrap();
-        assert_eq!(log.producer_ends(), expected);
+        assert_eq!(log.producer_positions(), expected);
     }
 }

@@ -1,4 +1,4 @@
-//! What is in memory alone is synced in steps, whatever the settings say, and has a bound.
+//! Checks that unsynced data is bounded and is flushed in steps, regardless of the flush settings.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use trimaran_types::Offset;
 
 use crate::rig::{Rig, flush, log_in};
 
-/// Logs that nobody asks to sync, and that share a bound.
+/// Opens two logs that have no flush policy and share one budget.
 fn logs(rigs: &[Rig; 2], limits: UnsyncedLimits) -> ([Log; 2], Arc<UnsyncedBudget>) {
     let budget = Arc::new(UnsyncedBudget::new(limits));
     let open = |rig: &Rig| {
@@ -28,7 +28,7 @@ fn logs(rigs: &[Rig; 2], limits: UnsyncedLimits) -> ([Log; 2], Arc<UnsyncedBudge
 }
 
 #[test]
-fn a_log_that_nobody_syncs_asks_for_it_after_each_step() {
+fn log_without_a_flush_policy_needs_a_flush_after_each_step() {
     let rigs = [Rig::new(), Rig::new()];
     let limits = UnsyncedLimits {
         step_bytes: 10_000,
@@ -39,14 +39,14 @@ fn a_log_that_nobody_syncs_asks_for_it_after_each_step() {
         rigs[0].fill(&mut log, 9, 1000);
         assert!(!log.is_flush_due());
         rigs[0].fill(&mut log, 1, 1000);
-        assert!(log.is_flush_due() && !log.is_ahead_of_disk());
+        assert!(log.is_flush_due() && !log.must_throttle_appends());
         assert!(budget.bytes() > 10_000);
         flush(&mut log);
         assert!(!log.is_flush_due());
         assert_eq!(budget.bytes(), 0);
     }
     assert!(!other.is_flush_due());
-    // A truncation takes with it what was not synced.
+    // Truncation releases the unsynced bytes from the budget.
     rigs[0].fill(&mut log, 5, 1000);
     log.truncate_to(Offset(31)).unwrap();
     assert_eq!(budget.bytes(), 0);
@@ -56,18 +56,18 @@ fn a_log_that_nobody_syncs_asks_for_it_after_each_step() {
 }
 
 #[test]
-fn beyond_the_bound_each_log_waits_for_what_it_has_written_itself() {
+fn over_budget_only_logs_with_unsynced_data_must_flush() {
     let rigs = [Rig::new(), Rig::new()];
     let limits = UnsyncedLimits {
         step_bytes: 1 << 20,
         bytes_max: 10_000,
     };
-    let ([mut one, mut two], _) = logs(&rigs, limits);
-    rigs[0].fill(&mut one, 10, 1000);
-    assert!(one.is_flush_due() && one.is_ahead_of_disk());
-    assert!(!two.is_flush_due() && !two.is_ahead_of_disk());
-    rigs[1].fill(&mut two, 1, 10);
-    assert!(two.is_flush_due() && two.is_ahead_of_disk());
-    flush(&mut one);
-    assert!(!two.is_flush_due() && !two.is_ahead_of_disk());
+    let ([mut first, mut second], _) = logs(&rigs, limits);
+    rigs[0].fill(&mut first, 10, 1000);
+    assert!(first.is_flush_due() && first.must_throttle_appends());
+    assert!(!second.is_flush_due() && !second.must_throttle_appends());
+    rigs[1].fill(&mut second, 1, 10);
+    assert!(second.is_flush_due() && second.must_throttle_appends());
+    flush(&mut first);
+    assert!(!second.is_flush_due() && !second.must_throttle_appends());
 }

@@ -62,9 +62,9 @@ fn retention_keeps_fresh_records_behind_a_wrong_header() {
             let mut rig = Rig::new();
             let mut log = log_with(&mut rig, batch, now, is_rolled);
             let end = log.log_end();
-            assert_eq!(log.retain(end, Timestamp(now + DAY_MS)).unwrap(), None);
+            assert_eq!(log.apply_retention(end, Timestamp(now + DAY_MS)).unwrap(), None);
             assert_eq!(log.reader().pending_retention_scan(), None);
-            let retained = log.retain(end, Timestamp(now + 8 * DAY_MS)).unwrap();
+            let retained = log.apply_retention(end, Timestamp(now + 8 * DAY_MS)).unwrap();
             assert_eq!(retained.unwrap().log_start, end);
         }
     }
@@ -81,10 +81,10 @@ fn retention_leaves_a_large_scan_to_the_caller() {
         let mut rig = Rig::new();
         let mut log = log_with(&mut rig, batch, now, true);
         let (reader, end) = (log.reader(), log.log_end());
-        assert_eq!(log.retain(end, Timestamp(now)).unwrap(), None);
+        assert_eq!(log.apply_retention(end, Timestamp(now)).unwrap(), None);
         assert_eq!(reader.pending_retention_scan(), Some(Offset::ZERO));
         reader.scan_for_retention().unwrap();
-        let retained = log.retain(end, Timestamp(now)).unwrap();
+        let retained = log.apply_retention(end, Timestamp(now)).unwrap();
         assert_eq!(
             retained.map(|it| it.log_start),
             is_deleted.then_some(Offset(3))

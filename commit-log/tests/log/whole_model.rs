@@ -1,11 +1,14 @@
-//! One log, and everything that may be done to it, in any order, against a plain `Vec`.
+//! A model test that applies random sequences of all operations to one log and compares it with a
+//! plain `Vec`.
 //!
-//! * A record is absent only if it lies below the log start, was truncated or never synced, or if a pass of the cleaner has
-//!   taken it: one that a later record of its key supersedes, below what the pass has looked at, or a tombstone past its
-//!   horizon. The last value of each key is always there.
-//! * What is there is as it was written, bit for bit, at its offset, in order.
-//! * What was synced survives: the end of the process, a power cut, a restart; and nothing else comes back.
-//! * The high watermark bounds truncations, retention and compaction, and what a producer repeats is written once.
+//! * A record is absent only if it is below the log start offset, was truncated, was never synced,
+//! or was removed by the cleaner. The cleaner may remove only a superseded record within the range
+//! that it processed, or a tombstone past its delete horizon. The last value of each key is always
+//! present.
+//! * Every record is returned as it was written, bit for bit, at its offset and in order.
+//! * Synced records survive a kill, a power cut and a restart, and removed records do not reappear.
+//! * The high watermark bounds truncation, retention and compaction, and a batch that a producer
+//! resends is written only once.
 
 use proptest::prelude::*;
 
@@ -15,12 +18,12 @@ mod follow;
 mod model;
 mod operation;
 mod replica;
-mod upkeep;
+mod maintenance;
 
-use operation::{Form, Loss, Operation, form, operations};
+use operation::{LogSetup, PowerLoss, Operation, log_setup, operations};
 use replica::Replica;
 
-/// Few by default; thousands with `TRIMARAN_LONG=1`.
+/// Returns the number of cases: few by default, and thousands with `TRIMARAN_LONG=1`.
 fn cases() -> u32 {
     if std::env::var_os("PROPTEST_CASES").is_some() {
         ProptestConfig::default().cases
@@ -31,20 +34,20 @@ fn cases() -> u32 {
     }
 }
 
-fn run(form: Form, operations: &[Operation]) {
+fn run(form: LogSetup, operations: &[Operation]) {
     let mut replica = Replica::new(form);
     for operation in operations {
         replica = replica.apply(operation);
         replica.check();
     }
-    replica.close(Loss::NOTHING).check();
+    replica.close(PowerLoss::NOTHING).check();
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: cases(), ..ProptestConfig::default() })]
 
     #[test]
-    fn a_log_is_a_vec_whatever_is_done_to_it(form in form(), operations in operations()) {
+    fn log_matches_the_model_after_any_operations(form in log_setup(), operations in operations()) {
         run(form, &operations);
     }
 }

@@ -1,9 +1,10 @@
-//! Reading a whole log, for all tests of this crate.
+//! A helper that reads a whole log, shared by this crate's test binaries.
 
 use trimaran_commit_log::LogReader;
 use trimaran_records::{RecordBatch, split};
 
-/// Every batch that a log shows from its start to where it ends now, by reads of so many bytes.
+/// Reads every batch from the log start offset to the current log end offset, `read_bytes` at a
+/// time.
 pub(crate) fn batches(reader: &LogReader, read_bytes: usize) -> Result<Vec<RecordBatch>, String> {
     let (mut from, end) = (reader.log_start(), reader.log_end());
     let mut all = Vec::new();
@@ -12,7 +13,7 @@ pub(crate) fn batches(reader: &LogReader, read_bytes: usize) -> Result<Vec<Recor
             .read(from, end, read_bytes)
             .map_err(|error| format!("read from {from}: {error}"))?;
         if bytes.is_empty() {
-            return Err(format!("nothing at {from}, the end is {end}"));
+            return Err(format!("empty read at {from}, although the log ends at {end}"));
         }
         for batch in split(bytes) {
             let batch = batch.map_err(|error| format!("served a bad batch: {error}"))?;

@@ -1,4 +1,4 @@
-//! What a round of answers amounts to.
+//! Tests how the voters' bootstrap responses are evaluated.
 
 use trimaran_types::{ControllerId, DirectoryId};
 
@@ -21,54 +21,54 @@ fn status(id: u64, cluster: Option<u128>) -> BootstrapStatus {
     }
 }
 
-fn silence() -> Result<BootstrapStatus, CallError> {
+fn timed_out() -> Result<BootstrapStatus, CallError> {
     Err(CallError::TimedOut {
         address: "x".to_owned(),
     })
 }
 
 #[test]
-fn silent_voters_and_impostors_are_missing() {
+fn unresponsive_and_misidentified_voters_are_missing() {
     let (two, three, four) = (voter(2), voter(3), voter(4));
-    let answers = [
+    let responses = [
         (&two, Ok(status(2, None))),
-        (&three, silence()),
+        (&three, timed_out()),
         (&four, Ok(status(9, None))),
     ];
-    assert_eq!(missing(&answers), ["3 at 127.0.0.1:3", "4 at 127.0.0.1:4"]);
-    assert!(common_founding(&answers).unwrap().is_none());
+    assert_eq!(missing_voters(&responses), ["3 at 127.0.0.1:3", "4 at 127.0.0.1:4"]);
+    assert!(existing_bootstrap_record(&responses).unwrap().is_none());
 }
 
 #[test]
-fn one_that_is_founded_is_enough_and_two_clusters_are_an_error() {
+fn one_bootstrapped_voter_suffices_and_two_clusters_fail() {
     let (two, three) = (voter(2), voter(3));
-    let answers = [(&two, silence()), (&three, Ok(status(3, Some(7))))];
-    let founding = common_founding(&answers).unwrap().unwrap();
+    let responses = [(&two, timed_out()), (&three, Ok(status(3, Some(7))))];
+    let record = existing_bootstrap_record(&responses).unwrap().unwrap();
     assert_eq!(
-        founding.cluster_id,
+        record.cluster_id,
         ClusterId::from_uuid(Uuid::from_u128(7))
     );
-    let answers = [
+    let responses = [
         (&two, Ok(status(2, Some(8)))),
         (&three, Ok(status(3, Some(7)))),
     ];
-    let error = common_founding(&answers).unwrap_err().to_string();
+    let error = existing_bootstrap_record(&responses).unwrap_err().to_string();
     assert!(error.contains("controller 2 belongs to cluster"), "{error}");
 }
 
 #[test]
-fn a_cluster_begins_at_the_level_that_all_founders_know() {
+fn new_cluster_uses_highest_version_supported_by_all_voters() {
     let config = "node.id = 1\nmetadata.log.dir = 'x'\n\
                   controller.quorum.voters = '1@127.0.0.1:1,2@127.0.0.1:2,3@127.0.0.1:3'\n";
     let settings = trimaran_config::Settings::parse(config, &[]).unwrap();
     let config = ControllerConfig::from_settings(settings).unwrap();
     let (two, three, own) = (voter(2), voter(3), status(1, None));
-    let mut answers = [(&two, Ok(status(2, None))), (&three, Ok(status(3, None)))];
-    let founded = founding(&config, &own, &answers);
-    assert_eq!(founded.metadata_version, MetadataVersion::LATEST);
-    // One of release 0.1, which says nothing of levels.
+    let mut responses = [(&two, Ok(status(2, None))), (&three, Ok(status(3, None)))];
+    let record = new_bootstrap_record(&config, &own, &responses);
+    assert_eq!(record.metadata_version, MetadataVersion::LATEST);
+    // A controller of release 0.1, which reports no metadata version.
     let old = r#"{"controller_id":3,"directory_id":"AAAAAAAAAAAAAAAAAAAAAw","cluster_id":null}"#;
-    answers[1].1 = Ok(serde_json::from_str(old).unwrap());
-    let founded = founding(&config, &own, &answers);
-    assert_eq!(founded.metadata_version, MetadataVersion::V1);
+    responses[1].1 = Ok(serde_json::from_str(old).unwrap());
+    let record = new_bootstrap_record(&config, &own, &responses);
+    assert_eq!(record.metadata_version, MetadataVersion::V1);
 }

@@ -1,13 +1,14 @@
-//! The first start of a quorum (KIP-853's `--initial-controllers`, without the by-hand part).
+//! Bootstraps a new quorum, like KIP-853's `--initial-controllers` but without manual formatting.
 //!
-//! An empty directory draws an id. The voter with the lowest id waits until all voters answer,
-//! draws the cluster id, writes it down with every voter's directory, and tells the others; each
-//! writes it down before it takes part. A crash at any point is safe: whoever is empty asks the
-//! others, and adopts what names its directory. An empty directory that the others' founding does
-//! not name is a replaced disk: its node must not vote under its old id, so it refuses to start.
+//! Each empty directory generates a directory id. The voter with the lowest id waits until all
+//! voters respond, generates the cluster id, persists it with every voter's directory id, and sends
+//! this bootstrap record to the others. Each voter persists the record before it takes part in
+//! Raft. A crash at any point is safe: a voter without a record queries the others and adopts a
+//! record that lists its directory. If the record lists its id with another directory, the disk was
+//! replaced. The node must not vote under its old id, so it fails to start.
 
-mod founding;
+mod discovery;
 mod state;
 
-pub(crate) use founding::{BootstrapError, found_cluster};
+pub(crate) use discovery::{BootstrapError, bootstrap_cluster};
 pub(crate) use state::{AdoptError, BootstrapState};

@@ -1,4 +1,4 @@
-//! [`BootstrapState`]: what this directory is founded as, for the listener and the first start.
+//! [`BootstrapState`]: the directory's bootstrap status, shared by the HTTP handlers and the start-up task.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::config::ControllerConfig;
 use crate::directory::{DirectoryError, MetadataDirectory};
 use crate::meta_properties::MetaProperties;
 
-/// Why a founding cannot be this directory's.
+/// The reason why this directory cannot adopt a bootstrap record.
 #[derive(Debug, thiserror::Error)]
 pub enum AdoptError {
     /// This directory belongs to a cluster already.
@@ -24,34 +24,35 @@ pub enum AdoptError {
         node: ControllerId,
         /// Its cluster.
         own: ClusterId,
-        /// The one it was told of.
+        /// The cluster in the bootstrap record.
         other: ClusterId,
     },
-    /// The founding does not name this directory.
+    /// The bootstrap record does not list this directory.
     #[error(
-        "the disk of controller {node} was replaced: cluster {cluster} knows it with another \
-         directory than {directory}; bring back the disk itself, never an older copy of it; until \
-         then the quorum goes on with the others. If the disk is lost: trimaran quorum remove {node}, start \
-         this controller again, then trimaran quorum add {node}@HOST:PORT"
+        "the disk of controller {node} was replaced: cluster {cluster} has it registered with a \
+         directory other than {directory}; restore the original disk, never an older copy of it; \
+         until then the quorum continues with the other controllers. If the disk is lost: \
+         trimaran quorum remove {node}, start this controller again, then trimaran quorum add \
+         {node}@HOST:PORT"
     )]
     ReplacedDisk {
         /// This controller.
         node: ControllerId,
         /// The cluster.
         cluster: ClusterId,
-        /// The directory that is here now.
+        /// The id of the current directory.
         directory: DirectoryId,
     },
-    /// The founding has other voters than the configuration.
+    /// The voters in the bootstrap record differ from the configured voters.
     #[error(
-        "cluster {cluster} was founded by controllers {founded:?}, controller.quorum.voters names \
-         {configured:?}: correct it"
+        "cluster {cluster} was bootstrapped with controllers {initial_voters:?}, but \
+         controller.quorum.voters lists {configured:?}: correct the setting"
     )]
     OtherVoters {
         /// The cluster.
         cluster: ClusterId,
-        /// Its founders.
-        founded: Vec<u64>,
+        /// The cluster's initial voters.
+        initial_voters: Vec<u64>,
         /// The configured voters.
         configured: Vec<u64>,
     },
@@ -76,28 +77,28 @@ impl From<AdoptError> for ApiError {
     }
 }
 
-/// What the configuration says of this controller's cluster.
+/// The controller id, cluster id and voters from the configuration.
 #[derive(Debug, Clone)]
-struct Configured {
+struct ConfiguredIdentity {
     controller_id: ControllerId,
     cluster: Option<ClusterId>,
     voters: BTreeSet<u64>,
 }
 
-/// The directory's identity, and what its first start waits for.
+/// The directory's identity, and the step that start-up is waiting for.
 pub(crate) struct BootstrapState {
-    configured: Configured,
+    configured: ConfiguredIdentity,
     directory: Arc<Mutex<MetadataDirectory>>,
     status: watch::Sender<BootstrapStatus>,
     waiting_for: Mutex<String>,
 }
 
 impl BootstrapState {
-    /// The state of an open directory.
+    /// Creates the state for an open directory.
     pub(crate) fn new(config: &ControllerConfig, directory: MetadataDirectory) -> Self {
-        let status = watch::Sender::new(status_of(&directory));
+        let status = watch::Sender::new(directory_status(&directory));
         Self {
-            configured: Configured {
+            configured: ConfiguredIdentity {
                 controller_id: config.node_id,
                 cluster: config.cluster_id,
                 voters: config
@@ -108,84 +109,84 @@ impl BootstrapState {
             },
             directory: Arc::new(Mutex::new(directory)),
             status,
-            waiting_for: Mutex::new("it opens its directory".to_owned()),
+            waiting_for: Mutex::new("it is opening its directory".to_owned()),
         }
     }
 
-    /// This controller.
     pub(crate) fn controller_id(&self) -> ControllerId {
         self.configured.controller_id
     }
 
-    /// What this directory is founded as, if it is.
+    /// Returns the directory's identity and its bootstrap record, if any.
     pub(crate) fn status(&self) -> BootstrapStatus {
         self.status.borrow().clone()
     }
 
-    /// Follows [`Self::status`].
+    /// Subscribes to changes of [`Self::status`].
     pub(crate) fn watch(&self) -> watch::Receiver<BootstrapStatus> {
         self.status.subscribe()
     }
 
-    /// Where the raft store lives.
+    /// Returns the path of the Raft store.
     pub(crate) fn raft_path(&self) -> std::path::PathBuf {
         self.directory.lock().raft_path()
     }
 
-    /// Whether the raft log was begun in this directory.
+    /// Returns whether the Raft log was initialised in this directory.
     pub(crate) fn is_raft_initialized(&self) -> bool {
         self.directory.lock().properties().is_raft_initialized
     }
 
-    /// What the start waits for, for people.
+    /// Returns a human-readable description of what start-up is waiting for.
     pub(crate) fn waiting_for(&self) -> String {
         self.waiting_for.lock().clone()
     }
 
-    /// Says what the start waits for; true when that is news.
+    /// Sets what start-up is waiting for. Returns true if it changed.
     pub(crate) fn set_waiting_for(&self, text: String) -> bool {
         let mut waiting = self.waiting_for.lock();
-        let is_news = *waiting != text;
+        let changed = *waiting != text;
         *waiting = text;
-        is_news
+        changed
     }
 
-    /// Makes a founding this directory's; it is on the disk when this returns. The same founding
-    /// again is fine.
+    /// Durably adopts a bootstrap record as one of its initial voters. Idempotent.
     ///
     /// # Errors
-    /// When it contradicts what is here, or cannot be written.
-    pub(crate) async fn found(&self, founding: BootstrapRequest) -> Result<(), AdoptError> {
+    /// Fails if the record conflicts with this directory or the configuration, or cannot be
+    /// written.
+    pub(crate) async fn adopt(&self, record: BootstrapRequest) -> Result<(), AdoptError> {
         let configured = self.configured.clone();
-        // Under the lock that stores: of two foundings at once, the second sees the first.
+        // Check under the directory lock, so that the second of two concurrent requests sees the
+        // first.
         self.store(move |status, properties| {
-            configured.check(status, &founding)?;
-            properties.cluster_id = Some(founding.cluster_id);
-            properties.voters = founding.voters;
-            properties.metadata_version = founding.metadata_version;
+            configured.check(status, &record)?;
+            properties.cluster_id = Some(record.cluster_id);
+            properties.voters = record.voters;
+            properties.metadata_version = record.metadata_version;
             Ok(())
         })
         .await
     }
 
-    /// Makes this the directory of a controller that is to join a cluster founded without it. It votes once
-    /// the cluster has added it.
+    /// Durably adopts the bootstrap record of a cluster that this controller will join. The
+    /// controller votes once the cluster has added it.
     ///
     /// # Errors
-    /// When it belongs to another cluster, or cannot be written.
-    pub(crate) async fn join(&self, founding: BootstrapRequest) -> Result<(), AdoptError> {
+    /// Fails if the directory belongs to another cluster, or cannot be written.
+    pub(crate) async fn join(&self, record: BootstrapRequest) -> Result<(), AdoptError> {
         let configured = self.configured.clone();
         self.store(move |status, properties| {
-            configured.check_cluster(status, founding.cluster_id)?;
-            properties.cluster_id = Some(founding.cluster_id);
-            properties.voters = founding.voters;
-            properties.metadata_version = founding.metadata_version;
+            configured.check_cluster(status, record.cluster_id)?;
+            properties.cluster_id = Some(record.cluster_id);
+            properties.voters = record.voters;
+            properties.metadata_version = record.metadata_version;
             Ok(())
         })
         .await
     }
 
-    /// Notes that the raft log was begun.
+    /// Durably records that the Raft log is initialised.
     pub(crate) async fn set_raft_initialized(&self) -> Result<(), AdoptError> {
         if self.is_raft_initialized() {
             return Ok(());
@@ -207,11 +208,11 @@ impl BootstrapState {
         let status = tokio::task::spawn_blocking(move || {
             let mut directory = directory.lock();
             let mut properties = directory.properties().clone();
-            change(&status_of(&directory), &mut properties)?;
+            change(&directory_status(&directory), &mut properties)?;
             if properties != *directory.properties() {
                 directory.store(properties)?;
             }
-            Ok::<_, AdoptError>(status_of(&directory))
+            Ok::<_, AdoptError>(directory_status(&directory))
         })
         .await
         .map_err(|_| AdoptError::Interrupted)??;
@@ -220,7 +221,7 @@ impl BootstrapState {
     }
 }
 
-impl Configured {
+impl ConfiguredIdentity {
     fn check_cluster(&self, status: &BootstrapStatus, other: ClusterId) -> Result<(), AdoptError> {
         match status.cluster_id.or(self.cluster) {
             Some(own) if own != other => Err(AdoptError::OtherCluster {
@@ -232,33 +233,33 @@ impl Configured {
         }
     }
 
-    /// Whether `founding` may be that of a directory with this `status`.
+    /// Checks that a directory with this `status` may adopt `record`.
     fn check(
         &self,
         status: &BootstrapStatus,
-        founding: &BootstrapRequest,
+        record: &BootstrapRequest,
     ) -> Result<(), AdoptError> {
-        let (node, cluster) = (self.controller_id, founding.cluster_id);
+        let (node, cluster) = (self.controller_id, record.cluster_id);
         self.check_cluster(status, cluster)?;
         let directory = status.directory_id;
-        let names_us =
+        let is_this_voter =
             |voter: &BootstrapVoter| voter.controller_id == node && voter.directory_id == directory;
-        if !founding.voters.iter().any(names_us) {
+        if !record.voters.iter().any(is_this_voter) {
             return Err(AdoptError::ReplacedDisk {
                 node,
                 cluster,
                 directory,
             });
         }
-        let founded: BTreeSet<u64> = founding
+        let initial_voters: BTreeSet<u64> = record
             .voters
             .iter()
             .map(|voter| voter.controller_id.0)
             .collect();
-        if founded != self.voters {
+        if initial_voters != self.voters {
             return Err(AdoptError::OtherVoters {
                 cluster,
-                founded: founded.into_iter().collect(),
+                initial_voters: initial_voters.into_iter().collect(),
                 configured: self.voters.iter().copied().collect(),
             });
         }
@@ -266,7 +267,7 @@ impl Configured {
     }
 }
 
-fn status_of(directory: &MetadataDirectory) -> BootstrapStatus {
+fn directory_status(directory: &MetadataDirectory) -> BootstrapStatus {
     let properties = directory.properties();
     let metadata_version = match properties.cluster_id {
         Some(_) => properties.metadata_version,

@@ -1,21 +1,20 @@
-//! [`RecordBudget`]: how much one decision may write.
+//! [`RecordBudget`]: limits the records and bytes that one decision may write.
 //!
-//! An entry has limits on records and bytes, and other requests want to share it. A decision that
-//! may be cut takes half of the records and of the bytes at most; one that must be whole may fill
-//! an entry.
+//! A log entry has limits on records and bytes, and is shared with other requests. A decision that
+//! can be split uses at most half of each limit; an atomic decision may fill an entry.
 
 use trimaran_metadata::MetadataRecord;
 use trimaran_metadata::record::PartitionChange;
 use trimaran_types::limits::{METADATA_ENTRY_BYTES_MAX, METADATA_ENTRY_RECORDS_MAX};
 
-/// Envelope, field names, numbers and texts of fixed length: more than any record needs.
+/// An upper bound on the envelope, field names, numbers and fixed-length strings of any record.
 const FIXED_BYTES_MAX: usize = 512;
 /// One broker id in MessagePack.
 const BROKER_BYTES_MAX: usize = 5;
 /// One 22-character id in MessagePack.
 const ID_BYTES_MAX: usize = 23;
 
-/// What is left for a decision to write.
+/// The records and bytes that a decision may still write.
 #[derive(Debug, Clone)]
 pub(super) struct RecordBudget {
     records: usize,
@@ -23,24 +22,26 @@ pub(super) struct RecordBudget {
 }
 
 impl RecordBudget {
-    /// For a decision that may be cut.
-    pub(super) const fn of_a_part() -> Self {
+    /// Returns the budget for a decision that can be split.
+    pub(super) const fn half_entry() -> Self {
         Self {
             records: METADATA_ENTRY_RECORDS_MAX / 2,
             bytes: METADATA_ENTRY_BYTES_MAX / 2,
         }
     }
 
-    /// For a decision after a broker's death: the others answer no client while they apply an entry.
-    pub(super) const fn of_a_small_part() -> Self {
+    /// Returns the small budget used after a broker failure, because the other brokers serve no
+    /// client while they apply an entry.
+    pub(super) const fn small_batch() -> Self {
         Self {
             records: METADATA_ENTRY_RECORDS_MAX / 40,
             bytes: METADATA_ENTRY_BYTES_MAX / 2,
         }
     }
 
-    /// For a decision that must be whole. Leaves room for the entry's own fields.
-    pub(super) const fn of_an_entry() -> Self {
+    /// Returns the budget for an atomic decision: a full entry minus space for the entry's own
+    /// fields.
+    pub(super) const fn full_entry() -> Self {
         Self {
             records: METADATA_ENTRY_RECORDS_MAX,
             bytes: METADATA_ENTRY_BYTES_MAX - 1024,
@@ -48,24 +49,24 @@ impl RecordBudget {
     }
 
     #[cfg(test)]
-    pub(super) const fn of_records(records: usize) -> Self {
+    pub(super) const fn with_record_limit(records: usize) -> Self {
         Self {
             records,
             bytes: METADATA_ENTRY_BYTES_MAX,
         }
     }
 
-    /// Reserves space for `record`; false when there is none.
-    pub(super) fn take(&mut self, record: &MetadataRecord) -> bool {
-        self.take_bytes(encoded_bytes_max(record))
+    /// Reserves space for `record`. Returns false if it does not fit.
+    pub(super) fn try_reserve(&mut self, record: &MetadataRecord) -> bool {
+        self.try_reserve_bytes(encoded_bytes_max(record))
     }
 
-    /// The same for a change that is no record yet.
-    pub(super) fn take_change(&mut self, change: &PartitionChange) -> bool {
-        self.take_bytes(change_bytes_max(change))
+    /// Reserves space for the record of `change`. Returns false if it does not fit.
+    pub(super) fn try_reserve_change(&mut self, change: &PartitionChange) -> bool {
+        self.try_reserve_bytes(change_bytes_max(change))
     }
 
-    const fn take_bytes(&mut self, bytes: usize) -> bool {
+    const fn try_reserve_bytes(&mut self, bytes: usize) -> bool {
         if self.records == 0 || self.bytes < bytes {
             return false;
         }
@@ -75,7 +76,7 @@ impl RecordBudget {
     }
 }
 
-/// A bound on a record's size in the log, found without encoding it.
+/// Returns an upper bound on a record's encoded size without encoding it.
 pub(super) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
     let (brokers, ids, texts) = match record {
         MetadataRecord::RegisterBroker(record) => {

@@ -1,7 +1,8 @@
-//! [`update_features`]: the cluster goes over to another `metadata.version` (KIP-584, KIP-778).
+//! [`update_features`]: upgrades or downgrades the cluster's `metadata.version` (KIP-584, KIP-778).
 //!
-//! What is newer than the cluster's level is in no record, so that a node that knows no more can be among
-//! the others. The level rises when somebody asks for it, and only as far as every node that counts knows.
+//! No record uses a feature newer than the cluster's level, so nodes that support only that level
+//! can stay in the cluster. The level rises only on request, and only as far as every relevant node
+//! supports.
 
 use std::collections::BTreeMap;
 
@@ -10,44 +11,45 @@ use trimaran_metadata::record::RegisterBroker;
 use trimaran_metadata::{BrokerRegistration, MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_types::{BrokerEpoch, BrokerId, ControllerId, KafkaError};
 
-use super::{Decision, Refusal};
+use super::{Decision, DecisionError};
 
 /// The largest record batch that a broker can read if it only knows `metadata.version` 2.
 const V2_BATCH_BYTES_MAX: u64 = 9 * 1024 * 1024;
 
-/// The newest level that each node knows; `None` for one that does not answer.
+/// The highest level that each node supports; `None` for a node that did not respond.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct KnownLevels {
-    /// The controllers that vote.
+pub struct SupportedLevels {
+    /// The levels of the voters.
     pub controllers: BTreeMap<ControllerId, Option<MetadataVersion>>,
-    /// The registrations of brokers.
+    /// The levels of the brokers, by registration.
     pub brokers: BTreeMap<(BrokerId, BrokerEpoch), Option<MetadataVersion>>,
 }
 
-/// Switches the cluster to the level asked for, or to the newest that all nodes know.
+/// Sets the cluster to the requested level, or by default to the highest that all nodes support.
 ///
 /// # Errors
-/// A node does not know the level, or does not say; or going back to it would lose something.
+/// Fails if a node does not support the level or has not reported its levels, or if a downgrade is
+/// not allowed or would lose metadata.
 pub fn update_features(
     view: &MetadataImage,
     request: &UpdateFeaturesRequest,
-    known: &KnownLevels,
-) -> Result<Decision<UpdateFeaturesResponse>, Refusal> {
+    supported: &SupportedLevels,
+) -> Result<Decision<UpdateFeaturesResponse>, DecisionError> {
     let from = view.metadata_version();
     let to = match request.metadata_version {
         Some(level) => level,
-        None => newest_possible(view, known)?.max(from),
+        None => highest_common_level(view, supported)?.max(from),
     };
     let mut records = if to < from {
         if !request.allow_downgrade {
-            return Err(refused(format!(
-                "the cluster is at metadata.version {from}; going back to {to} is a downgrade, which has \
-                 to be asked for as such"
+            return Err(update_failed(format!(
+                "the cluster is at metadata.version {from}; changing to {to} is a downgrade, \
+                 which must be requested explicitly"
             )));
         }
-        records_of_downgrade(view, to)?
+        downgrade_records(view, to)?
     } else {
-        check_known(view, known, to)?;
+        check_supported(view, supported, to)?;
         Vec::new()
     };
     if to != from {
@@ -60,76 +62,80 @@ pub fn update_features(
     Ok(Decision { records, response })
 }
 
-/// The newest level that every node knows.
+/// Returns the highest level that every node supports.
 ///
 /// # Errors
-/// One of them does not say.
-pub fn newest_possible(
+/// Fails if a node has not reported its level.
+pub fn highest_common_level(
     view: &MetadataImage,
-    known: &KnownLevels,
-) -> Result<MetadataVersion, Refusal> {
+    supported: &SupportedLevels,
+) -> Result<MetadataVersion, DecisionError> {
     let mut newest = MetadataVersion::LATEST;
-    for (node, level) in all(view, known) {
-        newest = newest.min(level.ok_or_else(|| silent(&node))?);
+    for (node, level) in node_levels(view, supported) {
+        newest = newest.min(level.ok_or_else(|| unreported_level_error(&node))?);
     }
     Ok(newest)
 }
 
-fn check_known(
+fn check_supported(
     view: &MetadataImage,
-    known: &KnownLevels,
+    supported: &SupportedLevels,
     to: MetadataVersion,
-) -> Result<(), Refusal> {
+) -> Result<(), DecisionError> {
     if to > MetadataVersion::LATEST {
         let newest = MetadataVersion::LATEST;
-        return Err(refused(format!(
-            "there is no metadata.version {to}; the newest that the active controller knows is {newest}"
+        return Err(update_failed(format!(
+            "there is no metadata.version {to}; the newest that the active controller supports \
+             is {newest}"
         )));
     }
-    for (node, level) in all(view, known) {
-        let level = level.ok_or_else(|| silent(&node))?;
+    for (node, level) in node_levels(view, supported) {
+        let level = level.ok_or_else(|| unreported_level_error(&node))?;
         if level < to {
-            return Err(refused(format!(
-                "{node} knows metadata.version {level} at most, not {to}; install the new release there first"
+            return Err(update_failed(format!(
+                "{node} supports metadata.version {level} at most, not {to}; install the new \
+                 release there first"
             )));
         }
     }
     Ok(())
 }
 
-/// Every node whose word counts. A broker that is out of service and holds nothing does not: should it
-/// return with an earlier release, its registration is refused.
-fn all(
+/// Returns the name and level of every node that constrains an upgrade. A fenced broker without
+/// replicas does not: if it returns with an earlier release, its registration is rejected.
+fn node_levels(
     view: &MetadataImage,
-    known: &KnownLevels,
+    supported: &SupportedLevels,
 ) -> impl Iterator<Item = (String, Option<MetadataVersion>)> {
-    let controllers = known.controllers.iter();
+    let controllers = supported.controllers.iter();
     let controllers = controllers.map(|(id, level)| (format!("controller {id}"), *level));
-    let counts = |broker: &&BrokerRegistration| {
+    let is_relevant = |broker: &&BrokerRegistration| {
         !broker.fenced || view.partitions_hosted_on(broker.broker_id).next().is_some()
     };
-    let brokers = view.brokers.iter().filter(counts).map(|broker| {
-        // One that has registered since the nodes were asked has not said anything either.
+    let brokers = view.brokers.iter().filter(is_relevant).map(|broker| {
+        // A broker that registered after the nodes were queried has no reported level.
         let id = (broker.broker_id, broker.broker_epoch);
-        let level = known.brokers.get(&id).copied().flatten();
+        let level = supported.brokers.get(&id).copied().flatten();
         (format!("broker {}", broker.broker_id), level)
     });
     controllers.chain(brokers)
 }
 
-fn silent(node: &str) -> Refusal {
-    refused(format!(
-        "{node} does not say which metadata.version it knows; start it first, or wait until it has started"
+fn unreported_level_error(node: &str) -> DecisionError {
+    update_failed(format!(
+        "{node} has not reported which metadata.version it supports; start it first, or wait \
+         until it has started"
     ))
 }
 
-/// What is newer than `to` leaves the image, so that no snapshot has it.
-fn records_of_downgrade(
+/// Returns the records that remove everything newer than `to` from the image, and thus from later
+/// snapshots.
+fn downgrade_records(
     view: &MetadataImage,
     to: MetadataVersion,
-) -> Result<Vec<MetadataRecord>, Refusal> {
+) -> Result<Vec<MetadataRecord>, DecisionError> {
     if to < MetadataVersion::V1 {
-        return Err(refused(format!("there is no metadata.version {to}")));
+        return Err(update_failed(format!("there is no metadata.version {to}")));
     }
     if view.metadata_version() >= MetadataVersion::V3 && to < MetadataVersion::V3 {
         check_batch_limits(view, to)?;
@@ -137,29 +143,29 @@ fn records_of_downgrade(
     if to >= MetadataVersion::V2 {
         return Ok(Vec::new());
     }
-    let moving = view.partitions().find(|it| it.state.is_reassigning());
-    if let Some(moving) = moving {
-        let (topic, partition) = (&moving.topic.name, moving.partition);
-        return Err(refused(format!(
-            "{topic}-{partition} is being moved, which metadata.version {to} does not know; wait until \
-             that is done, or cancel it first"
+    let reassigning = view.partitions().find(|partition| partition.state.is_reassigning());
+    if let Some(reassigning) = reassigning {
+        let (topic, partition) = (&reassigning.topic.name, reassigning.partition);
+        return Err(update_failed(format!(
+            "{topic}-{partition} is being moved, which metadata.version {to} does not support; \
+             wait for the reassignment to finish, or cancel it first"
         )));
     }
     let brokers = view.brokers.iter();
     let with_address = brokers.filter(|broker| broker.kafka_address.is_some());
-    Ok(with_address.map(|it| without_kafka(it).into()).collect())
+    Ok(with_address.map(|broker| without_kafka_address(broker).into()).collect())
 }
 
 /// Rejects the downgrade while a topic accepts batches that an earlier release cannot read.
-fn check_batch_limits(view: &MetadataImage, to: MetadataVersion) -> Result<(), Refusal> {
+fn check_batch_limits(view: &MetadataImage, to: MetadataVersion) -> Result<(), DecisionError> {
     for found in view.partitions() {
         let topic = &found.topic.name;
         let limits = found.state.replicas.iter().filter_map(|broker| {
-            let limit = view.effective_config_on(*broker, topic, "max.message.bytes")?;
+            let limit = view.effective_config_on_broker(*broker, topic, "max.message.bytes")?;
             limit.trim().parse::<u64>().ok()
         });
         if let Some(limit) = limits.max().filter(|limit| *limit > V2_BATCH_BYTES_MAX) {
-            return Err(refused(format!(
+            return Err(update_failed(format!(
                 "topic {topic} has max.message.bytes={limit}, and releases before metadata.version 3 cannot \
                  read batches above {V2_BATCH_BYTES_MAX} bytes; delete any larger records and lower the \
                  setting before the downgrade to {to}"
@@ -169,16 +175,17 @@ fn check_batch_limits(view: &MetadataImage, to: MetadataVersion) -> Result<(), R
     Ok(())
 }
 
-/// The registration without what came with metadata.version 2. Its state, and the reason of that, stay.
-fn without_kafka(broker: &BrokerRegistration) -> RegisterBroker {
+/// Returns the registration without the Kafka address, which `metadata.version` 2 added. The
+/// broker's state and its reason are unchanged.
+fn without_kafka_address(broker: &BrokerRegistration) -> RegisterBroker {
     RegisterBroker {
         kafka_address: None,
         ..RegisterBroker::from(broker)
     }
 }
 
-fn refused(message: String) -> Refusal {
-    Refusal::new(KafkaError::FeatureUpdateFailed, message)
+fn update_failed(message: String) -> DecisionError {
+    DecisionError::new(KafkaError::FeatureUpdateFailed, message)
 }
 
 #[cfg(test)]

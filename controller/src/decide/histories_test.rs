@@ -1,9 +1,10 @@
-//! Random histories of brokers that die, lose disks, find logs damaged, fall behind and return, and of partitions
-//! that move, against a model of what each replica really holds.
+//! Property tests that run random histories of broker crashes, disk losses, corrupt logs, lagging
+//! replicas, restarts and reassignments against a model of each replica's log.
 //!
-//! Checked after every decision: the invariants of [`World::check`], that nothing is newer than the cluster's level, and that whoever is elected
-//! cleanly holds every acknowledged record (P-ACKED, as far as it is the controller's to keep). At
-//! the end everybody returns, and nothing that could be led is without a leader.
+//! After every decision, the tests check the invariants of [`TestCluster::check_invariants`], that
+//! no record is newer than the cluster's level, and that a cleanly elected leader holds every
+//! acknowledged record (the controller's part of P-ACKED). Finally all brokers restart, and every
+//! partition with an electable replica must have a leader.
 
 use std::collections::BTreeMap;
 
@@ -13,11 +14,11 @@ use trimaran_metadata::{ChangeReason, MetadataVersion, PartitionState};
 use trimaran_types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, TopicName};
 
 use super::partitions::reassign;
-use super::world::{World, id};
+use super::test_cluster::{TestCluster, id};
 
 const BROKERS: u32 = 4;
 
-struct Spec {
+struct TopicSpec {
     name: &'static str,
     replicas: &'static [&'static [u32]],
     settings: &'static [(&'static str, &'static str)],
@@ -27,7 +28,7 @@ struct Spec {
 
 const UNCLEAN: (&str, &str) = ("unclean.leader.election.enable", "true");
 
-const TOPICS: [Spec; 5] = [
+const TOPICS: [TopicSpec; 5] = [
     spec("synced", &[&[1, 2, 3], &[2, 3, 4], &[4, 1, 2]], &[], true),
     spec(
         "unsynced",
@@ -50,8 +51,8 @@ const fn spec(
     replicas: &'static [&'static [u32]],
     settings: &'static [(&'static str, &'static str)],
     synced: bool,
-) -> Spec {
-    Spec {
+) -> TopicSpec {
+    TopicSpec {
         name,
         replicas,
         settings,
@@ -60,24 +61,24 @@ const fn spec(
 }
 
 type Choice = (u8, u8, u8, u8);
-type Place = (usize, u32);
+type PartitionKey = (usize, u32);
 
 struct Model {
-    world: World,
+    world: TestCluster,
     alive: BTreeMap<u32, bool>,
-    /// The directory that each broker has now.
+    /// Each broker's current directory.
     directory: BTreeMap<u32, u32>,
-    /// The directory in which a log was found damaged.
-    damaged_in: BTreeMap<(Place, u32), u32>,
-    /// The epoch that a broker wrote down when it stopped cleanly.
+    /// The directory in which each corrupt log was detected.
+    damaged_in: BTreeMap<(PartitionKey, u32), u32>,
+    /// The epoch that a broker persisted at its clean shutdown.
     clean_stop: BTreeMap<u32, BrokerEpoch>,
-    logs: BTreeMap<(Place, u32), Vec<u32>>,
-    acknowledged: BTreeMap<Place, Vec<u32>>,
-    led: BTreeMap<Place, (Option<BrokerId>, LeaderEpoch)>,
-    drawn: u32,
+    logs: BTreeMap<(PartitionKey, u32), Vec<u32>>,
+    acknowledged: BTreeMap<PartitionKey, Vec<u32>>,
+    last_leadership: BTreeMap<PartitionKey, (Option<BrokerId>, LeaderEpoch)>,
+    last_id: u32,
 }
 
-fn places() -> Vec<Place> {
+fn partitions() -> Vec<PartitionKey> {
     let partitions = |topic: usize| 0..u32::try_from(TOPICS[topic].replicas.len()).unwrap();
     (0..TOPICS.len())
         .flat_map(|topic| partitions(topic).map(move |p| (topic, p)))
@@ -90,9 +91,9 @@ impl Model {
     }
 
     fn at_level(level: MetadataVersion) -> Self {
-        let mut world = World::at_level(level, BROKERS);
+        let mut world = TestCluster::at_level(level, BROKERS);
         for topic in &TOPICS {
-            world.create(topic.name, topic.replicas, topic.settings);
+            world.create_topic(topic.name, topic.replicas, topic.settings);
         }
         let mut model = Self {
             world,
@@ -102,90 +103,91 @@ impl Model {
             clean_stop: BTreeMap::new(),
             logs: BTreeMap::new(),
             acknowledged: BTreeMap::new(),
-            led: BTreeMap::new(),
-            drawn: 100,
+            last_leadership: BTreeMap::new(),
+            last_id: 100,
         };
-        model.judge_elections();
+        model.check_elections();
         model
     }
 
-    fn draw(&mut self) -> u32 {
-        self.drawn += 1;
-        self.drawn
+    fn next_id(&mut self) -> u32 {
+        self.last_id += 1;
+        self.last_id
     }
 
-    fn state(&self, place: Place) -> PartitionState {
-        self.world.state(TOPICS[place.0].name, place.1).clone()
+    fn state(&self, key: PartitionKey) -> PartitionState {
+        self.world.state(TOPICS[key.0].name, key.1).clone()
     }
 
-    fn log(&self, place: Place, broker: u32) -> Vec<u32> {
-        self.logs.get(&(place, broker)).cloned().unwrap_or_default()
+    fn log(&self, key: PartitionKey, broker: u32) -> Vec<u32> {
+        self.logs.get(&(key, broker)).cloned().unwrap_or_default()
     }
 
-    /// The leader, if its process runs.
-    fn live_leader(&self, place: Place) -> Option<u32> {
-        let leader = self.state(place).leader?.0;
+    /// Returns the leader if its process is running.
+    fn live_leader(&self, key: PartitionKey) -> Option<u32> {
+        let leader = self.state(key).leader?.0;
         self.alive[&leader].then_some(leader)
     }
 
-    /// The leader appends; the members of the ISR that `mask` names, if they run, copy its log.
-    fn produce(&mut self, place: Place, mask: u8) {
-        let Some(leader) = self.live_leader(place) else {
+    /// Appends a record on the leader and replicates it to the running ISR members whose bit in
+    /// `mask` is clear.
+    fn produce(&mut self, key: PartitionKey, mask: u8) {
+        let Some(leader) = self.live_leader(key) else {
             return;
         };
-        let state = self.state(place);
-        let record = self.draw();
-        let mut log = self.log(place, leader);
+        let state = self.state(key);
+        let record = self.next_id();
+        let mut log = self.log(key, leader);
         log.push(record);
-        self.logs.insert((place, leader), log.clone());
-        let mut everybody = true;
+        self.logs.insert((key, leader), log.clone());
+        let mut fully_replicated = true;
         for member in &state.isr {
-            let gets_it = self.alive[&member.0] && (mask >> (member.0 % 8)) & 1 == 0;
-            if gets_it || member.0 == leader {
-                self.logs.insert((place, member.0), log.clone());
+            let replicates = self.alive[&member.0] && (mask >> (member.0 % 8)) & 1 == 0;
+            if replicates || member.0 == leader {
+                self.logs.insert((key, member.0), log.clone());
             } else {
-                everybody = false;
+                fully_replicated = false;
             }
         }
-        let name = TopicName::new(TOPICS[place.0].name).unwrap();
+        let name = TopicName::new(TOPICS[key.0].name).unwrap();
         let minimum = self.world.image.min_insync_replicas(&name, &state);
-        if everybody && state.isr.len() >= minimum {
-            self.acknowledged.insert(place, log);
+        if fully_replicated && state.isr.len() >= minimum {
+            self.acknowledged.insert(key, log);
         }
     }
 
-    /// A running follower copies the leader's log, and the leader asks for it to be in the ISR.
-    fn expand(&mut self, place: Place, follower: u32) {
-        let Some(leader) = self.live_leader(place) else {
+    /// Catches up a running follower, and has the leader request its addition to the ISR.
+    fn expand(&mut self, key: PartitionKey, follower: u32) {
+        let Some(leader) = self.live_leader(key) else {
             return;
         };
-        let state = self.state(place);
+        let state = self.state(key);
         let hosts = state.replicas.contains(&BrokerId(follower));
         if !self.alive[&follower] || !hosts || state.isr.contains(&BrokerId(follower)) {
             return;
         }
-        self.logs.insert((place, follower), self.log(place, leader));
+        self.logs.insert((key, follower), self.log(key, leader));
         let mut isr: Vec<u32> = state.isr.iter().map(|member| member.0).collect();
         isr.push(follower);
-        let asks = self.world.alteration(TOPICS[place.0].name, place.1, &isr);
-        self.world.alter(leader, asks);
+        let request = self.world.alteration(TOPICS[key.0].name, key.1, &isr);
+        self.world.alter(leader, request);
     }
 
-    fn shrink(&mut self, place: Place, member: u32) {
-        let Some(leader) = self.live_leader(place) else {
+    fn shrink(&mut self, key: PartitionKey, member: u32) {
+        let Some(leader) = self.live_leader(key) else {
             return;
         };
         if member == leader {
             return;
         }
-        let isr = self.state(place).isr;
-        let left: Vec<u32> = isr
+        let isr = self.state(key).isr;
+        let remaining: Vec<u32> = isr
             .iter()
-            .map(|kept| kept.0)
-            .filter(|kept| *kept != member)
+            .map(|replica| replica.0)
+            .filter(|replica| *replica != member)
             .collect();
-        let asks = self.world.alteration(TOPICS[place.0].name, place.1, &left);
-        self.world.alter(leader, asks);
+        let request = self.world.alteration(TOPICS[key.0].name, key.1, &remaining);
+        self.world.alter(leader, request);
     }
 
     fn kill(&mut self, broker: u32) {
@@ -197,7 +199,7 @@ impl Model {
         if !self.alive[&broker] {
             return;
         }
-        let mut leaving = self.world.heartbeat_of(broker);
+        let mut leaving = self.world.heartbeat_request(broker);
         leaving.want_shutdown = true;
         self.world.heartbeat(&leaving);
         self.world.heartbeat(&leaving);
@@ -205,15 +207,16 @@ impl Model {
         self.clean_stop.insert(broker, self.world.epoch(broker));
     }
 
-    /// A new run, on the old disk or on a new one; a crash took what was not synced.
+    /// Restarts a broker on its old disk or a new one. After a crash, unsynced logs are truncated
+    /// to `keep` records.
     fn restart(&mut self, broker: u32, replace_disk: bool, keep: usize) {
         if self.alive[&broker] {
             return;
         }
         let clean = self.clean_stop.get(&broker).copied();
-        for place in places() {
-            let synced = TOPICS[place.0].synced;
-            let Some(log) = self.logs.get_mut(&(place, broker)) else {
+        for key in partitions() {
+            let synced = TOPICS[key.0].synced;
+            let Some(log) = self.logs.get_mut(&(key, broker)) else {
                 continue;
             };
             if replace_disk {
@@ -223,7 +226,7 @@ impl Model {
             }
         }
         if replace_disk {
-            let directory = self.draw();
+            let directory = self.next_id();
             self.directory.insert(broker, directory);
         }
         self.register(broker);
@@ -231,71 +234,72 @@ impl Model {
     }
 
     fn register(&mut self, broker: u32) {
-        let mut request = self.world.request(broker);
+        let mut request = self.world.register_request(broker);
         request.directories = vec![id(self.directory[&broker])];
         request.previous_broker_epoch = self.clean_stop.get(&broker).copied();
         self.world.register(&request);
         self.clean_stop.remove(&broker);
     }
 
-    /// A running broker finds a log damaged and says so; when nobody counts on it, it begins anew.
-    fn damage(&mut self, place: Place, broker: u32) {
-        let id = self.world.partition_id(TOPICS[place.0].name, place.1);
-        let mut beat = self.world.heartbeat_of(broker);
-        beat.damaged_replicas = vec![DamagedReplica {
+    /// Has a running broker report a corrupt log. The log is deleted if the replica is in neither
+    /// the ISR nor the ELR and the ISR is not empty.
+    fn damage(&mut self, key: PartitionKey, broker: u32) {
+        let id = self.world.partition_id(TOPICS[key.0].name, key.1);
+        let mut heartbeat = self.world.heartbeat_request(broker);
+        heartbeat.damaged_replicas = vec![DamagedReplica {
             partition: id,
             cause: DamageCause::Corrupt,
-            served_up_to: Some(self.state(place).leader_epoch),
+            served_up_to: Some(self.state(key).leader_epoch),
         }];
-        self.world.heartbeat(&beat);
+        self.world.heartbeat(&heartbeat);
         self.damaged_in
-            .insert((place, broker), self.directory[&broker]);
-        let state = self.state(place);
+            .insert((key, broker), self.directory[&broker]);
+        let state = self.state(key);
         let own = BrokerId(broker);
         let is_spare = !state.isr.is_empty()
             && !state.isr.contains(&own)
             && !state.eligible_leader_replicas.contains(&own);
         if is_spare {
-            self.logs.remove(&(place, broker));
+            self.logs.remove(&(key, broker));
         }
     }
 
-    /// A running broker finds that a log that was damaged is in order after all.
-    fn restore(&mut self, place: Place, broker: u32) {
-        let damaged_in = self.damaged_in.get(&(place, broker));
+    /// Has a running broker report that a previously corrupt log is intact.
+    fn restore(&mut self, key: PartitionKey, broker: u32) {
+        let damaged_in = self.damaged_in.get(&(key, broker));
         if damaged_in != self.directory.get(&broker) {
             return;
         }
-        let id = self.world.partition_id(TOPICS[place.0].name, place.1);
-        let mut beat = self.world.heartbeat_of(broker);
-        beat.restored_replicas = vec![id];
-        self.world.heartbeat(&beat);
+        let id = self.world.partition_id(TOPICS[key.0].name, key.1);
+        let mut heartbeat = self.world.heartbeat_request(broker);
+        heartbeat.restored_replicas = vec![id];
+        self.world.heartbeat(&heartbeat);
     }
 
-    /// The partition moves to the brokers of `mask`, or its move is taken back. Where that cannot be,
-    /// nothing happens.
-    fn reassign(&mut self, place: Place, mask: u8) {
+    /// Reassigns the partition to the brokers in `mask`, or cancels its reassignment if there are
+    /// none. Ignores a rejected request.
+    fn reassign(&mut self, key: PartitionKey, mask: u8) {
         let to: Vec<BrokerId> = (1..=BROKERS)
             .filter(|broker| (mask >> broker) & 1 == 1)
             .map(BrokerId)
             .collect();
         let request = ReassignRequest {
             reassignments: vec![Reassignment {
-                topic: TopicName::new(TOPICS[place.0].name).unwrap(),
-                partition: PartitionIndex(place.1),
+                topic: TopicName::new(TOPICS[key.0].name).unwrap(),
+                partition: PartitionIndex(key.1),
                 from: None,
                 to: (!to.is_empty()).then_some(to),
             }],
             planned_for: None,
             validate_only: false,
         };
-        if let Ok(decision) = reassign(&self.world.image, &self.world.lacking_space, &request) {
+        if let Ok(decision) = reassign(&self.world.image, &self.world.full_replicas, &request) {
             self.world.commit(decision);
         }
     }
 
-    /// A running broker deletes the log of a partition that it is to hold no more.
-    fn delete_what_has_moved(&mut self) {
+    /// Deletes each running broker's logs of partitions that are no longer assigned to it.
+    fn delete_unassigned_logs(&mut self) {
         let (world, alive) = (&self.world, &self.alive);
         self.logs.retain(|((topic, partition), broker), _| {
             let state = world.state(TOPICS[*topic].name, *partition);
@@ -305,70 +309,70 @@ impl Model {
 
     fn step(&mut self, (kind, a, b, c): Choice) {
         let broker = u32::from(a) % BROKERS + 1;
-        let places = places();
-        let place = places[usize::from(b) % places.len()];
+        let partitions = partitions();
+        let key = partitions[usize::from(b) % partitions.len()];
         match kind % 22 {
-            0..=3 => self.produce(place, 0),
-            4 => self.produce(place, c),
-            5 | 6 => self.expand(place, broker),
-            7 => self.shrink(place, broker),
+            0..=3 => self.produce(key, 0),
+            4 => self.produce(key, c),
+            5 | 6 => self.expand(key, broker),
+            7 => self.shrink(key, broker),
             8 | 9 => self.kill(broker),
             10 => self.stop_cleanly(broker),
             11 => self.world.fence(broker),
             12 | 13 => self.restart(broker, c % 8 == 0, usize::from(b % 4)),
             14 if self.alive[&broker] => {
-                let beat = self.world.heartbeat_of(broker);
-                self.world.heartbeat(&beat);
+                let heartbeat = self.world.heartbeat_request(broker);
+                self.world.heartbeat(&heartbeat);
             }
             14 => self.world.fence(broker),
-            16 | 17 if self.alive[&broker] => self.damage(place, broker),
-            18 if self.alive[&broker] => self.restore(place, broker),
+            16 | 17 if self.alive[&broker] => self.damage(key, broker),
+            18 if self.alive[&broker] => self.restore(key, broker),
             16..=18 => {}
-            19..=21 => self.reassign(place, c),
+            19..=21 => self.reassign(key, c),
             _ => {
                 for broker in 1..=BROKERS {
                     self.kill(broker);
                 }
             }
         }
-        self.delete_what_has_moved();
-        self.judge_elections();
+        self.delete_unassigned_logs();
+        self.check_elections();
     }
 
-    fn judge_elections(&mut self) {
-        for place in places() {
-            let state = self.state(place);
+    fn check_elections(&mut self) {
+        for key in partitions() {
+            let state = self.state(key);
             let now = (state.leader, state.leader_epoch);
-            let before = self.led.insert(place, now);
+            let before = self.last_leadership.insert(key, now);
             if before == Some(now) {
                 continue;
             }
             if let Some((_, old_epoch)) = before {
                 assert!(
                     state.leader_epoch > old_epoch,
-                    "{place:?}: {before:?} to {now:?}"
+                    "{key:?}: {before:?} to {now:?}"
                 );
             }
             if let Some(leader) = state.leader {
-                self.judge_election(place, leader.0, state.last_change.reason);
+                self.check_election(key, leader.0, state.last_change.reason);
             }
         }
     }
 
-    fn judge_election(&mut self, place: Place, leader: u32, reason: ChangeReason) {
-        let Spec {
+    fn check_election(&mut self, key: PartitionKey, leader: u32, reason: ChangeReason) {
+        let TopicSpec {
             name,
             settings,
             synced,
             ..
-        } = TOPICS[place.0];
-        let log = self.log(place, leader);
-        let acknowledged = self.acknowledged.get(&place).cloned().unwrap_or_default();
+        } = TOPICS[key.0];
+        let log = self.log(key, leader);
+        let acknowledged = self.acknowledged.get(&key).cloned().unwrap_or_default();
         let may_lose = match reason {
             ChangeReason::ElectedUncleanly => {
                 assert!(
                     settings.contains(&UNCLEAN),
-                    "{name} was not to be led uncleanly"
+                    "{name} does not allow unclean elections"
                 );
                 true
             }
@@ -376,27 +380,27 @@ impl Model {
             _ => false,
         };
         if may_lose {
-            let held = log
+            let common_prefix = log
                 .iter()
                 .zip(&acknowledged)
-                .take_while(|(one, other)| one == other)
+                .take_while(|(actual, expected)| actual == expected)
                 .count();
             self.acknowledged
-                .insert(place, acknowledged[..held].to_vec());
+                .insert(key, acknowledged[..common_prefix].to_vec());
         } else {
             assert!(
                 log.starts_with(&acknowledged),
                 "{name}-{} is led by {leader} ({reason}), which holds {log:?} of {acknowledged:?}",
-                place.1
+                key.1
             );
         }
     }
 
-    /// Everybody comes back with the disk it has.
+    /// Restarts and unfences every broker on its current disk.
     fn heal(&mut self) {
         for broker in 1..=BROKERS {
             self.restart(broker, false, 2);
-            self.judge_elections();
+            self.check_elections();
             if self
                 .world
                 .image
@@ -408,10 +412,10 @@ impl Model {
                 self.register(broker);
             }
             self.world.unfence(broker);
-            self.judge_elections();
+            self.check_elections();
         }
         self.world.elect_leaderless();
-        self.judge_elections();
+        self.check_elections();
     }
 }
 
@@ -423,7 +427,7 @@ proptest! {
     #![proptest_config(ProptestConfig::default())]
 
     #[test]
-    fn whoever_leads_holds_what_was_acknowledged(
+    fn elected_leader_holds_all_acknowledged_records(
         choices in choices(),
         level in 1..=MetadataVersion::LATEST.0,
     ) {
@@ -432,34 +436,34 @@ proptest! {
             model.step(choice);
         }
         model.heal();
-        for found in model.world.image.leaderless_partitions() {
+        for partition in model.world.image.leaderless_partitions() {
             for broker in
-                found.state.eligible_leader_replicas.iter().chain(&found.state.last_known_eligible)
+                partition.state.eligible_leader_replicas.iter().chain(&partition.state.last_known_eligible)
             {
-                let has = id::<trimaran_types::DirectoryId>(model.directory[&broker.0]);
-                prop_assert_ne!(found.state.directory_of(*broker), Some(has), "{:?}", found.state);
+                let current_directory = id::<trimaran_types::DirectoryId>(model.directory[&broker.0]);
+                prop_assert_ne!(partition.state.directory_of(*broker), Some(current_directory), "{:?}", partition.state);
             }
         }
     }
 }
 
-/// The model itself must see a broken election: one who missed a record is made to lead.
+/// Checks the model itself: it must detect the election of a replica that is missing a record.
 #[test]
 #[should_panic(expected = "holds")]
-fn the_model_notices_a_leader_that_lacks_records() {
+fn model_detects_a_leader_with_missing_records() {
     let mut model = Model::new();
     model.shrink((0, 0), 3);
     model.produce((0, 0), 0);
     model.logs.insert(((0, 0), 2), Vec::new());
     model.world.fence(1);
-    model.judge_elections();
+    model.check_elections();
 }
 
 #[test]
-fn the_power_failing_everywhere_costs_nothing_that_was_acknowledged() {
+fn cluster_wide_power_loss_loses_no_acknowledged_record() {
     let mut model = Model::new();
-    for place in places() {
-        model.produce(place, 0);
+    for key in partitions() {
+        model.produce(key, 0);
     }
     for broker in 1..=BROKERS {
         model.kill(broker);
@@ -467,17 +471,17 @@ fn the_power_failing_everywhere_costs_nothing_that_was_acknowledged() {
     let dead = 2;
     for broker in [4, 1, 3] {
         model.restart(broker, false, 0);
-        model.judge_elections();
+        model.check_elections();
         model.world.fence(dead);
         model.world.unfence(broker);
-        model.judge_elections();
+        model.check_elections();
     }
-    let is_led = |place: Place| model.state(place).leader.is_some();
-    let synced = places()
+    let has_leader = |key: PartitionKey| model.state(key).leader.is_some();
+    let synced = partitions()
         .into_iter()
-        .filter(|place| TOPICS[place.0].name == "synced");
+        .filter(|key| TOPICS[key.0].name == "synced");
     assert!(
-        synced.clone().count() == 3 && synced.clone().all(is_led),
-        "one broker stays dead"
+        synced.clone().count() == 3 && synced.clone().all(has_leader),
+        "synced partitions must have leaders although one broker stays down"
     );
 }

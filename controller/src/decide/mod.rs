@@ -1,16 +1,17 @@
-//! What the active controller decides: from a view of the cluster and a request to records.
+//! The active controller's decision logic: turns a metadata image and a request into records.
 //!
-//! Pure: no clock, no randomness, no soft state; ids, seeds and what only sessions know come in as
-//! arguments. A decision changes nothing: its records do, once they are committed and replayed. The
-//! caller passes the image plus whatever is proposed and not yet committed, and makes one decision
-//! at a time, so that each sees the effects of the one before.
+//! These functions are pure. They use no clock, randomness or soft state; ids, seeds and session
+//! data are passed as arguments. A decision takes effect only when its records are committed and
+//! replayed. The caller passes an image that includes all proposed but uncommitted records, and
+//! makes one decision at a time, so each decision sees the effects of the previous one.
 //!
-//! Decisions that may touch every partition of a broker are bounded: each takes what fits into one
-//! entry and says that it must be made again ([`FollowUp`]). Every intermediate state is safe.
+//! A decision that may affect every partition of a broker is bounded: it returns the records that
+//! fit into one entry and tells the caller to repeat it ([`FollowUp`]). Every intermediate state is
+//! safe.
 
 pub mod brokers;
 mod budget;
-mod carried_on;
+mod recovery_snapshot;
 pub mod features;
 pub mod partitions;
 mod producer_ids;
@@ -18,43 +19,43 @@ pub mod rebalance;
 pub mod settings;
 pub mod topics;
 
-pub(crate) use carried_on::carried_on;
+pub(crate) use recovery_snapshot::build_recovery_snapshot;
 pub use producer_ids::allocate_producer_ids;
 
 use trimaran_metadata::MetadataRecord;
 use trimaran_types::KafkaError;
 
-/// What was decided: the records to commit, all or none, and the answer once they are.
+/// The records to commit atomically, and the response to send after the commit.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Decision<R> {
     /// The records, in order; none when nothing has to change.
     pub records: Vec<MetadataRecord>,
-    /// The answer to the caller. It must not leave before the records are committed.
+    /// The response to the caller. It must not be sent before the records are committed.
     pub response: R,
 }
 
-/// Why nothing was decided.
+/// The error for a rejected request, which produces no records.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-pub struct Refusal {
-    /// The error by Kafka's name.
+pub struct DecisionError {
+    /// The Kafka error code.
     pub error: KafkaError,
-    /// What is wrong, with the values.
+    /// A description of the problem, including the offending values.
     pub message: String,
 }
 
-/// What the caller owes after a bounded decision.
+/// The action that the caller must take after a bounded decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FollowUp {
-    /// Nothing: all of it was decided.
+    /// The decision is complete.
     Nothing,
-    /// The same decision again, at once: the rest did not fit.
+    /// Repeat the decision immediately, because some records did not fit.
     DecideAgain,
-    /// [`partitions::elect_leaderless`], at once: some elections did not fit.
+    /// Call [`partitions::elect_leaderless`] immediately, because some elections did not fit.
     ElectLeaderless,
 }
 
-impl Refusal {
+impl DecisionError {
     pub(crate) fn new(error: KafkaError, message: impl Into<String>) -> Self {
         Self {
             error,
@@ -66,4 +67,4 @@ impl Refusal {
 #[cfg(test)]
 mod histories_test;
 #[cfg(test)]
-mod world;
+mod test_cluster;

@@ -1,30 +1,31 @@
-//! [`allocate_producer_ids`]: a broker gets a block of ids to hand out to idempotent producers.
+//! [`allocate_producer_ids`]: allocates a block of ids that a broker assigns to idempotent producers.
 
 use trimaran_api::controller::{ProducerIdBlock, ProducerIdsRequest};
 use trimaran_metadata::record::ProducerIds;
 use trimaran_metadata::{MetadataImage, MetadataRecord};
 use trimaran_types::{KafkaError, ProducerId};
 
-use super::brokers::registered_under;
-use super::{Decision, Refusal};
+use super::brokers::registration_with_epoch;
+use super::{Decision, DecisionError};
 
-/// Ids of a block (Kafka's `PRODUCER_ID_BLOCK_SIZE`): a broker that stops loses those that are left.
-const BLOCK_IDS: u64 = 1_000;
+/// The number of ids in a block (Kafka's `PRODUCER_ID_BLOCK_SIZE`). A broker's unused ids are lost
+/// when it stops.
+const BLOCK_SIZE: u64 = 1_000;
 
-/// Gives the next block to a broker; nobody ever gets its ids again.
+/// Allocates the next block to a broker. Ids are never reused.
 ///
 /// # Errors
-/// The broker is not registered, or under another epoch; or no ids are left.
+/// Fails if the broker is not registered with this epoch, or if the ids are exhausted.
 pub fn allocate_producer_ids(
     view: &MetadataImage,
     request: &ProducerIdsRequest,
-) -> Result<Decision<ProducerIdBlock>, Refusal> {
-    registered_under(view, request.broker_id, request.broker_epoch)?;
+) -> Result<Decision<ProducerIdBlock>, DecisionError> {
+    registration_with_epoch(view, request.broker_id, request.broker_epoch)?;
     let first = view.producer_ids.next_producer_id;
-    let next = first.saturating_add(BLOCK_IDS);
-    if next > ProducerId::FIRST_OF_KEYS.0.unsigned_abs() {
+    let next = first.saturating_add(BLOCK_SIZE);
+    if next > ProducerId::FIRST_KEY_DERIVED.0.unsigned_abs() {
         let message = format!("no producer ids are left after {first}");
-        return Err(Refusal::new(KafkaError::UnknownServerError, message));
+        return Err(DecisionError::new(KafkaError::UnknownServerError, message));
     }
     let record = ProducerIds {
         broker_id: request.broker_id,
@@ -42,11 +43,11 @@ mod tests {
     use trimaran_types::{BrokerEpoch, BrokerId};
 
     use super::*;
-    use crate::decide::world::World;
+    use crate::decide::test_cluster::TestCluster;
 
     #[test]
-    fn no_id_is_in_two_blocks() {
-        let mut world = World::with_brokers(2);
+    fn producer_id_blocks_do_not_overlap() {
+        let mut world = TestCluster::with_brokers(2);
         let mut next = 0;
         for broker in [1, 2, 1] {
             let request = ProducerIdsRequest {
@@ -55,14 +56,14 @@ mod tests {
             };
             let decision = allocate_producer_ids(&world.image, &request).unwrap();
             let block = world.commit(decision);
-            assert_eq!((block.first, block.end), (next, next + BLOCK_IDS));
+            assert_eq!((block.first, block.end), (next, next + BLOCK_SIZE));
             next = block.end;
         }
-        let gone = ProducerIdsRequest {
+        let stale = ProducerIdsRequest {
             broker_id: BrokerId(1),
             broker_epoch: BrokerEpoch(0),
         };
-        let refusal = allocate_producer_ids(&world.image, &gone).unwrap_err();
-        assert_eq!(refusal.error, KafkaError::StaleBrokerEpoch);
+        let error = allocate_producer_ids(&world.image, &stale).unwrap_err();
+        assert_eq!(error.error, KafkaError::StaleBrokerEpoch);
     }
 }

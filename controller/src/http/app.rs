@@ -9,8 +9,8 @@ use trimaran_api::ApiError;
 use crate::bootstrap::BootstrapState;
 use crate::node::Node;
 
-/// How long a call of another controller waits for a node that is starting: turned away, a vote
-/// would cost its candidate a whole election timeout.
+/// The time that a peer's request waits for a starting node. Rejecting a vote request would cost
+/// the candidate a full election timeout.
 const START_WAIT: Duration = Duration::from_millis(500);
 
 /// The listener's state. The listener serves before the node runs: bootstrap needs it.
@@ -38,7 +38,6 @@ impl App {
         &self.name
     }
 
-    /// Where the first start of the quorum is kept.
     pub(crate) fn bootstrap(&self) -> &BootstrapState {
         &self.bootstrap
     }
@@ -51,10 +50,10 @@ impl App {
         self.started.notify_waiters();
     }
 
-    /// The running node.
+    /// Returns the running node.
     ///
     /// # Errors
-    /// A retriable refusal with the reason, while there is none.
+    /// Returns a retriable 503 with the reason while the node is starting.
     pub(crate) fn node(&self) -> Result<Arc<Node>, ApiError> {
         self.node.get().cloned().ok_or_else(|| {
             let message = format!(
@@ -67,11 +66,11 @@ impl App {
     }
 
     /// The running node, after a short wait when there is none yet.
-    pub(crate) async fn node_soon(&self) -> Result<Arc<Node>, ApiError> {
-        // Registered before the look, so that a start in between is not missed.
+    pub(crate) async fn wait_for_node(&self) -> Result<Arc<Node>, ApiError> {
+        // Register before checking, so that a start in between is not missed.
         let started = self.started.notified();
         if self.node.get().is_none() {
-            // Out of time or not, the node itself tells.
+            // After a timeout, `node` returns the error.
             drop(tokio::time::timeout(START_WAIT, started).await);
         }
         self.node()

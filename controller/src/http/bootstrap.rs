@@ -7,21 +7,21 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use trimaran_api::controller::BootstrapRequest;
 
-use super::answer::{answer, message, read_body};
-use super::{Answer, App};
+use super::codec::{encode_response, decode_body, read_body};
+use super::{HandlerResult, App};
 
-/// Who is here, and what it has founded.
-pub(super) async fn status(State(app): State<Arc<App>>, headers: HeaderMap) -> Answer {
-    answer(&headers, &app.bootstrap().status())
+/// Returns this controller's identity and bootstrap record.
+pub(super) async fn status(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
+    encode_response(&headers, &app.bootstrap().status())
 }
 
-/// The lowest voter tells what it founded; the answer comes after it is on the disk.
-pub(super) async fn found(
+/// Adopts the lowest voter's bootstrap record, and responds once it is durable.
+pub(super) async fn adopt(
     State(app): State<Arc<App>>,
     headers: HeaderMap,
     request: Body,
-) -> Answer {
-    let request: BootstrapRequest = message(&headers, &read_body(request).await?)?;
-    app.bootstrap().found(request).await?;
-    answer(&headers, &app.bootstrap().status())
+) -> HandlerResult {
+    let request: BootstrapRequest = decode_body(&headers, &read_body(request).await?)?;
+    app.bootstrap().adopt(request).await?;
+    encode_response(&headers, &app.bootstrap().status())
 }

@@ -1,4 +1,4 @@
-//! `/v1/broker-configs`: what brokers are told while they run.
+//! `/v1/broker-configs`: dynamic broker settings.
 
 use std::sync::Arc;
 
@@ -6,18 +6,18 @@ use axum::extract::{Request, State};
 use trimaran_api::controller::AlterBrokerConfigsRequest;
 
 use super::forward::{ADMIN_WAIT, on_leader};
-use super::{Answer, App};
+use super::{HandlerResult, App};
 use crate::decide::settings::alter_broker_configs;
 
-/// Changes settings of all brokers or of one; answered when that is committed.
-pub(super) async fn alter(State(app): State<Arc<App>>, request: Request) -> Answer {
+/// Changes the settings of one or all brokers, and responds after the commit.
+pub(super) async fn alter(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: AlterBrokerConfigsRequest = call.message()?;
-        let decided = call.propose_owing(
+        let decided = call.propose_with_follow_up(
             move |view| alter_broker_configs(view, &request),
             |altered| altered.follow_up,
         );
-        call.answer(&decided.await?.configs)
+        call.respond(&decided.await?.configs)
     })
     .await
 }

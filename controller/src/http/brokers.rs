@@ -13,9 +13,9 @@ use trimaran_api::controller::{
 use trimaran_metadata::{BrokerRegistration, MetadataImage};
 use trimaran_types::KafkaError;
 
-use super::answer::answer;
+use super::codec::encode_response;
 use super::forward::{ADMIN_WAIT, HEARTBEAT_WAIT, on_leader, on_leader_or_here};
-use super::{Answer, App};
+use super::{HandlerResult, App};
 use crate::decide::brokers::{self, HeartbeatContext, HeartbeatOutcome, RegisterContext};
 use crate::decide::{Decision, FollowUp};
 use crate::node::Node;
@@ -25,8 +25,8 @@ use crate::proposer::Confirm;
 /// build, whose sessions are as short unless told otherwise, keeps to it, too.
 const LEASE_MAX: Duration = Duration::from_millis(1_500);
 
-/// A broker registers; answered when that is committed.
-pub(super) async fn register(State(app): State<Arc<App>>, request: Request) -> Answer {
+/// Registers a broker, and responds after the commit.
+pub(super) async fn register(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: RegisterBrokerRequest = call.message()?;
         let broker = request.broker_id;
@@ -46,41 +46,41 @@ pub(super) async fn register(State(app): State<Arc<App>>, request: Request) -> A
                 let now = call.node.clock().now();
                 call.node.sessions().lock().registered(broker, now);
                 tracing::info!(%broker, epoch = %response.broker_epoch, "a broker registered");
-                return call.answer(&response);
+                return call.respond(&response);
             }
         }
     })
     .await
 }
 
-/// A broker that is stopped and empty is forgotten; answered when that is committed.
-pub(super) async fn remove(State(app): State<Arc<App>>, request: Request) -> Answer {
+/// Unregisters a stopped broker without replicas, and responds after the commit.
+pub(super) async fn remove(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: RemoveBrokerRequest = call.message()?;
         let broker = request.broker_id;
-        let decided = call.propose(Confirm::Quorum, move |view| brokers::remove(view, broker));
+        let decided = call.propose(Confirm::Quorum, move |view| brokers::unregister(view, broker));
         decided.await?;
         tracing::info!(%broker, "a broker has left the cluster");
         let image = call.node.published().image();
         let left = image.brokers.iter().map(|broker| broker.broker_id);
-        call.answer(&RemoveBrokerResponse {
+        call.respond(&RemoveBrokerResponse {
             brokers: left.collect(),
         })
     })
     .await
 }
 
-/// A broker says that it lives, and what it wants.
-pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> Answer {
-    // At once: the broker is to look for the active controller elsewhere.
+/// Handles a broker heartbeat.
+pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
+    // Fail immediately, so that the broker tries another controller.
     if app.node()?.has_lost_quorum() {
         let message = "no majority of the controllers answers this one";
         return Err(ApiError::kafka(KafkaError::NotController, message).into());
     }
     on_leader(&app, request, HEARTBEAT_WAIT, |call| async move {
         let mut request: HeartbeatRequest = call.message()?;
-        bound_claim(&call.node, &mut request);
-        note(&call.node, &request);
+        clamp_metadata_end(&call.node, &mut request);
+        record_heartbeat(&call.node, &request);
         let request = Arc::new(request);
         let beat = Arc::clone(&request);
         loop {
@@ -90,9 +90,9 @@ pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> 
                 let sessions = node.sessions().lock();
                 let context = HeartbeatContext {
                     lowest_active_metadata_end: sessions.lowest_active_metadata_end(view),
-                    lacking_space: sessions.lacking_space(),
+                    full_replicas: sessions.full_replicas(),
                     connectivity: sessions.connectivity(),
-                    written: if request.want_shutdown {
+                    written_partitions: if request.want_shutdown {
                         sessions.written()
                     } else {
                         Vec::new()
@@ -100,54 +100,54 @@ pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> 
                 };
                 drop(sessions);
                 let decision = brokers::heartbeat(view, &request, context)?;
-                // Not after the commit: the caller may be gone by then, and this call with it.
+                // Do this before the commit, because a disconnect would cancel this handler.
                 if decision.response.follow_up == FollowUp::ElectLeaderless {
                     node.sessions().request_elections();
                 }
                 if is_settled(&decision, &request, view, &node.published().image()) {
                     let response = with_lease(&node, decision.response.response.clone(), view);
-                    // A caller that went away needs no answer.
+                    // The caller may have disconnected.
                     drop(at_once.send(response));
                 }
                 Ok(decision)
             });
             let outcome = tokio::select! {
                 biased;
-                Ok(response) = settled => return call.answer(&response),
+                Ok(response) = settled => return call.respond(&response),
                 outcome = decided => outcome?,
             };
             if outcome.follow_up == FollowUp::DecideAgain {
-                tell_damage(&beat);
-                tell_handover(&beat);
+                log_damaged_replicas(&beat);
+                log_full_replicas(&beat);
                 continue;
             }
             let image = call.node.published().image();
-            return call.answer(&with_lease(&call.node, outcome.response, &image));
+            return call.respond(&with_lease(&call.node, outcome.response, &image));
         }
     })
     .await
 }
 
-/// Nobody has replayed more than the active controller has: what a broker claims beyond it is not
-/// believed. One that saw a commit before this controller applied it loses nothing by that.
-fn bound_claim(node: &Node, request: &mut HeartbeatRequest) {
+/// Clamps the broker's reported metadata end to this controller's. This is harmless for a broker
+/// that saw a commit first.
+fn clamp_metadata_end(node: &Node, request: &mut HeartbeatRequest) {
     let own_end = node.published().image().position.next_offset;
     request.metadata_end = request.metadata_end.min(own_end);
 }
 
-/// Tells the log of damaged replicas, once something was decided because of them.
-fn tell_damage(request: &HeartbeatRequest) {
+/// Logs the damaged replicas in a heartbeat that required another decision.
+fn log_damaged_replicas(request: &HeartbeatRequest) {
     if let Some(first) = request.damaged_replicas.first() {
         tracing::warn!(
             broker = %request.broker_id, replicas = request.damaged_replicas.len(),
-            first = %first.partition, cause = first.cause.text(),
+            first = %first.partition, cause = first.cause.description(),
             "a broker reports damaged replicas; they leave the ISR"
         );
     }
 }
 
-/// The same of leaders without free space.
-fn tell_handover(request: &HeartbeatRequest) {
+/// Logs the full replicas in a heartbeat that required another decision.
+fn log_full_replicas(request: &HeartbeatRequest) {
     if let Some(first) = request.replicas_lacking_space.first() {
         tracing::warn!(
             broker = %request.broker_id, replicas = request.replicas_lacking_space.len(), %first,
@@ -156,8 +156,8 @@ fn tell_handover(request: &HeartbeatRequest) {
     }
 }
 
-/// Whether the answer is true whatever becomes of the changes that are on their way to the disks: it
-/// decides nothing, and none of them is about the broker itself. Such an answer waits for no disk.
+/// Returns whether the response is valid regardless of uncommitted changes: it needs no records,
+/// and no pending change affects the broker. It can then be sent without waiting for a commit.
 fn is_settled(
     decision: &Decision<HeartbeatOutcome>,
     request: &HeartbeatRequest,
@@ -175,19 +175,19 @@ fn is_settled(
         && last_change(pending) == last_change(applied)
 }
 
-/// The answer with what the broker may rely on. `known` has all that was decided before the
-/// heartbeat was noted, so a change that it does not show was decided with the heartbeat known.
+/// Adds the session lease to the response. `image` includes everything decided before the heartbeat
+/// was recorded, so any later change took the heartbeat into account.
 fn with_lease(
     node: &Node,
     mut response: HeartbeatResponse,
-    known: &MetadataImage,
+    image: &MetadataImage,
 ) -> HeartbeatResponse {
     let may_rely = !response.is_fenced && !response.should_shut_down;
     let quorum_age = node.quorum_age().filter(|_| may_rely);
     response.lease = quorum_age.map(|quorum_age| SessionLease {
         session_ms: milliseconds(node.config().broker_session_timeout.min(LEASE_MAX)),
         quorum_age_ms: milliseconds(quorum_age),
-        metadata_end: known.position.next_offset,
+        metadata_end: image.position.next_offset,
     });
     response
 }
@@ -196,8 +196,8 @@ fn milliseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The broker lives, whatever becomes of the heartbeat. Only its current registration counts.
-fn note(node: &Node, request: &HeartbeatRequest) {
+/// Records the heartbeat in the session table, if it is from the broker's current registration.
+fn record_heartbeat(node: &Node, request: &HeartbeatRequest) {
     let image = node.published().image();
     let is_current = image
         .brokers
@@ -207,9 +207,9 @@ fn note(node: &Node, request: &HeartbeatRequest) {
         let now = node.clock().now();
         let mut sessions = node.sessions().lock();
         sessions.begin_term(term, &image, now);
-        sessions.heard(request.broker_id, request.metadata_end, now);
+        sessions.record_heartbeat(request.broker_id, request.metadata_end, now);
         let (log_end, problem) = (image.position.next_offset, &request.metadata_problem);
-        sessions.follows(request.broker_id, log_end, problem.as_deref(), now);
+        sessions.record_metadata_progress(request.broker_id, log_end, problem.as_deref(), now);
         sessions.reported_without_space(request.broker_id, &request.replicas_lacking_space);
         sessions.reported_peers(request.broker_id, &request.peers);
         sessions.reported_writes(request.broker_id, &request.written_partitions);
@@ -217,9 +217,9 @@ fn note(node: &Node, request: &HeartbeatRequest) {
 }
 
 /// Every registered broker, as the active controller sees it where there is one.
-pub(super) async fn list(State(app): State<Arc<App>>, request: Request) -> Answer {
+pub(super) async fn list(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader_or_here(&app, request, |node, headers| {
-        answer(headers, &brokers_of(node))
+        encode_response(headers, &brokers_of(node))
     })
     .await
 }
@@ -236,7 +236,7 @@ fn brokers_of(node: &Node) -> BrokersResponse {
 
 fn status(node: &Node, image: &MetadataImage, broker: &BrokerRegistration) -> BrokerStatus {
     let id = broker.broker_id;
-    let heard = node
+    let contact = node
         .proposer()
         .active_term()
         .and_then(|_| node.sessions().lock().last_contact(id, node.clock().now()));
@@ -263,10 +263,10 @@ fn status(node: &Node, image: &MetadataImage, broker: &BrokerRegistration) -> Br
         leaders: image.partitions_led_by(id).count(),
         replicas,
         in_sync: image.partitions_in_sync_on(id).count(),
-        last_contact_ms: heard.as_ref().map(|heard| heard.ms),
-        metadata_end: heard.as_ref().and_then(|heard| heard.metadata_end),
-        metadata_lag_ms: heard.as_ref().and_then(|heard| heard.metadata_lag_ms),
-        metadata_problem: heard.and_then(|heard| heard.metadata_problem),
+        last_contact_ms: contact.as_ref().map(|contact| contact.ms),
+        metadata_end: contact.as_ref().and_then(|contact| contact.metadata_end),
+        metadata_lag_ms: contact.as_ref().and_then(|contact| contact.metadata_lag_ms),
+        metadata_problem: contact.and_then(|contact| contact.metadata_problem),
     }
 }
 

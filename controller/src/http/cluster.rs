@@ -1,4 +1,4 @@
-//! `/v1/cluster`: who this node is.
+//! `/v1/cluster`: this node's identity and version.
 
 use std::sync::Arc;
 
@@ -7,16 +7,16 @@ use axum::http::HeaderMap;
 use trimaran_api::controller::ClusterStatus;
 use trimaran_metadata::MetadataVersion;
 
-use super::answer::answer;
-use super::{Answer, App};
+use super::codec::encode_response;
+use super::{HandlerResult, App};
 
-/// Answers before the first start is complete, too.
-pub(super) async fn status(State(app): State<Arc<App>>, headers: HeaderMap) -> Answer {
+/// Returns the node's status, even before bootstrap completes.
+pub(super) async fn status(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
     let status = ClusterStatus {
         cluster_id: app.bootstrap().status().cluster_id,
         node: app.name().to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         metadata_version_max: MetadataVersion::LATEST,
     };
-    answer(&headers, &status)
+    encode_response(&headers, &status)
 }

@@ -1,4 +1,4 @@
-//! `/v1/features`: the cluster's level, what each node knows, and the step to another level.
+//! `/v1/features`: reports and changes the cluster's `metadata.version`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,63 +14,63 @@ use trimaran_api::paths;
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::{BrokerEpoch, BrokerId, ControllerId};
 
-use super::forward::{ADMIN_WAIT, active, on_leader};
-use super::{Answer, App};
-use crate::decide::features::{KnownLevels, newest_possible, update_features};
+use super::forward::{ADMIN_WAIT, ensure_active, on_leader};
+use super::{HandlerResult, App};
+use crate::decide::features::{SupportedLevels, highest_common_level, update_features};
 use crate::node::Node;
 use crate::proposer::Confirm;
 use crate::quorum;
 
-/// How long one node may take to say who it is.
-const ANSWER_WAIT: Duration = Duration::from_secs(1);
+/// The timeout for querying one node's status.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Where the cluster stands, and how far each node could go.
-pub(super) async fn status(State(app): State<Arc<App>>, request: Request) -> Answer {
+/// Returns the cluster's level and the highest level that each node supports.
+pub(super) async fn status(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
-        active(&call.node)?;
-        let answers = ask_all(&call.node).await;
+        ensure_active(&call.node)?;
+        let reports = query_all_nodes(&call.node).await;
         let image = call.node.published().image();
-        let known = known_levels(&answers);
-        call.answer(&FeaturesStatus {
+        let supported = supported_levels(&reports);
+        call.respond(&FeaturesStatus {
             metadata_version: image.metadata_version(),
-            metadata_version_possible: newest_possible(&image, &known).ok(),
-            nodes: answers.iter().map(Told::features).collect(),
+            metadata_version_possible: highest_common_level(&image, &supported).ok(),
+            nodes: reports.iter().map(NodeReport::features).collect(),
         })
     })
     .await
 }
 
-/// Switches the cluster to another level; answered when that is committed.
-pub(super) async fn update(State(app): State<Arc<App>>, request: Request) -> Answer {
+/// Changes the cluster's level, and responds after the commit.
+pub(super) async fn update(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: UpdateFeaturesRequest = call.message()?;
-        let known = known_levels(&ask_all(&call.node).await);
+        let supported = supported_levels(&query_all_nodes(&call.node).await);
         let decided = call.propose(Confirm::Quorum, move |view| {
-            update_features(view, &request, &known)
+            update_features(view, &request, &supported)
         });
         let updated = decided.await?;
         if !request.validate_only && updated.from != updated.to {
             tracing::info!(from = %updated.from, to = %updated.to, "the cluster's metadata.version has changed");
         }
-        call.answer(&updated)
+        call.respond(&updated)
     })
     .await
 }
 
-/// A node that was asked.
+/// A controller or broker to query.
 #[derive(Debug, Clone, Copy)]
-enum Asked {
+enum QueriedNode {
     Controller(ControllerId),
     Broker(BrokerId, BrokerEpoch),
 }
 
-/// What came of it.
-struct Told {
-    asked: Asked,
+/// A node and its status, if it responded.
+struct NodeReport {
+    target: QueriedNode,
     status: Option<ClusterStatus>,
 }
 
-impl Told {
+impl NodeReport {
     fn level(&self) -> Option<MetadataVersion> {
         self.status
             .as_ref()
@@ -79,9 +79,9 @@ impl Told {
 
     fn features(&self) -> NodeFeatures {
         NodeFeatures {
-            node: match self.asked {
-                Asked::Controller(id) => format!("controller-{id}"),
-                Asked::Broker(id, _) => format!("broker-{id}"),
+            node: match self.target {
+                QueriedNode::Controller(id) => format!("controller-{id}"),
+                QueriedNode::Broker(id, _) => format!("broker-{id}"),
             },
             version: self.status.as_ref().map(|status| status.version.clone()),
             metadata_version_max: self.level(),
@@ -89,36 +89,36 @@ impl Told {
     }
 }
 
-/// Asks every voter and every registered broker who it is, all at once.
-async fn ask_all(node: &Node) -> Vec<Told> {
+/// Queries all voters and registered brokers concurrently.
+async fn query_all_nodes(node: &Node) -> Vec<NodeReport> {
     let image = node.published().image();
     let voters = quorum::status(node).voters.into_iter();
-    let voters = voters.map(|voter| (Asked::Controller(voter.controller_id), voter.address));
+    let voters = voters.map(|voter| (QueriedNode::Controller(voter.controller_id), voter.address));
     let brokers = image.brokers.iter().map(|broker| {
-        let asked = Asked::Broker(broker.broker_id, broker.broker_epoch);
-        (asked, broker.inter_node_address.clone())
+        let target = QueriedNode::Broker(broker.broker_id, broker.broker_epoch);
+        (target, broker.inter_node_address.clone())
     });
-    let questions = voters.chain(brokers).map(|(asked, address)| async move {
+    let queries = voters.chain(brokers).map(|(target, address)| async move {
         let url = format!("http://{address}{}", paths::CLUSTER);
-        let answer = call::<ClusterStatus>(node.http().get(url).timeout(ANSWER_WAIT), &address);
+        let response = call::<ClusterStatus>(node.http().get(url).timeout(QUERY_TIMEOUT), &address);
         let own = node.identity().cluster_id;
-        // Whoever answers for another cluster is not the node that was asked.
-        let status = answer.await.ok();
+        // Ignore a response from another cluster.
+        let status = response.await.ok();
         let status = status.filter(|status| status.cluster_id == Some(own));
-        Told { asked, status }
+        NodeReport { target, status }
     });
-    join_all(questions).await
+    join_all(queries).await
 }
 
-fn known_levels(answers: &[Told]) -> KnownLevels {
+fn supported_levels(reports: &[NodeReport]) -> SupportedLevels {
     let (mut controllers, mut brokers) = (BTreeMap::new(), BTreeMap::new());
-    for answer in answers {
-        match answer.asked {
-            Asked::Controller(id) => controllers.insert(id, answer.level()),
-            Asked::Broker(id, epoch) => brokers.insert((id, epoch), answer.level()),
+    for response in reports {
+        match response.target {
+            QueriedNode::Controller(id) => controllers.insert(id, response.level()),
+            QueriedNode::Broker(id, epoch) => brokers.insert((id, epoch), response.level()),
         };
     }
-    KnownLevels {
+    SupportedLevels {
         controllers,
         brokers,
     }

@@ -1,7 +1,7 @@
-//! Calls that only the active controller can serve: done here, or passed on to it, once.
+//! Serves requests that need the active controller, locally or by forwarding them one hop.
 //!
-//! While there is no active controller the call waits for one, for as long as its kind allows.
-//! What was sent and broke off is not sent again: nobody knows whether it was done.
+//! A request waits a bounded time for an active controller. An interrupted forwarded request is not
+//! retried, because it may have taken effect.
 
 use std::future::Future;
 use std::time::Duration;
@@ -14,48 +14,50 @@ use tokio::time::Instant;
 use trimaran_api::{ApiError, ErrorBody, headers};
 use trimaran_types::{Backoff, KafkaError};
 
-use super::answer::read_body;
-use super::{Answer, App, LeaderCall, Refusal};
+use super::codec::read_body;
+use super::{HandlerResult, App, LeaderCall, HttpError};
 use crate::node::{Node, PROBE_TIMEOUT};
 
 /// How long an admin call waits for an active controller.
 pub(super) const ADMIN_WAIT: Duration = Duration::from_secs(2);
-/// How long a heartbeat does: a late one is worth less than a new one.
+/// The time that a heartbeat waits for an active controller; short, because a new one supersedes
+/// it.
 pub(super) const HEARTBEAT_WAIT: Duration = Duration::from_millis(500);
 
 /// Delays between attempts to reach the active controller. The maximum is short, because a failover waits for it.
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(10, 50);
 /// Added to the time that the active controller itself may take.
 const FORWARD_MARGIN: Duration = Duration::from_secs(1);
-/// What the way to the active controller and back may take of the caller's time.
+/// The part of the caller's timeout reserved for the forwarding round trip.
 const FORWARD_SLACK: Duration = Duration::from_millis(20);
 
-/// Serves `request` by `handle` on the active controller. `handle` may run again after it was
-/// refused with `NOT_CONTROLLER`, which says that nothing was done.
+/// Runs `handle` on the active controller. It may run again after `NOT_CONTROLLER`, which
+/// guarantees that nothing was done.
 ///
-/// A caller that says how long it waits gets an answer by then; what was not begun is not done.
+/// If the caller sends a timeout, it gets a response by then, and work that has not started is
+/// dropped.
 pub(super) async fn on_leader<H, F>(
     app: &App,
     request: Request,
     wait: Duration,
     handle: H,
-) -> Answer
+) -> HandlerResult
 where
     H: Fn(LeaderCall) -> F,
-    F: Future<Output = Answer>,
+    F: Future<Output = HandlerResult>,
 {
     let node = app.node()?;
     let (parts, body) = request.into_parts();
     let is_forwarded = parts.headers.contains_key(headers::FORWARDED);
     let longest = node.config().request_timeout + wait + FORWARD_MARGIN;
-    let timeout = given_timeout(&parts.headers).map_or(longest, |told| told.min(longest));
-    let give_up = Instant::now() + timeout;
-    // The probes for the refusal take their part of the time.
-    let look_until = Instant::now() + wait.min(timeout.saturating_sub(PROBE_TIMEOUT));
+    let timeout = requested_timeout(&parts.headers).map_or(longest, |timeout_hint| timeout_hint.min(longest));
+    let deadline = Instant::now() + timeout;
+    // Reserve time for the reachability probes in the error message.
+    let retry_until = Instant::now() + wait.min(timeout.saturating_sub(PROBE_TIMEOUT));
     let body = read_body(body).await?;
     let mut backoff = RETRY_BACKOFF;
     loop {
-        let left = give_up.saturating_duration_since(Instant::now());
+        let left = deadline.saturating_duration_since(Instant::now());
         let outcome = if node.is_leader() && !node.has_lost_quorum() {
             let call = LeaderCall::new(&node, &parts.headers, &body, left);
             handle(call).await
@@ -64,7 +66,7 @@ where
             let request = node
                 .http()
                 .request(parts.method.clone(), format!("http://{address}{path}"))
-                .headers(passed_on(&parts.headers, left))
+                .headers(forwarded_headers(&parts.headers, left))
                 .timeout(left)
                 .body(body.clone());
             forward(request, &address).await
@@ -72,48 +74,48 @@ where
             Err(ApiError::kafka(KafkaError::NotController, "no active controller").into())
         };
         match outcome {
-            Err(refusal) if is_not_controller(&refusal.0.body) => {
+            Err(error) if is_not_controller(&error.0.body) => {
                 if is_forwarded {
-                    return Err(refusal);
+                    return Err(error);
                 }
             }
             outcome => return outcome,
         }
-        if Instant::now() >= look_until {
+        if Instant::now() >= retry_until {
             return Err(no_leader(&node).await.into());
         }
         tokio::time::sleep(backoff.next_delay()).await;
     }
 }
 
-/// The same for a question: the active controller has every committed change; without one, this
-/// controller tells what it has applied itself.
-pub(super) async fn on_leader_or_here<H>(app: &App, request: Request, handle: H) -> Answer
+/// Serves a read on the active controller or, if there is none, from this controller's applied
+/// state.
+pub(super) async fn on_leader_or_here<H>(app: &App, request: Request, handle: H) -> HandlerResult
 where
-    H: Fn(&Node, &HeaderMap) -> Answer,
+    H: Fn(&Node, &HeaderMap) -> HandlerResult,
 {
     let lead = |call: LeaderCall| {
-        std::future::ready(active(&call.node).and_then(|()| handle(&call.node, &call.headers)))
+        std::future::ready(ensure_active(&call.node).and_then(|()| handle(&call.node, &call.headers)))
     };
     on_leader_or(app, request, lead, &handle).await
 }
 
-/// Answers by `lead` on the active controller; without one, by `here`.
+/// Runs `lead` on the active controller, or `here` locally if there is none.
 pub(super) async fn on_leader_or<H, F>(
     app: &App,
     request: Request,
     lead: H,
-    here: impl Fn(&Node, &HeaderMap) -> Answer,
-) -> Answer
+    here: impl Fn(&Node, &HeaderMap) -> HandlerResult,
+) -> HandlerResult
 where
     H: Fn(LeaderCall) -> F,
-    F: Future<Output = Answer>,
+    F: Future<Output = HandlerResult>,
 {
     let node = app.node()?;
     let headers = request.headers().clone();
     if node.leader().is_some() {
         match on_leader(app, request, ADMIN_WAIT, lead).await {
-            Err(refusal) if is_not_controller(&refusal.0.body) => {}
+            Err(error) if is_not_controller(&error.0.body) => {}
             passed => return passed,
         }
     }
@@ -125,7 +127,7 @@ where
 ///
 /// # Errors
 /// `NOT_CONTROLLER`: it has not; a moment later it has.
-pub(super) fn active(node: &Node) -> Result<(), Refusal> {
+pub(super) fn ensure_active(node: &Node) -> Result<(), HttpError> {
     if node.proposer().active_term().is_some() {
         return Ok(());
     }
@@ -133,10 +135,10 @@ pub(super) fn active(node: &Node) -> Result<(), Refusal> {
     Err(ApiError::kafka(KafkaError::NotController, message).into())
 }
 
-/// How long the caller says that it waits.
-fn given_timeout(received: &HeaderMap) -> Option<Duration> {
-    let told = received.get(headers::TIMEOUT_MS)?.to_str().ok()?;
-    told.parse().ok().map(Duration::from_millis)
+/// Returns the timeout from the caller's header.
+fn requested_timeout(received: &HeaderMap) -> Option<Duration> {
+    let timeout_hint = received.get(headers::TIMEOUT_MS)?.to_str().ok()?;
+    timeout_hint.parse().ok().map(Duration::from_millis)
 }
 
 fn is_not_controller(body: &ErrorBody) -> bool {
@@ -144,7 +146,7 @@ fn is_not_controller(body: &ErrorBody) -> bool {
 }
 
 /// The headers that matter to the active controller, with the mark against a second hop.
-fn passed_on(received: &HeaderMap, left: Duration) -> HeaderMap {
+fn forwarded_headers(received: &HeaderMap, left: Duration) -> HeaderMap {
     let mut passed = HeaderMap::with_capacity(4);
     let cluster = HeaderName::from_static(headers::CLUSTER_ID);
     for name in [header::CONTENT_TYPE, header::ACCEPT, cluster] {
@@ -153,13 +155,13 @@ fn passed_on(received: &HeaderMap, left: Duration) -> HeaderMap {
         }
     }
     passed.insert(headers::FORWARDED, HeaderValue::from_static("1"));
-    let told = left.saturating_sub(FORWARD_SLACK).as_millis();
-    let told = HeaderValue::from(u64::try_from(told).unwrap_or(u64::MAX));
-    passed.insert(headers::TIMEOUT_MS, told);
+    let timeout_hint = left.saturating_sub(FORWARD_SLACK).as_millis();
+    let timeout_hint = HeaderValue::from(u64::try_from(timeout_hint).unwrap_or(u64::MAX));
+    passed.insert(headers::TIMEOUT_MS, timeout_hint);
     passed
 }
 
-async fn forward(request: reqwest::RequestBuilder, address: &str) -> Answer {
+async fn forward(request: reqwest::RequestBuilder, address: &str) -> HandlerResult {
     let response = request.send().await.map_err(|error| {
         if error.is_connect() {
             // It has not seen the call: another controller may be active in a moment.
@@ -201,7 +203,7 @@ async fn forward(request: reqwest::RequestBuilder, address: &str) -> Answer {
     Ok(passed)
 }
 
-/// Says which voters can be reached, so that the operator knows where to look.
+/// Builds the error for a missing leader, listing the reachable and unreachable voters.
 async fn no_leader(node: &Node) -> ApiError {
     let (reachable, unreachable) = node.reachable_voters().await;
     let list = |ids: &[u64]| {

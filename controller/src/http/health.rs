@@ -10,16 +10,16 @@ use serde_json::json;
 
 use super::App;
 
-/// The process lives and answers.
+/// Reports that the process is alive.
 pub(super) async fn healthz() -> Response {
     Json(json!({"status": "ok"})).into_response()
 }
 
-/// Whether this controller can do its part, or every reason why not.
+/// Reports whether this controller is ready, with the reasons if not.
 pub(super) async fn readyz(State(app): State<Arc<App>>) -> Response {
     let reasons = match app.node() {
-        Ok(node) => node.not_ready(),
-        Err(refusal) => vec![refusal.body.message.clone()],
+        Ok(node) => node.not_ready_reasons(),
+        Err(error) => vec![error.body.message.clone()],
     };
     let status = if reasons.is_empty() {
         StatusCode::OK

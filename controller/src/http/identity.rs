@@ -1,8 +1,8 @@
-//! Whether a call belongs to this cluster and was meant for this controller.
+//! Checks that a request belongs to this cluster and is addressed to this controller.
 //!
-//! A mistake in an address, or a port that was handed on, must not move metadata between clusters.
-//! People and tools need not name what they mean; whoever names something else is refused on every
-//! route. Routes that only registered brokers call demand the cluster's name.
+//! A wrong address or reused port must not move metadata between clusters. The identity headers are
+//! optional, but a mismatch is rejected on every route. Routes for registered brokers require the
+//! cluster id.
 
 use std::sync::Arc;
 
@@ -13,51 +13,51 @@ use axum::response::{IntoResponse, Response};
 use trimaran_api::{ApiError, headers};
 use trimaran_types::KafkaError;
 
-use super::{App, Refusal};
+use super::{App, HttpError};
 
-/// Longest part of a header that is told back.
+/// The maximum number of header characters echoed in an error.
 const SHOWN_MAX: usize = 64;
 
 /// Around every route but those of raft, which check more.
 pub(super) async fn check(State(app): State<Arc<App>>, request: Request, next: Next) -> Response {
-    match judge(&app, request.headers(), false) {
+    match validate(&app, request.headers(), false) {
         Ok(()) => next.run(request).await,
-        Err(refusal) => refused(refusal),
+        Err(error) => rejection_response(error),
     }
 }
 
 /// Around the routes that only a registered broker calls.
-pub(super) async fn demand(State(app): State<Arc<App>>, request: Request, next: Next) -> Response {
-    match judge(&app, request.headers(), true) {
+pub(super) async fn require_cluster_id(State(app): State<Arc<App>>, request: Request, next: Next) -> Response {
+    match validate(&app, request.headers(), true) {
         Ok(()) => next.run(request).await,
-        Err(refusal) => refused(refusal),
+        Err(error) => rejection_response(error),
     }
 }
 
-fn judge(app: &App, map: &HeaderMap, is_demanded: bool) -> Result<(), ApiError> {
-    // Without a node the handler says so itself.
+fn validate(app: &App, map: &HeaderMap, is_required: bool) -> Result<(), ApiError> {
+    // Without a node, the handler returns the error itself.
     let Ok(node) = app.node() else {
         return Ok(());
     };
-    is_meant(
+    check_headers(
         &node.identity().cluster_id.to_string(),
         app.name(),
         map,
-        is_demanded,
+        is_required,
     )
 }
 
-fn refused(refusal: ApiError) -> Response {
+fn rejection_response(error: ApiError) -> Response {
     tracing::warn!(
-        error = %refusal,
+        error = %error,
         "refused a call from another cluster or for another controller: check the addresses in the \
          caller's configuration"
     );
-    Refusal(refusal).into_response()
+    HttpError(error).into_response()
 }
 
-/// Judges a call to the controller `name` of `cluster`.
-fn is_meant(cluster: &str, name: &str, map: &HeaderMap, is_demanded: bool) -> Result<(), ApiError> {
+/// Validates the identity headers of a request to controller `name` of `cluster`.
+fn check_headers(cluster: &str, name: &str, map: &HeaderMap, is_required: bool) -> Result<(), ApiError> {
     match sent(map, headers::CLUSTER_ID) {
         Some(theirs) if theirs == cluster => {}
         Some(theirs) => {
@@ -65,7 +65,7 @@ fn is_meant(cluster: &str, name: &str, map: &HeaderMap, is_demanded: bool) -> Re
                 format!("this controller belongs to cluster {cluster}, the caller to {theirs}");
             return Err(ApiError::kafka(KafkaError::InconsistentClusterId, message).with_code(409));
         }
-        None if is_demanded => {
+        None if is_required => {
             let message = format!("the caller does not say that it belongs to cluster {cluster}");
             return Err(ApiError::kafka(KafkaError::InconsistentClusterId, message).with_code(409));
         }
@@ -80,7 +80,7 @@ fn is_meant(cluster: &str, name: &str, map: &HeaderMap, is_demanded: bool) -> Re
     }
 }
 
-/// What a header says, as far as it can be shown.
+/// Returns a header value, truncated for display.
 fn sent(map: &HeaderMap, name: &str) -> Option<String> {
     let value = String::from_utf8_lossy(map.get(name)?.as_bytes()).into_owned();
     Some(value.chars().take(SHOWN_MAX).collect())
@@ -98,21 +98,21 @@ mod tests {
     }
 
     #[test]
-    fn who_names_another_cluster_or_controller_is_refused() {
-        let judge = |pairs: &[(&'static str, &'static str)], is_demanded| {
-            is_meant("own", "controller-1", &calls(pairs), is_demanded)
-                .map_err(|refusal| refusal.status.as_u16())
+    fn request_for_another_cluster_or_controller_is_rejected() {
+        let validate = |pairs: &[(&'static str, &'static str)], is_required| {
+            check_headers("own", "controller-1", &calls(pairs), is_required)
+                .map_err(|error| error.status.as_u16())
         };
         let (cluster, target) = (headers::CLUSTER_ID, headers::TARGET_NODE);
-        assert_eq!(judge(&[], false), Ok(()));
-        assert_eq!(judge(&[], true), Err(409));
-        for is_demanded in [false, true] {
-            assert_eq!(judge(&[(cluster, "own")], is_demanded), Ok(()));
-            assert_eq!(judge(&[(cluster, "foreign")], is_demanded), Err(409));
+        assert_eq!(validate(&[], false), Ok(()));
+        assert_eq!(validate(&[], true), Err(409));
+        for is_required in [false, true] {
+            assert_eq!(validate(&[(cluster, "own")], is_required), Ok(()));
+            assert_eq!(validate(&[(cluster, "foreign")], is_required), Err(409));
             let both = [(cluster, "own"), (target, "controller-1")];
-            assert_eq!(judge(&both, is_demanded), Ok(()));
+            assert_eq!(validate(&both, is_required), Ok(()));
             let both = [(cluster, "own"), (target, "controller-9")];
-            assert_eq!(judge(&both, is_demanded), Err(409));
+            assert_eq!(validate(&both, is_required), Err(409));
         }
     }
 }

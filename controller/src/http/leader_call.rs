@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use trimaran_metadata::MetadataImage;
 
-use super::{Answer, Refusal, answer};
+use super::{HandlerResult, HttpError, codec};
 use crate::decide::{self, Decision, FollowUp};
 use crate::node::Node;
 use crate::proposer::{Confirm, ProposeError};
@@ -25,7 +25,7 @@ pub(super) struct LeaderCall {
 }
 
 impl LeaderCall {
-    /// A call to be answered within `timeout`.
+    /// Creates a request that must complete within `timeout`.
     pub(super) fn new(
         node: &Arc<Node>,
         headers: &HeaderMap,
@@ -44,8 +44,8 @@ impl LeaderCall {
     ///
     /// # Errors
     /// 400: it is not that message.
-    pub(super) fn message<T: DeserializeOwned>(&self) -> Result<T, Refusal> {
-        answer::message(&self.headers, &self.body)
+    pub(super) fn message<T: DeserializeOwned>(&self) -> Result<T, HttpError> {
+        codec::decode_body(&self.headers, &self.body)
     }
 
     /// Decides and commits, as long as the caller waits.
@@ -55,26 +55,27 @@ impl LeaderCall {
     pub(super) async fn propose<R: Send + 'static>(
         &self,
         confirm: Confirm,
-        decide: impl FnOnce(&MetadataImage) -> Result<Decision<R>, decide::Refusal> + Send + 'static,
+        decide: impl FnOnce(&MetadataImage) -> Result<Decision<R>, decide::DecisionError> + Send + 'static,
     ) -> Result<R, ProposeError> {
         let proposer = self.node.proposer().within(self.timeout);
         proposer.propose(confirm, decide).await
     }
 
-    /// The same for a decision after which elections may be due, by what `owed` says of its answer.
+    /// Proposes a decision, and requests leader elections if `follow_up` of its response requires
+    /// them.
     ///
     /// # Errors
-    /// As of a proposal.
-    pub(super) async fn propose_owing<R: Send + 'static>(
+    /// Fails if the proposal fails.
+    pub(super) async fn propose_with_follow_up<R: Send + 'static>(
         &self,
-        decide: impl FnOnce(&MetadataImage) -> Result<Decision<R>, decide::Refusal> + Send + 'static,
-        owed: impl FnOnce(&R) -> FollowUp + Send + 'static,
+        decide: impl FnOnce(&MetadataImage) -> Result<Decision<R>, decide::DecisionError> + Send + 'static,
+        follow_up: impl FnOnce(&R) -> FollowUp + Send + 'static,
     ) -> Result<R, ProposeError> {
         let node = Arc::clone(&self.node);
         let decided = self.propose(Confirm::Quorum, move |view| {
             let decision = decide(view)?;
-            // Not after the commit: the caller may be gone by then, and this call with it.
-            if owed(&decision.response) != FollowUp::Nothing {
+            // Do this before the commit, because a disconnect would cancel this handler.
+            if follow_up(&decision.response) != FollowUp::Nothing {
                 node.sessions().request_elections();
             }
             Ok(decision)
@@ -86,7 +87,7 @@ impl LeaderCall {
     ///
     /// # Errors
     /// It cannot be written.
-    pub(super) fn answer<T: Serialize>(&self, value: &T) -> Answer {
-        answer::answer(&self.headers, value)
+    pub(super) fn respond<T: Serialize>(&self, value: &T) -> HandlerResult {
+        codec::encode_response(&self.headers, value)
     }
 }

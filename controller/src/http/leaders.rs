@@ -1,4 +1,4 @@
-//! `/v1/leaders`: elections that somebody asks for: the preferred replicas lead again, or whoever is left does.
+//! `/v1/leaders`: preferred and unclean leader elections on request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,23 +14,23 @@ use trimaran_api::replica::ReplicaEnd;
 use trimaran_api::{headers, paths};
 use trimaran_types::{BrokerId, TopicIdPartition};
 
-use super::forward::{ADMIN_WAIT, active, on_leader};
-use super::{Answer, App, LeaderCall, Refusal};
-use crate::decide::partitions::{ReplicaEnds, UncleanElections};
+use super::forward::{ADMIN_WAIT, ensure_active, on_leader};
+use super::{HandlerResult, App, LeaderCall, HttpError};
+use crate::decide::partitions::{ReplicaEnds, UncleanElectionOutcome};
 use crate::decide::{FollowUp, partitions};
 use crate::node::Node;
 use crate::proposer::Confirm;
 
-/// How long a broker may take to say how far its replicas go.
-const ANSWER_WAIT: Duration = Duration::from_secs(2);
+/// The timeout for fetching a broker's log ends.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
-type Only = Arc<Option<BTreeSet<TopicIdPartition>>>;
+type PartitionFilter = Arc<Option<BTreeSet<TopicIdPartition>>>;
 
-/// Answered when every election that is possible is committed.
-pub(super) async fn elect(State(app): State<Arc<App>>, request: Request) -> Answer {
+/// Runs the requested elections, and responds once all are committed.
+pub(super) async fn elect(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: ElectLeadersRequest = call.message()?;
-        let only: Only = Arc::new(request.partitions.map(BTreeSet::from_iter));
+        let only: PartitionFilter = Arc::new(request.partitions.map(BTreeSet::from_iter));
         let elected = match request.election_type {
             ElectionType::Preferred => {
                 elect_preferred(&call, &only).await?;
@@ -39,7 +39,7 @@ pub(super) async fn elect(State(app): State<Arc<App>>, request: Request) -> Answ
             ElectionType::Unclean => elect_unclean(&call, &only, request.validate_only).await?,
         };
         let metadata_end = call.node.published().image().position.next_offset;
-        call.answer(&ElectLeadersResponse {
+        call.respond(&ElectLeadersResponse {
             metadata_end,
             elected,
         })
@@ -47,9 +47,9 @@ pub(super) async fn elect(State(app): State<Arc<App>>, request: Request) -> Answ
     .await
 }
 
-async fn elect_preferred(call: &LeaderCall, only: &Only) -> Result<(), Refusal> {
+async fn elect_preferred(call: &LeaderCall, only: &PartitionFilter) -> Result<(), HttpError> {
     loop {
-        let lacking = call.node.sessions().lock().lacking_space();
+        let lacking = call.node.sessions().lock().full_replicas();
         let connectivity = call.node.sessions().lock().connectivity();
         let only = Arc::clone(only);
         let decided = call.propose(Confirm::Quorum, move |view| {
@@ -69,11 +69,11 @@ async fn elect_preferred(call: &LeaderCall, only: &Only) -> Result<(), Refusal> 
 
 async fn elect_unclean(
     call: &LeaderCall,
-    only: &Only,
+    only: &PartitionFilter,
     is_dry: bool,
-) -> Result<Vec<UncleanElection>, Refusal> {
-    active(&call.node)?;
-    let ends = Arc::new(ask_for_ends(&call.node, only).await);
+) -> Result<Vec<UncleanElection>, HttpError> {
+    ensure_active(&call.node)?;
+    let ends = Arc::new(fetch_replica_ends(&call.node, only).await);
     let mut elected = Vec::new();
     loop {
         let (only, ends) = (Arc::clone(only), Arc::clone(&ends));
@@ -81,7 +81,7 @@ async fn elect_unclean(
             let only = only.as_ref().as_ref();
             Ok(partitions::elect_unclean(view, only, &ends, is_dry))
         });
-        let UncleanElections {
+        let UncleanElectionOutcome {
             elected: news,
             follow_up,
         } = decided.await?;
@@ -92,35 +92,35 @@ async fn elect_unclean(
     }
 }
 
-/// Asks every broker in service how far its replicas go of the partitions without a leader.
-async fn ask_for_ends(node: &Node, only: &Only) -> ReplicaEnds {
+/// Fetches the log ends of leaderless partitions from their active brokers.
+async fn fetch_replica_ends(node: &Node, only: &PartitionFilter) -> ReplicaEnds {
     let image = node.published().image();
-    let mut asked: BTreeMap<BrokerId, Vec<TopicIdPartition>> = BTreeMap::new();
-    for found in partitions::without_leader(&image, only.as_ref().as_ref()) {
-        for replica in &found.state.replicas {
-            asked.entry(*replica).or_default().push(found.id());
+    let mut by_broker: BTreeMap<BrokerId, Vec<TopicIdPartition>> = BTreeMap::new();
+    for partition in partitions::select_leaderless(&image, only.as_ref().as_ref()) {
+        for replica in &partition.state.replicas {
+            by_broker.entry(*replica).or_default().push(partition.id());
         }
     }
     let cluster = node.identity().cluster_id.to_string();
-    let questions = asked.into_iter().filter_map(|(broker, partitions)| {
+    let requests = by_broker.into_iter().filter_map(|(broker, partitions)| {
         let known = image.brokers.get(broker).filter(|it| it.is_active())?;
         let address = known.inter_node_address.clone();
         let url = format!("http://{address}{}", paths::REPLICA_ENDS);
-        let question = node
+        let request = node
             .http()
             .post(url)
             .header(headers::CLUSTER_ID, &cluster)
             .header(headers::TARGET_NODE, format!("broker-{broker}"))
-            .timeout(ANSWER_WAIT)
+            .timeout(QUERY_TIMEOUT)
             .json(&partitions);
         Some(async move {
-            let ends = call::<Vec<ReplicaEnd>>(question, &address).await;
+            let ends = call::<Vec<ReplicaEnd>>(request, &address).await;
             if let Err(error) = &ends {
-                tracing::warn!(%broker, %error, "a broker does not say how far its replicas go");
+                tracing::warn!(%broker, %error, "cannot fetch the log ends of a broker's replicas");
             }
             let ends = ends.unwrap_or_default().into_iter();
             ends.map(move |end| ((end.partition, broker), end))
         })
     });
-    join_all(questions).await.into_iter().flatten().collect()
+    join_all(requests).await.into_iter().flatten().collect()
 }

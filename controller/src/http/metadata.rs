@@ -1,5 +1,5 @@
-//! `/v1/metadata/...`: the feed, the snapshot and the tree. Any controller answers from what it
-//! has applied itself.
+//! `/v1/metadata/...`: the feed, the snapshot and the tree. Any controller serves them from its
+//! applied state.
 
 use std::sync::Arc;
 
@@ -13,12 +13,12 @@ use trimaran_api::controller::{
     MetadataLogQuery, MetadataSnapshot, MetadataSnapshotQuery, SNAPSHOT_PART_BYTES,
     SNAPSHOT_STREAM, SnapshotFrames,
 };
-use trimaran_api::{ApiError, query_words};
+use trimaran_api::{ApiError, describe_query_error};
 use trimaran_metadata::{MetadataImage, Snapshot};
 use trimaran_types::{ClusterId, KafkaError};
 
-use super::answer::answer;
-use super::{Answer, App};
+use super::codec::encode_response;
+use super::{HandlerResult, App};
 use crate::feed;
 use crate::history::image_at;
 
@@ -27,10 +27,10 @@ pub(super) async fn log(
     State(app): State<Arc<App>>,
     headers: HeaderMap,
     query: Result<Query<MetadataLogQuery>, QueryRejection>,
-) -> Answer {
+) -> HandlerResult {
     let node = app.node()?;
     let Query(query) = query.map_err(|error| bad_query(&error))?;
-    answer(&headers, &feed::page(&node, &query).await?)
+    encode_response(&headers, &feed::read_page(&node, &query).await?)
 }
 
 /// The image as records, in one piece or, where the caller accepts it, as a stream: the applied one, or that
@@ -39,7 +39,7 @@ pub(super) async fn snapshot(
     State(app): State<Arc<App>>,
     headers: HeaderMap,
     query: Result<Query<MetadataSnapshotQuery>, QueryRejection>,
-) -> Answer {
+) -> HandlerResult {
     let node = app.node()?;
     let Query(query) = query.map_err(|error| bad_query(&error))?;
     let image = match query.at {
@@ -54,16 +54,16 @@ pub(super) async fn snapshot(
     tokio::task::spawn_blocking(move || {
         let snapshot = MetadataSnapshot {
             cluster_id,
-            snapshot: Snapshot::of(&image),
+            snapshot: Snapshot::from_image(&image),
         };
-        answer(&headers, &snapshot)
+        encode_response(&headers, &snapshot)
     })
     .await
     .map_err(|error| ApiError::new(500, error.to_string()))?
 }
 
 fn bad_query(error: &QueryRejection) -> ApiError {
-    ApiError::kafka(KafkaError::InvalidRequest, query_words(&error.body_text())).with_code(400)
+    ApiError::kafka(KafkaError::InvalidRequest, describe_query_error(&error.body_text())).with_code(400)
 }
 
 fn accepts_stream(headers: &HeaderMap) -> bool {
@@ -73,9 +73,9 @@ fn accepts_stream(headers: &HeaderMap) -> bool {
         .any(|value| value.as_bytes() == SNAPSHOT_STREAM.as_bytes())
 }
 
-/// The image's frames, each made when there is room for it on the connection.
+/// Streams the image as frames, encoding each when the connection is ready for it.
 fn frames_of(cluster_id: ClusterId, image: Arc<MetadataImage>) -> Response {
-    let begin = move || SnapshotFrames::of(cluster_id, Snapshot::of(&image), SNAPSHOT_PART_BYTES);
+    let begin = move || SnapshotFrames::new(cluster_id, Snapshot::from_image(&image), SNAPSHOT_PART_BYTES);
     let frames = stream::once(tokio::task::spawn_blocking(begin)).flat_map(|begun| {
         stream::unfold(begun.ok(), |frames| async {
             let mut frames = frames?;
@@ -95,7 +95,7 @@ fn frames_of(cluster_id: ClusterId, image: Arc<MetadataImage>) -> Response {
 }
 
 /// The whole image as a tree.
-pub(super) async fn tree(state: State<Arc<App>>, headers: HeaderMap) -> Answer {
+pub(super) async fn tree(state: State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
     subtree(state, Path(String::new()), headers).await
 }
 
@@ -104,14 +104,14 @@ pub(super) async fn subtree(
     State(app): State<Arc<App>>,
     Path(path): Path<String>,
     headers: HeaderMap,
-) -> Answer {
+) -> HandlerResult {
     let image = app.node()?.published().image();
     tokio::task::spawn_blocking(move || {
         let tree = serde_json::to_value(image.as_ref())
             .map_err(|error| ApiError::new(500, error.to_string()))?;
         let value =
             trimaran_api::subtree(tree, &path).map_err(|cause| ApiError::new(404, cause))?;
-        answer(&headers, &value)
+        encode_response(&headers, &value)
     })
     .await
     .map_err(|error| ApiError::new(500, error.to_string()))?

@@ -7,12 +7,12 @@ use axum::http::{HeaderMap, header};
 use axum::response::IntoResponse;
 use trimaran_api::exposition;
 
-use super::{Answer, App};
+use super::{HandlerResult, App};
 use crate::metrics;
 
 /// Read at the moment of the call; nothing is counted in between but what the node counts.
-pub(super) async fn metrics(State(app): State<Arc<App>>, headers: HeaderMap) -> Answer {
-    let text = metrics::text(app.node()?.as_ref());
+pub(super) async fn metrics(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
+    let text = metrics::render(app.node()?.as_ref());
     let (kind, text) = exposition(&headers, text);
     Ok(([(header::CONTENT_TYPE, kind)], text).into_response())
 }

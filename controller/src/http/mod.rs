@@ -1,6 +1,6 @@
-//! The controller's listener: one file a resource.
+//! The controller's HTTP API, with one file per resource.
 
-mod answer;
+mod codec;
 mod app;
 mod bootstrap;
 mod broker_configs;
@@ -22,7 +22,7 @@ mod router;
 mod session;
 mod topics;
 
-pub(crate) use answer::{Answer, Refusal, msgpack_answer};
+pub(crate) use codec::{HandlerResult, HttpError, msgpack_response};
 pub(crate) use app::App;
 use leader_call::LeaderCall;
 pub(crate) use router::router;

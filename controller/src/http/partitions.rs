@@ -6,20 +6,20 @@ use axum::extract::{Request, State};
 use trimaran_api::controller::AlterPartitionsRequest;
 
 use super::forward::{ADMIN_WAIT, on_leader};
-use super::{Answer, App};
+use super::{HandlerResult, App};
 use crate::decide::partitions::alter_partitions;
 use crate::proposer::Confirm;
 
-/// A leader asks for other ISRs; answered when those that were granted are committed.
-pub(super) async fn alter(State(app): State<Arc<App>>, request: Request) -> Answer {
+/// Handles a leader's ISR changes, and responds once the accepted ones are committed.
+pub(super) async fn alter(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: AlterPartitionsRequest = call.message()?;
         let node = Arc::clone(&call.node);
         let decided = call.propose(Confirm::Quorum, move |view| {
-            let silent = node.sessions().lock().silent(node.clock().now());
-            alter_partitions(view, &silent, &request)
+            let unresponsive = node.sessions().lock().expired(node.clock().now());
+            alter_partitions(view, &unresponsive, &request)
         });
-        call.answer(&decided.await?)
+        call.respond(&decided.await?)
     })
     .await
 }

@@ -6,18 +6,18 @@ use axum::extract::{Request, State};
 use trimaran_api::controller::ProducerIdsRequest;
 
 use super::forward::{ADMIN_WAIT, on_leader};
-use super::{Answer, App};
+use super::{HandlerResult, App};
 use crate::decide::allocate_producer_ids;
 use crate::proposer::Confirm;
 
-/// A broker gets the next block; answered when that is committed.
-pub(super) async fn allocate(State(app): State<Arc<App>>, request: Request) -> Answer {
+/// Allocates a block of producer ids, and responds after the commit.
+pub(super) async fn allocate(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: ProducerIdsRequest = call.message()?;
         let decided = call.propose(Confirm::Quorum, move |view| {
             allocate_producer_ids(view, &request)
         });
-        call.answer(&decided.await?)
+        call.respond(&decided.await?)
     })
     .await
 }

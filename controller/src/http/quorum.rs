@@ -10,57 +10,57 @@ use trimaran_api::controller::{
 };
 use trimaran_types::KafkaError;
 
-use super::answer::answer;
-use super::forward::{ADMIN_WAIT, active, on_leader};
-use super::{Answer, App};
-use crate::handover::{HandOverError, hand_over};
+use super::codec::encode_response;
+use super::forward::{ADMIN_WAIT, ensure_active, on_leader};
+use super::{HandlerResult, App};
+use crate::handover::{LeadershipTransferError, transfer_leadership};
 use crate::{membership, quorum};
 
 /// This controller's view; only the leader knows the others' positions.
-pub(super) async fn status(State(app): State<Arc<App>>, headers: HeaderMap) -> Answer {
-    answer(&headers, &quorum::status(app.node()?.as_ref()))
+pub(super) async fn status(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
+    encode_response(&headers, &quorum::status(app.node()?.as_ref()))
 }
 
-/// Has another controller lead.
-pub(super) async fn transfer(State(app): State<Arc<App>>, request: Request) -> Answer {
+/// Transfers leadership to another controller.
+pub(super) async fn transfer(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: TransferLeadershipRequest = call.message()?;
-        let wanted = request.to.map(|id| id.0);
-        if wanted != Some(call.node.identity().controller_id.0) {
-            hand_over(&call.node, wanted)
+        let requested = request.to.map(|id| id.0);
+        if requested != Some(call.node.identity().controller_id.0) {
+            transfer_leadership(&call.node, requested)
                 .await
-                .map_err(not_handed_over)?;
+                .map_err(transfer_error)?;
         }
-        call.answer(&membership::current(&call.node))
+        call.respond(&membership::current_quorum(&call.node))
     })
     .await
 }
 
-fn not_handed_over(error: HandOverError) -> ApiError {
+fn transfer_error(error: LeadershipTransferError) -> ApiError {
     let kind = match error {
-        HandOverError::NotLeader | HandOverError::Stopped(_) => KafkaError::NotController,
-        HandOverError::NotTaken(_) => KafkaError::RequestTimedOut,
-        HandOverError::Nobody | HandOverError::NotThere(_) => KafkaError::InvalidRequest,
+        LeadershipTransferError::NotLeader | LeadershipTransferError::Stopped(_) => KafkaError::NotController,
+        LeadershipTransferError::TimedOut(_) => KafkaError::RequestTimedOut,
+        LeadershipTransferError::NoReachableVoter | LeadershipTransferError::TargetUnavailable(_) => KafkaError::InvalidRequest,
     };
     ApiError::kafka(kind, error.to_string())
 }
 
 /// Makes a controller a voter.
-pub(super) async fn add(State(app): State<Arc<App>>, request: Request) -> Answer {
+pub(super) async fn add(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
-        active(&call.node)?;
+        ensure_active(&call.node)?;
         let request: AddControllerRequest = call.message()?;
-        call.answer(&membership::add(&call.node, &request).await?)
+        call.respond(&membership::add_voter(&call.node, &request).await?)
     })
     .await
 }
 
 /// Takes a voter out of the quorum.
-pub(super) async fn remove(State(app): State<Arc<App>>, request: Request) -> Answer {
+pub(super) async fn remove(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
-        active(&call.node)?;
+        ensure_active(&call.node)?;
         let request: RemoveControllerRequest = call.message()?;
-        call.answer(&membership::remove(&call.node, request).await?)
+        call.respond(&membership::remove_voter(&call.node, request).await?)
     })
     .await
 }

@@ -11,7 +11,7 @@ use axum::routing::{get, post};
 use trimaran_api::{ApiError, headers, paths};
 
 use super::{
-    App, Refusal, bootstrap, broker_configs, brokers, cluster, features, health, identity, leaders,
+    App, HttpError, bootstrap, broker_configs, brokers, cluster, features, health, identity, leaders,
     metadata, metrics, partitions, producer_ids, quorum, reassignments, session, topics,
 };
 use crate::raft_network;
@@ -25,12 +25,12 @@ pub(crate) fn router(app: Arc<App>) -> Router {
         .route(paths::PRODUCER_IDS, post(producer_ids::allocate))
         .layer(middleware::from_fn_with_state(
             Arc::clone(&app),
-            identity::demand,
+            identity::require_cluster_id,
         ));
     Router::new()
         .route(
             paths::BOOTSTRAP,
-            get(bootstrap::status).post(bootstrap::found),
+            get(bootstrap::status).post(bootstrap::adopt),
         )
         .route(paths::CLUSTER, get(cluster::status))
         .route(paths::QUORUM, get(quorum::status))
@@ -68,13 +68,13 @@ pub(crate) fn router(app: Arc<App>) -> Router {
         .method_not_allowed_fallback(unknown_method)
         .layer(middleware::from_fn_with_state(
             Arc::clone(&app),
-            name_the_leader,
+            add_leader_header,
         ))
         .with_state(app)
 }
 
-/// Puts the active controller on every answer, so that a caller can go to it directly.
-async fn name_the_leader(State(app): State<Arc<App>>, request: Request, next: Next) -> Response {
+/// Adds the active controller's address to every response, so that callers can contact it directly.
+async fn add_leader_header(State(app): State<Arc<App>>, request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
     if !response.headers().contains_key(headers::CONTROLLER_LEADER)
         && let Ok(node) = app.node()
@@ -88,11 +88,11 @@ async fn name_the_leader(State(app): State<Arc<App>>, request: Request, next: Ne
     response
 }
 
-async fn unknown_path(request: Request) -> Refusal {
+async fn unknown_path(request: Request) -> HttpError {
     ApiError::new(404, format!("no such path: {}", request.uri().path())).into()
 }
 
-async fn unknown_method(request: Request) -> Refusal {
+async fn unknown_method(request: Request) -> HttpError {
     let message = format!(
         "{} is not possible on {}",
         request.method(),

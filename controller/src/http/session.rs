@@ -1,4 +1,4 @@
-//! `/v1/brokers/{id}/session`: the answer that never ends.
+//! `/v1/brokers/{id}/session`: a streaming response that stays open for the broker's session.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -14,11 +14,11 @@ use trimaran_api::ApiError;
 use trimaran_types::{BrokerEpoch, KafkaError};
 
 use super::brokers::broker_id;
-use super::{Answer, App};
+use super::{HandlerResult, App};
 use crate::sessions::SessionGuard;
 
-/// A line feed this often lets both sides notice a peer that vanished without a word.
-const SIGN_OF_LIFE: Duration = Duration::from_secs(1);
+/// Interval between keep-alive line feeds, which let both sides detect a dead peer.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Deserialize)]
 pub(super) struct SessionQuery {
@@ -31,7 +31,7 @@ pub(super) async fn open(
     State(app): State<Arc<App>>,
     Path(broker): Path<String>,
     query: Result<Query<SessionQuery>, axum::extract::rejection::QueryRejection>,
-) -> Answer {
+) -> HandlerResult {
     let node = app.node()?;
     let broker = broker_id(&broker)?;
     let Query(query) = query.map_err(|error| {
@@ -64,7 +64,7 @@ pub(super) async fn open(
         async move {
             if !is_first {
                 tokio::select! {
-                    () = tokio::time::sleep(SIGN_OF_LIFE) => {
+                    () = tokio::time::sleep(KEEP_ALIVE_INTERVAL) => {
                         if node.upgrade().is_none_or(|node| node.has_lost_quorum()) {
                             guard.disarm();
                             return None;

@@ -8,14 +8,14 @@ use serde::Deserialize;
 use trimaran_api::controller::{
     AddPartitionsRequest, AlterTopicConfigsRequest, CreateTopicRequest, TopicStatus, TopicsResponse,
 };
-use trimaran_api::{ApiError, headers, query_words};
+use trimaran_api::{ApiError, headers, describe_query_error};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicName};
 use uuid::Uuid;
 
-use super::answer::answer;
-use super::forward::{ADMIN_WAIT, active, on_leader, on_leader_or, on_leader_or_here};
-use super::{Answer, App, LeaderCall};
+use super::codec::encode_response;
+use super::forward::{ADMIN_WAIT, ensure_active, on_leader, on_leader_or, on_leader_or_here};
+use super::{HandlerResult, App, LeaderCall};
 use crate::decide::topics::{
     add_partitions as decide_partitions, alter_topic_configs, create_topic, delete_topic,
     topic_status, topic_status_with,
@@ -23,8 +23,8 @@ use crate::decide::topics::{
 use crate::decide::{self, Decision};
 use crate::proposer::Confirm;
 
-/// Creates a topic; answered when it is committed.
-pub(super) async fn create(State(app): State<Arc<App>>, request: Request) -> Answer {
+/// Creates a topic, and responds after the commit.
+pub(super) async fn create(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: CreateTopicRequest = call.message()?;
         let topic_id = TopicId::from_uuid(Uuid::new_v4());
@@ -32,18 +32,18 @@ pub(super) async fn create(State(app): State<Arc<App>>, request: Request) -> Ans
         let decided = call.propose(Confirm::Quorum, move |view| {
             create_topic(view, &request, topic_id, seed)
         });
-        call.answer(&decided.await?)
+        call.respond(&decided.await?)
     })
     .await
 }
 
-/// Has the active controller answer about the topic that a path names.
-async fn about_topic<F: Future<Output = Answer>>(
+/// Runs `handle` on the active controller for the topic in the path.
+async fn about_topic<F: Future<Output = HandlerResult>>(
     app: &App,
     topic: &str,
     request: Request,
     handle: impl Fn(LeaderCall, TopicName) -> F,
-) -> Answer {
+) -> HandlerResult {
     let name = topic_name(topic)?;
     on_leader(app, request, ADMIN_WAIT, |call| handle(call, name.clone())).await
 }
@@ -61,9 +61,9 @@ pub(super) async fn delete(
     Path(topic): Path<String>,
     query: Result<Query<DeleteQuery>, QueryRejection>,
     request: Request,
-) -> Answer {
+) -> HandlerResult {
     let Query(DeleteQuery { topic_id }) = query.map_err(|error| {
-        ApiError::kafka(KafkaError::InvalidRequest, query_words(&error.body_text())).with_code(400)
+        ApiError::kafka(KafkaError::InvalidRequest, describe_query_error(&error.body_text())).with_code(400)
     })?;
     about_topic(&app, &topic, request, |call, name| async move {
         if !call.node.config().delete_topic_enabled {
@@ -75,47 +75,47 @@ pub(super) async fn delete(
             delete_topic(view, &name, topic_id)
         });
         let topic_id = decided.await?;
-        call.answer(&serde_json::json!({"topic_id": topic_id}))
+        call.respond(&serde_json::json!({"topic_id": topic_id}))
     })
     .await
 }
 
-/// Changes settings of a topic; answered when that is committed.
+/// Changes a topic's settings, and responds after the commit.
 pub(super) async fn alter_configs(
     State(app): State<Arc<App>>,
     Path(topic): Path<String>,
     request: Request,
-) -> Answer {
+) -> HandlerResult {
     about_topic(&app, &topic, request, |call, name| async move {
         let request: AlterTopicConfigsRequest = call.message()?;
-        let decided = call.propose_owing(
+        let decided = call.propose_with_follow_up(
             move |view| alter_topic_configs(view, &name, &request),
             |altered| altered.follow_up,
         );
-        call.answer(&decided.await?.topic)
+        call.respond(&decided.await?.topic)
     })
     .await
 }
 
-/// Adds partitions to a topic; answered when that is committed.
+/// Adds partitions to a topic, and responds after the commit.
 pub(super) async fn add_partitions(
     State(app): State<Arc<App>>,
     Path(topic): Path<String>,
     request: Request,
-) -> Answer {
+) -> HandlerResult {
     about_topic(&app, &topic, request, |call, name| async move {
         let request: AddPartitionsRequest = call.message()?;
         let seed: u64 = rand::random();
         let decided = call.propose(Confirm::Quorum, move |view| {
             decide_partitions(view, &name, &request, seed)
         });
-        call.answer(&decided.await?)
+        call.respond(&decided.await?)
     })
     .await
 }
 
 /// Every topic, as the active controller sees it where there is one.
-pub(super) async fn list(State(app): State<Arc<App>>, request: Request) -> Answer {
+pub(super) async fn list(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader_or_here(&app, request, |node, headers| {
         let image = node.published().image();
         let topics = image
@@ -123,62 +123,62 @@ pub(super) async fn list(State(app): State<Arc<App>>, request: Request) -> Answe
             .iter()
             .map(|topic| topic_status(&image, topic))
             .collect();
-        answer(headers, &TopicsResponse { topics })
+        encode_response(headers, &TopicsResponse { topics })
     })
     .await
 }
 
-/// Which part of a topic is asked for.
+/// The query of a describe request.
 #[derive(Debug, Deserialize)]
-pub(super) struct Part {
+pub(super) struct DescribeQuery {
     /// One partition alone; all, where it is absent.
     partition: Option<u32>,
 }
 
-/// One topic; as of now, where the caller asks for that.
+/// Describes a topic, linearizably if the caller requests it.
 ///
-/// That there is no such topic is said only with a majority behind it: a client that had its creation
-/// answered goes by it.
+/// A missing topic is reported only after a quorum check, because a client may just have created
+/// it.
 pub(super) async fn describe(
     State(app): State<Arc<App>>,
     Path(topic): Path<String>,
-    part: Result<Query<Part>, QueryRejection>,
+    part: Result<Query<DescribeQuery>, QueryRejection>,
     request: Request,
-) -> Answer {
+) -> HandlerResult {
     let name = topic_name(&topic)?;
     let Query(part) = part.map_err(|error| {
-        ApiError::kafka(KafkaError::InvalidRequest, query_words(&error.body_text())).with_code(400)
+        ApiError::kafka(KafkaError::InvalidRequest, describe_query_error(&error.body_text())).with_code(400)
     })?;
     let only = part.partition.map(PartitionIndex);
-    let must_be_now = request.headers().contains_key(headers::LINEARIZABLE);
+    let is_linearizable = request.headers().contains_key(headers::LINEARIZABLE);
     let lead = |call: LeaderCall| {
         let name = name.clone();
         async move {
-            if !must_be_now {
-                active(&call.node)?;
-                let found = found(&call.node.published().image(), &name, only);
-                if let Some(topic) = found {
-                    return call.answer(&topic);
+            if !is_linearizable {
+                ensure_active(&call.node)?;
+                let applied_status = find_topic_status(&call.node.published().image(), &name, only);
+                if let Some(topic) = applied_status {
+                    return call.respond(&topic);
                 }
             }
             let decided = call.propose(Confirm::Quorum, move |view| described(view, &name, only));
-            call.answer(&decided.await?)
+            call.respond(&decided.await?)
         }
     };
-    if must_be_now {
+    if is_linearizable {
         return on_leader(&app, request, ADMIN_WAIT, lead).await;
     }
     on_leader_or(&app, request, lead, |node, headers| {
-        let Some(topic) = found(&node.published().image(), &name, only) else {
+        let Some(topic) = find_topic_status(&node.published().image(), &name, only) else {
             let message = format!("no active controller, and this one knows no topic '{name}'");
             return Err(ApiError::kafka(KafkaError::NotController, message).into());
         };
-        answer(headers, &topic)
+        encode_response(headers, &topic)
     })
     .await
 }
 
-fn found(
+fn find_topic_status(
     image: &MetadataImage,
     name: &TopicName,
     only: Option<PartitionIndex>,
@@ -194,10 +194,10 @@ fn described(
     view: &MetadataImage,
     name: &TopicName,
     only: Option<PartitionIndex>,
-) -> Result<Decision<TopicStatus>, decide::Refusal> {
-    let response = found(view, name, only).ok_or_else(|| {
+) -> Result<Decision<TopicStatus>, decide::DecisionError> {
+    let response = find_topic_status(view, name, only).ok_or_else(|| {
         let message = format!("topic '{name}' does not exist");
-        decide::Refusal::new(KafkaError::UnknownTopicOrPartition, message)
+        decide::DecisionError::new(KafkaError::UnknownTopicOrPartition, message)
     })?;
     let records = Vec::new();
     Ok(Decision { records, response })

@@ -1,7 +1,7 @@
-//! [`Caller`]: who waits for a change, and whether the change was begun.
+//! [`Caller`]: the response channel of one change, and whether its decision has started.
 //!
-//! Either the decision begins, and then only the log knows what becomes of it, or the caller gives
-//! up first, and then it never begins. The lock makes it one of the two.
+//! A lock ensures that either the decision starts, and may take effect, or the caller cancels first
+//! and it never starts.
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -31,7 +31,7 @@ impl<R> Caller<R> {
         }
     }
 
-    /// The decision begins, unless nobody waits for it any more.
+    /// Marks the decision as started. Returns false if the caller is no longer waiting.
     pub(super) fn begin(&self) -> bool {
         let mut state = self.state.lock();
         let is_awaited = state
@@ -42,8 +42,8 @@ impl<R> Caller<R> {
         is_awaited
     }
 
-    /// The caller waits no longer. True when the decision had not begun: now it never will.
-    pub(super) fn give_up(&self) -> bool {
+    /// Cancels the change. Returns true if the decision had not started, so it never will.
+    pub(super) fn try_cancel(&self) -> bool {
         let mut state = self.state.lock();
         if !state.has_begun {
             state.sender = None;
@@ -51,11 +51,11 @@ impl<R> Caller<R> {
         !state.has_begun
     }
 
-    /// Tells the caller; one that went away needs no answer.
-    pub(super) fn answer(&self, answer: Result<R, ProposeError>) {
+    /// Sends the result, unless the caller has stopped waiting.
+    pub(super) fn respond(&self, respond: Result<R, ProposeError>) {
         let sender = self.state.lock().sender.take();
         if let Some(sender) = sender {
-            drop(sender.send(answer));
+            drop(sender.send(respond));
         }
     }
 }
@@ -65,22 +65,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_that_was_given_up_never_begins_and_one_that_began_is_not_given_up() {
+    fn start_and_cancel_are_mutually_exclusive() {
         let (sender, _receiver) = oneshot::channel::<Result<(), ProposeError>>();
         let caller = Caller::new(sender);
-        assert!(caller.give_up());
+        assert!(caller.try_cancel());
         assert!(!caller.begin());
 
         let (sender, mut receiver) = oneshot::channel::<Result<(), ProposeError>>();
         let caller = Caller::new(sender);
         assert!(caller.begin());
-        assert!(!caller.give_up());
-        caller.answer(Ok(()));
+        assert!(!caller.try_cancel());
+        caller.respond(Ok(()));
         assert_eq!(receiver.try_recv(), Ok(Ok(())));
     }
 
     #[test]
-    fn nobody_waits_behind_a_dropped_receiver() {
+    fn dropped_receiver_prevents_the_decision() {
         let (sender, receiver) = oneshot::channel::<Result<(), ProposeError>>();
         let caller = Caller::new(sender);
         drop(receiver);

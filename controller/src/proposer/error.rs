@@ -3,18 +3,18 @@
 use trimaran_api::ApiError;
 use trimaran_types::KafkaError;
 
-use crate::decide::Refusal;
+use crate::decide::DecisionError;
 
-/// Why a change was not made, or why nobody knows.
+/// The reason why a change failed, or why its outcome is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// The decision was to refuse it.
+    /// The decision rejected the request.
     #[error("{}: {}", .0.error, .0.message)]
-    Refused(Refusal),
+    Rejected(DecisionError),
     /// This controller is not active, or stopped being so before the change was written.
     #[error("this controller is not the active one")]
     NotController,
-    /// No answer in time, or leadership was lost meanwhile: the change may still take effect.
+    /// The commit timed out or leadership was lost; the change may still take effect.
     #[error("the change was not confirmed in time; it may still take effect")]
     Unknown,
     /// Too many changes wait.
@@ -29,7 +29,7 @@ impl From<ProposeError> for ApiError {
     fn from(error: ProposeError) -> Self {
         let message = error.to_string();
         match error {
-            ProposeError::Refused(refusal) => Self::kafka(refusal.error, refusal.message),
+            ProposeError::Rejected(rejection) => Self::kafka(rejection.error, rejection.message),
             ProposeError::NotController => Self::kafka(KafkaError::NotController, message),
             ProposeError::Unknown => Self::kafka(KafkaError::RequestTimedOut, message),
             ProposeError::Busy => Self::kafka(KafkaError::BrokerNotAvailable, message),

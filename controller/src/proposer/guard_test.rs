@@ -1,4 +1,4 @@
-//! The proposer on a real raft group of one: packing, failure, and beginning afresh.
+//! Tests batching, failure and restart of the proposer on a single-node Raft group.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,16 +16,16 @@ use crate::config::ControllerConfig;
 use crate::decide::Decision;
 use crate::directory::MetadataDirectory;
 use crate::node::Node;
-use crate::running::{Running, open_store};
+use crate::running::{RunningNode, open_store};
 use crate::sync_times::SyncTimes;
 use crate::type_config::{EntryOutcome, LogData};
 
-pub(super) async fn start(folder: &std::path::Path) -> Running {
+pub(super) async fn start(folder: &std::path::Path) -> RunningNode {
     start_at(folder, MetadataVersion::V1).await
 }
 
-/// The same in a cluster that is founded at this level.
-pub(super) async fn start_at(folder: &std::path::Path, level: MetadataVersion) -> Running {
+/// Starts a single controller at metadata version `level`.
+pub(super) async fn start_at(folder: &std::path::Path, level: MetadataVersion) -> RunningNode {
     let text = format!(
         "node.id = 1\nmetadata.log.dir = '{}'\ncontroller.quorum.voters = '1@127.0.0.1:1'\n",
         folder.display()
@@ -40,7 +40,7 @@ pub(super) async fn start_at(folder: &std::path::Path, level: MetadataVersion) -
     };
     let cluster_id = ClusterId::from_uuid(uuid::Uuid::from_u128(1));
     bootstrap
-        .found(BootstrapRequest {
+        .adopt(BootstrapRequest {
             cluster_id,
             voters: vec![voter],
             metadata_version: level,
@@ -51,7 +51,7 @@ pub(super) async fn start_at(folder: &std::path::Path, level: MetadataVersion) -
     let store = open_store(Arc::clone(&bootstrap), SyncTimes::default())
         .await
         .unwrap();
-    let running = Running::start(
+    let running = RunningNode::start(
         config,
         &bootstrap,
         store,
@@ -71,7 +71,7 @@ pub(super) async fn active(node: &Node) -> u64 {
     found.await.unwrap().unwrap().unwrap()
 }
 
-/// Proposes so many records; answers where the first of them goes.
+/// Proposes `count` records and returns the offset of the first.
 pub(super) async fn propose(
     proposer: &Proposer,
     count: usize,
@@ -115,7 +115,7 @@ async fn changes_in_flight_build_on_each_other() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_decided_elsewhere_is_refused_and_deciding_begins_afresh() {
+async fn guard_rejects_stale_entries_and_the_proposer_restarts() {
     let folder = tempfile::tempdir().unwrap();
     let running = start(folder.path()).await;
     let node = running.node();
@@ -151,7 +151,7 @@ async fn what_was_decided_elsewhere_is_refused_and_deciding_begins_afresh() {
     let before = node.published().image();
     for (term, offset) in [(term + 1, before.position.next_offset.0), (term, 0)] {
         let outcome = foreign(term, offset).await.unwrap().data;
-        assert!(matches!(outcome, EntryOutcome::Refused { .. }), "{outcome}");
+        assert!(matches!(outcome, EntryOutcome::Rejected { .. }), "{outcome}");
     }
     let after = node.published().image();
     assert_eq!(after.position.next_offset, before.position.next_offset);
@@ -165,10 +165,10 @@ async fn a_change_that_cannot_be_written_fails_alone() {
     let running = start(folder.path()).await;
     let node = running.node();
     let too_many = trimaran_types::limits::METADATA_ENTRY_RECORDS_MAX + 1;
-    let refused = propose(node.proposer(), too_many).await;
+    let result = propose(node.proposer(), too_many).await;
     assert!(
-        matches!(refused, Err(ProposeError::Unwritable(_))),
-        "{refused:?}"
+        matches!(result, Err(ProposeError::Unwritable(_))),
+        "{result:?}"
     );
     active(&node).await;
     assert_eq!(propose(node.proposer(), 1).await, Ok(MetadataOffset(0)));

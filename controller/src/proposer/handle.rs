@@ -8,31 +8,31 @@ use trimaran_metadata::{MetadataImage, MetadataRecord};
 
 use super::ProposeError;
 use super::caller::Caller;
-use crate::decide::{Decision, Refusal};
+use crate::decide::{Decision, DecisionError};
 
 /// Changes that may wait for the task.
 pub(super) const MAILBOX_LENGTH: usize = 1_024;
 
-/// What confirms a decision that changes nothing while nothing is in flight.
+/// How to confirm a decision without records while nothing is in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Confirm {
-    /// A round of the quorum (ReadIndex): an isolated controller cannot answer.
+    /// With a quorum round trip (ReadIndex), so that an isolated controller cannot respond.
     Quorum,
-    /// Nothing: the answer promises nothing.
+    /// Without confirmation; the response may be stale.
     Nothing,
 }
 
-/// Told once what became of the entry that a decision rests on.
+/// A callback that receives the outcome of the entry that a decision depends on.
 pub(super) type Waiter = Box<dyn FnOnce(Result<(), ProposeError>) + Send>;
 
-/// Decides on an image: the records, and who waits for them.
+/// Makes a decision on an image, and returns its records and callback.
 pub(super) type Decide = Box<dyn FnOnce(&MetadataImage) -> (Vec<MetadataRecord>, Waiter) + Send>;
 
 /// One change to be decided.
 pub(super) struct Job {
     pub(super) decide: Decide,
-    /// Answers without deciding.
-    pub(super) answer: Waiter,
+    /// Fails the job without deciding it.
+    pub(super) reject: Waiter,
     pub(super) confirm: Confirm,
 }
 
@@ -57,7 +57,7 @@ impl Proposer {
         }
     }
 
-    /// The same, with at most `timeout` for each change.
+    /// Returns a handle whose timeout is at most `timeout`.
     pub(crate) fn within(&self, timeout: Duration) -> Self {
         Self {
             timeout: self.timeout.min(timeout),
@@ -65,41 +65,41 @@ impl Proposer {
         }
     }
 
-    /// Decides by `decide` on the image and what is pending, and waits until the decision, and all
-    /// it was decided on, is committed and applied here. `decide` runs at most once.
+    /// Runs `decide` at most once on the pending image, and waits until the decision and everything
+    /// it depends on are applied here.
     ///
-    /// A refusal waits likewise: what it saw may have been pending. What nobody waits for any more
-    /// when its turn comes is not decided.
+    /// A rejection waits too, because it may depend on uncommitted changes. A job whose caller has
+    /// stopped waiting is skipped.
     ///
     /// # Errors
-    /// `Unknown` alone leaves open whether the change took effect. What has not been decided when
-    /// time is up is `NotController`, and will not be.
+    /// Only `Unknown` means that the change may have taken effect. A job that times out before it
+    /// is decided fails with `NotController` and never runs.
     pub(crate) async fn propose<R: Send + 'static>(
         &self,
         confirm: Confirm,
-        decide: impl FnOnce(&MetadataImage) -> Result<Decision<R>, Refusal> + Send + 'static,
+        decide: impl FnOnce(&MetadataImage) -> Result<Decision<R>, DecisionError> + Send + 'static,
     ) -> Result<R, ProposeError> {
         let (sender, receiver) = oneshot::channel::<Result<R, ProposeError>>();
-        // Whoever answers takes it: the decision's waiter, or the refusal to decide at all.
+        // Shared by the two callbacks; only one of them responds.
         let caller = Arc::new(Caller::new(sender));
-        let (for_decision, for_refusal) = (Arc::clone(&caller), Arc::clone(&caller));
+        let (for_decision, for_rejection) = (Arc::clone(&caller), Arc::clone(&caller));
         let job = Job {
             decide: Box::new(move |image| {
                 if !for_decision.begin() {
-                    let nobody: Waiter = Box::new(|_| {});
-                    return (Vec::new(), nobody);
+                    let no_op: Waiter = Box::new(|_| {});
+                    return (Vec::new(), no_op);
                 }
                 let (records, result) = match decide(image) {
                     Ok(decision) => (decision.records, Ok(decision.response)),
-                    Err(refusal) => (Vec::new(), Err(ProposeError::Refused(refusal))),
+                    Err(rejection) => (Vec::new(), Err(ProposeError::Rejected(rejection))),
                 };
                 let waiter: Waiter =
-                    Box::new(move |outcome| for_decision.answer(outcome.and(result)));
+                    Box::new(move |outcome| for_decision.respond(outcome.and(result)));
                 (records, waiter)
             }),
-            answer: Box::new(move |outcome| {
+            reject: Box::new(move |outcome| {
                 if let Err(error) = outcome {
-                    for_refusal.answer(Err(error));
+                    for_rejection.respond(Err(error));
                 }
             }),
             confirm,
@@ -109,8 +109,8 @@ impl Proposer {
             mpsc::error::TrySendError::Closed(_) => ProposeError::NotController,
         })?;
         match tokio::time::timeout(self.timeout, receiver).await {
-            Ok(Ok(answer)) => answer,
-            Err(_) if caller.give_up() => Err(ProposeError::NotController),
+            Ok(Ok(result)) => result,
+            Err(_) if caller.try_cancel() => Err(ProposeError::NotController),
             Ok(Err(_)) | Err(_) => Err(ProposeError::Unknown),
         }
     }

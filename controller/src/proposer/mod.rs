@@ -1,14 +1,14 @@
-//! The proposer: every change of the metadata goes through this one task.
+//! The proposer: the single task through which every metadata change passes.
 //!
-//! It works only on the leader, and only after the leader has applied an entry of its own term:
-//! then the image has every earlier change. It decides against the image and what is proposed but
-//! not committed yet, so many changes may be in flight; what waits together is packed into one
-//! entry. A caller is answered after its entry, and everything it was decided on, is committed and
-//! applied. When any proposal fails, all that was decided on top of it is failed too, and deciding
-//! starts afresh from the image once nothing is in flight.
+//! It is active only on the leader, after an entry of the leader's term is applied, so the image
+//! has every earlier change. It decides against the image plus uncommitted proposals, so many
+//! changes can be in flight, and batches queued changes into one entry. A caller gets its response
+//! once its entry and everything it depends on are committed and applied. If a proposal fails, all
+//! dependent proposals fail too, and the proposer restarts from the image once nothing is in
+//! flight.
 //!
-//! Safety does not rest on this task: an entry carries the term and the position it was decided
-//! on, and replay refuses it anywhere else (the guard).
+//! Safety does not depend on this task: each entry carries the term and position it was decided on
+//! (the guard), and replay rejects it anywhere else.
 
 mod caller;
 mod error;

@@ -1,14 +1,14 @@
-//! [`Pending`]: what is decided on top of the applied image and not committed yet. Pure.
+//! [`Pending`]: the uncommitted decisions on top of the applied image. Pure.
 //!
-//! `W` is whatever waits for an answer; this type only keeps it beside what it waits for.
+//! `W` is a waiter, stored with the entry that it waits for.
 
 use std::collections::VecDeque;
 
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_types::MetadataOffset;
 
-/// An entry grows by further decisions up to here; a single decision may be larger. So the leaders that many
-/// partitions wait for are on their way while the next decision is made.
+/// The batch size limit; a single decision may exceed it. Small batches let leader changes
+/// replicate while the next decision is made.
 const PACKED_RECORDS_MAX: usize = 500;
 
 /// The records of one entry to be proposed.
@@ -19,16 +19,16 @@ pub(super) struct Batch<W> {
     pub(super) waiters: Vec<W>,
 }
 
-/// Where a decision went.
+/// The result of adding a decision.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Placed<W> {
+pub(super) enum EnqueueOutcome<W> {
     /// Into the batch that is being packed.
     InBatch,
     /// Behind the last entry in flight: it changes nothing itself.
     BehindInFlight,
     /// Nowhere: it changes nothing and nothing is pending.
     NothingPending(W),
-    /// Refused: it contradicts the view. A fault of the decision's code.
+    /// The records conflict with the view, which is a bug in the decision.
     Contradiction(W, String),
 }
 
@@ -70,27 +70,27 @@ impl<W> Pending<W> {
     }
 
     /// Places a decision that was made on [`Self::view`].
-    pub(super) fn place(&mut self, records: Vec<MetadataRecord>, waiter: W) -> Placed<W> {
+    pub(super) fn enqueue(&mut self, records: Vec<MetadataRecord>, waiter: W) -> EnqueueOutcome<W> {
         if records.is_empty() {
             if let Some(batch) = &mut self.batch {
                 batch.waiters.push(waiter);
-                return Placed::InBatch;
+                return EnqueueOutcome::InBatch;
             }
             return match self.in_flight.back_mut() {
                 Some(waiters) => {
                     waiters.push(waiter);
-                    Placed::BehindInFlight
+                    EnqueueOutcome::BehindInFlight
                 }
-                None => Placed::NothingPending(waiter),
+                None => EnqueueOutcome::NothingPending(waiter),
             };
         }
         let base_offset = self.view.position.next_offset;
         let view = match self.view.replay_pending(&records) {
             Ok(view) => view,
-            Err(error) => return Placed::Contradiction(waiter, error.to_string()),
+            Err(error) => return EnqueueOutcome::Contradiction(waiter, error.to_string()),
         };
         if let Some(cause) = too_new(&records, view.metadata_version()) {
-            return Placed::Contradiction(waiter, cause);
+            return EnqueueOutcome::Contradiction(waiter, cause);
         }
         self.view = view;
         let batch = self.batch.get_or_insert_with(|| Batch {
@@ -100,7 +100,7 @@ impl<W> Pending<W> {
         });
         batch.records.extend(records);
         batch.waiters.push(waiter);
-        Placed::InBatch
+        EnqueueOutcome::InBatch
     }
 
     /// The packed batch, to be proposed; its waiters stay with the caller until [`Self::sent`].
@@ -113,7 +113,7 @@ impl<W> Pending<W> {
         self.in_flight.push_back(waiters);
     }
 
-    /// The oldest entry in flight has been resolved; returns who waits for it.
+    /// Removes the oldest in-flight entry and returns its waiters.
     pub(super) fn resolved(&mut self) -> Vec<W> {
         self.in_flight.pop_front().unwrap_or_default()
     }
@@ -124,8 +124,8 @@ impl<W> Pending<W> {
     }
 }
 
-/// Why nodes that know no more than `level` could not read one of these records. Whatever is decided, such a
-/// record must not get into the log: the nodes of earlier releases would end with it.
+/// Describes the first record that is newer than `level`, if any. It must never enter the log,
+/// because nodes of earlier releases would exit.
 fn too_new(records: &[MetadataRecord], level: MetadataVersion) -> Option<String> {
     let record = records
         .iter()

@@ -4,7 +4,7 @@ use trimaran_metadata::record::NoOp;
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_types::MetadataOffset;
 
-use super::pending::{Pending, Placed};
+use super::pending::{Pending, EnqueueOutcome};
 
 fn records(count: usize) -> Vec<MetadataRecord> {
     vec![NoOp {}.into(); count]
@@ -13,8 +13,8 @@ fn records(count: usize) -> Vec<MetadataRecord> {
 #[test]
 fn decisions_are_packed_and_later_ones_build_on_earlier_ones() {
     let mut pending = Pending::begin(3, MetadataImage::default());
-    assert_eq!(pending.place(records(2), "a"), Placed::InBatch);
-    assert_eq!(pending.place(records(1), "b"), Placed::InBatch);
+    assert_eq!(pending.enqueue(records(2), "a"), EnqueueOutcome::InBatch);
+    assert_eq!(pending.enqueue(records(1), "b"), EnqueueOutcome::InBatch);
     let first = pending.take_batch().unwrap();
     assert_eq!(
         (first.base_offset, first.records.len()),
@@ -22,7 +22,7 @@ fn decisions_are_packed_and_later_ones_build_on_earlier_ones() {
     );
     pending.sent(first.waiters);
     assert_eq!(pending.view().position.next_offset, MetadataOffset(3));
-    assert_eq!(pending.place(records(1), "c"), Placed::InBatch);
+    assert_eq!(pending.enqueue(records(1), "c"), EnqueueOutcome::InBatch);
     let second = pending.take_batch().unwrap();
     assert_eq!(
         (second.base_offset, second.records.len()),
@@ -39,15 +39,15 @@ fn decisions_are_packed_and_later_ones_build_on_earlier_ones() {
 fn an_empty_decision_waits_for_what_it_was_decided_on() {
     let mut pending = Pending::begin(3, MetadataImage::default());
     assert_eq!(
-        pending.place(records(0), "alone"),
-        Placed::NothingPending("alone")
+        pending.enqueue(records(0), "alone"),
+        EnqueueOutcome::NothingPending("alone")
     );
-    pending.place(records(1), "a");
-    assert_eq!(pending.place(records(0), "with the batch"), Placed::InBatch);
+    pending.enqueue(records(1), "a");
+    assert_eq!(pending.enqueue(records(0), "with the batch"), EnqueueOutcome::InBatch);
     let batch = pending.take_batch().unwrap();
     assert_eq!(batch.waiters, ["a", "with the batch"]);
     pending.sent(batch.waiters);
-    assert_eq!(pending.place(records(0), "behind"), Placed::BehindInFlight);
+    assert_eq!(pending.enqueue(records(0), "behind"), EnqueueOutcome::BehindInFlight);
     assert!(pending.take_batch().is_none(), "it is no entry of its own");
     assert_eq!(pending.resolved(), ["a", "with the batch", "behind"]);
 }
@@ -56,10 +56,10 @@ fn an_empty_decision_waits_for_what_it_was_decided_on() {
 fn a_batch_is_bounded_but_takes_one_large_decision() {
     let mut pending = Pending::begin(1, MetadataImage::default());
     assert!(pending.fits(1_000_000), "alone it may be large");
-    pending.place(records(499), "a");
+    pending.enqueue(records(499), "a");
     assert!(!pending.is_batch_full());
     assert!(pending.fits(1) && !pending.fits(2));
-    pending.place(records(1), "b");
+    pending.enqueue(records(1), "b");
     assert!(pending.is_batch_full());
 }
 
@@ -69,9 +69,9 @@ fn a_contradiction_changes_nothing() {
     let unknown = trimaran_metadata::record::RemoveTopic {
         topic_id: trimaran_types::TopicId::from_uuid(uuid::Uuid::from_u128(1)),
     };
-    let placed = pending.place(vec![unknown.into()], "a");
+    let placed = pending.enqueue(vec![unknown.into()], "a");
     assert!(
-        matches!(placed, Placed::Contradiction("a", _)),
+        matches!(placed, EnqueueOutcome::Contradiction("a", _)),
         "{placed:?}"
     );
     assert_eq!(pending.view(), &MetadataImage::default());
@@ -86,12 +86,12 @@ fn what_older_nodes_cannot_read_is_never_proposed() {
         "kafka_address":"a:3","directories":[],"fenced":true,"in_controlled_shutdown":false,
         "reason":"registered"}}"#;
     let broker: MetadataRecord = serde_json::from_str(broker).unwrap();
-    let placed = pending.place(vec![broker.clone()], "a");
-    let Placed::Contradiction("a", cause) = placed else {
+    let placed = pending.enqueue(vec![broker.clone()], "a");
+    let EnqueueOutcome::Contradiction("a", cause) = placed else {
         panic!("{placed:?}");
     };
     assert!(cause.contains("metadata.version 2"), "{cause}");
     assert!(pending.take_batch().is_none());
     let level = MetadataVersion::V2.record().into();
-    assert_eq!(pending.place(vec![level, broker], "b"), Placed::InBatch);
+    assert_eq!(pending.enqueue(vec![level, broker], "b"), EnqueueOutcome::InBatch);
 }

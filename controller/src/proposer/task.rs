@@ -1,4 +1,4 @@
-//! [`ProposerTask`]: takes changes, decides them, proposes them, answers them.
+//! [`ProposerTask`]: receives changes, decides them, proposes them to Raft and responds.
 
 use openraft::type_config::alias::OneshotReceiverOf;
 use openraft::vote::leader_id_std::CommittedLeaderId;
@@ -14,7 +14,7 @@ use trimaran_types::MetadataOffset;
 
 use super::ProposeError;
 use super::handle::{Confirm, Job, MAILBOX_LENGTH, Proposer, Waiter};
-use super::pending::{Batch, Pending, Placed};
+use super::pending::{Batch, Pending, EnqueueOutcome};
 use crate::clock::Clock;
 use crate::leadership::Leadership;
 use crate::published::Published;
@@ -23,17 +23,17 @@ use crate::unclean_elections::UncleanElections;
 
 /// Entries in flight; while there are so many, changes wait in the mailbox.
 const IN_FLIGHT_MAX: usize = 256;
-/// Changes decided in one go; between two goes leadership and receipts are looked at.
+/// The maximum number of changes decided between checks of leadership and receipts.
 const JOBS_A_ROUND_MAX: usize = 1_024;
 
 type Receipt = OneshotReceiverOf<TypeConfig, ClientWriteResult<TypeConfig>>;
 
 /// What the task may do now.
 enum Phase {
-    /// Not the leader: changes are turned away.
-    Away,
+    /// Not the leader: changes are rejected.
+    NotLeader,
     /// Leader, but the image does not have the own term's first entry yet: changes wait.
-    Arriving { term: u64 },
+    Activating { term: u64 },
     /// Deciding.
     Active(Box<Pending<Waiter>>),
     /// A chain of proposals has ended: changes wait until nothing of it is in flight.
@@ -50,10 +50,10 @@ pub(crate) struct ProposerTask {
     jobs: mpsc::Receiver<Job>,
     active_term: watch::Sender<Option<u64>>,
     phase: Phase,
-    /// How often deciding began afresh; tells a decision on an abandoned view from one on this.
-    beginnings: u64,
-    /// Of a cluster whose log is still empty.
-    founded_at: MetadataVersion,
+    /// The number of activations; detects a decision made on an abandoned view.
+    activations: u64,
+    /// The metadata version to write if the log is still empty.
+    initial_version: MetadataVersion,
     unclean_elections: UncleanElections,
     /// In the order of the log. The waiters of the current phase's entries are in `Pending`; those
     /// of an abandoned one are here.
@@ -81,40 +81,40 @@ impl ProposerTask {
             applied,
             jobs,
             active_term,
-            phase: Phase::Away,
-            beginnings: 0,
-            founded_at: MetadataVersion::V1,
+            phase: Phase::NotLeader,
+            activations: 0,
+            initial_version: MetadataVersion::V1,
             unclean_elections: UncleanElections::default(),
             in_flight: VecDeque::new(),
         };
         (task, proposer)
     }
 
-    /// The same for a cluster that was founded at `level`: the first record of its log says so.
+    /// Sets the initial metadata version, which becomes the first record of an empty log.
     #[must_use]
-    pub(crate) fn founded_at(mut self, level: MetadataVersion) -> Self {
-        self.founded_at = level.min(MetadataVersion::LATEST);
+    pub(crate) fn with_initial_version(mut self, level: MetadataVersion) -> Self {
+        self.initial_version = level.min(MetadataVersion::LATEST);
         self
     }
 
-    /// The same, which tells of unclean elections there.
+    /// Sets the counter for unclean elections.
     #[must_use]
-    pub(crate) fn telling(mut self, unclean_elections: UncleanElections) -> Self {
+    pub(crate) fn with_unclean_elections(mut self, unclean_elections: UncleanElections) -> Self {
         self.unclean_elections = unclean_elections;
         self
     }
 
-    /// Runs until `stop`; then every waiting change is answered.
+    /// Runs until `stop` is cancelled, then fails all waiting changes.
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         self.follow_leadership();
         loop {
-            // What a beginning itself has to say.
+            // Propose any record that activation has queued.
             self.flush().await;
-            let arriving = matches!(self.phase, Phase::Arriving { .. });
+            let arriving = matches!(self.phase, Phase::Activating { .. });
             let takes_jobs = match &self.phase {
-                Phase::Away => true,
+                Phase::NotLeader => true,
                 Phase::Active(pending) => pending.in_flight() < IN_FLIGHT_MAX,
-                Phase::Arriving { .. } | Phase::Draining { .. } => false,
+                Phase::Activating { .. } | Phase::Draining { .. } => false,
             };
             tokio::select! {
                 biased;
@@ -146,8 +146,8 @@ impl ProposerTask {
     fn follow_leadership(&mut self) {
         let leadership = *self.leadership.borrow_and_update();
         let own_term = match &self.phase {
-            Phase::Away => None,
-            Phase::Arriving { term } | Phase::Draining { term } => Some(*term),
+            Phase::NotLeader => None,
+            Phase::Activating { term } | Phase::Draining { term } => Some(*term),
             Phase::Active(pending) => Some(pending.term),
         };
         let leading = leadership.is_leader.then_some(leadership.term);
@@ -161,11 +161,11 @@ impl ProposerTask {
         }
     }
 
-    /// No chain begins before every proposal of the one before is resolved: till then one of its
-    /// entries may take the place that the new one counts on (ADR 0002).
+    /// Activates only after all earlier proposals are resolved, because one of them could occupy
+    /// the position that new proposals assume (ADR 0002).
     fn begin_when_drained(&mut self, term: u64) {
         if self.in_flight.is_empty() {
-            self.phase = Phase::Arriving { term };
+            self.phase = Phase::Activating { term };
             self.try_activate();
         } else {
             self.phase = Phase::Draining { term };
@@ -176,7 +176,7 @@ impl ProposerTask {
     /// the terms before, so nothing of an earlier leader can still come in between.
     fn try_activate(&mut self) {
         self.applied.borrow_and_update();
-        let Phase::Arriving { term } = self.phase else {
+        let Phase::Activating { term } = self.phase else {
             return;
         };
         let image = self.published.image();
@@ -186,13 +186,13 @@ impl ProposerTask {
                 next_offset = %image.position.next_offset,
                 "this controller is active"
             );
-            self.beginnings = self.beginnings.saturating_add(1);
+            self.activations = self.activations.saturating_add(1);
             let mut pending = Pending::begin(term, image.as_ref().clone());
             if image.position.next_offset == MetadataOffset::ZERO
-                && self.founded_at > MetadataVersion::V1
+                && self.initial_version > MetadataVersion::V1
             {
-                let nobody: Waiter = Box::new(|_| {});
-                pending.place(vec![self.founded_at.record().into()], nobody);
+                let no_op: Waiter = Box::new(|_| {});
+                pending.enqueue(vec![self.initial_version.record().into()], no_op);
             }
             self.phase = Phase::Active(Box::new(pending));
             self.active_term.send_replace(Some(term));
@@ -206,10 +206,10 @@ impl ProposerTask {
         while let Some(job) = next {
             taken = taken.saturating_add(1);
             let Phase::Active(pending) = &mut self.phase else {
-                (job.answer)(Err(ProposeError::NotController));
+                (job.reject)(Err(ProposeError::NotController));
                 break;
             };
-            let beginning = self.beginnings;
+            let beginning = self.activations;
             let (records, waiter) = (job.decide)(pending.view());
             if !pending.fits(records.len()) {
                 self.flush().await;
@@ -219,15 +219,15 @@ impl ProposerTask {
                 waiter(Err(ProposeError::NotController));
                 break;
             };
-            if beginning != self.beginnings {
+            if beginning != self.activations {
                 waiter(Err(ProposeError::NotController));
                 break;
             }
-            self.unclean_elections.note(pending.view(), &records);
-            match pending.place(records, waiter) {
-                Placed::InBatch | Placed::BehindInFlight => {}
-                Placed::NothingPending(waiter) => self.confirm(job.confirm, waiter),
-                Placed::Contradiction(waiter, cause) => {
+            self.unclean_elections.observe(pending.view(), &records);
+            match pending.enqueue(records, waiter) {
+                EnqueueOutcome::InBatch | EnqueueOutcome::BehindInFlight => {}
+                EnqueueOutcome::NothingPending(waiter) => self.confirm(job.confirm, waiter),
+                EnqueueOutcome::Contradiction(waiter, cause) => {
                     tracing::error!(%cause, "a change contradicts the metadata: please report");
                     waiter(Err(ProposeError::Unwritable(cause)));
                 }
@@ -245,7 +245,7 @@ impl ProposerTask {
         self.flush().await;
     }
 
-    /// Answers a decision that changes nothing while nothing is pending.
+    /// Confirms a decision without records while nothing is pending.
     fn confirm(&self, confirm: Confirm, waiter: Waiter) {
         if confirm == Confirm::Nothing {
             waiter(Ok(()));
@@ -286,13 +286,13 @@ impl ProposerTask {
             Ok(data) => data,
             Err(error) => {
                 let error = ProposeError::Unwritable(error.to_string());
-                answer_all(waiters, &error);
+                fail_waiters(waiters, &error);
                 self.fail(term);
                 return;
             }
         };
         let (responder, receipt) = ProgressResponder::complete_only();
-        // The leader that decided, or nobody: a second lock beside the guard of the entry itself.
+        // Write only as the leader of the deciding term, in addition to the entry's own guard.
         let sent = self
             .raft
             .write(data)
@@ -300,7 +300,7 @@ impl ProposerTask {
             .responder(responder)
             .await;
         if sent.is_err() {
-            answer_all(waiters, &ProposeError::NotController);
+            fail_waiters(waiters, &ProposeError::NotController);
             self.fail(term);
             return;
         }
@@ -321,7 +321,7 @@ impl ProposerTask {
         let failure = match result {
             Some(Ok(response)) => match response.data {
                 EntryOutcome::Applied | EntryOutcome::NoRecords => None,
-                EntryOutcome::Refused { cause } => {
+                EntryOutcome::Rejected { cause } => {
                     tracing::warn!(%cause, "another change came first, so one was not made");
                     Some(ProposeError::NotController)
                 }
@@ -331,7 +331,7 @@ impl ProposerTask {
         };
         match &failure {
             None => waiters.into_iter().for_each(|waiter| waiter(Ok(()))),
-            Some(error) => answer_all(waiters, error),
+            Some(error) => fail_waiters(waiters, error),
         }
         if let (Some(_), Some(term)) = (failure, term) {
             self.fail(term);
@@ -350,15 +350,15 @@ impl ProposerTask {
         self.begin_when_drained(term);
     }
 
-    /// Leaves the active phase: the unsent batch is answered with `error`, the waiters of entries
-    /// in flight stay with their receipts.
+    /// Leaves the active phase. The unsent batch fails with `error`; waiters of in-flight entries
+    /// stay with their receipts.
     fn abandon(&mut self, error: &ProposeError) {
         let Phase::Active(pending) = &mut self.phase else {
-            self.phase = Phase::Away;
+            self.phase = Phase::NotLeader;
             return;
         };
         if let Some(batch) = pending.take_batch() {
-            answer_all(batch.waiters, error);
+            fail_waiters(batch.waiters, error);
         }
         for (_, waiters) in self
             .in_flight
@@ -367,19 +367,19 @@ impl ProposerTask {
         {
             *waiters = Some(pending.resolved());
         }
-        self.phase = Phase::Away;
+        self.phase = Phase::NotLeader;
     }
 }
 
 impl Drop for ProposerTask {
     fn drop(&mut self) {
         for (_, waiters) in self.in_flight.drain(..) {
-            answer_all(waiters.unwrap_or_default(), &ProposeError::Unknown);
+            fail_waiters(waiters.unwrap_or_default(), &ProposeError::Unknown);
         }
     }
 }
 
-fn answer_all(waiters: Vec<Waiter>, error: &ProposeError) {
+fn fail_waiters(waiters: Vec<Waiter>, error: &ProposeError) {
     for waiter in waiters {
         waiter(Err(error.clone()));
     }

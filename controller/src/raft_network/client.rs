@@ -19,16 +19,15 @@ use trimaran_api::body::to_msgpack;
 use trimaran_api::client::{CallError, call};
 use trimaran_types::DirectoryId;
 
-use super::envelope::{Identity, mark_sign_of_life};
-use super::reach::{OutOfReach, Reach};
+use super::envelope::{Identity, mark_heartbeat};
+use super::bounds::{BoundsError, MessageBounds};
 use super::snapshot_frame::{SnapshotHead, outgoing};
 use super::{APPEND, PRE_VOTE, SNAPSHOT, TRANSFER_LEADER, VOTE};
 use crate::state_machine::ImageSnapshot;
 use crate::type_config::{ControllerNode, TypeConfig};
 
-/// An append waits for two syncs of the peer: the one under way and its own. While a system writes
-/// gigabytes back, each takes seconds; who gives up sooner only sends the same again. Whether the
-/// peer lives is not asked here.
+/// An append waits for up to two syncs on the peer, and each can take seconds under heavy
+/// write-back. A shorter timeout would only cause resends; heartbeats check liveness.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Added for each KiB of a message. An entry may have 8 MiB, the creation of many partitions; a peer that
@@ -43,7 +42,7 @@ const COMPLAINT_INTERVAL: Duration = Duration::from_secs(10);
 
 type C = TypeConfig;
 
-/// How to reach the other controllers; openraft asks it for a client a peer.
+/// The factory from which openraft gets one client per peer.
 #[derive(Clone)]
 pub(crate) struct Peers {
     http: reqwest::Client,
@@ -76,7 +75,7 @@ impl RaftNetworkFactory<C> for Peers {
     }
 
     async fn new_heartbeat_client(&mut self, target: u64, node: &ControllerNode) -> RaftClient {
-        self.client(target, node, Purpose::SignsOfLife)
+        self.client(target, node, Purpose::Heartbeat)
     }
 }
 
@@ -95,13 +94,13 @@ impl Peers {
     }
 }
 
-/// What openraft asked a client for.
+/// The kind of requests that a client sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Purpose {
-    /// Appends whose answer is a promise, votes, snapshots.
+    /// Appends with a durable acknowledgement, votes and snapshots.
     Replication,
-    /// Appends without entries whose answer only says who is followed.
-    SignsOfLife,
+    /// Empty appends whose response only confirms the leader.
+    Heartbeat,
 }
 
 /// Calls to one controller.
@@ -131,17 +130,17 @@ impl RaftClient {
             .map_err(|error| self.rpc_error(&error))
     }
 
-    /// The answer, when it may be believed.
-    fn believed<A>(&self, answer: A, judged: Result<(), OutOfReach>) -> Result<A, RPCError<C>> {
-        match judged {
-            Ok(()) => Ok(answer),
+    /// Returns the response if it passed the bounds check.
+    fn accept_if_valid<A>(&self, response: A, validation: Result<(), BoundsError>) -> Result<A, RPCError<C>> {
+        match validation {
+            Ok(()) => Ok(response),
             Err(error) => {
                 let controller = self.target;
                 tracing::error!(
                     controller,
                     %error,
-                    "ignored an impossible answer of another controller: check its disk and its \
-                     configuration"
+                    "ignored an implausible response from another controller: check its disk and \
+                     its configuration"
                 );
                 Err(RPCError::Unreachable(Unreachable::from_string(error)))
             }
@@ -150,8 +149,8 @@ impl RaftClient {
 
     fn request(&self, path: &str, timeout: Duration) -> reqwest::RequestBuilder {
         let mut headers = self.identity.headers_to(self.target, self.directory_id);
-        if self.purpose == Purpose::SignsOfLife {
-            mark_sign_of_life(&mut headers);
+        if self.purpose == Purpose::Heartbeat {
+            mark_heartbeat(&mut headers);
         }
         self.http
             .post(format!("http://{}{path}", self.address))
@@ -159,27 +158,28 @@ impl RaftClient {
             .timeout(timeout)
     }
 
-    /// No connection, or a refusal: openraft waits before the next try. Else it tries at once.
+    /// Converts a call error. openraft backs off after a failed connection or a rejection, and
+    /// otherwise retries immediately.
     fn rpc_error(&self, error: &CallError) -> RPCError<C> {
         match error {
             CallError::Unreachable { .. } => {
-                self.complain(error);
+                self.log_failure(error);
                 RPCError::Unreachable(Unreachable::from_string(error))
             }
             CallError::Refused(_) => {
-                self.complain(error);
+                self.log_failure(error);
                 RPCError::Unreachable(Unreachable::from_string(error))
             }
             CallError::TimedOut { .. }
             | CallError::Broken { .. }
             | CallError::Unreadable { .. } => {
-                self.complain(error);
+                self.log_failure(error);
                 RPCError::Network(NetworkError::from_string(error))
             }
         }
     }
 
-    fn complain(&self, error: &CallError) {
+    fn log_failure(&self, error: &CallError) {
         let mut last = self.last_complaint.lock();
         if last.is_some_and(|last| last.elapsed() < COMPLAINT_INTERVAL) {
             return;
@@ -187,14 +187,14 @@ impl RaftClient {
         *last = Some(Instant::now());
         let controller = self.target;
         match error {
-            CallError::Refused(refusal) if refusal.body.retriable => {
+            CallError::Refused(rejection) if rejection.body.retriable => {
                 tracing::info!(controller, %error, "a controller takes no raft calls now");
             }
             CallError::Refused(_) => {
                 tracing::error!(
                     controller,
                     %error,
-                    "another controller refuses this one: the error says what does not fit"
+                    "another controller rejected this controller's request"
                 );
             }
             _ => tracing::warn!(controller, %error, "a controller does not answer"),
@@ -202,7 +202,7 @@ impl RaftClient {
     }
 }
 
-/// What a message of so many bytes may take longer than a small one.
+/// Returns the additional timeout for a message of this size.
 fn time_for(bytes: usize) -> Duration {
     TIMEOUT_OF_KIB.saturating_mul(u32::try_from(bytes / 1024).unwrap_or(u32::MAX))
 }
@@ -216,12 +216,12 @@ impl RaftNetworkV2<C> for RaftClient {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<C>, RPCError<C>> {
         let timeout = match self.purpose {
-            Purpose::SignsOfLife => option.hard_ttl(),
+            Purpose::Heartbeat => option.hard_ttl(),
             Purpose::Replication => APPEND_TIMEOUT,
         };
-        let answer = self.post(APPEND, &rpc, timeout).await?;
-        let judged = Reach::of_call(&rpc.vote, rpc.prev_log_id.as_ref()).append_answer(&answer);
-        self.believed(answer, judged)
+        let response = self.post(APPEND, &rpc, timeout).await?;
+        let validation = MessageBounds::of_call(&rpc.vote, rpc.prev_log_id.as_ref()).check_append_response(&response);
+        self.accept_if_valid(response, validation)
     }
 
     async fn vote(
@@ -229,9 +229,9 @@ impl RaftNetworkV2<C> for RaftClient {
         rpc: VoteRequest<C>,
         option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
-        let answer = self.post(VOTE, &rpc, option.hard_ttl()).await?;
-        let judged = Reach::of_call(&rpc.vote, rpc.last_log_id.as_ref()).vote_answer(&answer);
-        self.believed(answer, judged)
+        let response = self.post(VOTE, &rpc, option.hard_ttl()).await?;
+        let validation = MessageBounds::of_call(&rpc.vote, rpc.last_log_id.as_ref()).check_vote_response(&response);
+        self.accept_if_valid(response, validation)
     }
 
     async fn pre_vote(
@@ -239,9 +239,9 @@ impl RaftNetworkV2<C> for RaftClient {
         rpc: VoteRequest<C>,
         option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
-        let answer = self.post(PRE_VOTE, &rpc, option.hard_ttl()).await?;
-        let judged = Reach::of_call(&rpc.vote, rpc.last_log_id.as_ref()).vote_answer(&answer);
-        self.believed(answer, judged)
+        let response = self.post(PRE_VOTE, &rpc, option.hard_ttl()).await?;
+        let validation = MessageBounds::of_call(&rpc.vote, rpc.last_log_id.as_ref()).check_vote_response(&response);
+        self.accept_if_valid(response, validation)
     }
 
     async fn full_snapshot(
@@ -252,7 +252,7 @@ impl RaftNetworkV2<C> for RaftClient {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
         let body = snapshot.snapshot.body;
-        let reach = Reach::of_call(&vote, snapshot.meta.last_log_id.as_ref());
+        let reach = MessageBounds::of_call(&vote, snapshot.meta.last_log_id.as_ref());
         let head = SnapshotHead {
             vote,
             meta: snapshot.meta,
@@ -270,13 +270,13 @@ impl RaftNetworkV2<C> for RaftClient {
             last = ?head.meta.last_log_id,
             "sending a snapshot"
         );
-        let answer = call(request, &self.address);
+        let response = call(request, &self.address);
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
-            answer = answer => {
-                let answer = answer.map_err(|error| self.rpc_error(&error))?;
-                let judged = reach.snapshot_answer(&answer);
-                Ok(self.believed(answer, judged)?)
+            response = response => {
+                let response = response.map_err(|error| self.rpc_error(&error))?;
+                let validation = reach.check_snapshot_response(&response);
+                Ok(self.accept_if_valid(response, validation)?)
             }
         }
     }

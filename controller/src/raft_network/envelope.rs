@@ -7,23 +7,24 @@ use trimaran_types::{ClusterId, ControllerId, DirectoryId, KafkaError};
 const SOURCE_NODE: &str = "trimaran-source-node";
 const TARGET_DIRECTORY: &str = "trimaran-target-directory";
 const RAFT_FORMAT: &str = "trimaran-raft-format";
-/// On an append that only says that the leader lives. Who does not know it answers later.
-const SIGN_OF_LIFE: &str = "trimaran-sign-of-life";
+/// The header that marks an append as a heartbeat. A peer that ignores it responds only after
+/// syncing.
+const HEARTBEAT_HEADER: &str = "trimaran-sign-of-life";
 
 /// Version of the bodies. Nodes of different versions do not talk raft to each other.
 const FORMAT: &str = "1";
 
-/// Marks a call as a mere sign of life.
-pub(super) fn mark_sign_of_life(map: &mut HeaderMap) {
+/// Marks a request as a heartbeat.
+pub(super) fn mark_heartbeat(map: &mut HeaderMap) {
     map.insert(
-        HeaderName::from_static(SIGN_OF_LIFE),
+        HeaderName::from_static(HEARTBEAT_HEADER),
         HeaderValue::from_static("1"),
     );
 }
 
-/// Whether a call is a mere sign of life.
-pub(super) fn is_sign_of_life(map: &HeaderMap) -> bool {
-    map.contains_key(SIGN_OF_LIFE)
+/// Returns whether a request is a heartbeat.
+pub(super) fn is_heartbeat(map: &HeaderMap) -> bool {
+    map.contains_key(HEARTBEAT_HEADER)
 }
 
 /// Who a controller is, for its calls and for the calls to it.
@@ -98,8 +99,8 @@ impl Identity {
                     header = name,
                     %sent,
                     %own,
-                    "refused another controller, which means another cluster, node or directory: \
-                     compare controller.quorum.voters of both"
+                    "rejected raft request: cluster, node or directory id mismatch; compare \
+                     controller.quorum.voters on both controllers"
                 );
                 return Err(ApiError::kafka(error, message).with_code(409));
             }
@@ -122,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_reaches_only_whom_it_means() {
+    fn only_the_addressed_node_accepts_a_request() {
         let sender = identity(1, 1, 10);
         let headers = sender.headers_to(2, identity(1, 2, 20).directory_id);
         assert_eq!(identity(1, 2, 20).check(&headers), Ok(()));
@@ -131,12 +132,12 @@ mod tests {
             (identity(1, 3, 20), "target-node"),
             (identity(1, 2, 21), "target-directory"),
         ] {
-            let refusal = other.check(&headers).unwrap_err();
-            assert_eq!(refusal.status.as_u16(), 409);
+            let rejection = other.check(&headers).unwrap_err();
+            assert_eq!(rejection.status.as_u16(), 409);
             assert!(
-                refusal.body.message.contains(part),
+                rejection.body.message.contains(part),
                 "{}",
-                refusal.body.message
+                rejection.body.message
             );
         }
         assert!(identity(1, 2, 20).check(&HeaderMap::new()).is_err());

@@ -1,9 +1,8 @@
-//! [`take_in`]: a sign of life of the leader is answered as soon as raft has seen it.
+//! [`handle_heartbeat`]: responds to a leader heartbeat as soon as Raft has processed it.
 //!
-//! Raft answers every append when all before it is synced, because the answer to one with entries is
-//! a promise. That to a sign of life is none: it says who is followed, and the leader counts nothing
-//! else by it. With a disk whose syncs take seconds, a leader that waited for the promise would
-//! believe that nobody follows it.
+//! Raft responds to an append only after all earlier entries are synced. A heartbeat response only
+//! confirms the leader, so it need not wait. Otherwise a slow disk would make the leader conclude
+//! that it has lost its quorum.
 
 use openraft::errors::RaftError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
@@ -11,32 +10,32 @@ use tokio::sync::oneshot;
 
 use crate::type_config::{Raft, TypeConfig};
 
-/// Hands the sign of life to raft and answers it without waiting for the disk.
+/// Passes the heartbeat to Raft and responds without waiting for the disk.
 ///
 /// # Errors
-/// When raft has stopped.
-pub(super) async fn take_in(
+/// Fails if Raft has stopped.
+pub(super) async fn handle_heartbeat(
     raft: &Raft,
     sign: AppendEntriesRequest<TypeConfig>,
 ) -> Result<AppendEntriesResponse<TypeConfig>, RaftError<TypeConfig>> {
     let leader = sign.vote;
-    let answer = raft.append_entries(sign);
-    // Raft looks at its calls in their order and refuses at once, so what has no answer when it
-    // comes to this question waits for the disk alone.
+    let response = raft.append_entries(sign);
+    // Raft handles requests in order and rejects immediately, so an append that is still pending
+    // when this query runs is only waiting for the disk.
     let seen = async {
-        let (told, follows) = oneshot::channel();
-        let question = raft.external_request(move |state| {
-            // The answer may have come first.
-            let _ = told.send(*state.vote_ref() == leader);
+        let (sender, follows) = oneshot::channel();
+        let query = raft.external_request(move |state| {
+            // The append may have completed first.
+            let _ = sender.send(*state.vote_ref() == leader);
         });
-        if question.await.is_err() || !matches!(follows.await, Ok(true)) {
-            // Raft has stopped, or refuses: its answer says so.
+        if query.await.is_err() || !matches!(follows.await, Ok(true)) {
+            // Raft has stopped or rejected the heartbeat; the append's result reports that.
             std::future::pending::<()>().await;
         }
     };
     tokio::select! {
         biased;
-        answer = answer => answer,
+        response = response => response,
         () = seen => Ok(AppendEntriesResponse::Success),
     }
 }

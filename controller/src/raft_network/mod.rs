@@ -1,19 +1,19 @@
-//! Raft between controllers, as HTTP posts on the controller listener.
+//! The Raft transport: HTTP requests with MessagePack bodies on the controller listener.
 //!
-//! Every call says which cluster it is of, who sends it, and which node with which directory it
-//! means to reach; a mismatch is refused and logged on both sides, so that nodes of two clusters,
-//! or a voter whose disk was replaced, never exchange votes. Bodies are MessagePack.
+//! Every request identifies its cluster, its sender, and the target node and directory. A mismatch
+//! is rejected and logged on both sides, so nodes of different clusters, or a voter with a replaced
+//! disk, never exchange votes.
 
 mod client;
 mod envelope;
 mod heartbeat;
-mod reach;
+mod bounds;
 mod routes;
 mod snapshot_frame;
 
 pub(crate) use client::Peers;
 pub(crate) use envelope::Identity;
-pub(crate) use reach::Reach;
+pub(crate) use bounds::MessageBounds;
 pub(crate) use routes::router;
 
 /// Appends entries; also the heartbeat.

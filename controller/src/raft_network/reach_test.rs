@@ -1,11 +1,11 @@
-//! What a message may say, and what not.
+//! Tests the bounds on terms and indexes in Raft messages.
 
 use openraft::vote::leader_id_std::CommittedLeaderId;
 use openraft::{Entry, EntryPayload, LogId, Vote};
 
 use super::*;
 
-const OWN: Reach = Reach {
+const OWN: MessageBounds = MessageBounds {
     term: 7,
     index: 100,
 };
@@ -38,10 +38,10 @@ fn a_term_may_leap_so_far_and_no_further() {
     assert_eq!(vote(1), Ok(()));
     assert_eq!(vote(7 + TERM_LEAP_MAX), Ok(()));
     for found in [8 + TERM_LEAP_MAX, u64::MAX - 1, u64::MAX] {
-        assert_eq!(vote(found), Err(OutOfReach::Term { found, own: 7 }));
+        assert_eq!(vote(found), Err(BoundsError::Term { found, own: 7 }));
     }
     // However many leaps follow each other, the end of the range is never reached.
-    let near = Reach::of(TERM_MAX, Some(INDEX_MAX));
+    let near = MessageBounds::of(TERM_MAX, Some(INDEX_MAX));
     assert!(near.term(TERM_MAX).is_ok());
     assert!(near.term(TERM_MAX + 1).is_err());
     assert!(near.log_id(Some(&log_id(1, INDEX_MAX))).is_ok());
@@ -64,14 +64,14 @@ fn entries_follow_each_other_under_their_leaders_vote() {
     assert_eq!(OWN.append(&append(8, None, &[(1, 0)])), Ok(()));
     assert_eq!(
         OWN.append(&append(8, prev, &[(8, 102)])),
-        Err(OutOfReach::NotConsecutive {
+        Err(BoundsError::NotConsecutive {
             found: 102,
             expected: 101
         })
     );
     assert_eq!(
         OWN.append(&append(8, prev, &[(9, 101)])),
-        Err(OutOfReach::TermAboveVote { term: 9, vote: 8 })
+        Err(BoundsError::TermAboveVote { term: 9, vote: 8 })
     );
     assert!(OWN.append(&append(u64::MAX, prev, &[])).is_err());
     let far = Some(log_id(7, u64::MAX));
@@ -79,7 +79,7 @@ fn entries_follow_each_other_under_their_leaders_vote() {
 }
 
 #[test]
-fn a_transfer_and_answers_are_bounded_too() {
+fn transfers_and_responses_are_bounded() {
     let transfer = |term, last| {
         OWN.transfer(&TransferLeaderRequest::new(
             Vote::new_committed(term, 2),
@@ -92,15 +92,15 @@ fn a_transfer_and_answers_are_bounded_too() {
     assert!(transfer(7, log_id(7, u64::MAX)).is_err());
 
     let far = Vote::new(u64::MAX, 3);
-    let call = Reach::of_call(&Vote::new(7, 1), None);
+    let call = MessageBounds::of_call(&Vote::new(7, 1), None);
     assert!(
-        call.vote_answer(&VoteResponse::new(far, None, false))
+        call.check_vote_response(&VoteResponse::new(far, None, false))
             .is_err()
     );
     assert!(
-        call.append_answer(&AppendEntriesResponse::HigherVote(far))
+        call.check_append_response(&AppendEntriesResponse::HigherVote(far))
             .is_err()
     );
-    assert!(call.append_answer(&AppendEntriesResponse::Success).is_ok());
-    assert!(call.snapshot_answer(&SnapshotResponse::new(far)).is_err());
+    assert!(call.check_append_response(&AppendEntriesResponse::Success).is_ok());
+    assert!(call.check_snapshot_response(&SnapshotResponse::new(far)).is_err());
 }

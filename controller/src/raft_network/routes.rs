@@ -21,12 +21,12 @@ use serde::de::DeserializeOwned;
 use trimaran_api::{ApiError, body};
 use trimaran_types::KafkaError;
 
-use super::envelope::is_sign_of_life;
+use super::envelope::is_heartbeat;
 use super::heartbeat;
-use super::reach::OutOfReach;
+use super::bounds::BoundsError;
 use super::snapshot_frame::{TransferError, incoming};
 use super::{APPEND, PRE_VOTE, PRESENCE, SNAPSHOT, TRANSFER_LEADER, VOTE};
-use crate::http::{Answer, App, Refusal, msgpack_answer};
+use crate::http::{HandlerResult, App, HttpError, msgpack_response};
 use crate::node::Node;
 use crate::state_machine::{ImageSnapshot, read_image};
 use crate::type_config::TypeConfig;
@@ -34,11 +34,11 @@ use crate::type_config::TypeConfig;
 /// One append carries at most what one read of the log gives, 4 MiB, or one entry of 8 MiB.
 const APPEND_BYTES_MAX: usize = 16 * 1024 * 1024;
 const VOTE_BYTES_MAX: usize = 64 * 1024;
-/// What is larger is read on another thread. The creation of thousands of partitions is one entry, and while
-/// it was read here no heartbeat would be answered, until the leader that sent it is deposed.
+/// Larger bodies are decoded on a blocking thread, so that a huge entry does not delay heartbeats
+/// and depose its leader.
 const READ_HERE_BYTES_MAX: usize = 64 * 1024;
-/// A line feed this often lets both sides notice a peer that vanished without a word.
-const SIGN_OF_LIFE: Duration = Duration::from_secs(1);
+/// Interval between keep-alive line feeds, which let both sides detect a dead peer.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 type C = TypeConfig;
 
@@ -54,8 +54,8 @@ pub(crate) fn router() -> Router<Arc<App>> {
 }
 
 /// The running node, once the call is known to be meant for it.
-async fn meant_for_us(app: &App, headers: &HeaderMap) -> Result<Arc<Node>, Refusal> {
-    let node = app.node_soon().await?;
+async fn checked_node(app: &App, headers: &HeaderMap) -> Result<Arc<Node>, HttpError> {
+    let node = app.wait_for_node().await?;
     node.identity().check(headers)?;
     if node.stopping().is_cancelled() {
         return Err(stopped("it is stopping"));
@@ -66,7 +66,7 @@ async fn meant_for_us(app: &App, headers: &HeaderMap) -> Result<Arc<Node>, Refus
 async fn message<T: DeserializeOwned + Send + 'static>(
     request: Body,
     bytes_max: usize,
-) -> Result<T, Refusal> {
+) -> Result<T, HttpError> {
     let bytes = axum::body::to_bytes(request, bytes_max)
         .await
         .map_err(|error| ApiError::new(413, format!("cannot read the body: {error}")))?;
@@ -81,7 +81,7 @@ async fn message<T: DeserializeOwned + Send + 'static>(
             ?error,
             "cannot read what another controller sent: do all controllers have the same release?"
         );
-        Refusal::from(ApiError::kafka(
+        HttpError::from(ApiError::kafka(
             KafkaError::InvalidRequest,
             error.to_string(),
         ))
@@ -89,75 +89,76 @@ async fn message<T: DeserializeOwned + Send + 'static>(
 }
 
 /// A message that raft must not see.
-fn unbelievable(error: OutOfReach) -> Refusal {
+fn bounds_error(error: BoundsError) -> HttpError {
     tracing::error!(
         %error,
-        "refused an impossible message of another controller: check its disk and its configuration"
+        "rejected an implausible message from another controller: check its disk and its \
+         configuration"
     );
     ApiError::kafka(KafkaError::InvalidRequest, error.to_string())
         .with_code(400)
         .into()
 }
 
-fn stopped(error: impl std::fmt::Display) -> Refusal {
+fn stopped(error: impl std::fmt::Display) -> HttpError {
     ApiError::new(503, format!("this controller's raft has stopped: {error}"))
         .retriable()
         .into()
 }
 
-async fn append(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) -> Answer {
-    let node = meant_for_us(&app, &headers).await?;
+async fn append(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) -> HandlerResult {
+    let node = checked_node(&app, &headers).await?;
     let rpc: AppendEntriesRequest<C> = message(request, APPEND_BYTES_MAX).await?;
-    node.reach().append(&rpc).map_err(unbelievable)?;
-    let told = rpc.entries.iter().map(|entry| entry.log_id);
+    node.message_bounds().append(&rpc).map_err(bounds_error)?;
+    let log_ids = rpc.entries.iter().map(|entry| entry.log_id);
     node.log_reader()
-        .check_history(&rpc.vote, rpc.prev_log_id.into_iter().chain(told))
+        .check_history(&rpc.vote, rpc.prev_log_id.into_iter().chain(log_ids))
         .await
         .map_err(stopped)?;
-    let answer = if rpc.entries.is_empty() && is_sign_of_life(&headers) {
-        heartbeat::take_in(node.raft(), rpc).await
+    let response = if rpc.entries.is_empty() && is_heartbeat(&headers) {
+        heartbeat::handle_heartbeat(node.raft(), rpc).await
     } else {
         node.raft().append_entries(rpc).await
     };
-    let answer = answer.map_err(stopped)?;
-    if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
-        node.heard_of_leader();
+    let response = response.map_err(stopped)?;
+    if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+        node.record_leader_contact();
     }
-    msgpack_answer(&answer)
+    msgpack_response(&response)
 }
 
-async fn vote(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) -> Answer {
-    let node = meant_for_us(&app, &headers).await?;
+async fn vote(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) -> HandlerResult {
+    let node = checked_node(&app, &headers).await?;
     let rpc: VoteRequest<C> = message(request, VOTE_BYTES_MAX).await?;
-    node.reach().vote(&rpc).map_err(unbelievable)?;
-    let answer = node.raft().vote(rpc).await.map_err(stopped)?;
-    msgpack_answer(&answer)
+    node.message_bounds().vote(&rpc).map_err(bounds_error)?;
+    let response = node.raft().vote(rpc).await.map_err(stopped)?;
+    msgpack_response(&response)
 }
 
-async fn pre_vote(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) -> Answer {
-    let node = meant_for_us(&app, &headers).await?;
+async fn pre_vote(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) -> HandlerResult {
+    let node = checked_node(&app, &headers).await?;
     let rpc: VoteRequest<C> = message(request, VOTE_BYTES_MAX).await?;
-    node.reach().vote(&rpc).map_err(unbelievable)?;
-    let answer = node.raft().pre_vote(rpc).await.map_err(stopped)?;
-    msgpack_answer(&answer)
+    node.message_bounds().vote(&rpc).map_err(bounds_error)?;
+    let response = node.raft().pre_vote(rpc).await.map_err(stopped)?;
+    msgpack_response(&response)
 }
 
-async fn transfer_leader(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) -> Answer {
-    let node = meant_for_us(&app, &headers).await?;
+async fn transfer_leader(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) -> HandlerResult {
+    let node = checked_node(&app, &headers).await?;
     let rpc: TransferLeaderRequest<C> = message(request, VOTE_BYTES_MAX).await?;
-    node.reach().transfer(&rpc).map_err(unbelievable)?;
-    let answer = node
+    node.message_bounds().transfer(&rpc).map_err(bounds_error)?;
+    let response = node
         .raft()
         .handle_transfer_leader(rpc)
         .await
         .map_err(stopped)?;
-    msgpack_answer(&answer)
+    msgpack_response(&response)
 }
 
-/// Takes a snapshot in, checks and decodes it, and only then hands it to raft: for raft a snapshot
-/// that cannot be read is the end of this node, for us it is a transfer to be repeated.
-async fn snapshot(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) -> Answer {
-    let node = meant_for_us(&app, &headers).await?;
+/// Receives, verifies and decodes a snapshot before passing it to Raft, for which an unreadable
+/// snapshot would be fatal. The leader retries a failed transfer.
+async fn snapshot(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) -> HandlerResult {
+    let node = checked_node(&app, &headers).await?;
     let stream = request.into_data_stream();
     let (head, body) = incoming(stream, node.snapshots()).await.map_err(|error| {
         tracing::error!(
@@ -169,7 +170,7 @@ async fn snapshot(State(app): State<Arc<App>>, headers: HeaderMap, request: Body
             other => ApiError::kafka(KafkaError::CorruptMessage, other.to_string()).into(),
         }
     })?;
-    node.reach().snapshot(&head).map_err(unbelievable)?;
+    node.message_bounds().snapshot(&head).map_err(bounds_error)?;
     node.snapshots()
         .check_history(&head.meta)
         .map_err(stopped)?;
@@ -178,7 +179,7 @@ async fn snapshot(State(app): State<Arc<App>>, headers: HeaderMap, request: Body
             %error,
             "cannot read a metadata snapshot of the active controller; it sends it again"
         );
-        Refusal::from(ApiError::kafka(
+        HttpError::from(ApiError::kafka(
             KafkaError::CorruptMessage,
             error.to_string(),
         ))
@@ -192,22 +193,22 @@ async fn snapshot(State(app): State<Arc<App>>, headers: HeaderMap, request: Body
         meta: head.meta,
         snapshot: data,
     };
-    let answer: SnapshotResponse<C> = node
+    let response: SnapshotResponse<C> = node
         .raft()
         .install_full_snapshot(head.vote, snapshot)
         .await
         .map_err(stopped)?;
-    msgpack_answer(&answer)
+    msgpack_response(&response)
 }
 
-/// Says that this process lives, until it does not: a follower holds this open to its leader.
-async fn presence(State(app): State<Arc<App>>, headers: HeaderMap) -> Answer {
-    let node = meant_for_us(&app, &headers).await?;
+/// Streams keep-alives until this node stops. A follower holds this stream open to its leader.
+async fn presence(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
+    let node = checked_node(&app, &headers).await?;
     let lines = stream::unfold((node.stopping(), true), |(stop, is_first)| async move {
         let pause = if is_first {
             Duration::ZERO
         } else {
-            SIGN_OF_LIFE
+            KEEP_ALIVE_INTERVAL
         };
         tokio::select! {
             () = tokio::time::sleep(pause) => {

@@ -103,12 +103,12 @@ where
     Ok((head, staged))
 }
 
-async fn fill<S, E>(body: &mut S, buffer: &mut BytesMut, wanted: usize) -> Result<(), TransferError>
+async fn fill<S, E>(body: &mut S, buffer: &mut BytesMut, required: usize) -> Result<(), TransferError>
 where
     S: Stream<Item = Result<Bytes, E>> + Unpin,
     E: std::fmt::Display,
 {
-    while buffer.len() < wanted {
+    while buffer.len() < required {
         let Some(piece) = next(body).await? else {
             return Err(TransferError::BrokenOff(
                 "it ends within the head".to_owned(),

@@ -1,4 +1,4 @@
-//! [`recover`]: the recovery as a command: it tells, asks, and carries out.
+//! [`recover`]: the `recover` command, which prints a report, prompts for confirmation and runs the recovery.
 
 use std::io::{self, BufRead as _, Write as _};
 use std::path::PathBuf;
@@ -9,10 +9,10 @@ use tokio::runtime::Runtime;
 
 use super::{Recovery, RecoveryError};
 
-/// What somebody who has lost a quorum says.
+/// The arguments of the `recover` command.
 #[derive(Debug, Clone, Args)]
 pub struct RecoverArguments {
-    /// The folder of the controller that is left (its metadata.log.dir). It must be stopped.
+    /// The metadata.log.dir of the surviving controller, which must be stopped.
     #[arg(value_name = "DIR")]
     directory: PathBuf,
     /// A log directory of a broker, stopped before, whose metadata is used where it is newer; may be repeated.
@@ -21,10 +21,10 @@ pub struct RecoverArguments {
     /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
-    /// Only tell what would be lost.
+    /// Only report what would be lost.
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
-    /// Tell it as JSON.
+    /// Print the report as JSON.
     #[arg(long)]
     json: bool,
 }
@@ -41,7 +41,7 @@ pub fn recover(runtime: &Runtime, arguments: RecoverArguments) -> ExitCode {
     }
 }
 
-/// Tells whether all that was asked for is done.
+/// Runs the command. Returns false if the operator declined.
 async fn run(arguments: RecoverArguments) -> Result<bool, RecoveryError> {
     let recovery = Recovery::open(arguments.directory, &arguments.images).await?;
     let report = recovery.report();
@@ -59,7 +59,7 @@ async fn run(arguments: RecoverArguments) -> Result<bool, RecoveryError> {
         eprintln!("nothing is changed");
         return Ok(false);
     }
-    recovery.carry_out().await?;
+    recovery.execute().await?;
     eprintln!(
         "Controller {id} is the whole quorum. Start it, then add others, each with an empty folder: trimaran \
          quorum add N@HOST:PORT"

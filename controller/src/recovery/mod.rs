@@ -1,12 +1,13 @@
-//! A quorum that has lost its majority for good goes on with one controller that is left.
+//! Offline recovery of a quorum that has permanently lost its majority, from one surviving
+//! controller.
 //!
-//! Nobody can do that by vote, so a person does, on the folder of the stopped controller. What only the others
-//! had is lost: [`Recovery`] tells what is known of that, and carries it out once it is confirmed.
+//! An operator runs it on the stopped controller's directory. Changes that only the others had are
+//! lost: [`Recovery`] reports what remains and proceeds after confirmation.
 //!
-//! What was decided in the lost part must not be mistaken for what is decided from now on. So epochs, offsets
-//! and ids jump ahead of whatever it may have used; the log goes on in a new term, with blank entries in the
-//! place of the lost ones, by which brokers that know more see that theirs is another history; and the
-//! controller votes from a new directory id, so that the old ones cannot reach it should they come back.
+//! Lost decisions must not be confused with new ones. Epochs, offsets and ids therefore skip past
+//! any that the lost log may have used. The log continues in a new term with blank entries, so
+//! brokers with newer metadata detect the divergence. The controller gets a new directory id, so
+//! the old voters cannot reach it if they return.
 
 mod command;
 mod error;

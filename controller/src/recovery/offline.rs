@@ -1,4 +1,4 @@
-//! [`Recovery`]: the folder of a stopped controller, from what is found in it to the new quorum.
+//! [`Recovery`]: inspects a stopped controller's directory and makes it a single-voter quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -15,9 +15,9 @@ use trimaran_types::{ClusterId, DirectoryId, Timestamp};
 use uuid::Uuid;
 
 use super::{RecoveryError, RecoveryReport};
-use crate::decide::carried_on;
+use crate::decide::build_recovery_snapshot;
 use crate::directory::MetadataDirectory;
-use crate::history::replayed;
+use crate::history::replay_to;
 use crate::running::Store;
 use crate::state_machine::read_image;
 use crate::type_config::{ControllerNode, TypeConfig};
@@ -28,8 +28,8 @@ const BLANKS: u64 = 1_000;
 /// Where a broker keeps its image, below a log directory.
 const BROKERS_FILE: &str = "metadata/image-checkpoint";
 
-/// What is found in the folder.
-struct Found {
+/// The state read from the directory.
+struct StoredState {
     image: MetadataImage,
     voters: StoredMembership<TypeConfig>,
     last: StoredLogId,
@@ -46,7 +46,7 @@ pub(super) struct Recovery {
     directory: MetadataDirectory,
     store: Store,
     image: MetadataImage,
-    /// Who is left, with its new directory.
+    /// The surviving controller, with its new directory id.
     node: ControllerNode,
     /// The last entry of the log, as it will be before the blank ones.
     last: StoredLogId,
@@ -60,7 +60,7 @@ impl Recovery {
     /// folders `images`. Nothing is changed.
     pub(super) async fn open(path: PathBuf, images: &[PathBuf]) -> Result<Self, RecoveryError> {
         let opening = tokio::task::spawn_blocking(move || {
-            let directory = MetadataDirectory::open_known(&path)?;
+            let directory = MetadataDirectory::open_existing(&path)?;
             let properties = directory.properties();
             let Some(cluster_id) = properties
                 .cluster_id
@@ -73,13 +73,13 @@ impl Recovery {
         });
         let opened = opening.await.map_err(|_| RecoveryError::Interrupted)?;
         let (directory, store, cluster_id) = opened?;
-        let mut found = look(&store, &directory).await?;
+        let mut stored = read_stored_state(&store, &directory).await?;
         for folder in images {
-            take_newer(&mut found, cluster_id, folder)?;
+            take_newer(&mut stored, cluster_id, folder)?;
         }
         let own = directory.properties().node_id;
-        let voters: BTreeSet<u64> = found.voters.voter_ids().collect();
-        let known = found
+        let voters: BTreeSet<u64> = stored.voters.voter_ids().collect();
+        let known = stored
             .voters
             .get_node(&own.0)
             .filter(|_| voters.contains(&own.0));
@@ -92,13 +92,13 @@ impl Recovery {
         if is_begun && known.directory_id == directory.properties().directory_id {
             return Err(RecoveryError::NothingLost(own));
         }
-        let report = report(&found, cluster_id, own.0);
-        let term = found.term.max(found.image.position.term).saturating_add(1);
+        let report = report(&stored, cluster_id, own.0);
+        let term = stored.term.max(stored.image.position.term).saturating_add(1);
         // Behind all that was gone on with: brokers that know so much, or less, load this as any snapshot.
-        let index = found.last.index.max(found.image.position.index) + 1;
+        let index = stored.last.index.max(stored.image.position.index) + 1;
         let (node, last) = if is_begun {
             // The log may go on already behind the new snapshot, and has to.
-            (known, found.covered.unwrap_or(found.last))
+            (known, stored.covered.unwrap_or(stored.last))
         } else {
             let directory_id = DirectoryId::from_uuid(Uuid::new_v4());
             let leader_id = CommittedLeaderId::new(term);
@@ -111,7 +111,7 @@ impl Recovery {
         Ok(Self {
             directory,
             store,
-            image: found.image,
+            image: stored.image,
             node,
             last,
             is_begun,
@@ -123,8 +123,8 @@ impl Recovery {
         &self.report
     }
 
-    /// Makes the controller the whole quorum. Broken off at any point, it can be run again.
-    pub(super) async fn carry_out(mut self) -> Result<(), RecoveryError> {
+    /// Makes the controller the only voter. Safe to run again after an interruption.
+    pub(super) async fn execute(mut self) -> Result<(), RecoveryError> {
         let own = self.directory.properties().node_id;
         let mut log = self.store.log();
         if !self.is_begun {
@@ -166,15 +166,16 @@ impl Recovery {
             last_log_id: Some(self.last),
             last_membership: StoredMembership::<TypeConfig>::new(Some(self.last), membership),
         };
-        let snapshot = carried_on(&self.image, self.last.index, self.last.leader_id.term);
+        let snapshot = build_recovery_snapshot(&self.image, self.last.index, self.last.leader_id.term);
         let bytes = snapshot.encode()?;
         self.store.snapshots().save(&meta, &bytes).await?;
         Ok(())
     }
 }
 
-/// Everything in the controller's own log counts, committed or not: some of it may have been answered.
-async fn look(store: &Store, directory: &MetadataDirectory) -> Result<Found, RecoveryError> {
+/// Reads the snapshot and the whole log, including uncommitted entries, because some may have been
+/// acknowledged.
+async fn read_stored_state(store: &Store, directory: &MetadataDirectory) -> Result<StoredState, RecoveryError> {
     let (mut log, mut reader) = (store.log(), store.log().reader());
     let vote = reader.read_vote().await?;
     let current = store.snapshots().current();
@@ -196,7 +197,7 @@ async fn look(store: &Store, directory: &MetadataDirectory) -> Result<Found, Rec
     };
     let mut last_change = None;
     if Some(last) > covered {
-        image = replayed(&reader, image, last.index, |entry| match &entry.payload {
+        image = replay_to(&reader, image, last.index, |entry| match &entry.payload {
             EntryPayload::Membership(membership) => {
                 voters =
                     StoredMembership::<TypeConfig>::new(Some(entry.log_id), membership.clone());
@@ -207,7 +208,7 @@ async fn look(store: &Store, directory: &MetadataDirectory) -> Result<Found, Rec
         .await?;
     }
     let term = vote.map_or(0, |vote| vote.leader_id.term);
-    Ok(Found {
+    Ok(StoredState {
         image,
         voters,
         last,
@@ -218,10 +219,10 @@ async fn look(store: &Store, directory: &MetadataDirectory) -> Result<Found, Rec
     })
 }
 
-/// Goes on with the image that a broker has kept, if that has come further: a broker knows only what is
-/// committed, and of two logs the one with the later term, or else the longer one, has all of that.
+/// Uses a broker's image if it is newer by term and then index. A broker's image holds only
+/// committed entries.
 fn take_newer(
-    found: &mut Found,
+    stored: &mut StoredState,
     cluster_id: ClusterId,
     folder: &Path,
 ) -> Result<(), RecoveryError> {
@@ -237,29 +238,29 @@ fn take_newer(
     }
     let image = file.image()?;
     let reach = |image: &MetadataImage| (image.position.term, image.position.index);
-    if reach(&image) > reach(&found.image) {
-        found.source = path.display().to_string();
-        found.last_change = None;
-        found.image = image;
+    if reach(&image) > reach(&stored.image) {
+        stored.source = path.display().to_string();
+        stored.last_change = None;
+        stored.image = image;
     }
     Ok(())
 }
 
-fn report(found: &Found, cluster_id: ClusterId, own: u64) -> RecoveryReport {
-    let lost = found.voters.voter_ids().filter(|id| *id != own);
-    let lost = lost.map(|id| match found.voters.get_node(&id) {
+fn report(stored: &StoredState, cluster_id: ClusterId, own: u64) -> RecoveryReport {
+    let lost = stored.voters.voter_ids().filter(|id| *id != own);
+    let lost = lost.map(|id| match stored.voters.get_node(&id) {
         Some(node) => format!("{id}@{}", node.address),
         None => id.to_string(),
     });
-    let image = &found.image;
+    let image = &stored.image;
     RecoveryReport {
         cluster_id,
         controller_id: trimaran_types::ControllerId(own),
         lost_voters: lost.collect(),
-        source: found.source.clone(),
+        source: stored.source.clone(),
         last_index: image.position.index,
         last_term: image.position.term,
-        last_change: found.last_change,
+        last_change: stored.last_change,
         topics: image.topics.len(),
         partitions: image.partitions().count(),
         brokers: image.brokers.len(),

@@ -1,11 +1,11 @@
-//! [`RecoveryReport`]: what is there to go on with, and what is lost.
+//! [`RecoveryReport`]: the metadata that a recovery retains and the voters that it drops.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use serde::Serialize;
 use trimaran_types::{ClusterId, ControllerId, Timestamp};
 
-/// What a recovery goes on with, and without.
+/// The summary shown before a recovery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct RecoveryReport {
     /// The cluster.
@@ -14,7 +14,7 @@ pub(super) struct RecoveryReport {
     pub(super) controller_id: ControllerId,
     /// Voters that are given up, as `id@host:port`.
     pub(super) lost_voters: Vec<String>,
-    /// Where the metadata comes from that is gone on with.
+    /// The source of the retained metadata.
     pub(super) source: String,
     /// Its last entry.
     pub(super) last_index: u64,

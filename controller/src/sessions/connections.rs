@@ -1,13 +1,13 @@
-//! [`Connections`]: the brokers' session connections, and what happens when one breaks.
+//! [`Connections`]: tracks the brokers' session connections and handles their loss.
 //!
-//! A connection is a response that never ends. When the broker's process dies, its system closes
-//! the connection at once; then the controller probes the broker's own listener. Refused means
-//! that the process is gone: it is fenced now. Anything else (a connection, silence) proves
-//! nothing, and is left to the session timeout; but until its next heartbeat the broker's place may be
-//! taken by another run of it.
+//! A session connection is a streaming response that never ends. When a broker process dies, its
+//! operating system closes the connection, and the controller probes the broker's listener. A
+//! refused connection proves that the process is dead, so it is fenced immediately. Any other
+//! result is left to the session timeout, but a new incarnation may register until the next
+//! heartbeat.
 //!
-//! A controller that becomes active has no connections yet. A broker that died with its predecessor
-//! will never open one, so the session monitor has every broker probed that stays away.
+//! A newly active controller has no connections. A broker that died with the previous controller
+//! never opens one, so the session monitor probes every broker that does not connect.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -81,7 +81,7 @@ impl SessionGuard {
         }
     }
 
-    /// It is this controller that ends the connection: the broker need not be gone.
+    /// Marks the connection as closed by this controller, so that the broker is not probed.
     pub(crate) fn disarm(&mut self) {
         self.is_armed = false;
     }
@@ -106,13 +106,13 @@ impl Drop for SessionGuard {
             node.sessions().lock().lost_connection(broker);
         }
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            runtime.spawn(look_after(node, self.key));
+            runtime.spawn(probe_and_fence(node, self.key));
         }
     }
 }
 
 /// Fences the broker if its process is gone: its connection broke, or it never had one here.
-pub(super) async fn look_after(node: Arc<Node>, (broker, epoch): Key) {
+pub(super) async fn probe_and_fence(node: Arc<Node>, (broker, epoch): Key) {
     let began = Instant::now();
     let mut tries = 0;
     while tries < FENCE_TRIES_MAX {
@@ -124,7 +124,7 @@ pub(super) async fn look_after(node: Arc<Node>, (broker, epoch): Key) {
             return;
         }
         if !is_refused(&registration.inter_node_address).await {
-            // Whoever lives says so soon: with a heartbeat, or another connection.
+            // A live broker soon sends a heartbeat or reconnects.
             let has_lost_connection = node.sessions().lock().has_lost_connection(broker);
             if has_lost_connection
                 && !node.connections().has((broker, epoch))

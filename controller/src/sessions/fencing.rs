@@ -5,18 +5,19 @@ use std::time::Duration;
 use trimaran_metadata::{FenceReason, MetadataImage};
 use trimaran_types::{BrokerEpoch, BrokerId, KafkaError, TopicIdPartition};
 
-use crate::decide::{Decision, FollowUp, Refusal, brokers, partitions};
+use crate::decide::{Decision, FollowUp, DecisionError, brokers, partitions};
 use crate::node::Node;
 use crate::proposer::{Confirm, ProposeError};
 
-/// What nobody waits for comes so much later than new leaders for the partitions that clients write to. Brokers with
-/// thousands of replicas are busy with it for long, and producers would wait meanwhile.
+/// The delay after moving actively written partitions, so that brokers apply those changes before
+/// the bulk of the rest.
 const AFTER_URGENT: Duration = Duration::from_millis(50);
 
 /// Why a broker is to be fenced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Cause {
-    /// Silence. It is asked again at the moment of the decision: a late heartbeat saves it.
+    /// The session expired. It is checked again at decision time, so a late heartbeat prevents the
+    /// fencing.
     SessionTimeout,
     /// Its session connection broke, and it refuses a new connection.
     ConnectionRefused,
@@ -31,10 +32,11 @@ impl Cause {
     }
 }
 
-/// Fences `broker` under `epoch`; fine when it is fenced, gone or registered anew already.
+/// Fences `broker` with `epoch`. Succeeds if it is already fenced, unregistered or registered
+/// again.
 ///
 /// # Errors
-/// When the fencing was not committed; it is tried again when it is still due.
+/// Fails if the fencing was not committed; the caller retries while it is still needed.
 pub(super) async fn fence(
     node: &Node,
     broker: BrokerId,
@@ -48,10 +50,10 @@ pub(super) async fn fence(
             registered,
             cause,
             Confirm::Nothing,
-            move |view, reason| brokers::replace_leader(view, registered, reason, only.as_deref()),
+            move |view, reason| brokers::fence_urgent_partitions(view, registered, reason, only.as_deref()),
         )
     };
-    // Alone, so that the brokers hear of it before all that nobody waits for.
+    // Commit the written partitions separately, so that brokers see them first.
     let written = node.sessions().lock().written();
     if matches!(replace(Some(written)).await, Ok((_, true))) {
         tokio::time::sleep(AFTER_URGENT).await;
@@ -67,9 +69,9 @@ pub(super) async fn fence(
         );
         match decided.await {
             Ok((FollowUp::DecideAgain, _)) => {}
-            Ok((follow_up, is_news)) => {
-                // Else it was saved by a late heartbeat, or somebody else has fenced it.
-                if is_news {
+            Ok((follow_up, has_records)) => {
+                // Otherwise a late heartbeat arrived, or the broker was already fenced.
+                if has_records {
                     tracing::warn!(%broker, cause = %cause.reason(), "fenced a broker");
                 }
                 if follow_up == FollowUp::ElectLeaderless {
@@ -77,20 +79,20 @@ pub(super) async fn fence(
                 }
                 return Ok(());
             }
-            Err(ProposeError::Refused(refusal)) if is_gone(&refusal) => return Ok(()),
+            Err(ProposeError::Rejected(rejection)) if is_stale_registration(&rejection) => return Ok(()),
             Err(error) => return Err(error),
         }
     }
 }
 
-/// One decision on the way to fencing a broker, unless it has been heard of meanwhile. Also tells whether it
-/// changed anything.
+/// Proposes one fencing step, unless the session was renewed. Also returns whether it wrote any
+/// records.
 async fn propose_step(
     node: &Node,
     (broker, _): (BrokerId, BrokerEpoch),
     cause: Cause,
     confirm: Confirm,
-    decide: impl FnOnce(&MetadataImage, FenceReason) -> Result<Decision<FollowUp>, Refusal>
+    decide: impl FnOnce(&MetadataImage, FenceReason) -> Result<Decision<FollowUp>, DecisionError>
     + Send
     + 'static,
 ) -> Result<(FollowUp, bool), ProposeError> {
@@ -105,27 +107,27 @@ async fn propose_step(
             });
         }
         let decision = decide(view, cause.reason())?;
-        let is_news = !decision.records.is_empty();
+        let has_records = !decision.records.is_empty();
         Ok(Decision {
             records: decision.records,
-            response: (decision.response, is_news),
+            response: (decision.response, has_records),
         })
     });
     decided.await
 }
 
-fn is_gone(refusal: &Refusal) -> bool {
+fn is_stale_registration(rejection: &DecisionError) -> bool {
     matches!(
-        refusal.error,
+        rejection.error,
         KafkaError::BrokerIdNotRegistered | KafkaError::StaleBrokerEpoch
     )
 }
 
-/// Makes elections where there is no leader and one is possible: as many as fit into one decision.
-/// What does not fit is owed again.
+/// Elects leaders for as many leaderless partitions as fit into one decision, and requests another
+/// round for the rest.
 ///
 /// # Errors
-/// When they were not committed; they are asked for again likewise.
+/// Fails if the elections were not committed; they are then requested again.
 pub(super) async fn elect_leaderless(node: &Node) -> Result<(), ProposeError> {
     let decided = node
         .proposer()

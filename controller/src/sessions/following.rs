@@ -1,21 +1,22 @@
-//! [`Following`]: how a broker that lives follows the metadata log. Pure.
+//! [`MetadataProgress`]: tracks how far a broker lags behind the metadata log. Pure.
 
 use trimaran_types::{MetadataOffset, MonotonicTime};
 
-/// Bytes that are kept of what a broker says of itself.
+/// The maximum stored length of a broker's problem description.
 const PROBLEM_BYTES_MAX: usize = 1_000;
 
-/// What a broker's heartbeats tell of its metadata.
+/// A broker's metadata progress, according to its heartbeats.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Following {
+pub(super) struct MetadataProgress {
     /// An end of the log that it has not reached yet, and when that was the end.
     awaited: Option<(MetadataOffset, MonotonicTime)>,
     problem: Option<String>,
 }
 
-impl Following {
-    /// A heartbeat said that all before `reached` is replayed, while the log ends at `log_end`.
-    pub(super) fn note(
+impl MetadataProgress {
+    /// Records a heartbeat that has replayed everything before `reached`, while the log ends at
+    /// `log_end`.
+    pub(super) fn update(
         &mut self,
         reached: MetadataOffset,
         log_end: MetadataOffset,
@@ -39,7 +40,7 @@ impl Following {
         self.awaited.map(|(_, since)| now.ms_since(since))
     }
 
-    /// Why it does not follow, in its words.
+    /// Returns the metadata problem that the broker reported, if any.
     pub(super) fn problem(&self) -> Option<&str> {
         self.problem.as_deref()
     }
@@ -51,10 +52,10 @@ mod tests {
 
     #[test]
     fn a_lag_is_as_old_as_the_oldest_missing_record_known() {
-        let mut following = Following::default();
+        let mut following = MetadataProgress::default();
         let mut lag_after = |reached, log_end, now| {
             let (reached, log_end) = (MetadataOffset(reached), MetadataOffset(log_end));
-            following.note(reached, log_end, None, MonotonicTime(now));
+            following.update(reached, log_end, None, MonotonicTime(now));
             following.lag_ms(MonotonicTime(now))
         };
         assert_eq!(lag_after(7, 7, 0), None);
@@ -74,11 +75,11 @@ mod tests {
 
     #[test]
     fn a_problem_is_kept_in_bounds_until_the_next_heartbeat() {
-        let mut following = Following::default();
+        let mut following = MetadataProgress::default();
         let (end, now) = (MetadataOffset(1), MonotonicTime(0));
-        following.note(end, end, Some(&"ö".repeat(PROBLEM_BYTES_MAX)), now);
+        following.update(end, end, Some(&"ö".repeat(PROBLEM_BYTES_MAX)), now);
         assert_eq!(following.problem().map(str::len), Some(PROBLEM_BYTES_MAX));
-        following.note(end, end, None, now);
+        following.update(end, end, None, now);
         assert_eq!(following.problem(), None);
     }
 }

@@ -1,12 +1,12 @@
-//! Sessions: which brokers are alive, as the active controller hears them.
+//! Broker sessions: the active controller's view of which brokers are alive.
 //!
-//! Soft state, never logged: a new active controller gives every broker a fresh session. Silence
-//! for a session's length fences a broker; so does a broken session connection whose broker
-//! refuses a new one. One broker is fenced at a time, and the commit of its fencing is the proof
-//! that a quorum still follows this controller.
+//! Sessions are soft state and are never logged; a new active controller starts a fresh one for
+//! every broker. A broker is fenced when its session expires, or when its session connection breaks
+//! and its port refuses connections. Brokers are fenced one at a time, and the commit proves that
+//! this controller still has a quorum.
 //!
-//! The elections that did not fit into a decision, or that a dead predecessor left undone, belong
-//! to the same task: whoever asked for them may be gone before they are made.
+//! The same task runs elections that did not fit into a decision or that a failed predecessor left
+//! unfinished, because the original caller may have disconnected.
 
 mod connections;
 mod fencing;

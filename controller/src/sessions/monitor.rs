@@ -1,11 +1,11 @@
-//! [`watch_sessions`]: the task that fences the silent, and makes the elections that were asked for.
+//! [`watch_sessions`]: the task that fences expired brokers and runs requested elections.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-use super::connections::look_after;
+use super::connections::probe_and_fence;
 use super::fencing::{Cause, elect_leaderless, fence};
 use crate::node::Node;
 
@@ -37,7 +37,7 @@ pub(crate) async fn watch_sessions(node: Arc<Node>, stop: CancellationToken) {
         let (overdue, absent) = {
             let mut sessions = node.sessions().lock();
             sessions.begin_term(term, &image, now);
-            // This process stood still: what it did not hear may have been said.
+            // If this process was paused, it may have missed heartbeats.
             let slept_ms = now.ms_since(before);
             let pause_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
             let session_ms = u64::try_from(session.as_millis()).unwrap_or(u64::MAX);
@@ -49,11 +49,11 @@ pub(crate) async fn watch_sessions(node: Arc<Node>, stop: CancellationToken) {
                 sessions.renew_all(now);
             }
             let is_connected = |broker, epoch| node.connections().has((broker, epoch));
-            let absent = sessions.absent(&image, now, is_connected);
+            let absent = sessions.brokers_to_probe(&image, now, is_connected);
             (sessions.overdue(&image, now), absent)
         };
         for broker in absent {
-            tokio::spawn(look_after(Arc::clone(&node), broker));
+            tokio::spawn(probe_and_fence(Arc::clone(&node), broker));
         }
         if let Some((broker, epoch)) = overdue {
             match fence(&node, broker, epoch, Cause::SessionTimeout).await {

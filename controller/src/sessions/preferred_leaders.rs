@@ -8,7 +8,8 @@ use crate::decide::{FollowUp, partitions};
 use crate::node::Node;
 use crate::proposer::Confirm;
 
-/// Looks while this controller is active, as often as configured, until `stop`.
+/// Runs preferred leader elections at the configured interval while this controller is active,
+/// until `stop`.
 pub(crate) async fn restore_leaders(node: Arc<Node>, stop: CancellationToken) {
     let Some(pause) = node.config().leader_check_interval else {
         return;
@@ -20,7 +21,7 @@ pub(crate) async fn restore_leaders(node: Arc<Node>, stop: CancellationToken) {
         }
         // What does not fit into one decision follows at once.
         while node.proposer().active_term().is_some() {
-            let lacking = node.sessions().lock().lacking_space();
+            let lacking = node.sessions().lock().full_replicas();
             let connectivity = node.sessions().lock().connectivity();
             let decided = node.proposer().propose(Confirm::Nothing, move |view| {
                 Ok(partitions::elect_preferred(

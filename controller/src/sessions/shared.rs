@@ -34,7 +34,7 @@ impl SharedSessions {
         self.elections_requested.notify_one();
     }
 
-    /// Waits until somebody asks for elections. For the session monitor alone.
+    /// Waits for an election request. Only the session monitor may call this.
     pub(crate) async fn elections_requested(&self) {
         self.elections_requested.notified().await;
     }

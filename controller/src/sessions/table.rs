@@ -1,4 +1,4 @@
-//! [`Sessions`]: when each broker was heard of last. Pure; time comes in as an argument.
+//! [`Sessions`]: the last heartbeat of each broker. Pure; the time is passed as an argument.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,15 +9,14 @@ use trimaran_types::{
     BrokerEpoch, BrokerId, MetadataOffset, MonotonicTime, PartitionIndex, TopicId, TopicIdPartition,
 };
 
-use super::following::Following;
-use crate::decide::partitions::{Connectivity, LackingSpace};
+use super::following::MetadataProgress;
+use crate::decide::partitions::{Connectivity, FullReplicas};
 
-/// A broker that has not been heard since the term began, or since it registered, keeps its place
-/// against another run of it for no longer: who lives sends several heartbeats in this time.
-const HELD_UNHEARD_MS: u64 = 1_500;
+/// The time for which a broker without a heartbeat since the term began, or since it registered,
+/// blocks a new incarnation. A live broker sends several heartbeats in this time.
+const INITIAL_HOLD_MS: u64 = 1_500;
 
-/// A broker that says nothing for so long, and has no connection that would break, is probed; and
-/// again after as long.
+/// Interval between probes of a broker that has sent no heartbeat and has no session connection.
 const PROBE_AFTER_MS: u64 = 500;
 
 #[derive(Debug, Clone)]
@@ -28,8 +27,8 @@ struct Session {
     metadata_end: Option<MetadataOffset>,
     /// Its last session connection broke, and no heartbeat came since.
     has_lost_connection: bool,
-    following: Following,
-    /// Partitions that it leads and that clients write to, as it said last.
+    following: MetadataProgress,
+    /// The actively written partitions that the broker leads, as last reported.
     written: Vec<TopicIdPartition>,
 }
 
@@ -40,7 +39,7 @@ impl Session {
             last_probe: None,
             metadata_end: None,
             has_lost_connection: false,
-            following: Following::default(),
+            following: MetadataProgress::default(),
             written: Vec::new(),
         }
     }
@@ -52,9 +51,9 @@ pub(crate) struct Sessions {
     timeout_ms: u64,
     term: Option<u64>,
     by_broker: BTreeMap<BrokerId, Session>,
-    /// Partitions may be without a leader although somebody could lead them.
+    /// Whether a leaderless partition may have an electable replica.
     elections_due: bool,
-    lacking_space: LackingSpace,
+    full_replicas: FullReplicas,
     connectivity: Connectivity,
 }
 
@@ -67,7 +66,7 @@ impl Sessions {
             term: None,
             by_broker: BTreeMap::new(),
             elections_due: false,
-            lacking_space: LackingSpace::default(),
+            full_replicas: FullReplicas::default(),
             connectivity: Connectivity::default(),
         }
     }
@@ -80,7 +79,7 @@ impl Sessions {
         }
         self.term = Some(term);
         self.elections_due = true;
-        self.lacking_space.forget_all();
+        self.full_replicas.clear();
         self.connectivity = Connectivity::default();
         self.by_broker = image
             .brokers
@@ -92,12 +91,12 @@ impl Sessions {
     /// A broker registered: nothing that it reported before counts any more.
     pub(crate) fn registered(&mut self, broker: BrokerId, now: MonotonicTime) {
         self.by_broker.insert(broker, Session::fresh(now));
-        self.lacking_space.said(broker, &[]);
+        self.full_replicas.update(broker, &[]);
         self.reported_peers(broker, &PeerReachability::default());
     }
 
     /// A heartbeat came, however late.
-    pub(crate) fn heard(
+    pub(crate) fn record_heartbeat(
         &mut self,
         broker: BrokerId,
         metadata_end: MetadataOffset,
@@ -106,14 +105,14 @@ impl Sessions {
         let known = self.by_broker.remove(&broker);
         let session = Session {
             metadata_end: Some(metadata_end),
-            following: known.map_or_else(Following::default, |known| known.following),
+            following: known.map_or_else(MetadataProgress::default, |known| known.following),
             ..Session::fresh(now)
         };
         self.by_broker.insert(broker, session);
     }
 
-    /// What the heartbeat just heard means for how the broker follows the log, which ends at `log_end`.
-    pub(crate) fn follows(
+    /// Updates the broker's metadata lag from its last heartbeat and `log_end`.
+    pub(crate) fn record_metadata_progress(
         &mut self,
         broker: BrokerId,
         log_end: MetadataOffset,
@@ -122,17 +121,17 @@ impl Sessions {
     ) {
         if let Some(session) = self.by_broker.get_mut(&broker) {
             let reached = session.metadata_end.unwrap_or(MetadataOffset::ZERO);
-            session.following.note(reached, log_end, problem, now);
+            session.following.update(reached, log_end, problem, now);
         }
     }
 
-    /// A heartbeat said of which replicas the broker has no free space for.
+    /// Stores the broker's replicas that are out of disk space.
     pub(crate) fn reported_without_space(
         &mut self,
         broker: BrokerId,
         partitions: &[TopicIdPartition],
     ) {
-        self.lacking_space.said(broker, partitions);
+        self.full_replicas.update(broker, partitions);
     }
 
     /// Stores which other brokers the sender of a heartbeat can reach.
@@ -146,7 +145,7 @@ impl Sessions {
         self.connectivity.clone()
     }
 
-    /// A heartbeat said which of the partitions that the broker leads are written to.
+    /// Stores the actively written partitions that the broker leads.
     pub(crate) fn reported_writes(
         &mut self,
         broker: BrokerId,
@@ -166,21 +165,21 @@ impl Sessions {
         }
     }
 
-    /// The partitions that clients write to, as all brokers said last.
+    /// Returns the actively written partitions that all brokers last reported.
     #[must_use]
     pub(crate) fn written(&self) -> Vec<TopicIdPartition> {
         let sessions = self.by_broker.values();
         sessions.flat_map(|it| it.written.iter().copied()).collect()
     }
 
-    /// Which replicas lack free space, as their brokers last said in this term.
+    /// Returns the replicas that are out of disk space, as last reported in this term.
     #[must_use]
-    pub(crate) fn lacking_space(&self) -> LackingSpace {
-        self.lacking_space.clone()
+    pub(crate) fn full_replicas(&self) -> FullReplicas {
+        self.full_replicas.clone()
     }
 
-    /// The broker's last session connection broke. It is not out of service for that, but another
-    /// run may take its place at once: a process that is restarted need not wait for its own past.
+    /// Records that the broker's last session connection broke. This does not fence it, but a new
+    /// incarnation may register immediately.
     pub(crate) fn lost_connection(&mut self, broker: BrokerId) {
         if let Some(session) = self.by_broker.get_mut(&broker) {
             session.has_lost_connection = true;
@@ -194,8 +193,7 @@ impl Sessions {
         session.is_some_and(|session| session.has_lost_connection)
     }
 
-    /// Whether the broker was heard of within the timeout and nothing speaks against it since: no
-    /// other run may take its place.
+    /// Returns whether the broker's session blocks the registration of a new incarnation.
     #[must_use]
     pub(crate) fn is_held(&self, broker: BrokerId, now: MonotonicTime) -> bool {
         let Some(session) = self
@@ -207,15 +205,15 @@ impl Sessions {
         };
         let timeout = match session.metadata_end {
             Some(_) => self.timeout_ms,
-            None => self.timeout_ms.min(HELD_UNHEARD_MS),
+            None => self.timeout_ms.min(INITIAL_HOLD_MS),
         };
         now.ms_since(session.last_contact) < timeout
     }
 
-    /// The brokers in service that may be gone without anybody having seen it: silent, and without a
-    /// connection by `is_connected`. Each is told again only after a while.
+    /// Returns the unfenced brokers that have neither a recent heartbeat nor a session connection,
+    /// at most once per `PROBE_AFTER_MS` each.
     #[must_use]
-    pub(crate) fn absent(
+    pub(crate) fn brokers_to_probe(
         &mut self,
         image: &MetadataImage,
         now: MonotonicTime,
@@ -242,19 +240,19 @@ impl Sessions {
         self.elections_due = true;
     }
 
-    /// Whether elections were asked for.
+    /// Returns whether elections were requested.
     #[must_use]
     pub(crate) fn are_elections_due(&self) -> bool {
         self.elections_due
     }
 
-    /// Takes on the elections that were asked for, if any. Whoever takes them gives them back when they failed.
+    /// Takes the pending election request, if any. The caller must request them again if they fail.
     #[must_use]
     pub(crate) fn take_requested_elections(&mut self) -> bool {
         std::mem::take(&mut self.elections_due)
     }
 
-    /// Whether the broker was heard of within the timeout.
+    /// Returns whether the broker's session has not expired.
     #[must_use]
     pub(crate) fn is_valid(&self, broker: BrokerId, now: MonotonicTime) -> bool {
         self.by_broker
@@ -262,9 +260,9 @@ impl Sessions {
             .is_some_and(|session| now.ms_since(session.last_contact) < self.timeout_ms)
     }
 
-    /// The brokers that were not heard of within the timeout.
+    /// Returns the brokers whose session has expired.
     #[must_use]
-    pub(crate) fn silent(&self, now: MonotonicTime) -> BTreeSet<BrokerId> {
+    pub(crate) fn expired(&self, now: MonotonicTime) -> BTreeSet<BrokerId> {
         let brokers = self.by_broker.keys().copied();
         brokers.filter(|it| !self.is_valid(*it, now)).collect()
     }
@@ -288,7 +286,8 @@ impl Sessions {
         (now.ms_since(last_contact) >= self.timeout_ms).then_some((broker, epoch))
     }
 
-    /// Gives everybody a fresh session: this process itself was silent, they may not have been.
+    /// Renews all sessions after a pause of this process, during which it may have missed
+    /// heartbeats.
     pub(crate) fn renew_all(&mut self, now: MonotonicTime) {
         for session in self.by_broker.values_mut() {
             session.last_contact = now;
@@ -341,7 +340,7 @@ impl Sessions {
     }
 }
 
-/// When a broker was heard of last, and what it reported then.
+/// The time and contents of a broker's last heartbeat.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct LastContact {
     /// Milliseconds since then.

@@ -46,12 +46,12 @@ fn at(ms: u64) -> MonotonicTime {
 }
 
 #[test]
-fn a_new_term_gives_everybody_a_fresh_session() {
+fn new_term_renews_all_sessions() {
     let image = image(&[(1, false), (2, false)]);
     let mut sessions = Sessions::new(TIMEOUT_MS);
     sessions.begin_term(5, &image, at(10_000));
     assert_eq!(sessions.overdue(&image, at(10_999)), None);
-    sessions.heard(BrokerId(2), MetadataOffset(7), at(10_500));
+    sessions.record_heartbeat(BrokerId(2), MetadataOffset(7), at(10_500));
     // The same term again changes nothing.
     sessions.begin_term(5, &image, at(10_900));
     assert_eq!(
@@ -69,18 +69,18 @@ fn the_longest_silent_one_in_service_is_overdue() {
     let image = image(&[(1, true), (2, false), (3, false)]);
     let mut sessions = Sessions::new(TIMEOUT_MS);
     sessions.begin_term(1, &image, at(0));
-    sessions.heard(BrokerId(3), MetadataOffset(1), at(100));
+    sessions.record_heartbeat(BrokerId(3), MetadataOffset(1), at(100));
     assert_eq!(
         sessions.overdue(&image, at(5_000)),
         Some((BrokerId(2), BrokerEpoch(2)))
     );
-    assert!(sessions.silent(at(999)).is_empty());
+    assert!(sessions.expired(at(999)).is_empty());
     assert_eq!(
-        sessions.silent(at(1_000)),
+        sessions.expired(at(1_000)),
         BTreeSet::from([1, 2].map(BrokerId))
     );
     // A late heartbeat counts all the same.
-    sessions.heard(BrokerId(2), MetadataOffset(1), at(5_000));
+    sessions.record_heartbeat(BrokerId(2), MetadataOffset(1), at(5_000));
     assert_eq!(
         sessions.overdue(&image, at(5_000)),
         Some((BrokerId(3), BrokerEpoch(3)))
@@ -101,9 +101,9 @@ fn the_lowest_end_counts_active_brokers_only() {
         sessions.lowest_active_metadata_end(&image),
         Some(MetadataOffset(0))
     );
-    sessions.heard(BrokerId(1), MetadataOffset(1), at(0));
-    sessions.heard(BrokerId(2), MetadataOffset(9), at(0));
-    sessions.heard(BrokerId(3), MetadataOffset(8), at(0));
+    sessions.record_heartbeat(BrokerId(1), MetadataOffset(1), at(0));
+    sessions.record_heartbeat(BrokerId(2), MetadataOffset(9), at(0));
+    sessions.record_heartbeat(BrokerId(3), MetadataOffset(8), at(0));
     assert_eq!(
         sessions.lowest_active_metadata_end(&image),
         Some(MetadataOffset(8))
@@ -120,7 +120,7 @@ fn the_lowest_end_counts_active_brokers_only() {
 }
 
 #[test]
-fn a_cut_session_is_held_by_nobody_until_the_next_heartbeat() {
+fn lost_connection_releases_the_id_until_the_next_heartbeat() {
     let image = image(&[(1, false)]);
     let mut sessions = Sessions::new(TIMEOUT_MS);
     sessions.lost_connection(BrokerId(1));
@@ -132,7 +132,7 @@ fn a_cut_session_is_held_by_nobody_until_the_next_heartbeat() {
     assert!(sessions.is_valid(BrokerId(1), at(1)));
     sessions.renew_all(at(2));
     assert!(!sessions.is_held(BrokerId(1), at(2)));
-    sessions.heard(BrokerId(1), MetadataOffset(1), at(3));
+    sessions.record_heartbeat(BrokerId(1), MetadataOffset(1), at(3));
     assert!(sessions.is_held(BrokerId(1), at(3)) && !sessions.has_lost_connection(BrokerId(1)));
     sessions.lost_connection(BrokerId(1));
     sessions.registered(BrokerId(1), at(4));
@@ -141,7 +141,7 @@ fn a_cut_session_is_held_by_nobody_until_the_next_heartbeat() {
 }
 
 #[test]
-fn elections_are_owed_once_a_term_and_whenever_asked_for() {
+fn elections_are_due_once_per_term_and_on_request() {
     let image = image(&[(1, false)]);
     let mut sessions = Sessions::new(TIMEOUT_MS);
     assert!(!sessions.take_requested_elections());
@@ -157,7 +157,7 @@ fn elections_are_owed_once_a_term_and_whenever_asked_for() {
 }
 
 #[test]
-fn what_brokers_say_of_free_space_counts_until_they_say_otherwise_or_the_term_ends() {
+fn full_replicas_reset_on_report_registration_or_new_term() {
     let image = image(&[(1, false), (2, false)]);
     let mut sessions = Sessions::new(TIMEOUT_MS);
     sessions.begin_term(5, &image, at(0));
@@ -165,15 +165,15 @@ fn what_brokers_say_of_free_space_counts_until_they_say_otherwise_or_the_term_en
         topic_id: TopicId::from_uuid(Uuid::from_u128(7)),
         partition: PartitionIndex(0),
     };
-    let nobody = sessions.lacking_space();
+    let empty = sessions.full_replicas();
     sessions.reported_without_space(BrokerId(1), &[partition]);
-    let one = sessions.lacking_space();
-    assert_ne!(one, nobody);
+    let one = sessions.full_replicas();
+    assert_ne!(one, empty);
     sessions.begin_term(5, &image, at(1));
-    sessions.heard(BrokerId(1), MetadataOffset(1), at(1));
-    assert_eq!(sessions.lacking_space(), one, "the same term");
+    sessions.record_heartbeat(BrokerId(1), MetadataOffset(1), at(1));
+    assert_eq!(sessions.full_replicas(), one, "the same term");
     sessions.reported_without_space(BrokerId(1), &[]);
-    assert_eq!(sessions.lacking_space(), nobody);
+    assert_eq!(sessions.full_replicas(), empty);
     for ends in [0, 1] {
         sessions.reported_without_space(BrokerId(1), &[partition]);
         if ends == 0 {
@@ -181,18 +181,18 @@ fn what_brokers_say_of_free_space_counts_until_they_say_otherwise_or_the_term_en
         } else {
             sessions.begin_term(6, &image, at(2));
         }
-        assert_eq!(sessions.lacking_space(), nobody);
+        assert_eq!(sessions.full_replicas(), empty);
     }
 }
 
 #[test]
-fn what_clients_write_to_is_known_by_the_last_heartbeat_and_bounded() {
+fn written_partitions_follow_last_heartbeat_and_are_bounded() {
     let image = image(&[(1, false), (2, false)]);
     let mut sessions = Sessions::new(TIMEOUT_MS);
     sessions.begin_term(5, &image, at(0));
     let topic_id = TopicId::from_uuid(Uuid::from_u128(7));
     let mut report = |numbers: std::ops::Range<u32>| {
-        sessions.heard(BrokerId(1), MetadataOffset(1), at(1));
+        sessions.record_heartbeat(BrokerId(1), MetadataOffset(1), at(1));
         let partitions = numbers.map(PartitionIndex).collect();
         sessions.reported_writes(BrokerId(1), &BTreeMap::from([(topic_id, partitions)]));
         let written = sessions.written();
@@ -204,11 +204,11 @@ fn what_clients_write_to_is_known_by_the_last_heartbeat_and_bounded() {
 }
 
 #[test]
-fn who_was_not_heard_in_this_term_keeps_its_place_for_moments_only() {
+fn broker_without_heartbeat_holds_its_id_briefly() {
     let image = image(&[(1, false), (2, false)]);
     let mut sessions = Sessions::new(9_000);
     sessions.begin_term(1, &image, at(0));
-    sessions.heard(BrokerId(2), MetadataOffset(1), at(0));
+    sessions.record_heartbeat(BrokerId(2), MetadataOffset(1), at(0));
     for (broker, ms, is_held) in [(1, 1_499, true), (1, 1_500, false), (2, 8_999, true)] {
         assert_eq!(sessions.is_held(BrokerId(broker), at(ms)), is_held, "{ms}");
     }
@@ -219,17 +219,17 @@ fn who_was_not_heard_in_this_term_keeps_its_place_for_moments_only() {
 }
 
 #[test]
-fn who_is_silent_and_has_no_connection_is_probed_now_and_then() {
+fn silent_disconnected_broker_is_probed_periodically() {
     let image = image(&[(1, false), (2, false), (3, true), (4, false)]);
     let mut sessions = Sessions::new(9_000);
     sessions.begin_term(1, &image, at(0));
     let connected = |broker, _| broker == BrokerId(2);
-    assert_eq!(sessions.absent(&image, at(499), connected), []);
-    sessions.heard(BrokerId(4), MetadataOffset(1), at(400));
+    assert_eq!(sessions.brokers_to_probe(&image, at(499), connected), []);
+    sessions.record_heartbeat(BrokerId(4), MetadataOffset(1), at(400));
     let first = [(BrokerId(1), BrokerEpoch(1))];
-    assert_eq!(sessions.absent(&image, at(500), connected), first);
-    assert_eq!(sessions.absent(&image, at(899), connected), []);
+    assert_eq!(sessions.brokers_to_probe(&image, at(500), connected), first);
+    assert_eq!(sessions.brokers_to_probe(&image, at(899), connected), []);
     let fourth = [(BrokerId(4), BrokerEpoch(4))];
-    assert_eq!(sessions.absent(&image, at(900), connected), fourth);
-    assert_eq!(sessions.absent(&image, at(1_000), connected), first);
+    assert_eq!(sessions.brokers_to_probe(&image, at(900), connected), fourth);
+    assert_eq!(sessions.brokers_to_probe(&image, at(1_000), connected), first);
 }

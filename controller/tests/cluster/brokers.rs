@@ -1,4 +1,4 @@
-//! Brokers live, fall silent, die and leave.
+//! Tests broker registration, heartbeats and fencing.
 
 use std::time::{Duration, Instant};
 
@@ -6,10 +6,10 @@ use futures_util::StreamExt;
 use serde_json::json;
 use tokio::net::TcpListener;
 
-use crate::support::{Cluster, answer, broker_addresses, eventually, registration};
+use crate::support::{Cluster, send_request, broker_addresses, eventually, registration};
 
-async fn broker_state(cluster: &Cluster, place: usize, broker: u32) -> Option<(String, String)> {
-    let (_, body) = cluster.get(place, "/v1/brokers").await;
+async fn broker_state(cluster: &Cluster, index: usize, broker: u32) -> Option<(String, String)> {
+    let (_, body) = cluster.get(index, "/v1/brokers").await;
     let found = body["brokers"]
         .as_array()?
         .iter()
@@ -30,7 +30,7 @@ async fn a_silent_broker_is_fenced_and_comes_back() {
     let body = json!({"name": "t", "partitions": 4, "replication_factor": 2});
     assert_eq!(cluster.post(leader, "/v1/topics", &body).await.0, 200);
     eventually("the silent one is fenced", || async {
-        assert_eq!(cluster.beat(leader, 1, first).await.0, 200);
+        assert_eq!(cluster.heartbeat(leader, 1, first).await.0, 200);
         let state = broker_state(&cluster, leader, 2).await?;
         (state == ("fenced".to_owned(), "session-timeout".to_owned())).then_some(())
     })
@@ -43,13 +43,13 @@ async fn a_silent_broker_is_fenced_and_comes_back() {
         assert_eq!(partition["isr"], json!([1]), "{partition}");
     }
     // The same registration comes back with a heartbeat.
-    let (status, beaten) = cluster.beat(leader, 2, second).await;
+    let (status, beaten) = cluster.heartbeat(leader, 2, second).await;
     assert_eq!(
         (status, &beaten["is_fenced"]),
         (200, &json!(false)),
         "{beaten}"
     );
-    let (status, stale) = cluster.beat(leader, 2, second - 1).await;
+    let (status, stale) = cluster.heartbeat(leader, 2, second - 1).await;
     assert_eq!(
         (status, &stale["kafka_error"]),
         (409, &json!("STALE_BROKER_EPOCH")),
@@ -58,7 +58,7 @@ async fn a_silent_broker_is_fenced_and_comes_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_death_that_can_be_seen_is_acted_on_at_once() {
+async fn dead_broker_process_is_fenced_immediately() {
     let cluster = Cluster::start(3, "broker.session.timeout.ms = 60000").await;
     let leader = cluster.leader().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -78,7 +78,7 @@ async fn a_death_that_can_be_seen_is_acted_on_at_once() {
 
     // A connection that breaks while the broker still listens proves nothing.
     let session = cluster
-        .named(crate::support::http().get(&url))
+        .with_cluster_id(crate::support::http().get(&url))
         .send()
         .await
         .unwrap();
@@ -91,7 +91,7 @@ async fn a_death_that_can_be_seen_is_acted_on_at_once() {
     assert_eq!(broker_state(&cluster, leader, 7).await.unwrap().0, "active");
 
     let mut lines = cluster
-        .named(crate::support::http().get(&url))
+        .with_cluster_id(crate::support::http().get(&url))
         .send()
         .await
         .unwrap()
@@ -113,7 +113,7 @@ async fn a_death_that_can_be_seen_is_acted_on_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_broker_that_is_restarted_at_once_need_not_wait_for_its_past() {
+async fn restarted_broker_registers_before_old_session_expires() {
     let cluster = Cluster::start(1, "broker.session.timeout.ms = 60000").await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -123,7 +123,7 @@ async fn a_broker_that_is_restarted_at_once_need_not_wait_for_its_past() {
     let open = || async {
         let path = format!("/v1/brokers/1/session?broker_epoch={epoch}");
         let url = format!("http://{}{path}", cluster.addresses[0]);
-        let request = cluster.named(crate::support::http().get(url)).send();
+        let request = cluster.with_cluster_id(crate::support::http().get(url)).send();
         let mut lines = request.await.unwrap().bytes_stream();
         assert_eq!(lines.next().await.unwrap().unwrap(), "\n");
         lines
@@ -140,12 +140,12 @@ async fn a_broker_that_is_restarted_at_once_need_not_wait_for_its_past() {
     })
     .await;
     assert!(registered["broker_epoch"].as_u64().unwrap() > epoch);
-    let (status, body) = cluster.beat(0, 1, epoch).await;
+    let (status, body) = cluster.heartbeat(0, 1, epoch).await;
     assert_eq!(status, 409, "the run before is no more: {body}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_active_controller_gives_everybody_a_fresh_session() {
+async fn new_active_controller_renews_all_sessions() {
     let mut cluster = Cluster::start(3, "broker.session.timeout.ms = 2500").await;
     let leader = cluster.leader().await;
     let broker_addresses = broker_addresses(1).await;
@@ -153,7 +153,7 @@ async fn a_new_active_controller_gives_everybody_a_fresh_session() {
     cluster.kill(leader).await;
     let next = cluster.leader().await;
     assert_eq!(broker_state(&cluster, next, 1).await.unwrap().0, "active");
-    let (status, beaten) = cluster.beat(next, 1, epoch).await;
+    let (status, beaten) = cluster.heartbeat(next, 1, epoch).await;
     assert_eq!(
         (status, &beaten["is_fenced"]),
         (200, &json!(false)),
@@ -199,7 +199,7 @@ async fn registrations_and_isr_changes_are_judged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bad_requests_are_told_what_is_wrong() {
+async fn bad_requests_return_descriptive_errors() {
     let cluster = Cluster::start(1, "").await;
     for (path, body, status, text) in [
         (
@@ -218,11 +218,11 @@ async fn bad_requests_are_told_what_is_wrong() {
         ("/v1/nothing", json!({}), 404, "no such path"),
         ("/v1/quorum", json!({}), 405, "not possible"),
     ] {
-        let (found, answered) = cluster.post(0, path, &body).await;
-        assert_eq!(found, status, "{path}: {answered}");
+        let (found, response) = cluster.post(0, path, &body).await;
+        assert_eq!(found, status, "{path}: {response}");
         assert!(
-            answered["message"].as_str().unwrap().contains(text),
-            "{path}: {answered}"
+            response["message"].as_str().unwrap().contains(text),
+            "{path}: {response}"
         );
     }
     let huge = vec![b' '; 9 * 1024 * 1024];
@@ -232,11 +232,11 @@ async fn bad_requests_are_told_what_is_wrong() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_changes_at_once_are_all_answered() {
+async fn concurrent_changes_all_succeed() {
     let cluster = Cluster::start(3, "broker.session.timeout.ms = 60000").await;
     let broker_addresses = broker_addresses(1).await;
-    let place = cluster.follower().await;
-    cluster.join(place, 1, broker_addresses[0]).await;
+    let index = cluster.follower().await;
+    cluster.join(index, 1, broker_addresses[0]).await;
     let creations = (0..200).map(|number| {
         let cluster = &cluster;
         async move {
@@ -248,12 +248,12 @@ async fn many_changes_at_once_are_all_answered() {
     for (status, body) in futures_util::future::join_all(creations).await {
         assert_eq!(status, 200, "{body}");
     }
-    let (_, topics) = cluster.get(place, "/v1/topics").await;
+    let (_, topics) = cluster.get(index, "/v1/topics").await;
     assert_eq!(topics["topics"].as_array().unwrap().len(), 200);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_election_that_a_setting_allows_is_held_though_nobody_waits_for_the_answer() {
+async fn unclean_election_runs_even_if_the_config_request_times_out() {
     let cluster = Cluster::start(1, "broker.session.timeout.ms = 60000").await;
     let broker_addresses = broker_addresses(2).await;
     let epoch = cluster.join(0, 1, broker_addresses[0]).await;
@@ -291,7 +291,7 @@ async fn an_election_that_a_setting_allows_is_held_though_nobody_waits_for_the_a
         let request = cluster.http.post(url).json(&unclean);
         // Gone before it is on the disk.
         let request = request.header("trimaran-timeout-ms", "1");
-        let (_, body) = answer(cluster.named(request)).await;
+        let (_, body) = send_request(cluster.with_cluster_id(request)).await;
         (body["kafka_error"] != json!("NOT_CONTROLLER")).then_some(())
     })
     .await;
@@ -313,14 +313,14 @@ async fn a_cordoned_broker_is_drained_once_it_holds_nothing() {
     });
     let (status, body) = cluster.post(0, "/v1/broker-configs", &cordon).await;
     assert_eq!(status, 200, "{body}");
-    let told = || async {
+    let drain_state = || async {
         let (_, body) = cluster.get(0, "/v1/brokers").await;
         let broker = &body["brokers"][0];
         (broker["cordoned"].clone(), broker["drained"].clone())
     };
-    assert_eq!(told().await, (json!(true), json!(false)));
+    assert_eq!(drain_state().await, (json!(true), json!(false)));
     let url = format!("http://{}/v1/topics/t", cluster.addresses[0]);
-    let (status, body) = answer(cluster.named(cluster.http.delete(url))).await;
+    let (status, body) = send_request(cluster.with_cluster_id(cluster.http.delete(url))).await;
     assert_eq!(status, 200, "{body}");
-    assert_eq!(told().await, (json!(true), json!(true)));
+    assert_eq!(drain_state().await, (json!(true), json!(true)));
 }

@@ -5,10 +5,10 @@ use serde_json::json;
 use crate::support::{Cluster, broker_addresses, eventually};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_quorum_the_answer_names_who_is_there() {
+async fn no_quorum_error_lists_reachable_controllers() {
     let mut cluster = Cluster::start(3, "controller.request.timeout.ms = 1000").await;
     let leader = cluster.leader().await;
-    let rest: Vec<usize> = (0..3).filter(|place| *place != leader).collect();
+    let rest: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
     cluster.kill(leader).await;
     cluster.kill(rest[0]).await;
     let last = rest[1];
@@ -34,8 +34,8 @@ async fn a_leader_cut_off_from_the_others_confirms_nothing() {
     let broker_addresses = broker_addresses(2).await;
     let epoch = cluster.join(leader, 2, broker_addresses[0]).await;
     let known = cluster.get(leader, "/v1/metadata/get/brokers").await.1;
-    for place in (0..3).filter(|place| *place != leader) {
-        cluster.kill(place).await;
+    for index in (0..3).filter(|index| *index != leader) {
+        cluster.kill(index).await;
     }
     let registration = crate::support::registration(1, broker_addresses[1]);
     let (status, body) = cluster.post(leader, "/v1/brokers", &registration).await;
@@ -52,7 +52,7 @@ async fn a_leader_cut_off_from_the_others_confirms_nothing() {
     .await;
     let session = format!("/v1/brokers/2/session?broker_epoch={epoch}");
     for (status, body) in [
-        cluster.beat(leader, 2, epoch).await,
+        cluster.heartbeat(leader, 2, epoch).await,
         cluster.get(leader, &session).await,
     ] {
         assert_eq!(

@@ -4,17 +4,17 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 use trimaran_api::controller::{
-    MetadataLogPage, SNAPSHOT_FRAME_BYTES_MAX, SNAPSHOT_STREAM, SnapshotPiece, SnapshotReader,
+    MetadataLogPage, SNAPSHOT_FRAME_BYTES_MAX, SNAPSHOT_STREAM, SnapshotFrame, SnapshotReader,
 };
 use trimaran_metadata::{MetadataEntry, MetadataImage, SnapshotReplay};
 use trimaran_types::{MetadataOffset, Timestamp};
 
 use crate::support::{Cluster, broker_addresses};
 
-async fn page(cluster: &Cluster, place: usize, query: &str) -> MetadataLogPage {
+async fn page(cluster: &Cluster, index: usize, query: &str) -> MetadataLogPage {
     let url = format!(
         "http://{}/v1/metadata/log?{query}",
-        cluster.addresses[place]
+        cluster.addresses[index]
     );
     let request = cluster
         .http
@@ -118,17 +118,17 @@ async fn a_snapshot_comes_as_a_stream_of_the_same_image() {
         assert_eq!(cluster.create_topic(0, name).await.0, 200);
     }
     let url = format!("http://{}/v1/metadata/snapshot", cluster.addresses[0]);
-    let asked = cluster.http.get(url).header("accept", SNAPSHOT_STREAM);
-    let mut response = asked.send().await.unwrap();
+    let request = cluster.http.get(url).header("accept", SNAPSHOT_STREAM);
+    let mut response = request.send().await.unwrap();
     assert_eq!(response.headers()["content-type"], SNAPSHOT_STREAM);
     let mut reader = SnapshotReader::new(SNAPSHOT_FRAME_BYTES_MAX);
     let mut replay = None;
     while let Some(bytes) = response.chunk().await.unwrap() {
         reader.fill(&bytes);
-        while let Some(piece) = reader.take().unwrap() {
+        while let Some(piece) = reader.next_frame().unwrap() {
             match piece {
-                SnapshotPiece::Head(head) => replay = Some(SnapshotReplay::begin(head.position)),
-                SnapshotPiece::Records(records) => {
+                SnapshotFrame::Header(head) => replay = Some(SnapshotReplay::begin(head.position)),
+                SnapshotFrame::Records(records) => {
                     replay.as_mut().unwrap().replay(&records).unwrap();
                 }
             }

@@ -1,22 +1,22 @@
-//! A quorum comes to be; what does not belong to it is refused.
+//! Tests quorum bootstrap and the rejection of replaced directories.
 
 use serde_json::json;
 use trimaran_controller::Controller;
 
-use crate::support::{Cluster, addresses, answer, config, eventually, http, listeners};
+use crate::support::{Cluster, addresses, send_request, config, eventually, http, listeners};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_empty_directories_become_one_cluster() {
     let cluster = Cluster::start(3, "").await;
     let mut ids = Vec::new();
-    for place in 0..3 {
-        let (status, body) = cluster.get(place, "/v1/cluster").await;
+    for index in 0..3 {
+        let (status, body) = cluster.get(index, "/v1/cluster").await;
         assert_eq!(status, 200);
-        assert_eq!(body["node"], json!(format!("controller-{}", place + 1)));
+        assert_eq!(body["node"], json!(format!("controller-{}", index + 1)));
         ids.push(body["cluster_id"].as_str().unwrap().to_owned());
-        assert_eq!(cluster.get(place, "/healthz").await.0, 200);
+        assert_eq!(cluster.get(index, "/healthz").await.0, 200);
         eventually("it knows the voters", || async {
-            let (_, quorum) = cluster.get(place, "/v1/quorum").await;
+            let (_, quorum) = cluster.get(index, "/v1/quorum").await;
             (quorum["voters"].as_array()?.len() == 3).then_some(())
         })
         .await;
@@ -54,14 +54,14 @@ async fn one_voter_is_a_quorum_and_a_lone_one_of_two_waits() {
     let lone = config(0, &addresses, folder.path(), "");
     let listener = listeners.into_iter().next().unwrap();
     let lone = Controller::start_on(lone, listener).await.unwrap();
-    let expected = format!("it waits for controllers 2 at {} to answer", addresses[1]);
+    let expected = format!("it is waiting for controllers 2 at {} to respond", addresses[1]);
     eventually("it says what it waits for", || async {
         let url = format!("http://{}/readyz", addresses[0]);
-        let (status, body) = answer(http().get(url)).await;
+        let (status, body) = send_request(http().get(url)).await;
         (status == 503 && body.to_string().contains(&expected)).then_some(())
     })
     .await;
-    let (status, body) = answer(http().get(format!("http://{}/v1/quorum", addresses[0]))).await;
+    let (status, body) = send_request(http().get(format!("http://{}/v1/quorum", addresses[0]))).await;
     assert_eq!(
         (status, body["retriable"].as_bool()),
         (503, Some(true)),
@@ -71,7 +71,7 @@ async fn one_voter_is_a_quorum_and_a_lone_one_of_two_waits() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replaced_disk_is_refused() {
+async fn replaced_disk_is_rejected() {
     let mut cluster = Cluster::start(3, "").await;
     let victim = cluster.follower().await;
     cluster.stop(victim).await;
@@ -80,7 +80,7 @@ async fn a_replaced_disk_is_refused() {
     let error = cluster.controllers[victim]
         .as_mut()
         .unwrap()
-        .ended()
+        .wait_for_exit()
         .await
         .unwrap_err();
     assert_eq!(error.exit_status(), 2);
@@ -89,7 +89,7 @@ async fn a_replaced_disk_is_refused() {
     cluster.controllers[victim] = None;
 
     // A vanished log under a known identity is no better.
-    let other = (0..3).find(|place| *place != victim).unwrap();
+    let other = (0..3).find(|index| *index != victim).unwrap();
     cluster.kill(other).await;
     std::fs::remove_dir_all(cluster.directory(other).join("raft")).unwrap();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();

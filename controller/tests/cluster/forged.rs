@@ -3,22 +3,22 @@
 use serde_json::{Value, json};
 use trimaran_api::body::to_msgpack;
 
-use crate::support::{Answer, Cluster, answer, broker_addresses};
+use crate::support::{JsonResponse, Cluster, send_request, broker_addresses};
 
 impl Cluster {
     /// A raft call that names its target rightly.
-    async fn raft(&self, place: usize, path: &str, body: &Value) -> Answer {
-        let property = |name: &str| self.property(place, name).unwrap();
+    async fn raft(&self, index: usize, path: &str, body: &Value) -> JsonResponse {
+        let property = |name: &str| self.property(index, name).unwrap();
         let request = self
             .http
-            .post(format!("http://{}{path}", self.addresses[place]))
+            .post(format!("http://{}{path}", self.addresses[index]))
             .header("trimaran-cluster-id", property("cluster.id"))
             .header("trimaran-source-node", "controller-9")
-            .header("trimaran-target-node", format!("controller-{}", place + 1))
+            .header("trimaran-target-node", format!("controller-{}", index + 1))
             .header("trimaran-target-directory", property("directory.id"))
             .header("trimaran-raft-format", "1")
             .body(to_msgpack(body).unwrap());
-        answer(request).await
+        send_request(request).await
     }
 }
 
@@ -49,9 +49,9 @@ async fn a_forged_term_or_index_never_reaches_raft() {
         ),
     ];
     for (path, body) in calls {
-        let (status, refused) = cluster.raft(follower, path, &body).await;
-        assert_eq!(status, 400, "{path} {body}: {refused}");
-        let message = refused["message"].as_str().unwrap();
+        let (status, rejection) = cluster.raft(follower, path, &body).await;
+        assert_eq!(status, 400, "{path} {body}: {rejection}");
+        let message = rejection["message"].as_str().unwrap();
         assert!(message.contains("too far above"), "{message}");
     }
     // A vote within reach is judged by raft, so the calls above were well-formed.
@@ -66,11 +66,11 @@ async fn a_forged_term_or_index_never_reaches_raft() {
 }
 
 #[tokio::test]
-async fn who_names_another_cluster_or_controller_is_refused_everywhere() {
+async fn wrong_cluster_or_target_is_rejected_on_every_route() {
     let cluster = Cluster::start(3, "").await;
     let leader = cluster.leader().await;
-    let call = |place: usize, method: &str, path: &str| {
-        let url = format!("http://{}{path}", cluster.addresses[place]);
+    let call = |index: usize, method: &str, path: &str| {
+        let url = format!("http://{}{path}", cluster.addresses[index]);
         let method = reqwest::Method::from_bytes(method.as_bytes()).unwrap();
         cluster.http.request(method, url).json(&json!({}))
     };
@@ -87,29 +87,29 @@ async fn who_names_another_cluster_or_controller_is_refused_everywhere() {
     for (method, path) in routes {
         let foreign =
             call(leader, method, path).header("trimaran-cluster-id", "AAAAAAAAAAAAAAAAAAAAAA");
-        let (status, refused) = answer(foreign).await;
-        assert_eq!(status, 409, "{path}: {refused}");
+        let (status, rejection) = send_request(foreign).await;
+        assert_eq!(status, 409, "{path}: {rejection}");
         assert_eq!(
-            refused["kafka_error"],
+            rejection["kafka_error"],
             json!("INCONSISTENT_CLUSTER_ID"),
             "{path}"
         );
         let other = call(leader, method, path)
             .header("trimaran-cluster-id", &own)
             .header("trimaran-target-node", "controller-9");
-        let (status, refused) = answer(other).await;
-        assert_eq!(status, 409, "{path}: {refused}");
+        let (status, rejection) = send_request(other).await;
+        assert_eq!(status, 409, "{path}: {rejection}");
     }
-    // Who is a broker must say of which cluster; who is not need not.
+    // Broker routes require the cluster id; other routes do not.
     for (method, path) in &routes[1..4] {
-        assert_eq!(answer(call(leader, method, path)).await.0, 409, "{path}");
+        assert_eq!(send_request(call(leader, method, path)).await.0, 409, "{path}");
     }
-    assert_eq!(answer(call(leader, "GET", "/v1/topics")).await.0, 200);
+    assert_eq!(send_request(call(leader, "GET", "/v1/topics")).await.0, 200);
     // By way of a follower the cluster is still named.
     let address = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let epoch = cluster.join(leader, 1, address.local_addr().unwrap()).await;
     let follower = cluster.follower().await;
-    let (status, beaten) = cluster.beat(follower, 1, epoch).await;
+    let (status, beaten) = cluster.heartbeat(follower, 1, epoch).await;
     assert_eq!(status, 200, "{beaten}");
     // More than the controllers have is not believed.
     let (_, position) = cluster.get(leader, "/v1/metadata/get/position").await;

@@ -1,5 +1,5 @@
-//! A controller that lost what it had synced must not vote as if it had not; and one that sees that
-//! another did stops, instead of changing what was answered.
+//! Tests that a controller that lost synced data does not vote, and that one that detects a
+//! diverged log stops.
 
 use std::fs;
 use std::path::Path;
@@ -26,13 +26,12 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Three controllers of which one was down when a topic was acknowledged, and another is put back to
-/// before it, in `part` of its directory. Returns the places: who led and has the topic, who was put
-/// back, who was down. All are stopped.
-async fn put_back(part: &str) -> (Cluster, [usize; 3]) {
+/// Returns three stopped controllers and their indexes: the leader that has an acknowledged topic,
+/// one whose `part` of the directory was restored to before that topic, and one that was down.
+async fn restore_old_backup(part: &str) -> (Cluster, [usize; 3]) {
     for _ in 0..10 {
         let mut cluster = Cluster::start(3, SESSION).await;
-        if let Some(places) = try_put_back(&mut cluster, part).await {
+        if let Some(places) = try_restore_old_backup(&mut cluster, part).await {
             return (cluster, places);
         }
     }
@@ -41,11 +40,11 @@ async fn put_back(part: &str) -> (Cluster, [usize; 3]) {
 
 /// `None` when the leadership moved meanwhile. Only what was lost without it is told by log ids alone:
 /// a vote that was lost may bring the same term to life twice.
-async fn try_put_back(cluster: &mut Cluster, part: &str) -> Option<[usize; 3]> {
+async fn try_restore_old_backup(cluster: &mut Cluster, part: &str) -> Option<[usize; 3]> {
     let holder = cluster.leader().await;
     let term = term(cluster, holder).await;
     let [restored, down]: [usize; 2] = (0..3)
-        .filter(|place| *place != holder)
+        .filter(|index| *index != holder)
         .collect::<Vec<_>>()
         .try_into()
         .unwrap();
@@ -71,19 +70,19 @@ async fn try_put_back(cluster: &mut Cluster, part: &str) -> Option<[usize; 3]> {
     Some([holder, restored, down])
 }
 
-async fn term(cluster: &Cluster, place: usize) -> Option<u64> {
-    let (_, quorum) = cluster.get(place, "/v1/quorum").await;
+async fn term(cluster: &Cluster, index: usize) -> Option<u64> {
+    let (_, quorum) = cluster.get(index, "/v1/quorum").await;
     quorum["leader_epoch"].as_u64()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_that_is_older_than_what_was_synced_is_not_started() {
-    let (mut cluster, [holder, restored, down]) = put_back("raft").await;
+    let (mut cluster, [holder, restored, down]) = restore_old_backup("raft").await;
     cluster.restart(restored).await;
     let ended = cluster.controllers[restored]
         .as_mut()
         .unwrap()
-        .ended()
+        .wait_for_exit()
         .await;
     let error = ended.unwrap_err();
     assert_eq!(error.exit_status(), 2, "{error}");
@@ -103,13 +102,13 @@ async fn a_log_that_is_older_than_what_was_synced_is_not_started() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_history_that_contradicts_what_was_applied_ends_a_controller() {
     // The whole directory of one controller is an older copy: nothing in it can tell.
-    let (mut cluster, [holder, restored, down]) = put_back("").await;
+    let (mut cluster, [holder, restored, down]) = restore_old_backup("").await;
     cluster.restart(restored).await;
     cluster.restart(down).await;
     let active = cluster.leader().await;
     assert_eq!(cluster.create_topic(active, "after").await.0, 200);
     cluster.restart(holder).await;
-    let ended = cluster.controllers[holder].as_mut().unwrap().ended().await;
+    let ended = cluster.controllers[holder].as_mut().unwrap().wait_for_exit().await;
     let error = ended.unwrap_err();
     assert!(matches!(error, Fatal::Diverged(_)), "{error}");
     assert_eq!(error.exit_status(), 2);
@@ -125,7 +124,7 @@ async fn a_history_that_contradicts_what_was_applied_ends_a_controller() {
     for _ in 0..500 {
         cluster.controllers[holder] = None;
         cluster.restart(holder).await;
-        ended = cluster.controllers[holder].as_mut().unwrap().ended().await;
+        ended = cluster.controllers[holder].as_mut().unwrap().wait_for_exit().await;
         if !format!("{ended:?}").contains("lock hold by current process") {
             break;
         }

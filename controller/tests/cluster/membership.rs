@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use trimaran_controller::Controller;
 
 use super::support::{
-    Cluster, addresses, answer, broker_addresses, config, eventually, http, listeners, registration,
+    Cluster, addresses, send_request, broker_addresses, config, eventually, http, listeners, registration,
 };
 
 fn ids(quorum: &Value) -> Vec<u64> {
@@ -25,8 +25,8 @@ async fn leadership_goes_where_it_is_sent() {
     let (status, changed) = cluster.post(leader, "/v1/quorum/transfer", &to).await;
     assert_eq!(status, 200, "it leads already: {changed}");
     let nobody = json!({ "to": 9 });
-    let (status, refused) = cluster.post(leader, "/v1/quorum/transfer", &nobody).await;
-    assert_eq!(status, 400, "{refused}");
+    let (status, rejection) = cluster.post(leader, "/v1/quorum/transfer", &nobody).await;
+    assert_eq!(status, 400, "{rejection}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -49,16 +49,16 @@ async fn a_lost_disk_comes_back_as_another_voter() {
     cluster.restart(victim).await;
     let waits = || async {
         let (status, ready) = cluster.get(victim, "/readyz").await;
-        let told = ready.to_string();
-        (status == 503 && told.contains("trimaran quorum add")).then_some(())
+        let readiness = ready.to_string();
+        (status == 503 && readiness.contains("trimaran quorum add")).then_some(())
     };
     eventually("it waits to be added", waits).await;
     let (status, changed) = cluster.post(leader, "/v1/quorum/add", &add).await;
     assert_eq!(status, 200, "{changed}");
     assert_eq!(ids(&changed), [1, 2, 3]);
     cluster.join(leader, 1, broker_addresses(1).await[0]).await;
-    let (status, answer) = cluster.create_topic(leader, "after").await;
-    assert_eq!(status, 200, "{answer}");
+    let (status, response) = cluster.create_topic(leader, "after").await;
+    assert_eq!(status, 200, "{response}");
     let has_it = || async {
         let topics = cluster.applied_topics(victim).await;
         topics.contains(&"after".to_owned()).then_some(())
@@ -68,11 +68,11 @@ async fn a_lost_disk_comes_back_as_another_voter() {
     // Its vote counts: with it, the others do without one of theirs.
     let third = (0..3).find(|it| ![leader, victim].contains(it)).unwrap();
     cluster.kill(third).await;
-    let (status, answer) = cluster.create_topic(leader, "with-its-vote").await;
-    assert_eq!(status, 200, "{answer}");
+    let (status, response) = cluster.create_topic(leader, "with-its-vote").await;
+    assert_eq!(status, 200, "{response}");
     let remove = json!({ "controller_id": victim + 1 });
-    let (status, refused) = cluster.post(leader, "/v1/quorum/remove", &remove).await;
-    assert_eq!(status, 400, "only one of two would answer: {refused}");
+    let (status, rejection) = cluster.post(leader, "/v1/quorum/remove", &remove).await;
+    assert_eq!(status, 400, "only one of two would answer: {rejection}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -93,20 +93,20 @@ async fn a_fourth_controller_joins_and_the_leader_can_leave() {
     });
     assert_eq!(ids(&added.await), [1, 2, 3, 4]);
     let wrong = json!({ "controller_id": 5, "address": all[3].to_string() });
-    let (status, refused) = cluster.post(leader, "/v1/quorum/add", &wrong).await;
+    let (status, rejection) = cluster.post(leader, "/v1/quorum/add", &wrong).await;
     assert!(
-        status == 400 && refused.to_string().contains("is controller 4"),
-        "{refused}"
+        status == 400 && rejection.to_string().contains("is controller 4"),
+        "{rejection}"
     );
 
-    let follower = (0..3).find(|place| *place != leader).unwrap();
+    let follower = (0..3).find(|index| *index != leader).unwrap();
     let remove = json!({ "controller_id": leader + 1 });
     let (status, changed) = cluster.post(follower, "/v1/quorum/remove", &remove).await;
     assert_eq!(status, 200, "{changed}");
     assert!(!ids(&changed).contains(&(leader as u64 + 1)), "{changed}");
     let url = format!("http://{}/v1/quorum", all[3]);
     let leads = eventually("another one leads", || async {
-        let (_, quorum) = answer(http().get(&url)).await;
+        let (_, quorum) = send_request(http().get(&url)).await;
         quorum["leader_id"].as_u64()
     });
     assert_ne!(leads.await, leader as u64 + 1);
@@ -117,26 +117,26 @@ async fn a_fourth_controller_joins_and_the_leader_can_leave() {
 async fn of_two_changes_at_once_none_is_half_done() {
     let cluster = Cluster::start(5, "").await;
     let leader = cluster.leader().await;
-    let others: Vec<usize> = (0..5).filter(|place| *place != leader).collect();
-    let remove = |place: usize| json!({ "controller_id": place + 1 });
+    let others: Vec<usize> = (0..5).filter(|index| *index != leader).collect();
+    let remove = |index: usize| json!({ "controller_id": index + 1 });
     let (one, other) = (remove(others[0]), remove(others[1]));
-    let answers = tokio::join!(
+    let responses = tokio::join!(
         cluster.post(leader, "/v1/quorum/remove", &one),
         cluster.post(leader, "/v1/quorum/remove", &other),
     );
     let (_, quorum) = cluster.get(leader, "/v1/quorum").await;
     let voters = quorum["voters"].as_array().unwrap();
-    let votes = |place: usize| voters.iter().any(|it| it["controller_id"] == place + 1);
-    for ((status, answer), place) in [(&answers.0, others[0]), (&answers.1, others[1])] {
+    let votes = |index: usize| voters.iter().any(|it| it["controller_id"] == index + 1);
+    for ((status, response), index) in [(&responses.0, others[0]), (&responses.1, others[1])] {
         match status {
-            200 => assert!(!votes(place), "{quorum}"),
+            200 => assert!(!votes(index), "{quorum}"),
             _ => assert!(
-                votes(place) && answer.to_string().contains("cannot change now"),
-                "{answer} {quorum}"
+                votes(index) && response.to_string().contains("cannot change now"),
+                "{response} {quorum}"
             ),
         }
     }
-    assert!(answers.0.0 == 200 || answers.1.0 == 200, "{answers:?}");
+    assert!(responses.0.0 == 200 || responses.1.0 == 200, "{responses:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -151,18 +151,18 @@ async fn a_downgrade_leaves_nothing_that_the_first_release_cannot_read() {
     let (_, brokers) = cluster.get(leader, "/v1/brokers").await;
     assert_eq!(brokers["brokers"][0]["kafka_address"], "127.0.0.1:9092");
     let down = json!({ "metadata_version": 1 });
-    let (status, refused) = cluster.post(leader, "/v1/features", &down).await;
-    assert_eq!(status, 409, "{refused}");
+    let (status, rejection) = cluster.post(leader, "/v1/features", &down).await;
+    assert_eq!(status, 409, "{rejection}");
     let down = json!({ "metadata_version": 1, "allow_downgrade": true });
     let (status, changed) = cluster.post(leader, "/v1/features", &down).await;
     assert_eq!(
         (status, &changed["from"], &changed["to"]),
         (200, &json!(2), &json!(1))
     );
-    for place in 0..3 {
+    for index in 0..3 {
         let clean = || async {
-            let (_, page) = cluster.get(place, "/v1/metadata/log?from=0").await;
-            let (_, snapshot) = cluster.get(place, "/v1/metadata/snapshot").await;
+            let (_, page) = cluster.get(index, "/v1/metadata/log?from=0").await;
+            let (_, snapshot) = cluster.get(index, "/v1/metadata/snapshot").await;
             let text = snapshot.to_string();
             let is_old = text.contains("RegisterBroker") && !text.contains("kafka_address");
             (page["snapshot"].is_object() && is_old).then_some(())
@@ -192,9 +192,9 @@ async fn the_metadata_is_shown_as_it_was() {
     assert!(!old.to_string().contains("later"));
     let (_, now) = cluster.get(0, "/v1/metadata/snapshot").await;
     assert!(now.to_string().contains("later"));
-    let (status, refused) = cluster.get(0, "/v1/metadata/snapshot?at=999999").await;
+    let (status, rejection) = cluster.get(0, "/v1/metadata/snapshot?at=999999").await;
     assert!(
-        status == 404 && refused.to_string().contains("not happened yet"),
-        "{refused}"
+        status == 404 && rejection.to_string().contains("not happened yet"),
+        "{rejection}"
     );
 }

@@ -1,4 +1,4 @@
-//! A quorum that has lost its majority for good goes on with one controller, by command.
+//! Tests the `recover` command on a quorum that has permanently lost its majority.
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -20,18 +20,18 @@ fn text(output: &Output) -> String {
 }
 
 /// What a controller knows, as a broker keeps it in a log directory.
-async fn kept_by_a_broker(cluster: &Cluster, place: usize, log_dir: &Path) {
-    let url = format!("http://{}/v1/metadata/snapshot", cluster.addresses[place]);
-    let answer = cluster.named(cluster.http.get(url)).send().await.unwrap();
-    let told: MetadataSnapshot = serde_json::from_slice(&answer.bytes().await.unwrap()).unwrap();
-    let image = told.snapshot.image().unwrap();
-    let file = ImageFile::encode(told.cluster_id, &image).unwrap();
+async fn write_broker_image(cluster: &Cluster, index: usize, log_dir: &Path) {
+    let url = format!("http://{}/v1/metadata/snapshot", cluster.addresses[index]);
+    let response = cluster.with_cluster_id(cluster.http.get(url)).send().await.unwrap();
+    let snapshot: MetadataSnapshot = serde_json::from_slice(&response.bytes().await.unwrap()).unwrap();
+    let image = snapshot.snapshot.image().unwrap();
+    let file = ImageFile::encode(snapshot.cluster_id, &image).unwrap();
     std::fs::create_dir_all(log_dir.join("metadata")).unwrap();
     std::fs::write(log_dir.join("metadata/image-checkpoint"), file).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_that_lacks_changes_goes_on_with_what_a_broker_knows() {
+async fn stale_controller_recovers_from_a_broker_image() {
     let mut cluster = Cluster::start(3, "").await;
     let (leader, left) = (cluster.leader().await, cluster.follower().await);
     let broker = broker_addresses(1).await[0];
@@ -50,8 +50,8 @@ async fn one_that_lacks_changes_goes_on_with_what_a_broker_knows() {
     cluster.stop(left).await;
     assert_eq!(cluster.create_topic(leader, "late").await.0, 200);
     let log_dir = tempfile::tempdir().unwrap();
-    kept_by_a_broker(&cluster, leader, log_dir.path()).await;
-    for lost in (0..3).filter(|place| *place != left) {
+    write_broker_image(&cluster, leader, log_dir.path()).await;
+    for lost in (0..3).filter(|index| *index != left) {
         cluster.kill(lost).await;
     }
 
@@ -62,8 +62,8 @@ async fn one_that_lacks_changes_goes_on_with_what_a_broker_knows() {
         text(&alone)
     );
     let image = log_dir.path().to_str().unwrap();
-    let refused = recover(&directory, &["--image", image]);
-    assert_eq!(refused.status.code(), Some(1), "nobody said yes");
+    let rejected = recover(&directory, &["--image", image]);
+    assert_eq!(rejected.status.code(), Some(1), "nobody said yes");
     let old_directory = cluster.property(left, "directory.id");
     let identity = directory.join("meta.properties");
     let before = std::fs::read(&identity).unwrap();
@@ -96,10 +96,10 @@ async fn one_that_lacks_changes_goes_on_with_what_a_broker_knows() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_no_stopped_controller_is_refused() {
+async fn recover_rejects_empty_directory_and_single_voter() {
     let empty = tempfile::tempdir().unwrap();
-    let refused = recover(empty.path(), &["--yes"]);
-    assert!(!refused.status.success());
+    let rejected = recover(empty.path(), &["--yes"]);
+    assert!(!rejected.status.success());
     assert_eq!(
         std::fs::read_dir(empty.path()).unwrap().count(),
         0,
@@ -107,11 +107,11 @@ async fn what_is_no_stopped_controller_is_refused() {
     );
     let mut single = Cluster::start(1, "").await;
     single.stop(0).await;
-    let refused = recover(&single.directory(0), &["--yes"]);
+    let rejected = recover(&single.directory(0), &["--yes"]);
     assert!(
-        !refused.status.success(),
+        !rejected.status.success(),
         "it is the whole quorum: {}",
-        text(&refused)
+        text(&rejected)
     );
     single.restart(0).await;
     single.leader().await;

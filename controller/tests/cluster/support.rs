@@ -1,4 +1,4 @@
-//! A cluster under test, and calls to it.
+//! An in-process controller cluster and HTTP helpers for the tests.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 use trimaran_config::Settings;
 use trimaran_controller::{Controller, ControllerConfig};
 
-/// Everything here is done well before; a test that waits this long has failed.
+/// The time after which a waiting test fails.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(crate) struct Cluster {
@@ -19,11 +19,11 @@ pub(crate) struct Cluster {
     pub(crate) addresses: Vec<SocketAddr>,
     pub(crate) http: reqwest::Client,
     settings: String,
-    folder: TempDir,
+    temp_dir: TempDir,
 }
 
-/// What a call was answered: status and JSON.
-pub(crate) type Answer = (u16, Value);
+/// The status and JSON body of a response.
+pub(crate) type JsonResponse = (u16, Value);
 
 /// Free ports, held open.
 pub(crate) async fn listeners(count: usize) -> Vec<TcpListener> {
@@ -34,11 +34,11 @@ pub(crate) async fn listeners(count: usize) -> Vec<TcpListener> {
     listeners
 }
 
-/// Where brokers listen that this test plays: open for as long as it runs.
+/// Returns addresses for simulated brokers, which stay open until the process exits.
 pub(crate) async fn broker_addresses(count: usize) -> Vec<SocketAddr> {
     let listeners = listeners(count).await;
     let addresses = addresses(&listeners);
-    // Closed, they would tell the controllers that the brokers are gone.
+    // Closing the listeners would make the controllers fence the brokers.
     std::mem::forget(listeners);
     addresses
 }
@@ -51,7 +51,7 @@ pub(crate) fn addresses(listeners: &[TcpListener]) -> Vec<SocketAddr> {
 }
 
 pub(crate) fn config(
-    place: usize,
+    index: usize,
     addresses: &[SocketAddr],
     directory: &Path,
     settings: &str,
@@ -59,12 +59,12 @@ pub(crate) fn config(
     let voters: Vec<String> = addresses
         .iter()
         .enumerate()
-        .map(|(place, address)| format!("{}@{address}", place + 1))
+        .map(|(index, address)| format!("{}@{address}", index + 1))
         .collect();
     let text = format!(
         "node.id = {}\nmetadata.log.dir = '{}'\ncontroller.quorum.voters = '{}'\n\
          controller.quorum.election.timeout.ms = 500\n{settings}\n",
-        place + 1,
+        index + 1,
         directory.display(),
         voters.join(",")
     );
@@ -90,16 +90,16 @@ impl Cluster {
         log();
         let listeners = listeners(count).await;
         let addresses = addresses(&listeners);
-        let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+        let temp_dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
         let mut cluster = Self {
             controllers: Vec::new(),
             addresses,
             http: http(),
             settings: settings.to_owned(),
-            folder,
+            temp_dir,
         };
-        for (place, listener) in listeners.into_iter().enumerate() {
-            let config = cluster.config(place);
+        for (index, listener) in listeners.into_iter().enumerate() {
+            let config = cluster.config(index);
             cluster
                 .controllers
                 .push(Some(Controller::start_on(config, listener).await.unwrap()));
@@ -108,30 +108,30 @@ impl Cluster {
         cluster
     }
 
-    pub(crate) fn directory(&self, place: usize) -> std::path::PathBuf {
-        self.folder.path().join(format!("controller-{}", place + 1))
+    pub(crate) fn directory(&self, index: usize) -> std::path::PathBuf {
+        self.temp_dir.path().join(format!("controller-{}", index + 1))
     }
 
-    pub(crate) fn config(&self, place: usize) -> ControllerConfig {
+    pub(crate) fn config(&self, index: usize) -> ControllerConfig {
         config(
-            place,
+            index,
             &self.addresses,
-            &self.directory(place),
+            &self.directory(index),
             &self.settings,
         )
     }
 
-    pub(crate) async fn kill(&mut self, place: usize) {
-        self.controllers[place]
+    pub(crate) async fn kill(&mut self, index: usize) {
+        self.controllers[index]
             .take()
             .unwrap()
-            .stop_at_once()
+            .stop_immediately()
             .await
             .unwrap();
     }
 
-    pub(crate) async fn stop(&mut self, place: usize) {
-        self.controllers[place]
+    pub(crate) async fn stop(&mut self, index: usize) {
+        self.controllers[index]
             .take()
             .unwrap()
             .stop()
@@ -139,30 +139,30 @@ impl Cluster {
             .unwrap();
     }
 
-    pub(crate) async fn restart(&mut self, place: usize) {
-        let address = self.addresses[place];
+    pub(crate) async fn restart(&mut self, index: usize) {
+        let address = self.addresses[index];
         let listener = eventually("the port is free", || async move {
             TcpListener::bind(address).await.ok()
         })
         .await;
-        let controller = Controller::start_on(self.config(place), listener)
+        let controller = Controller::start_on(self.config(index), listener)
             .await
             .unwrap();
-        self.controllers[place] = Some(controller);
+        self.controllers[index] = Some(controller);
     }
 
-    pub(crate) async fn get(&self, place: usize, path: &str) -> Answer {
-        let url = format!("http://{}{path}", self.addresses[place]);
-        answer(self.named(self.http.get(url))).await
+    pub(crate) async fn get(&self, index: usize, path: &str) -> JsonResponse {
+        let url = format!("http://{}{path}", self.addresses[index]);
+        send_request(self.with_cluster_id(self.http.get(url))).await
     }
 
-    pub(crate) async fn post(&self, place: usize, path: &str, body: &Value) -> Answer {
-        let url = format!("http://{}{path}", self.addresses[place]);
-        answer(self.named(self.http.post(url).json(body))).await
+    pub(crate) async fn post(&self, index: usize, path: &str, body: &Value) -> JsonResponse {
+        let url = format!("http://{}{path}", self.addresses[index]);
+        send_request(self.with_cluster_id(self.http.post(url).json(body))).await
     }
 
-    /// The call with the cluster that it is for, as nodes send it; before the founding there is none.
-    pub(crate) fn named(&self, request: reqwest::RequestBuilder) -> reqwest::RequestBuilder {
+    /// Adds the cluster id header, as nodes do, once the cluster is bootstrapped.
+    pub(crate) fn with_cluster_id(&self, request: reqwest::RequestBuilder) -> reqwest::RequestBuilder {
         match self.property(0, "cluster.id") {
             Some(id) => request.header("trimaran-cluster-id", id),
             None => request,
@@ -170,8 +170,8 @@ impl Cluster {
     }
 
     /// A line of a controller's `meta.properties`.
-    pub(crate) fn property(&self, place: usize, name: &str) -> Option<String> {
-        let text = std::fs::read_to_string(self.directory(place).join("meta.properties")).ok()?;
+    pub(crate) fn property(&self, index: usize, name: &str) -> Option<String> {
+        let text = std::fs::read_to_string(self.directory(index).join("meta.properties")).ok()?;
         let mut lines = text.lines();
         lines
             .find_map(|line| line.strip_prefix(name)?.strip_prefix('='))
@@ -180,25 +180,25 @@ impl Cluster {
 
     fn running(&self) -> Vec<usize> {
         (0..self.controllers.len())
-            .filter(|place| self.controllers[*place].is_some())
+            .filter(|index| self.controllers[*index].is_some())
             .collect()
     }
 
-    /// The place of the leader that all running controllers agree on, once it is ready.
+    /// Waits until all running controllers are ready and agree on a leader, and returns its index.
     pub(crate) async fn leader(&self) -> usize {
         eventually("all agree on a leader", || async {
             let mut leader = None;
-            for place in self.running() {
-                let (status, quorum) = self.get(place, "/v1/quorum").await;
+            for index in self.running() {
+                let (status, quorum) = self.get(index, "/v1/quorum").await;
                 let found = quorum["leader_id"].as_u64().filter(|_| status == 200)?;
                 if *leader.get_or_insert(found) != found
-                    || self.get(place, "/readyz").await.0 != 200
+                    || self.get(index, "/readyz").await.0 != 200
                 {
                     return None;
                 }
             }
-            let place = usize::try_from(leader?).ok()? - 1;
-            self.controllers[place].is_some().then_some(place)
+            let index = usize::try_from(leader?).ok()? - 1;
+            self.controllers[index].is_some().then_some(index)
         })
         .await
     }
@@ -207,47 +207,47 @@ impl Cluster {
         let leader = self.leader().await;
         self.running()
             .into_iter()
-            .find(|place| *place != leader)
+            .find(|index| *index != leader)
             .unwrap()
     }
 
     /// Registers a broker and takes it into service; returns its epoch.
-    pub(crate) async fn join(&self, place: usize, broker: u32, inter_node: SocketAddr) -> u64 {
+    pub(crate) async fn join(&self, index: usize, broker: u32, inter_node: SocketAddr) -> u64 {
         let (status, registered) = self
-            .post(place, "/v1/brokers", &registration(broker, inter_node))
+            .post(index, "/v1/brokers", &registration(broker, inter_node))
             .await;
         assert_eq!(status, 200, "{registered}");
         let epoch = registered["broker_epoch"].as_u64().unwrap();
-        let (status, beaten) = self.beat(place, broker, epoch).await;
-        assert_eq!(status, 200, "{beaten}");
-        assert_eq!(beaten["is_fenced"], json!(false), "{beaten}");
+        let (status, heartbeat_response) = self.heartbeat(index, broker, epoch).await;
+        assert_eq!(status, 200, "{heartbeat_response}");
+        assert_eq!(heartbeat_response["is_fenced"], json!(false), "{heartbeat_response}");
         epoch
     }
 
-    pub(crate) async fn beat(&self, place: usize, broker: u32, epoch: u64) -> Answer {
+    pub(crate) async fn heartbeat(&self, index: usize, broker: u32, epoch: u64) -> JsonResponse {
         let body = json!({
             "broker_id": broker, "broker_epoch": epoch, "metadata_end": u32::MAX,
             "want_fence": false, "want_shutdown": false,
         });
-        self.post(place, "/v1/brokers/heartbeat", &body).await
+        self.post(index, "/v1/brokers/heartbeat", &body).await
     }
 
-    pub(crate) async fn create_topic(&self, place: usize, name: &str) -> Answer {
-        self.post(place, "/v1/topics", &json!({"name": name, "partitions": 2}))
+    pub(crate) async fn create_topic(&self, index: usize, name: &str) -> JsonResponse {
+        self.post(index, "/v1/topics", &json!({"name": name, "partitions": 2}))
             .await
     }
 
     /// Names of the topics that a controller has applied itself.
-    pub(crate) async fn applied_topics(&self, place: usize) -> Vec<String> {
-        let (_, topics) = self.get(place, "/v1/metadata/get/topics").await;
+    pub(crate) async fn applied_topics(&self, index: usize) -> Vec<String> {
+        let (_, topics) = self.get(index, "/v1/metadata/get/topics").await;
         topics
             .as_object()
             .map(|map| map.keys().cloned().collect())
             .unwrap_or_default()
     }
 
-    pub(crate) async fn applied_end(&self, place: usize) -> u64 {
-        let (_, page) = self.get(place, "/v1/metadata/log?from=0&max_bytes=1").await;
+    pub(crate) async fn applied_end(&self, index: usize) -> u64 {
+        let (_, page) = self.get(index, "/v1/metadata/log?from=0&max_bytes=1").await;
         page["applied_end"].as_u64().unwrap_or(0)
     }
 }
@@ -266,7 +266,7 @@ pub(crate) fn registration(broker: u32, inter_node: SocketAddr) -> Value {
     })
 }
 
-pub(crate) async fn answer(request: reqwest::RequestBuilder) -> Answer {
+pub(crate) async fn send_request(request: reqwest::RequestBuilder) -> JsonResponse {
     match request.send().await {
         Ok(response) => {
             let status = response.status().as_u16();
@@ -276,20 +276,20 @@ pub(crate) async fn answer(request: reqwest::RequestBuilder) -> Answer {
     }
 }
 
-/// Asks again until there is an answer.
+/// Polls until `poll` returns a value.
 pub(crate) async fn eventually<T, F: Future<Output = Option<T>>>(
     what: &str,
-    ask: impl Fn() -> F,
+    poll: impl Fn() -> F,
 ) -> T {
-    let asking = async {
+    let polling = async {
         loop {
-            if let Some(found) = ask().await {
+            if let Some(found) = poll().await {
                 return found;
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(TIMEOUT, asking)
+    tokio::time::timeout(TIMEOUT, polling)
         .await
         .unwrap_or_else(|_| panic!("in time: {what}"))
 }

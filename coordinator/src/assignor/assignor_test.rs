@@ -1,4 +1,4 @@
-//! What both assignors promise, and what each is chosen for.
+//! Tests of the properties that both assignors share, and of each one's strategy.
 
 use std::collections::BTreeSet;
 
@@ -6,21 +6,21 @@ use proptest::prelude::*;
 use trimaran_types::TopicId;
 use uuid::Uuid;
 
-use super::{AssignedTopic, AssignorName, Candidate, assign};
+use super::{AssignedTopic, AssignorName, MemberSpec, assign};
 use crate::MemberId;
 use crate::records::Partitions;
 
-/// A member with the topics that it wants, by their places, and its rack.
+/// A member with its rack and the indexes of its subscribed topics.
 #[derive(Debug, Clone)]
-struct Wish {
+struct TestMember {
     member: MemberId,
     topics: Vec<usize>,
     rack: Option<String>,
     target: Partitions,
 }
 
-fn wish(number: usize, topics: &[usize]) -> Wish {
-    Wish {
+fn test_member(number: usize, topics: &[usize]) -> TestMember {
+    TestMember {
         member: MemberId::new(&format!("m{number:03}")).unwrap(),
         topics: topics.to_vec(),
         rack: None,
@@ -29,8 +29,8 @@ fn wish(number: usize, topics: &[usize]) -> Wish {
 }
 
 fn topics(counts: &[usize]) -> Vec<AssignedTopic<'static>> {
-    let topic = |(place, count): (usize, &usize)| AssignedTopic {
-        topic_id: TopicId::from_uuid(Uuid::from_u128(place as u128 + 1)),
+    let topic = |(index, count): (usize, &usize)| AssignedTopic {
+        topic_id: TopicId::from_uuid(Uuid::from_u128(index as u128 + 1)),
         partitions: (0..*count)
             .map(|number| vec![["r0", "r1", "r2"][number % 3]])
             .collect(),
@@ -38,90 +38,90 @@ fn topics(counts: &[usize]) -> Vec<AssignedTopic<'static>> {
     counts.iter().enumerate().map(topic).collect()
 }
 
-/// Shares out, and gives each member its new target. How many partitions moved.
-fn share(assignor: AssignorName, topics: &[AssignedTopic<'_>], wishes: &mut [Wish]) -> usize {
-    let candidates: Vec<Candidate<'_>> = wishes
+/// Runs the assignor, updates each member's target and returns the number of moved partitions.
+fn reassign(assignor: AssignorName, topics: &[AssignedTopic<'_>], specs: &mut [TestMember]) -> usize {
+    let candidates: Vec<MemberSpec<'_>> = specs
         .iter()
-        .map(|wish| Candidate {
-            member: &wish.member,
+        .map(|spec| MemberSpec {
+            member: &spec.member,
             instance: None,
-            rack: wish.rack.as_deref(),
-            topics: &wish.topics,
-            target: &wish.target,
+            rack: spec.rack.as_deref(),
+            topics: &spec.topics,
+            target: &spec.target,
         })
         .collect();
     let targets = assign(assignor, topics, &candidates);
     let mut moved = 0;
-    for (wish, target) in wishes.iter_mut().zip(targets) {
-        moved += wish.target.difference(&target).count();
-        wish.target = target;
+    for (spec, target) in specs.iter_mut().zip(targets) {
+        moved += spec.target.difference(&target).count();
+        spec.target = target;
     }
     moved
 }
 
-fn counts(wishes: &[Wish]) -> Vec<usize> {
-    wishes.iter().map(|wish| wish.target.len()).collect()
+fn counts(specs: &[TestMember]) -> Vec<usize> {
+    specs.iter().map(|spec| spec.target.len()).collect()
 }
 
-/// How many partitions of one topic each member has.
-fn of_topic(topic: &AssignedTopic<'_>, wishes: &[Wish]) -> Vec<usize> {
+/// Returns how many partitions of `topic` each member has.
+fn topic_counts(topic: &AssignedTopic<'_>, specs: &[TestMember]) -> Vec<usize> {
     let is_of_topic = |it: &&trimaran_types::TopicIdPartition| it.topic_id == topic.topic_id;
-    wishes
+    specs
         .iter()
-        .map(|wish| wish.target.iter().filter(is_of_topic).count())
+        .map(|spec| spec.target.iter().filter(is_of_topic).count())
         .collect()
 }
 
 #[test]
-fn uniform_evens_out_and_moves_no_more_than_it_must() {
+fn uniform_balances_with_minimal_movement() {
     let topics = topics(&[10, 10]);
-    let mut wishes = vec![wish(0, &[0, 1])];
-    share(AssignorName::Uniform, &topics, &mut wishes);
-    wishes.push(wish(1, &[0, 1]));
-    assert_eq!(share(AssignorName::Uniform, &topics, &mut wishes), 10);
+    let mut specs = vec![test_member(0, &[0, 1])];
+    reassign(AssignorName::Uniform, &topics, &mut specs);
+    specs.push(test_member(1, &[0, 1]));
+    assert_eq!(reassign(AssignorName::Uniform, &topics, &mut specs), 10);
     assert_eq!(
-        of_topic(&topics[0], &wishes),
+        topic_counts(&topics[0], &specs),
         [5, 5],
-        "not all of one topic to the new one"
+        "the new member gets partitions of both topics"
     );
-    wishes.push(wish(2, &[0, 1]));
-    assert_eq!(share(AssignorName::Uniform, &topics, &mut wishes), 6);
-    wishes.remove(0);
-    assert_eq!(share(AssignorName::Uniform, &topics, &mut wishes), 0);
-    assert_eq!(counts(&wishes), [10, 10]);
+    specs.push(test_member(2, &[0, 1]));
+    assert_eq!(reassign(AssignorName::Uniform, &topics, &mut specs), 6);
+    specs.remove(0);
+    assert_eq!(reassign(AssignorName::Uniform, &topics, &mut specs), 0);
+    assert_eq!(counts(&specs), [10, 10]);
 }
 
 #[test]
 fn uniform_gives_partitions_to_the_rack_of_a_replica() {
     let topics = topics(&[12]);
-    let rack = |number: usize| Wish {
+    let rack = |number: usize| TestMember {
         rack: Some(format!("r{number}")),
-        ..wish(number, &[0])
+        ..test_member(number, &[0])
     };
-    let mut wishes = vec![rack(2), rack(0), rack(1)];
-    share(AssignorName::Uniform, &topics, &mut wishes);
-    for wish in &wishes {
-        assert_eq!(wish.target.len(), 4);
-        let own = wish.rack.as_deref().unwrap();
-        let near = |number: u32| topics[0].partitions[number as usize][0] == own;
+    let mut specs = vec![rack(2), rack(0), rack(1)];
+    reassign(AssignorName::Uniform, &topics, &mut specs);
+    for spec in &specs {
+        assert_eq!(spec.target.len(), 4);
+        let own = spec.rack.as_deref().unwrap();
+        let is_rack_local = |number: u32| topics[0].partitions[number as usize][0] == own;
         assert!(
-            wish.target
+            spec.target
                 .iter()
-                .all(|partition| near(partition.partition.0)),
-            "{wish:?}"
+                .all(|partition| is_rack_local(partition.partition.0)),
+            "{spec:?}"
         );
     }
 }
 
 #[test]
-fn range_gives_one_number_of_every_topic_to_one_member() {
+fn range_assigns_the_same_indexes_of_each_topic_to_one_member() {
     let topics = topics(&[5, 5, 3]);
-    let mut wishes = vec![wish(0, &[0, 1, 2]), wish(1, &[0, 1, 2])];
-    share(AssignorName::Range, &topics, &mut wishes);
+    let mut specs = vec![test_member(0, &[0, 1, 2]), test_member(1, &[0, 1, 2])];
+    reassign(AssignorName::Range, &topics, &mut specs);
     let numbers = |member: usize, topic: usize| -> Vec<u32> {
         let of_topic =
             |it: &&trimaran_types::TopicIdPartition| it.topic_id == topics[topic].topic_id;
-        wishes[member]
+        specs[member]
             .target
             .iter()
             .filter(of_topic)
@@ -137,61 +137,61 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
-    fn every_wanted_partition_has_one_reader_who_wants_it(
+    fn every_subscribed_partition_is_assigned_to_one_subscriber(
         counts in prop::collection::vec(0..9_usize, 1..5),
         steps in prop::collection::vec((0..6_usize, 0..16_u8, any::<bool>()), 1..12),
     ) {
         let topics = topics(&counts);
         for assignor in AssignorName::ALL {
-            let mut wishes: Vec<Wish> = Vec::new();
-            for (number, wanted, racked) in &steps {
+            let mut specs: Vec<TestMember> = Vec::new();
+            for (number, subscribed, racked) in &steps {
                 let own: Vec<usize> =
-                    (0..topics.len()).filter(|topic| wanted & (1 << topic) != 0).collect();
-                match wishes.iter().position(|wish| wish.member == self::wish(*number, &[]).member) {
-                    Some(place) if own.is_empty() => drop(wishes.remove(place)),
-                    Some(place) => wishes[place].topics = own,
+                    (0..topics.len()).filter(|topic| subscribed & (1 << topic) != 0).collect();
+                match specs.iter().position(|spec| spec.member == self::test_member(*number, &[]).member) {
+                    Some(index) if own.is_empty() => drop(specs.remove(index)),
+                    Some(index) => specs[index].topics = own,
                     None => {
                         let rack = racked.then(|| format!("r{}", number % 3));
-                        wishes.push(Wish { rack, ..wish(*number, &own) });
-                        wishes.sort_by(|one, other| one.member.cmp(&other.member));
+                        specs.push(TestMember { rack, ..test_member(*number, &own) });
+                        specs.sort_by(|one, other| one.member.cmp(&other.member));
                     }
                 }
-                share(assignor, &topics, &mut wishes);
-                let all: Vec<_> = wishes.iter().flat_map(|wish| wish.target.iter()).collect();
+                reassign(assignor, &topics, &mut specs);
+                let all: Vec<_> = specs.iter().flat_map(|spec| spec.target.iter()).collect();
                 let distinct: BTreeSet<_> = all.iter().collect();
                 prop_assert_eq!(all.len(), distinct.len(), "one reader each");
-                let wanted: BTreeSet<usize> =
-                    wishes.iter().flat_map(|wish| wish.topics.iter().copied()).collect();
-                let expected: usize = wanted.iter().map(|topic| counts[*topic]).sum();
+                let subscribed: BTreeSet<usize> =
+                    specs.iter().flat_map(|spec| spec.topics.iter().copied()).collect();
+                let expected: usize = subscribed.iter().map(|topic| counts[*topic]).sum();
                 prop_assert_eq!(all.len(), expected, "all have a reader");
-                for wish in &wishes {
+                for spec in &specs {
                     let own: Vec<TopicId> =
-                        wish.topics.iter().map(|topic| topics[*topic].topic_id).collect();
-                    prop_assert!(wish.target.iter().all(|it| own.contains(&it.topic_id)));
+                        spec.topics.iter().map(|topic| topics[*topic].topic_id).collect();
+                    prop_assert!(spec.target.iter().all(|it| own.contains(&it.topic_id)));
                 }
-                prop_assert_eq!(share(assignor, &topics, &mut wishes), 0, "asked twice, same answer");
+                prop_assert_eq!(reassign(assignor, &topics, &mut specs), 0, "a second run moves nothing");
             }
         }
     }
 
     #[test]
-    fn members_that_want_the_same_differ_by_one_at_the_most(
+    fn equal_subscriptions_differ_by_at_most_one_partition(
         partitions in prop::collection::vec(1..20_usize, 1..6),
         members in 1..12_usize,
         leaves in 0..11_usize,
     ) {
         let topics = topics(&partitions);
         let all: Vec<usize> = (0..topics.len()).collect();
-        let mut wishes: Vec<Wish> = Vec::new();
+        let mut specs: Vec<TestMember> = Vec::new();
         for number in 0..members {
-            wishes.push(wish(number, &all));
-            share(AssignorName::Uniform, &topics, &mut wishes);
+            specs.push(test_member(number, &all));
+            reassign(AssignorName::Uniform, &topics, &mut specs);
         }
-        if leaves < wishes.len() && wishes.len() > 1 {
-            wishes.remove(leaves);
-            share(AssignorName::Uniform, &topics, &mut wishes);
+        if leaves < specs.len() && specs.len() > 1 {
+            specs.remove(leaves);
+            reassign(AssignorName::Uniform, &topics, &mut specs);
         }
-        let counts = counts(&wishes);
+        let counts = counts(&specs);
         prop_assert!(counts.iter().max().unwrap() - counts.iter().min().unwrap() <= 1, "{counts:?}");
     }
 }

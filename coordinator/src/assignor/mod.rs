@@ -1,7 +1,7 @@
-//! Who reads what: the assignors.
+//! The server-side partition assignors.
 //!
-//! Both give every partition to exactly one of the members that want its topic, and always give the
-//! same answer to the same question.
+//! Both assignors are deterministic, and assign each partition to exactly one subscriber of its
+//! topic.
 
 mod range;
 mod uniform;
@@ -14,14 +14,15 @@ use trimaran_types::{PartitionIndex, TopicId, TopicIdPartition};
 use crate::records::Partitions;
 use crate::{InstanceId, MemberId};
 
-/// How partitions are shared out.
+/// A server-side assignment strategy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum AssignorName {
-    /// Evenly over all topics, moving as little as it can, and to members in the rack of a replica
-    /// where racks are known.
+    /// Balances partitions across all topics and moves as few as possible. If racks are known, it
+    /// prefers members in the rack of a replica.
     #[default]
     Uniform,
-    /// Topic by topic, in ranges: partitions of one number go to one member where topics are alike.
+    /// Splits each topic into ranges. For topics with the same subscribers and partition count,
+    /// partitions with the same index go to the same member.
     Range,
 }
 
@@ -29,7 +30,7 @@ impl AssignorName {
     /// Every assignor.
     pub const ALL: [Self; 2] = [Self::Uniform, Self::Range];
 
-    /// The name that clients ask for it by.
+    /// Returns the name by which clients select the assignor.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Uniform => "uniform",
@@ -37,39 +38,39 @@ impl AssignorName {
         }
     }
 
-    /// The assignor of this name.
-    pub fn of(name: &str) -> Option<Self> {
+    /// Returns the assignor called `name`.
+    pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL
             .into_iter()
             .find(|assignor| assignor.as_str() == name)
     }
 }
 
-/// A topic that is shared out.
+/// A topic whose partitions are to be assigned.
 #[derive(Debug, Clone)]
 pub(crate) struct AssignedTopic<'a> {
     pub(crate) topic_id: TopicId,
-    /// For each partition the racks of its replicas; none where they are not known.
+    /// The replica racks of each partition, empty if they are unknown.
     pub(crate) partitions: Vec<Vec<&'a str>>,
 }
 
-/// A member that wants partitions.
+/// A member as the assignors see it.
 #[derive(Debug, Clone)]
-pub(crate) struct Candidate<'a> {
+pub(crate) struct MemberSpec<'a> {
     pub(crate) member: &'a MemberId,
     pub(crate) instance: Option<&'a InstanceId>,
     pub(crate) rack: Option<&'a str>,
-    /// The places of its topics in the list of topics, in order.
+    /// The subscribed topics, as ascending indexes into the topic list.
     pub(crate) topics: &'a [usize],
-    /// What it was to read so far.
+    /// The previous target assignment.
     pub(crate) target: &'a Partitions,
 }
 
-/// What each member is to read, in the order of `members`.
+/// Returns each member's target assignment, in the order of `members`.
 pub(crate) fn assign(
     assignor: AssignorName,
     topics: &[AssignedTopic<'_>],
-    members: &[Candidate<'_>],
+    members: &[MemberSpec<'_>],
 ) -> Vec<Partitions> {
     let owners = match assignor {
         AssignorName::Uniform => uniform::owners(topics, members),
@@ -90,12 +91,12 @@ pub(crate) fn assign(
     assigned
 }
 
-/// For each topic, the places of the members that want it, in order.
-fn subscribers(topics: usize, members: &[Candidate<'_>]) -> Vec<Vec<usize>> {
+/// Returns, for each topic, the indexes of its subscribers in ascending order.
+fn subscribers(topics: usize, members: &[MemberSpec<'_>]) -> Vec<Vec<usize>> {
     let mut subscribers = vec![Vec::new(); topics];
-    for (place, member) in members.iter().enumerate() {
+    for (index, member) in members.iter().enumerate() {
         for topic in member.topics {
-            subscribers[*topic].push(place);
+            subscribers[*topic].push(index);
         }
     }
     subscribers

@@ -1,48 +1,49 @@
-//! The `range` assignor: each topic is cut into as many ranges as it has readers.
+//! The `range` assignor, which splits each topic into one range per subscriber.
 //!
-//! Static members come first, by their lasting names, so that a range stays with its reader from run
-//! to run. Topics with the same readers and number of partitions are cut alike, so a reader can join
-//! their records.
+//! Static members come first, ordered by instance id, so that they keep their ranges across
+//! restarts. Topics with the same subscribers and partition count are split identically, so a
+//! consumer can join their records.
 
-use super::{AssignedTopic, Candidate, subscribers};
+use super::{AssignedTopic, MemberSpec, subscribers};
 
 pub(super) fn owners(
     topics: &[AssignedTopic<'_>],
-    members: &[Candidate<'_>],
+    members: &[MemberSpec<'_>],
 ) -> Vec<Vec<Option<usize>>> {
     let mut order: Vec<usize> = (0..members.len()).collect();
-    order.sort_by_key(|place| {
-        let member = &members[*place];
+    order.sort_by_key(|index| {
+        let member = &members[*index];
         (member.instance.is_none(), member.instance, member.member)
     });
     let mut rank = vec![0; members.len()];
-    for (position, place) in order.into_iter().enumerate() {
-        rank[place] = position;
+    for (position, index) in order.into_iter().enumerate() {
+        rank[index] = position;
     }
-    let cut = |topic: &AssignedTopic<'_>, mut readers: Vec<usize>| {
-        readers.sort_by_key(|place| rank[*place]);
-        ranges(topic.partitions.len(), &readers)
+    let split_topic = |topic: &AssignedTopic<'_>, mut member_indexes: Vec<usize>| {
+        member_indexes.sort_by_key(|index| rank[*index]);
+        ranges(topic.partitions.len(), &member_indexes)
     };
     topics
         .iter()
         .zip(subscribers(topics.len(), members))
-        .map(|(topic, readers)| cut(topic, readers))
+        .map(|(topic, member_indexes)| split_topic(topic, member_indexes))
         .collect()
 }
 
-/// One range for each reader; the first ones are longer by one where it does not come out even.
-fn ranges(partitions: usize, readers: &[usize]) -> Vec<Option<usize>> {
-    let (Some(each), Some(longer)) = (
-        partitions.checked_div(readers.len()),
-        partitions.checked_rem(readers.len()),
+/// Returns the owner of each partition, with one range per member. The first ranges get one extra
+/// partition if the division has a remainder.
+fn ranges(partitions: usize, member_indexes: &[usize]) -> Vec<Option<usize>> {
+    let (Some(base_size), Some(remainder)) = (
+        partitions.checked_div(member_indexes.len()),
+        partitions.checked_rem(member_indexes.len()),
     ) else {
         return vec![None; partitions];
     };
-    readers
+    member_indexes
         .iter()
         .enumerate()
-        .flat_map(|(place, reader)| {
-            std::iter::repeat_n(Some(*reader), each + usize::from(place < longer))
+        .flat_map(|(index, member_index)| {
+            std::iter::repeat_n(Some(*member_index), base_size + usize::from(index < remainder))
         })
         .collect()
 }

@@ -1,53 +1,55 @@
-//! The `uniform` assignor: members end up with equally many partitions, and keep what they can.
+//! The `uniform` assignor, which balances partition counts and keeps existing assignments where it
+//! can.
 //!
-//! 1. Whatever a member was to read and still wants stays with it.
-//! 2. Free partitions go to members in the rack of a replica, up to a fair share, then to whoever has
-//!    the least.
-//! 3. While one reader of a topic has two partitions more than another, one of them moves: first where
-//!    that evens out the topic too, so that a new member does not get all of one topic.
+//! 1. Each member keeps the partitions of its previous target that it still subscribes to.
+//! 2. Unassigned partitions go to members in the rack of a replica, up to a fair share, and then to
+//!    the least loaded subscriber.
+//! 3. While one subscriber of a topic has at least two partitions more than another, a partition
+//!    moves. Moves that also balance the topic come first, so that a new member does not get a
+//!    whole topic.
 
 use trimaran_types::{PartitionIndex, TopicIdPartition};
 
-use super::{AssignedTopic, Candidate, subscribers};
+use super::{AssignedTopic, MemberSpec, subscribers};
 
 pub(super) fn owners(
     topics: &[AssignedTopic<'_>],
-    members: &[Candidate<'_>],
+    members: &[MemberSpec<'_>],
 ) -> Vec<Vec<Option<usize>>> {
-    let mut shares = Shares::keep(topics, members);
-    shares.give_within_racks();
-    shares.give_the_rest();
-    while shares.even_out(true) {}
-    while shares.even_out(false) {}
-    shares.owners
+    let mut builder = AssignmentBuilder::from_previous_targets(topics, members);
+    builder.assign_rack_local();
+    builder.assign_remaining();
+    while builder.balance(true) {}
+    while builder.balance(false) {}
+    builder.owners
 }
 
-/// Who has what while it is shared out. Members and topics go by their places.
-struct Shares<'a> {
+/// An assignment under construction. Members and topics are identified by their indexes.
+struct AssignmentBuilder<'a> {
     topics: &'a [AssignedTopic<'a>],
-    members: &'a [Candidate<'a>],
-    /// For each topic, who wants it.
+    members: &'a [MemberSpec<'a>],
+    /// The subscribers of each topic.
     subscribers: Vec<Vec<usize>>,
-    /// For each partition of each topic, who has it.
+    /// The owner of each partition of each topic.
     owners: Vec<Vec<Option<usize>>>,
-    /// How many partitions each member has.
+    /// The number of partitions assigned to each member.
     loads: Vec<usize>,
 }
 
-impl<'a> Shares<'a> {
-    fn keep(topics: &'a [AssignedTopic<'a>], members: &'a [Candidate<'a>]) -> Self {
+impl<'a> AssignmentBuilder<'a> {
+    fn from_previous_targets(topics: &'a [AssignedTopic<'a>], members: &'a [MemberSpec<'a>]) -> Self {
         let mut owners: Vec<_> = topics
             .iter()
             .map(|topic| vec![None; topic.partitions.len()])
             .collect();
         let mut loads = vec![0; members.len()];
-        for (place, member) in members.iter().enumerate() {
+        for (member_index, member) in members.iter().enumerate() {
             for topic in member.topics {
-                for partition in of_topic(member, &topics[*topic]) {
-                    let number = usize::try_from(partition.partition.0).unwrap_or(usize::MAX);
-                    if let Some(owner @ None) = owners[*topic].get_mut(number) {
-                        *owner = Some(place);
-                        loads[place] += 1;
+                for partition in previous_partitions(member, &topics[*topic]) {
+                    let partition_index = usize::try_from(partition.partition.0).unwrap_or(usize::MAX);
+                    if let Some(owner @ None) = owners[*topic].get_mut(partition_index) {
+                        *owner = Some(member_index);
+                        loads[member_index] += 1;
                     }
                 }
             }
@@ -62,54 +64,54 @@ impl<'a> Shares<'a> {
         }
     }
 
-    fn give_within_racks(&mut self) {
+    fn assign_rack_local(&mut self) {
         if self.members.iter().all(|member| member.rack.is_none()) {
             return;
         }
         let partitions: usize = self.topics.iter().map(|topic| topic.partitions.len()).sum();
-        let fair = partitions.div_ceil(self.members.len());
-        self.give(|shares, topic, number, member| {
-            shares.loads[member] < fair && shares.is_near(topic, number, member)
+        let fair_share = partitions.div_ceil(self.members.len());
+        self.assign_unowned(|builder, topic, partition_index, member| {
+            builder.loads[member] < fair_share && builder.is_rack_local(topic, partition_index, member)
         });
     }
 
-    fn give_the_rest(&mut self) {
-        self.give(|_, _, _, _| true);
+    fn assign_remaining(&mut self) {
+        self.assign_unowned(|_, _, _, _| true);
     }
 
-    /// Gives each free partition to the member with the least among those that `may` have it.
-    fn give(&mut self, may: impl Fn(&Self, usize, usize, usize) -> bool) {
+    /// Assigns each unowned partition to the least loaded subscriber for which `is_eligible` holds.
+    fn assign_unowned(&mut self, is_eligible: impl Fn(&Self, usize, usize, usize) -> bool) {
         for topic in 0..self.topics.len() {
-            for number in 0..self.owners[topic].len() {
-                if self.owners[topic][number].is_some() {
+            for partition_index in 0..self.owners[topic].len() {
+                if self.owners[topic][partition_index].is_some() {
                     continue;
                 }
-                let readers = self.subscribers[topic].iter().copied();
-                let least = readers
-                    .filter(|member| may(self, topic, number, *member))
+                let topic_subscribers = self.subscribers[topic].iter().copied();
+                let least_loaded = topic_subscribers
+                    .filter(|member| is_eligible(self, topic, partition_index, *member))
                     .min_by_key(|member| self.loads[*member]);
-                if let Some(member) = least {
-                    self.owners[topic][number] = Some(member);
+                if let Some(member) = least_loaded {
+                    self.owners[topic][partition_index] = Some(member);
                     self.loads[member] += 1;
                 }
             }
         }
     }
 
-    /// Moves partitions from members with more to members with less; whether any moved. Each move
-    /// makes the loads more alike, so there is a last one.
-    fn even_out(&mut self, topics_too: bool) -> bool {
+    /// Moves partitions from more loaded to less loaded members, and returns whether any moved.
+    /// Each move reduces the imbalance, so the loop terminates.
+    fn balance(&mut self, balance_each_topic: bool) -> bool {
         let mut moved = false;
         for topic in 0..self.topics.len() {
             let mut counts = vec![0_usize; self.members.len()];
             for owner in self.owners[topic].iter().flatten() {
                 counts[*owner] += 1;
             }
-            while let Some((from, to)) = self.uneven(topic, &counts) {
-                if topics_too && counts[from] <= counts[to] {
+            while let Some((from, to)) = self.find_imbalance(topic, &counts) {
+                if balance_each_topic && counts[from] <= counts[to] {
                     break;
                 }
-                self.hand_over(topic, from, to);
+                self.move_partition(topic, from, to);
                 counts[from] -= 1;
                 counts[to] += 1;
                 moved = true;
@@ -118,50 +120,50 @@ impl<'a> Shares<'a> {
         moved
     }
 
-    /// The reader of the topic with the most partitions that has one of it, and the one with the
-    /// fewest, when they are two or more apart.
-    fn uneven(&self, topic: usize, counts: &[usize]) -> Option<(usize, usize)> {
-        let readers = self.subscribers[topic].iter().copied();
-        let to = readers.clone().min_by_key(|member| self.loads[*member])?;
-        let from = readers
+    /// Returns the most loaded subscriber that owns a partition of `topic` and the least loaded
+    /// subscriber, if their loads differ by two or more.
+    fn find_imbalance(&self, topic: usize, counts: &[usize]) -> Option<(usize, usize)> {
+        let topic_subscribers = self.subscribers[topic].iter().copied();
+        let to = topic_subscribers.clone().min_by_key(|member| self.loads[*member])?;
+        let from = topic_subscribers
             .filter(|member| counts[*member] > 0)
             .max_by_key(|member| (self.loads[*member], counts[*member]))?;
         (self.loads[from] >= self.loads[to] + 2).then_some((from, to))
     }
 
-    /// Moves the partition that gains most, or loses least, by its new reader's rack.
-    fn hand_over(&mut self, topic: usize, from: usize, to: usize) {
+    /// Moves the partition whose rack locality improves most, or suffers least.
+    fn move_partition(&mut self, topic: usize, from: usize, to: usize) {
         let best = (0..self.owners[topic].len())
-            .filter(|number| self.owners[topic][*number] == Some(from))
-            .max_by_key(|number| {
-                let gains = self.is_near(topic, *number, to);
-                let loses = self.is_near(topic, *number, from);
-                (u8::from(gains) + u8::from(!loses), *number)
+            .filter(|partition_index| self.owners[topic][*partition_index] == Some(from))
+            .max_by_key(|partition_index| {
+                let gains = self.is_rack_local(topic, *partition_index, to);
+                let loses = self.is_rack_local(topic, *partition_index, from);
+                (u8::from(gains) + u8::from(!loses), *partition_index)
             });
-        if let Some(number) = best {
-            self.owners[topic][number] = Some(to);
+        if let Some(partition_index) = best {
+            self.owners[topic][partition_index] = Some(to);
             self.loads[from] -= 1;
             self.loads[to] += 1;
         }
     }
 
-    /// Whether a replica is in the member's rack.
-    fn is_near(&self, topic: usize, number: usize, member: usize) -> bool {
+    /// Returns whether the partition has a replica in the member's rack.
+    fn is_rack_local(&self, topic: usize, partition_index: usize, member: usize) -> bool {
         self.members[member]
             .rack
-            .is_some_and(|rack| self.topics[topic].partitions[number].contains(&rack))
+            .is_some_and(|rack| self.topics[topic].partitions[partition_index].contains(&rack))
     }
 }
 
-/// What the member was to read of a topic.
-fn of_topic<'a>(
-    member: &Candidate<'a>,
+/// Returns the partitions of `topic` in the member's previous target.
+fn previous_partitions<'a>(
+    member: &MemberSpec<'a>,
     topic: &AssignedTopic<'_>,
 ) -> impl Iterator<Item = &'a TopicIdPartition> {
     let topic_id = topic.topic_id;
-    let at = |number| TopicIdPartition {
+    let partition_at = |partition_index| TopicIdPartition {
         topic_id,
-        partition: PartitionIndex(number),
+        partition: PartitionIndex(partition_index),
     };
-    member.target.range(at(0)..=at(u32::MAX))
+    member.target.range(partition_at(0)..=partition_at(u32::MAX))
 }

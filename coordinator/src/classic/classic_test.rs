@@ -1,104 +1,105 @@
-//! What clients of the older protocol see, in order and in random histories.
+//! Example-based and randomised tests of the classic protocol, from the clients' point of view.
 
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
-use crate::test_clients::{At, Clients};
-use crate::test_world::{context, group, joining, member, partition};
+use crate::test_clients::{ClientState, Clients};
+use crate::test_world::{context, group, join_heartbeat, member, partition};
 use crate::{
-    ClassicJoin, ClassicSender, Committer, GroupError, GroupState, InstanceId, Joined, MemberEpoch,
+    ClassicJoin, ClassicSender, Committer, GroupError, GroupState, InstanceId, Join, MemberEpoch,
 };
 
 impl Clients {
-    fn act_all(&mut self) {
+    fn step_all(&mut self) {
         for name in self.classic.keys().copied().collect::<Vec<_>>() {
-            self.act(name);
+            self.step(name);
         }
     }
 
-    /// Everybody acts, second by second.
+    /// Steps every client once per second, for `seconds` seconds.
     fn run(&mut self, seconds: u64) {
         for _ in 0..seconds {
-            self.act_all();
-            self.pass(1_000);
+            self.step_all();
+            self.advance_time(1_000);
         }
     }
 
     fn state(&self) -> GroupState {
-        self.described().state
+        self.describe().state
     }
 
-    fn joined(&self, name: &str) -> &Joined {
-        match &self.classic[name].at {
-            At::In(joined) | At::Joined(joined) => joined,
-            other => panic!("{name} is at {other:?}"),
+    fn joined(&self, name: &str) -> &Join {
+        match &self.classic[name].state {
+            ClientState::Stable(joined) | ClientState::Joined(joined) => joined,
+            other => panic!("{name} is in state {other:?}"),
         }
     }
 
-    /// What the clients of the newest generation read; no partition twice.
-    fn read(&self) -> Vec<u32> {
-        let generation = |at: &At| match at {
-            At::In(joined) => Some(joined.generation),
+    /// Returns the sorted partitions that the clients of the latest generation own. A duplicate
+    /// means that two clients own a partition.
+    fn owned_partitions(&self) -> Vec<u32> {
+        let generation = |state: &ClientState| match state {
+            ClientState::Stable(joined) => Some(joined.generation),
             _ => None,
         };
         let clients = self.classic.values();
         let newest = clients
             .clone()
-            .filter_map(|client| generation(&client.at))
+            .filter_map(|client| generation(&client.state))
             .max();
-        let of_newest =
-            clients.filter(|client| newest.is_some() && generation(&client.at) == newest);
-        let read = of_newest.flat_map(|client| &client.reads);
-        let mut read: Vec<u32> = read.map(|it| it.partition.0).collect();
-        read.sort_unstable();
-        read
+        let newest_clients =
+            clients.filter(|client| newest.is_some() && generation(&client.state) == newest);
+        let owned = newest_clients.flat_map(|client| &client.owned);
+        let mut owned: Vec<u32> = owned.map(|it| it.partition.0).collect();
+        owned.sort_unstable();
+        owned
     }
 
     fn commit(&mut self, name: &str) -> Result<(), GroupError> {
         let joined = self.joined(name).clone();
-        let by = Committer::Member {
+        let committer = Committer::Member {
             member: joined.member.clone(),
             epoch: MemberEpoch(joined.generation),
             instance: None,
         };
-        self.world.commit(by, partition("x", 0), 5).map(drop)
+        self.world.commit(committer, partition("x", 0), 5).map(drop)
     }
 }
 
 #[test]
-fn members_join_agree_and_read() {
+fn members_join_sync_and_own_all_partitions() {
     let mut clients = Clients::new(&["a", "b", "c"]);
-    clients.act_all();
+    clients.step_all();
     assert_eq!(
-        clients.classic["a"].at,
-        At::Outside(Some(member("a-1"))),
-        "sent away with an id"
+        clients.classic["a"].state,
+        ClientState::Unjoined(Some(member("a-1"))),
+        "the first join only assigns a member id"
     );
     clients.run(3);
     assert_eq!(clients.state(), GroupState::Stable);
     assert_eq!(
         clients.joined("b").generation,
         1,
-        "who starts together shares one generation"
+        "members that start together join the same generation"
     );
-    assert_eq!(clients.read(), [0, 1, 2, 3, 4, 5]);
+    assert_eq!(clients.owned_partitions(), [0, 1, 2, 3, 4, 5]);
     assert_eq!(clients.commit("a"), Ok(()));
-    clients.come("d", false);
+    clients.add_client("d", false);
     clients.run(6);
     assert_eq!(
-        (clients.joined("d").generation, clients.read().len()),
+        (clients.joined("d").generation, clients.owned_partitions().len()),
         (2, 6)
     );
 }
 
 #[test]
-fn who_is_silent_or_slow_is_left_out() {
+fn member_is_removed_when_its_session_expires() {
     let mut clients = Clients::new(&["a", "b"]);
     clients.run(4);
     let paused = clients.classic.remove("b").unwrap();
     clients.run(15);
     assert_eq!(clients.joined("a").generation, 2);
-    assert_eq!(clients.read(), [0, 1, 2, 3, 4, 5]);
+    assert_eq!(clients.owned_partitions(), [0, 1, 2, 3, 4, 5]);
     clients.classic.insert("b", paused);
     assert!(matches!(
         clients.commit("b"),
@@ -107,37 +108,37 @@ fn who_is_silent_or_slow_is_left_out() {
 }
 
 #[test]
-fn commits_belong_to_a_generation() {
+fn commits_require_the_current_generation() {
     let mut clients = Clients::new(&["a", "b"]);
     clients.run(4);
     let before = clients.classic["a"].clone();
-    clients.come("c", false);
-    clients.act("c");
-    clients.act("c");
+    clients.add_client("c", false);
+    clients.step("c");
+    clients.step("c");
     assert_eq!(clients.state(), GroupState::PreparingRebalance);
     assert_eq!(
         clients.commit("a"),
         Ok(()),
-        "it may say how far it came before it joins again"
+        "a member may commit before it rejoins"
     );
     clients.run(6);
-    let now = clients.classic.insert("a", before).unwrap();
-    let refused = clients.commit("a");
+    let current_client = clients.classic.insert("a", before).unwrap();
+    let result = clients.commit("a");
     assert!(matches!(
-        refused,
+        result,
         Err(GroupError::IllegalGeneration {
             sent: 1,
             current: 2,
             ..
         })
     ));
-    clients.classic.insert("a", now);
+    clients.classic.insert("a", current_client);
     let outsider = clients
         .world
         .commit(Committer::Standalone, partition("x", 0), 1);
     assert_eq!(
         outsider,
-        Err(GroupError::MembersCommit {
+        Err(GroupError::CommitByNonMember {
             group: group("g"),
             members: 3
         })
@@ -145,7 +146,7 @@ fn commits_belong_to_a_generation() {
 }
 
 #[test]
-fn a_new_coordinator_knows_the_last_generation() {
+fn new_coordinator_restores_the_last_generation() {
     let mut clients = Clients::new(&["a", "b"]);
     clients.run(4);
     clients.fail_over();
@@ -158,10 +159,11 @@ fn a_new_coordinator_knows_the_last_generation() {
 }
 
 #[test]
-fn the_next_run_of_a_static_member_disturbs_nobody() {
+fn static_member_restart_causes_no_rebalance() {
     let mut clients = Clients::new(&["a"]);
-    // It says what it reads, which is something else each time.
-    clients.come("s", true);
+    // A cooperative client reports its owned partitions, so its subscription bytes differ on each
+    // join.
+    clients.add_client("s", true);
     let instance = Some(InstanceId::new("one").unwrap());
     let join = |clients: &mut Clients| {
         let request = ClassicJoin {
@@ -183,7 +185,7 @@ fn the_next_run_of_a_static_member_disturbs_nobody() {
     assert_ne!(second.member, first.member);
     clients.run(2);
     assert_eq!(
-        (clients.read().len(), clients.joined("a").generation),
+        (clients.owned_partitions().len(), clients.joined("a").generation),
         (6, first.generation)
     );
     let fenced = ClassicSender {
@@ -191,15 +193,15 @@ fn the_next_run_of_a_static_member_disturbs_nobody() {
         ..Clients::sender(&first)
     };
     let context = context(&clients.world.image, clients.world.now);
-    let refused = clients
+    let result = clients
         .world
         .coordinator
         .classic_heartbeat(context, &fenced);
-    assert!(matches!(refused, Err(GroupError::FencedInstance { .. })));
+    assert!(matches!(result, Err(GroupError::FencedInstance { .. })));
 }
 
 #[test]
-fn a_static_leader_that_is_back_leaves_the_assignment_and_may_watch_the_topics() {
+fn rejoining_static_leader_keeps_the_assignment() {
     for may_skip_assignment in [false, true] {
         let mut clients = Clients::new(&["a", "b"]);
         let join = |clients: &mut Clients, topic: u8| {
@@ -226,49 +228,49 @@ fn a_static_leader_that_is_back_leaves_the_assignment_and_may_watch_the_topics()
         };
         assert_eq!((&second.leader, second.members.len()), (leader, members));
         clients.run(2);
-        assert_eq!(clients.read().len(), 6);
-        // Other topics are shared out anew.
+        assert_eq!(clients.owned_partitions().len(), 6);
+        // A different topic subscription triggers a rebalance.
         join(&mut clients, b'y');
         assert_eq!(clients.state(), GroupState::PreparingRebalance);
     }
 }
 
 #[test]
-fn the_last_one_leaves_an_empty_group_that_either_protocol_may_use() {
+fn empty_group_can_be_reused_by_either_protocol() {
     let mut clients = Clients::new(&["a"]);
-    clients.other_words = Some(vec![7]);
+    clients.custom_metadata = Some(vec![7]);
     clients.run(3);
-    let consumer = joining("new", &["x"]);
+    let consumer = join_heartbeat("new", &["x"]);
     assert!(matches!(
         clients.world.send(&consumer),
-        Err(GroupError::OtherProtocol { .. })
+        Err(GroupError::ProtocolMismatch { .. })
     ));
     clients.commit("a").unwrap();
     clients.leave("a");
     assert_eq!(clients.state(), GroupState::Empty);
     clients.world.join_with(&consumer).unwrap();
     assert_eq!(clients.world.committed(&partition("x", 0)), Some(5));
-    clients.come("a", false);
-    clients.act("a");
+    clients.add_client("a", false);
+    clients.step("a");
     assert_eq!(
-        clients.classic["a"].at,
-        At::Outside(None),
-        "members of the other protocol are there"
+        clients.classic["a"].state,
+        ClientState::Unjoined(None),
+        "the group has members of the other protocol"
     );
-    clients.pass(45_000);
+    clients.advance_time(45_000);
     clients.run(3);
     assert_eq!(
-        (clients.state(), clients.read().len()),
+        (clients.state(), clients.owned_partitions().len()),
         (GroupState::Stable, 6)
     );
     assert_eq!(clients.world.committed(&partition("x", 0)), Some(5));
 }
 
 #[test]
-fn members_that_share_no_protocol_cannot_share_a_group() {
+fn join_without_a_common_protocol_is_rejected() {
     let mut clients = Clients::new(&["a"]);
     clients.run(3);
-    let mut refusal = |change: fn(&mut ClassicJoin)| {
+    let mut join_error = |change: fn(&mut ClassicJoin)| {
         let mut request = clients.request("b", None);
         change(&mut request);
         let context = context(&clients.world.image, clients.world.now);
@@ -280,15 +282,15 @@ fn members_that_share_no_protocol_cannot_share_a_group() {
     };
     let no_common = GroupError::NoCommonProtocol { group: group("g") };
     assert_eq!(
-        refusal(|join| join.protocols[0].0 = "sticky".to_owned()),
+        join_error(|join| join.protocols[0].0 = "sticky".to_owned()),
         no_common
     );
-    assert_eq!(refusal(|join| join.protocols.clear()), no_common);
+    assert_eq!(join_error(|join| join.protocols.clear()), no_common);
     assert_eq!(
-        refusal(|join| join.protocol_type = "connect".to_owned()),
+        join_error(|join| join.protocol_type = "connect".to_owned()),
         no_common
     );
-    let short = refusal(|join| join.session_timeout_ms = 5);
+    let short = join_error(|join| join.session_timeout_ms = 5);
     assert!(matches!(
         short,
         GroupError::InvalidSessionTimeout { sent: 5, .. }
@@ -304,29 +306,29 @@ proptest! {
     })]
 
     #[test]
-    fn whatever_happens_the_living_share_all_partitions_in_the_end(
+    fn live_members_eventually_own_all_partitions(
         choices in prop::collection::vec((0..12_u8, 0..5_u8, 0..20_u64), 1..120),
     ) {
         let names = ["a", "b", "c", "d", "e"];
         let mut clients = Clients::new(&names[..3]);
-        for (what, who, how) in choices {
-            let name = names[usize::from(who)];
-            match what {
+        for (action, client_index, amount) in choices {
+            let name = names[usize::from(client_index)];
+            match action {
                 0 => drop(clients.classic.remove(name)),
-                1 if !clients.classic.contains_key(name) => clients.come(name, false),
+                1 if !clients.classic.contains_key(name) => clients.add_client(name, false),
                 2 => clients.fail_over(),
-                3 => clients.pass(how * 1_000),
-                4..=6 => clients.pass(how * 50),
-                7.. if clients.classic.contains_key(name) => clients.act(name),
+                3 => clients.advance_time(amount * 1_000),
+                4..=6 => clients.advance_time(amount * 50),
+                7.. if clients.classic.contains_key(name) => clients.step(name),
                 _ => {}
             }
-            let read = clients.read();
-            prop_assert!(read.windows(2).all(|pair| pair[0] != pair[1]), "read twice: {:?}", read);
+            let read = clients.owned_partitions();
+            prop_assert!(read.windows(2).all(|pair| pair[0] != pair[1]), "partition owned twice: {:?}", read);
         }
         clients.run(90);
         if !clients.classic.is_empty() {
             prop_assert_eq!(clients.state(), GroupState::Stable);
-            prop_assert_eq!(clients.read(), [0, 1, 2, 3, 4, 5]);
+            prop_assert_eq!(clients.owned_partitions(), [0, 1, 2, 3, 4, 5]);
         }
     }
 }

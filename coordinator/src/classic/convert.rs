@@ -1,102 +1,102 @@
-//! A group changes its protocol while its members go on: from one whose leader assigns to one whose
-//! assignment is computed here, and back (KIP-848's migration).
+//! Online conversion between a classic group and a consumer group (the migration of KIP-848).
 
 use trimaran_metadata::MetadataImage;
 use trimaran_types::TopicPartition;
 
 use super::group::{ClassicGroup, ClassicMember, Phase};
-use crate::consumer::{ConsumerGroup, Current, MemberMetadata};
+use crate::consumer::{ConsumerGroup, CurrentAssignment, MemberMetadata};
 use crate::records::{
-    Fact, GroupEpoch, MemberSubscription, Partitions, assigned, assignment_bytes, has_user_data,
+    Payload, GroupEpoch, MemberSubscription, Partitions, decode_assignment, encode_assignment, has_user_data,
 };
 use crate::{MemberEpoch, Subscription};
 
 /// What the log has to say of a classic group's members, for the group to go on with an assignment that is
 /// computed here. `None` if they are not consumers, or if their assignor adds data that would be lost.
-pub(crate) fn to_computed(group: &ClassicGroup, image: &MetadataImage) -> Option<Vec<Fact>> {
+pub(crate) fn upgrade_to_consumer(group: &ClassicGroup, image: &MetadataImage) -> Option<Vec<Payload>> {
     if group.protocol_type != "consumer" {
         return None;
     }
-    // The first generation may not have begun yet, and no member has epoch 0.
+    // The first generation may not have started yet, and 0 is not a valid member epoch.
     let epoch = group.generation.max(1);
-    let mut facts = vec![Fact::Classic(None)];
-    let mut taken = Partitions::new();
+    let mut payloads = vec![Payload::Classic(None)];
+    let mut claimed = Partitions::new();
     for (id, member) in &group.members {
-        let (_, said) = member.protocols.first()?;
-        let wish = MemberSubscription::read(said)?;
+        let (_, encoded) = member.protocols.first()?;
+        let subscription = MemberSubscription::parse(encoded)?;
         if has_user_data(&member.assignment) {
             return None;
         }
-        // Who has joined and not been given anything yet says itself what it holds.
-        let held = if member.assignment.is_empty() {
-            wish.held.clone()
+        // A member that has rejoined and has no assignment yet reports its owned partitions in its
+        // subscription.
+        let owned = if member.assignment.is_empty() {
+            subscription.owned.clone()
         } else {
-            assigned(&member.assignment)?
+            decode_assignment(&member.assignment)?
         };
-        let held: Partitions = held
+        let owned: Partitions = owned
             .iter()
-            .filter_map(|partition| image.id_of(partition))
-            .filter(|partition| taken.insert(*partition))
+            .filter_map(|partition| image.resolve_partition_id(partition))
+            .filter(|partition| claimed.insert(*partition))
             .collect();
-        facts.extend([
-            Fact::Member(id.clone(), Some(metadata(member, wish))),
-            Fact::Target(id.clone(), Some(held.clone())),
-            Fact::Current(id.clone(), Some(holding(held, epoch))),
+        payloads.extend([
+            Payload::Member(id.clone(), Some(member_metadata(member, subscription))),
+            Payload::Target(id.clone(), Some(owned.clone())),
+            Payload::Current(id.clone(), Some(stable_assignment(owned, epoch))),
         ]);
     }
-    facts.push(Fact::Epoch(Some(GroupEpoch {
+    payloads.push(Payload::Epoch(Some(GroupEpoch {
         epoch,
         empty_since: None,
     })));
-    facts.push(Fact::TargetEpoch(Some(epoch)));
-    Some(facts)
+    payloads.push(Payload::TargetEpoch(Some(epoch)));
+    Some(payloads)
 }
 
-fn metadata(member: &ClassicMember, wish: MemberSubscription) -> MemberMetadata {
+fn member_metadata(member: &ClassicMember, subscription: MemberSubscription) -> MemberMetadata {
     MemberMetadata {
         instance: member.instance.clone(),
-        rack: wish.rack,
+        rack: subscription.rack,
         client: member.client.clone(),
         subscription: Subscription {
-            names: wish.topics,
+            names: subscription.topics,
             pattern: None,
         },
         rebalance_timeout_ms: member.rebalance_timeout_ms,
         session_timeout_ms: Some(member.session_timeout_ms),
         assignor: None,
-        classic: Some(member.protocols.clone()),
+        classic_protocols: Some(member.protocols.clone()),
     }
 }
 
-fn holding(assigned: Partitions, epoch: i32) -> Current {
-    Current {
+fn stable_assignment(assigned: Partitions, epoch: i32) -> CurrentAssignment {
+    CurrentAssignment {
         epoch: MemberEpoch(epoch),
         previous_epoch: MemberEpoch(epoch),
         assigned,
-        ..Current::joining()
+        ..CurrentAssignment::joining()
     }
 }
 
-/// The classic group that a group becomes again when all of its members speak the classic protocol; `None`
-/// while one does not, or there are none.
-pub(crate) fn from_computed(group: &ConsumerGroup, image: &MetadataImage) -> Option<ClassicGroup> {
+/// Converts a consumer group back into a classic group. Returns `None` if the group is empty or has
+/// a member that does not use the classic protocol.
+pub(crate) fn downgrade_to_classic(group: &ConsumerGroup, image: &MetadataImage) -> Option<ClassicGroup> {
     let mut classic = ClassicGroup::new("consumer");
     for (id, member) in &group.members {
         let current = group.current.get(id);
-        let held = current.map(|current| names(image, &current.assigned));
-        let known = ClassicMember {
+        let owned = current.map(|current| to_topic_partitions(image, &current.assigned));
+        let classic_member = ClassicMember {
             instance: member.instance.clone(),
             client: member.client.clone(),
             session_timeout_ms: member.session_timeout_ms.unwrap_or_default(),
             rebalance_timeout_ms: member.rebalance_timeout_ms,
-            protocols: member.classic.clone()?,
-            assignment: assignment_bytes(&held.unwrap_or_default()),
-            joining: None,
-            syncing: None,
+            protocols: member.classic_protocols.clone()?,
+            assignment: encode_assignment(&owned.unwrap_or_default()),
+            pending_join: None,
+            pending_sync: None,
             synced: true,
         };
-        classic.members.insert(id.clone(), known);
-        // Whoever is at the last epoch may commit until the next generation begins.
+        classic.members.insert(id.clone(), classic_member);
+        // Members at the latest epoch may commit until the next generation starts.
         let epoch = current.map_or(0, |current| current.epoch.0);
         classic.generation = classic.generation.max(epoch);
     }
@@ -105,13 +105,14 @@ pub(crate) fn from_computed(group: &ConsumerGroup, image: &MetadataImage) -> Opt
     (!classic.members.is_empty()).then_some(classic)
 }
 
-/// Partitions by name, as members of classic groups call them. Those of topics that are gone have none.
-pub(crate) fn names(image: &MetadataImage, partitions: &Partitions) -> Vec<TopicPartition> {
-    let named = partitions.iter().filter_map(|id| {
+/// Resolves topic ids to the names that classic members use. Partitions of deleted topics are
+/// omitted.
+pub(crate) fn to_topic_partitions(image: &MetadataImage, partitions: &Partitions) -> Vec<TopicPartition> {
+    let resolved = partitions.iter().filter_map(|id| {
         Some(TopicPartition {
             topic: image.topics.get(id.topic_id)?.name.clone(),
             partition: id.partition,
         })
     });
-    named.collect()
+    resolved.collect()
 }

@@ -1,34 +1,34 @@
-//! [`ClassicGroup`]: a group whose leader computes who reads what.
+//! [`ClassicGroup`]: the in-memory state of a classic group.
 //!
-//! Only what the leader decided is in the log ([`ClassicGroupValue`]); who is just joining is not. A new
-//! coordinator takes the last generation for the current one, and members that were joining do so again.
+//! Only completed rebalances are persisted ([`ClassicGroupValue`]), not joins in progress. A new
+//! coordinator resumes at the last persisted generation, and members that were joining retry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use trimaran_types::{MonotonicTime, Timestamp, TopicName};
 
-use super::messages::{Joined, Synced, WaiterId};
+use super::messages::{Join, Sync, WaiterId};
 use crate::records::{ClassicGroupValue, ClassicMemberValue, MemberSubscription};
 use crate::{Client, GroupState, InstanceId, MemberId};
 
-/// Members wait for each other for so long at the least, whatever they ask for.
+/// Lower bound of the rebalance timeout, whatever the members request.
 const REBALANCE_MS_MIN: u64 = 1_000;
 
-/// What a classic group is doing.
+/// The rebalance phase of a classic group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Phase {
-    /// It has no members.
+    /// The group has no members.
     Empty,
-    /// Members are joining; those that do not in time are left out.
+    /// The group is waiting for members to join, and removes those that miss the deadline.
     Joining {
-        /// Until when a new group waits for more members, if the last one came lately.
+        /// The end of the initial rebalance delay, during which a new group waits for more members.
         open_until: MonotonicTime,
-        /// When whoever has not joined is left out.
-        give_up_at: MonotonicTime,
+        /// When members that have not joined are removed.
+        deadline: MonotonicTime,
     },
-    /// Who is in is known; the leader computes who reads what.
+    /// Membership is settled, and the group is waiting for the leader's assignment.
     Syncing,
-    /// Every member knows what it reads.
+    /// The leader has submitted the assignment.
     Stable,
 }
 
@@ -41,15 +41,15 @@ pub(crate) struct ClassicMember {
     pub(crate) rebalance_timeout_ms: u32,
     pub(crate) protocols: Vec<(String, Vec<u8>)>,
     pub(crate) assignment: Vec<u8>,
-    /// Its join that waits for the others.
-    pub(crate) joining: Option<WaiterId>,
-    /// Its sync that waits for the leader.
-    pub(crate) syncing: Option<WaiterId>,
-    /// Whether it has asked for its assignment in this generation.
+    /// The member's JoinGroup request, while it waits for the other members.
+    pub(crate) pending_join: Option<WaiterId>,
+    /// The member's SyncGroup request, while it waits for the leader.
+    pub(crate) pending_sync: Option<WaiterId>,
+    /// Whether the member has sent SyncGroup in this generation.
     pub(crate) synced: bool,
 }
 
-/// A group whose leader computes who reads what.
+/// A group whose leader computes the assignment.
 #[derive(Debug, Clone)]
 pub(crate) struct ClassicGroup {
     pub(crate) phase: Phase,
@@ -58,8 +58,8 @@ pub(crate) struct ClassicGroup {
     pub(crate) protocol: Option<String>,
     pub(crate) leader: Option<MemberId>,
     pub(crate) members: BTreeMap<MemberId, ClassicMember>,
-    /// Ids that were given out and have not come back yet.
-    pub(crate) expected: BTreeSet<MemberId>,
+    /// Member ids that were assigned to clients that have not rejoined with them yet.
+    pub(crate) pending_members: BTreeSet<MemberId>,
 }
 
 impl ClassicGroup {
@@ -71,27 +71,27 @@ impl ClassicGroup {
             protocol: None,
             leader: None,
             members: BTreeMap::new(),
-            expected: BTreeSet::new(),
+            pending_members: BTreeSet::new(),
         }
     }
 
-    /// The group as the log has it.
-    pub(crate) fn loaded(value: &ClassicGroupValue) -> Self {
+    /// Restores a group from its persisted record.
+    pub(crate) fn from_record(value: &ClassicGroupValue) -> Self {
         let protocol = value.protocol.clone().unwrap_or_default();
         let member = |member: &ClassicMemberValue| {
             let ms = |ms| u32::try_from(ms).unwrap_or_default();
-            let loaded = ClassicMember {
+            let loaded_member = ClassicMember {
                 instance: member.instance.clone(),
                 client: member.client.clone(),
                 session_timeout_ms: ms(member.session_timeout_ms),
                 rebalance_timeout_ms: ms(member.rebalance_timeout_ms),
                 protocols: vec![(protocol.clone(), member.subscription.clone())],
                 assignment: member.assignment.clone(),
-                joining: None,
-                syncing: None,
+                pending_join: None,
+                pending_sync: None,
                 synced: true,
             };
-            (member.member.clone(), loaded)
+            (member.member.clone(), loaded_member)
         };
         Self {
             phase: if value.members.is_empty() {
@@ -107,8 +107,8 @@ impl ClassicGroup {
         }
     }
 
-    /// What goes into the log.
-    pub(crate) fn value(&self, since: Timestamp) -> ClassicGroupValue {
+    /// Returns the record value that persists the group.
+    pub(crate) fn to_record(&self, since: Timestamp) -> ClassicGroupValue {
         let member = |(id, member): (&MemberId, &ClassicMember)| {
             let ms = |ms| i32::try_from(ms).unwrap_or(i32::MAX);
             ClassicMemberValue {
@@ -117,7 +117,7 @@ impl ClassicGroup {
                 client: member.client.clone(),
                 rebalance_timeout_ms: ms(member.rebalance_timeout_ms),
                 session_timeout_ms: ms(member.session_timeout_ms),
-                subscription: self.wish(member),
+                subscription: self.selected_metadata(member),
                 assignment: member.assignment.clone(),
             }
         };
@@ -126,7 +126,7 @@ impl ClassicGroup {
             generation: self.generation,
             protocol: self.protocol.clone(),
             leader: self.leader.clone(),
-            since: Some(since),
+            state_timestamp: Some(since),
             members: self.members.iter().map(member).collect(),
         }
     }
@@ -140,18 +140,18 @@ impl ClassicGroup {
         }
     }
 
-    /// What a member wants, in the words of the chosen protocol.
-    pub(crate) fn wish(&self, member: &ClassicMember) -> Vec<u8> {
+    /// Returns the member's metadata (its subscription) for the selected protocol.
+    pub(crate) fn selected_metadata(&self, member: &ClassicMember) -> Vec<u8> {
         let chosen = |(name, _): &&(String, Vec<u8>)| Some(name) == self.protocol.as_ref();
         member
             .protocols
             .iter()
             .find(chosen)
-            .map(|(_, wish)| wish.clone())
+            .map(|(_, metadata)| metadata.clone())
             .unwrap_or_default()
     }
 
-    pub(crate) fn holder(&self, instance: &InstanceId) -> Option<&MemberId> {
+    pub(crate) fn static_member(&self, instance: &InstanceId) -> Option<&MemberId> {
         self.members
             .iter()
             .find(|(_, member)| member.instance.as_ref() == Some(instance))
@@ -161,7 +161,7 @@ impl ClassicGroup {
     /// Whether a member with these protocols can join: all current members must support one of them.
     pub(crate) fn supports(&self, protocol_type: &str, protocols: &[(String, Vec<u8>)]) -> bool {
         let has_same_type = self.members.is_empty() || self.protocol_type == protocol_type;
-        let is_shared = |name: &str| self.members.values().all(|member| member.knows(name));
+        let is_shared = |name: &str| self.members.values().all(|member| member.supports_protocol(name));
         !protocol_type.is_empty()
             && has_same_type
             && protocols.iter().any(|(name, _)| is_shared(name))
@@ -176,18 +176,18 @@ impl ClassicGroup {
     /// The topics in the members' subscriptions, for a group of consumers.
     pub(crate) fn subscribed_topics(&self) -> BTreeSet<TopicName> {
         let protocols = self.members.values().flat_map(|member| &member.protocols);
-        let subscriptions = protocols.filter_map(|(_, bytes)| MemberSubscription::read(bytes));
+        let subscriptions = protocols.filter_map(|(_, bytes)| MemberSubscription::parse(bytes));
         subscriptions.flat_map(|it| it.topics).collect()
     }
 
-    /// The protocol that most members like best, among those that all know.
+    /// Returns the protocol that most members prefer, among those that all support.
     pub(crate) fn elect_protocol(&self) -> Option<String> {
-        let known_to_all = |name: &str| self.members.values().all(|member| member.knows(name));
+        let supported_by_all = |name: &str| self.members.values().all(|member| member.supports_protocol(name));
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
         for member in self.members.values() {
             let mut names = member.protocols.iter().map(|(name, _)| name.as_str());
-            if let Some(best) = names.find(|name| known_to_all(name)) {
-                *votes.entry(best).or_default() += 1;
+            if let Some(preferred) = names.find(|name| supported_by_all(name)) {
+                *votes.entry(preferred).or_default() += 1;
             }
         }
         votes
@@ -196,13 +196,13 @@ impl ClassicGroup {
             .map(|(name, _)| name.to_owned())
     }
 
-    /// The answer to a member's join in this generation.
-    pub(crate) fn joined(&self, member: &MemberId, with_members: bool) -> Joined {
+    /// Builds the member's JoinGroup response for the current generation.
+    pub(crate) fn join_response(&self, member: &MemberId, with_members: bool) -> Join {
         let is_leader = self.leader.as_ref() == Some(member);
-        let all = |(id, other): (&MemberId, &ClassicMember)| {
-            (id.clone(), other.instance.clone(), self.wish(other))
+        let member_entry = |(id, other): (&MemberId, &ClassicMember)| {
+            (id.clone(), other.instance.clone(), self.selected_metadata(other))
         };
-        Joined {
+        Join {
             member: member.clone(),
             generation: self.generation,
             protocol_type: self.protocol_type.clone(),
@@ -210,23 +210,23 @@ impl ClassicGroup {
             leader: self.leader.clone().unwrap_or_else(|| member.clone()),
             skips_assignment: false,
             members: if is_leader && with_members {
-                self.members.iter().map(all).collect()
+                self.members.iter().map(member_entry).collect()
             } else {
                 Vec::new()
             },
         }
     }
 
-    /// The answer to a member's sync in this generation.
-    pub(crate) fn synced(&self, member: &ClassicMember) -> Synced {
-        Synced {
+    /// Builds the member's SyncGroup response for the current generation.
+    pub(crate) fn sync_response(&self, member: &ClassicMember) -> Sync {
+        Sync {
             protocol_type: self.protocol_type.clone(),
             protocol: self.protocol.clone().unwrap_or_default(),
             assignment: member.assignment.clone(),
         }
     }
 
-    /// How long members wait for each other.
+    /// Returns how long a rebalance waits for members: the largest of their timeouts.
     pub(crate) fn rebalance_timeout_ms(&self) -> u64 {
         let longest = self
             .members
@@ -238,7 +238,7 @@ impl ClassicGroup {
 }
 
 impl ClassicMember {
-    fn knows(&self, protocol: &str) -> bool {
+    fn supports_protocol(&self, protocol: &str) -> bool {
         self.protocols.iter().any(|(name, _)| name == protocol)
     }
 }

@@ -1,19 +1,20 @@
-//! [`join`]: a member joins, or joins again.
+//! [`join`]: JoinGroup handling for classic groups.
 
 use super::group::{ClassicMember, Phase};
-use super::messages::{ClassicAnswer, ClassicJoin};
+use super::messages::{ClassicResponse, ClassicJoin};
 use super::rebalance::{complete_if_all_joined, rebalance};
-use super::step::Step;
+use super::operation::GroupOperation;
 use crate::records::MemberSubscription;
 use crate::timers::Timer;
 use crate::{CoordinatorSettings, GroupError, InstanceId, MemberId};
 
-/// Takes a join. When it is not refused, its answer comes once a generation has begun.
-pub(crate) fn join(step: &mut Step<'_, '_>, request: &ClassicJoin) -> Result<(), GroupError> {
+/// Handles a JoinGroup request. Unless it is rejected, the response is sent once a generation has
+/// started.
+pub(crate) fn join(step: &mut GroupOperation<'_, '_>, request: &ClassicJoin) -> Result<(), GroupError> {
     let holder = request
         .instance
         .as_ref()
-        .and_then(|it| step.group.holder(it))
+        .and_then(|it| step.group.static_member(it))
         .cloned();
     if !step
         .group
@@ -24,26 +25,26 @@ pub(crate) fn join(step: &mut Step<'_, '_>, request: &ClassicJoin) -> Result<(),
         });
     }
     match (&request.member, &request.instance) {
-        (Some(member), instance) => join_as(step, request, member, instance.as_ref()),
+        (Some(member), instance) => join_with_member_id(step, request, member, instance.as_ref()),
         (None, Some(instance)) => match holder {
-            Some(holder) => take_over(step, request, instance, &holder),
-            None => admit(step, request, &request.fresh_member),
+            Some(holder) => replace_static_member(step, request, instance, &holder),
+            None => add_member(step, request, &request.generated_member_id),
         },
-        (None, None) if request.must_know_its_id => {
-            check_room(step, &request.fresh_member)?;
-            let member = request.fresh_member.clone();
+        (None, None) if request.requires_member_id => {
+            check_group_size(step, &request.generated_member_id)?;
+            let member = request.generated_member_id.clone();
             let timer = Timer::Session(step.id.clone(), member.clone());
             step.timers
                 .set(timer, step.now.plus_ms(request.session_timeout_ms.into()));
-            step.group.expected.insert(member.clone());
+            step.group.pending_members.insert(member.clone());
             Err(GroupError::MemberIdRequired { member })
         }
-        (None, None) => admit(step, request, &request.fresh_member),
+        (None, None) => add_member(step, request, &request.generated_member_id),
     }
 }
 
-/// Whether a member may ask for such a session.
-pub(crate) fn check_timeout(
+/// Checks that the requested session timeout is within the configured range.
+pub(crate) fn check_session_timeout(
     settings: &CoordinatorSettings,
     request: &ClassicJoin,
 ) -> Result<(), GroupError> {
@@ -61,10 +62,10 @@ pub(crate) fn check_timeout(
     })
 }
 
-fn check_room(step: &Step<'_, '_>, member: &MemberId) -> Result<(), GroupError> {
+fn check_group_size(step: &GroupOperation<'_, '_>, member: &MemberId) -> Result<(), GroupError> {
     let limit = step.settings.group_size_max;
-    let taken = step.group.members.len() + step.group.expected.len();
-    if taken < limit || step.group.expected.contains(member) {
+    let size = step.group.members.len() + step.group.pending_members.len();
+    if size < limit || step.group.pending_members.contains(member) {
         return Ok(());
     }
     Err(GroupError::GroupFull {
@@ -73,67 +74,67 @@ fn check_room(step: &Step<'_, '_>, member: &MemberId) -> Result<(), GroupError> 
     })
 }
 
-/// A member that has an id.
-fn join_as(
-    step: &mut Step<'_, '_>,
+/// Handles a join that carries a member id.
+fn join_with_member_id(
+    step: &mut GroupOperation<'_, '_>,
     request: &ClassicJoin,
     member: &MemberId,
     instance: Option<&InstanceId>,
 ) -> Result<(), GroupError> {
-    if instance.is_none() && step.group.expected.contains(member) {
-        admit(step, request, member)?;
+    if instance.is_none() && step.group.pending_members.contains(member) {
+        add_member(step, request, member)?;
         return Ok(());
     }
     step.check_instance(member, instance)?;
-    let Some(known) = step.group.members.get(member) else {
+    let Some(existing) = step.group.members.get(member) else {
         return Err(step.unknown_member(member));
     };
-    let wants_the_same = known.protocols == request.protocols;
+    let subscription_unchanged = existing.protocols == request.protocols;
     let is_leader = step.group.leader.as_ref() == Some(member);
     match step.group.phase {
-        // It may have missed the answer to its last join.
-        Phase::Syncing if wants_the_same => answer_now(step, request, member, true),
-        Phase::Stable if wants_the_same && !is_leader => answer_now(step, request, member, false),
-        _ => wait_for_the_others(step, request, member),
+        // The member may have missed the response to its previous join.
+        Phase::Syncing if subscription_unchanged => respond_immediately(step, request, member, true),
+        Phase::Stable if subscription_unchanged && !is_leader => respond_immediately(step, request, member, false),
+        _ => await_next_generation(step, request, member),
     }
     Ok(())
 }
 
-fn answer_now(
-    step: &mut Step<'_, '_>,
+fn respond_immediately(
+    step: &mut GroupOperation<'_, '_>,
     request: &ClassicJoin,
     member: &MemberId,
     with_members: bool,
 ) {
-    let joined = step.group.joined(member, with_members);
-    step.answer(request.waiter, Ok(ClassicAnswer::Joined(joined)));
-    step.begin_session(member);
+    let joined = step.group.join_response(member, with_members);
+    step.respond(request.waiter, Ok(ClassicResponse::Join(joined)));
+    step.renew_session(member);
 }
 
-/// A new member.
-fn admit(
-    step: &mut Step<'_, '_>,
+/// Adds a new member, if the group is not full.
+fn add_member(
+    step: &mut GroupOperation<'_, '_>,
     request: &ClassicJoin,
     member: &MemberId,
 ) -> Result<(), GroupError> {
-    check_room(step, member)?;
-    step.group.expected.remove(member);
+    check_group_size(step, member)?;
+    step.group.pending_members.remove(member);
     if step.group.members.is_empty() {
         step.group.protocol_type.clone_from(&request.protocol_type);
         step.group.leader = Some(member.clone());
     }
-    wait_for_the_others(step, request, member);
+    await_next_generation(step, request, member);
     Ok(())
 }
 
-/// The member waits for the next generation, which begins once all have joined.
-fn wait_for_the_others(step: &mut Step<'_, '_>, request: &ClassicJoin, member: &MemberId) {
+/// Holds the member's join until the next generation, which starts once all members have joined.
+fn await_next_generation(step: &mut GroupOperation<'_, '_>, request: &ClassicJoin, member: &MemberId) {
     let is_new = !step.group.members.contains_key(member);
-    let error = step.rebalancing();
+    let error = step.rebalance_in_progress();
     let (mut instance, mut assignment) = (request.instance.clone(), Vec::new());
-    if let Some(mut before) = step.group.members.remove(member) {
-        step.refuse_waiting(&mut before, &error);
-        (instance, assignment) = (before.instance, before.assignment);
+    if let Some(mut previous) = step.group.members.remove(member) {
+        step.fail_pending_requests(&mut previous, &error);
+        (instance, assignment) = (previous.instance, previous.assignment);
     }
     let joining = ClassicMember {
         instance,
@@ -142,22 +143,22 @@ fn wait_for_the_others(step: &mut Step<'_, '_>, request: &ClassicJoin, member: &
         rebalance_timeout_ms: request.rebalance_timeout_ms,
         protocols: request.protocols.clone(),
         assignment,
-        joining: Some(request.waiter),
-        syncing: None,
+        pending_join: Some(request.waiter),
+        pending_sync: None,
         synced: false,
     };
     step.group.members.insert(member.clone(), joining);
-    step.begin_session(member);
+    step.renew_session(member);
     if let Phase::Joining {
         open_until,
-        give_up_at,
+        deadline: give_up_at,
     } = &mut step.group.phase
     {
-        // While a new group is open, each new member keeps it open for a little longer.
+        // During the initial rebalance delay, each new member extends the delay.
         if is_new && *open_until > step.now {
-            let later = step.now.plus_ms(step.settings.classic_join_delay_ms);
-            *open_until = later.min(*give_up_at);
-            step.timers.set(Timer::Joins(step.id.clone()), *open_until);
+            let extended = step.now.plus_ms(step.settings.classic_join_delay_ms);
+            *open_until = extended.min(*give_up_at);
+            step.timers.set(Timer::JoinPhase(step.id.clone()), *open_until);
         }
         complete_if_all_joined(step);
     } else {
@@ -167,21 +168,21 @@ fn wait_for_the_others(step: &mut Step<'_, '_>, request: &ClassicJoin, member: &
 
 /// Whether a restarted member needs no new assignment. Only a consumer's topics count: the other fields of its
 /// subscription change with every restart, and the metadata of other protocols is opaque.
-fn want_the_same(before: &[u8], now: &[u8]) -> bool {
-    let topics = |metadata: &[u8]| MemberSubscription::read(metadata).map(|it| it.topics);
-    topics(before) == topics(now)
+fn same_topics(previous: &[u8], current: &[u8]) -> bool {
+    let topics = |metadata: &[u8]| MemberSubscription::parse(metadata).map(|it| it.topics);
+    topics(previous) == topics(current)
 }
 
-/// The next run of a static member takes the place of the last one. If it wants the same, nobody else
-/// has to join again.
-fn take_over(
-    step: &mut Step<'_, '_>,
+/// Replaces a static member with its restarted instance. No rebalance is needed if its subscription
+/// is unchanged.
+fn replace_static_member(
+    step: &mut GroupOperation<'_, '_>,
     request: &ClassicJoin,
     instance: &InstanceId,
     holder: &MemberId,
 ) -> Result<(), GroupError> {
-    let member = &request.fresh_member;
-    let Some(mut before) = step.group.members.remove(holder) else {
+    let member = &request.generated_member_id;
+    let Some(mut previous) = step.group.members.remove(holder) else {
         return Err(step.unknown_member(holder));
     };
     let fenced = GroupError::FencedInstance {
@@ -189,35 +190,36 @@ fn take_over(
         instance: instance.clone(),
         holder: member.clone(),
     };
-    step.refuse_waiting(&mut before, &fenced);
+    step.fail_pending_requests(&mut previous, &fenced);
     step.timers
         .clear(&Timer::Session(step.id.clone(), holder.clone()));
-    let wish_before = step.group.wish(&before);
-    before.protocols.clone_from(&request.protocols);
-    let wants_the_same = want_the_same(&wish_before, &step.group.wish(&before));
+    let previous_metadata = step.group.selected_metadata(&previous);
+    previous.protocols.clone_from(&request.protocols);
+    let subscription_unchanged = same_topics(&previous_metadata, &step.group.selected_metadata(&previous));
     let was_leader = step.group.leader.as_ref() == Some(holder);
-    step.group.members.insert(member.clone(), before);
+    step.group.members.insert(member.clone(), previous);
     if was_leader {
         step.group.leader = Some(member.clone());
     }
     let keeps_protocol = step.group.elect_protocol() == step.group.protocol;
-    if step.group.phase != Phase::Stable || !wants_the_same || !keeps_protocol {
-        wait_for_the_others(step, request, member);
+    if step.group.phase != Phase::Stable || !subscription_unchanged || !keeps_protocol {
+        await_next_generation(step, request, member);
         return Ok(());
     }
-    if let Some(known) = step.group.members.get_mut(member) {
-        known.client = request.client.clone();
-        known.session_timeout_ms = request.session_timeout_ms;
-        known.rebalance_timeout_ms = request.rebalance_timeout_ms;
+    if let Some(existing) = step.group.members.get_mut(member) {
+        existing.client = request.client.clone();
+        existing.session_timeout_ms = request.session_timeout_ms;
+        existing.rebalance_timeout_ms = request.rebalance_timeout_ms;
     }
-    step.remember();
-    let mut joined = step.group.joined(member, request.may_skip_assignment);
+    step.persist();
+    let mut joined = step.group.join_response(member, request.may_skip_assignment);
     joined.skips_assignment = was_leader && request.may_skip_assignment;
     if was_leader && !request.may_skip_assignment {
-        // Told that it leads, it would compute an assignment that nobody waits for.
+        // If the member learnt that it is the leader, it would compute an assignment that the
+        // stable group would ignore.
         joined.leader = holder.clone();
     }
-    step.answer(request.waiter, Ok(ClassicAnswer::Joined(joined)));
-    step.begin_session(member);
+    step.respond(request.waiter, Ok(ClassicResponse::Join(joined)));
+    step.renew_session(member);
     Ok(())
 }

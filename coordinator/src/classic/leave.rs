@@ -2,26 +2,26 @@
 
 use super::group::Phase;
 use super::rebalance::{complete_if_all_joined, rebalance};
-use super::step::Step;
+use super::operation::GroupOperation;
 use crate::MemberId;
 use crate::timers::Timer;
 
 /// Removes members, and ids that were issued but not used yet. The remaining members have to rejoin.
-pub(crate) fn remove(step: &mut Step<'_, '_>, members: &[MemberId]) {
-    let mut was_in = false;
+pub(crate) fn remove(step: &mut GroupOperation<'_, '_>, members: &[MemberId]) {
+    let mut removed_any = false;
     for id in members {
         step.timers
             .clear(&Timer::Session(step.id.clone(), id.clone()));
-        step.group.expected.remove(id);
+        step.group.pending_members.remove(id);
         if let Some(mut member) = step.group.members.remove(id) {
-            was_in = true;
+            removed_any = true;
             let error = step.unknown_member(id);
-            step.refuse_waiting(&mut member, &error);
+            step.fail_pending_requests(&mut member, &error);
         }
     }
     match step.group.phase {
         Phase::Joining { .. } => complete_if_all_joined(step),
-        Phase::Syncing | Phase::Stable if was_in => rebalance(step),
+        Phase::Syncing | Phase::Stable if removed_any => rebalance(step),
         Phase::Empty | Phase::Syncing | Phase::Stable => {}
     }
 }

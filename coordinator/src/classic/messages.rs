@@ -1,113 +1,116 @@
-//! What members of a classic group say, and the answers.
+//! The requests and responses of the classic group protocol.
 
 use crate::{Client, GroupError, GroupId, InstanceId, MemberId};
 
-/// A request that waits for its answer, by a number that the broker gave it.
+/// A broker-assigned id of a request that is waiting for its response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WaiterId(pub u64);
 
-/// A waiting request gets its answer, together with the reply of the decision that it came with.
+/// The response to a waiting request. It is sent together with the reply of the decision that
+/// contains it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Woken {
-    /// The request.
+pub struct Completion {
+    /// The waiting request.
     pub waiter: WaiterId,
-    /// Its answer.
-    pub answer: Result<ClassicAnswer, GroupError>,
+    /// The response or error.
+    pub result: Result<ClassicResponse, GroupError>,
 }
 
-/// The answer to a request that waited.
+/// The response to a JoinGroup or SyncGroup request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ClassicAnswer {
-    /// To [`ClassicJoin`].
-    Joined(Joined),
-    /// To [`ClassicSync`].
-    Synced(Synced),
+pub enum ClassicResponse {
+    /// The response to a [`ClassicJoin`].
+    Join(Join),
+    /// The response to a [`ClassicSync`].
+    Sync(Sync),
 }
 
-/// A member joins a group, or joins it again (`JoinGroup`).
+/// A `JoinGroup` request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClassicJoin {
-    /// The group; the first member makes it.
+    /// The group, which is created by its first member.
     pub group: GroupId,
-    /// The member, if it has been given an id.
+    /// The member id, if one has been assigned.
     pub member: Option<MemberId>,
-    /// The id that it gets if it has none; drawn by the broker.
-    pub fresh_member: MemberId,
-    /// Whether a member without an id is sent away with one, to come back with it (version 4 on).
-    pub must_know_its_id: bool,
-    /// Whether a member that leads, and is back, can be told to leave the assignment as it is (version 9 on).
+    /// A broker-generated id, used if the member has none.
+    pub generated_member_id: MemberId,
+    /// Whether a new member must rejoin with its assigned id (version 4 and later).
+    pub requires_member_id: bool,
+    /// Whether the response can instruct a rejoining static leader to skip the assignment (version
+    /// 9 and later).
     pub may_skip_assignment: bool,
-    /// The lasting name of a static member.
+    /// The group instance id of a static member.
     pub instance: Option<InstanceId>,
-    /// Who it is.
+    /// The client id and host.
     pub client: Client,
-    /// What the group is for: `consumer`, `connect`.
+    /// The protocol type, such as `consumer` or `connect`.
     pub protocol_type: String,
-    /// The assignors that the member knows, in the order of its liking, each with what it wants.
+    /// The supported protocols (assignors) in order of preference, each with the member's metadata.
     pub protocols: Vec<(String, Vec<u8>)>,
-    /// How long it may be silent.
+    /// How long the member may go without a heartbeat.
     pub session_timeout_ms: u32,
-    /// How long the others wait for it when they share out anew.
+    /// How long a rebalance waits for this member to rejoin.
     pub rebalance_timeout_ms: u32,
-    /// Who waits for the answer.
+    /// Identifies this request in the later completion.
     pub waiter: WaiterId,
 }
 
-/// A generation has begun.
+/// A `JoinGroup` response, sent once a generation has started.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Joined {
-    /// The id of the one who joined.
+pub struct Join {
+    /// The id of the member that joined.
     pub member: MemberId,
     /// The generation.
     pub generation: i32,
-    /// What the group is for.
+    /// The protocol type.
     pub protocol_type: String,
-    /// The assignor that all know.
+    /// The selected protocol (assignor), which all members support.
     pub protocol: String,
-    /// Who computes the assignment.
+    /// The group leader, which computes the assignment.
     pub leader: MemberId,
-    /// Whether the leader leaves the assignment as it is, and only watches the topics.
+    /// Whether the leader must keep the existing assignment and only monitor topic metadata.
     pub skips_assignment: bool,
-    /// For the leader: every member, its lasting name, and what it wants. Empty for the others.
+    /// For the leader, each member's id, instance id and metadata. Empty for other members.
     pub members: Vec<(MemberId, Option<InstanceId>, Vec<u8>)>,
 }
 
-/// A member asks what it is to read; the leader brings the answer for all (`SyncGroup`).
+/// A `SyncGroup` request, which fetches the member's assignment. The leader's request supplies all
+/// assignments.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClassicSync {
-    /// Who asks.
+    /// The member that sent the request.
     pub sender: ClassicSender,
-    /// What the group is for, if told.
+    /// The protocol type, if the request has one.
     pub protocol_type: Option<String>,
-    /// The assignor, if told.
+    /// The protocol name, if the request has one.
     pub protocol: Option<String>,
-    /// From the leader: what each member is to read, in the words of the protocol.
+    /// Each member's encoded assignment. Only the leader sends these.
     pub assignments: Vec<(MemberId, Vec<u8>)>,
-    /// Who waits for the answer.
+    /// Identifies this request in the later completion.
     pub waiter: WaiterId,
 }
 
-/// What a member is to read.
+/// A `SyncGroup` response, which carries the member's assignment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Synced {
-    /// What the group is for.
+pub struct Sync {
+    /// The protocol type.
     pub protocol_type: String,
-    /// The assignor.
+    /// The selected protocol (assignor).
     pub protocol: String,
-    /// In the words of the protocol.
+    /// The assignment, in the protocol's encoding.
     pub assignment: Vec<u8>,
 }
 
-/// A member and the generation that it acts in.
+/// The identity and generation of the member that sent a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClassicSender {
     /// The group.
     pub group: GroupId,
     /// The member.
     pub member: MemberId,
-    /// Its lasting name, if it has one.
+    /// The group instance id of a static member.
     pub instance: Option<InstanceId>,
-    /// The generation of its last join.
+    /// The generation that the member last joined.
     pub generation: i32,
 }
 

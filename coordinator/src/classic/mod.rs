@@ -1,9 +1,10 @@
-//! Groups whose leader computes who reads what: the older protocol, which most clients speak.
+//! The classic group protocol, which most clients use and in which the group leader computes the
+//! assignment.
 //!
-//! Each change of members makes everybody join again. Once all have joined, or the slowest had its
-//! time, a *generation* begins: the leader is told who is in, computes the assignment in words that only
-//! the members understand, and hands it in with its sync. Whatever comes from another generation is
-//! refused.
+//! Every membership change makes all members rejoin. Once all have joined, or the rebalance timeout
+//! has expired, a new *generation* starts. The leader receives the member list, computes an
+//! assignment that is opaque to the coordinator, and submits it with SyncGroup. Requests from any
+//! other generation are rejected.
 
 mod convert;
 mod group;
@@ -12,21 +13,21 @@ mod leave;
 mod messages;
 mod rebalance;
 mod sender;
-mod step;
+mod operation;
 mod sync;
 
 #[cfg(test)]
 mod classic_test;
 
-pub(crate) use convert::{from_computed, names, to_computed};
+pub(crate) use convert::{downgrade_to_classic, to_topic_partitions, upgrade_to_consumer};
 pub(crate) use group::ClassicGroup;
-pub(crate) use join::{check_timeout, join};
+pub(crate) use join::{check_session_timeout, join};
 pub(crate) use leave::remove;
 pub use messages::{
-    ClassicAnswer, ClassicJoin, ClassicLeave, ClassicSender, ClassicSync, Joined, Synced, WaiterId,
-    Woken,
+    ClassicResponse, ClassicJoin, ClassicLeave, ClassicSender, ClassicSync, Join, Sync, WaiterId,
+    Completion,
 };
-pub(crate) use rebalance::{begin_anew, joins_are_due, syncs_are_due};
+pub(crate) use rebalance::{rebalance_after_downgrade, on_join_timeout, on_sync_timeout};
 pub(crate) use sender::{check_committer, heartbeat};
-pub(crate) use step::Step;
+pub(crate) use operation::GroupOperation;
 pub(crate) use sync::sync;

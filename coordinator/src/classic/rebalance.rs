@@ -1,24 +1,25 @@
-//! From one generation to the next.
+//! The rebalance of a classic group, which leads from one generation to the next.
 
 use super::group::Phase;
 use super::leave::remove;
-use super::messages::ClassicAnswer;
-use super::step::Step;
+use super::messages::ClassicResponse;
+use super::operation::GroupOperation;
 use crate::MemberId;
 use crate::timers::Timer;
 
-/// Makes everybody join again. A group without a generation waits a little for more members.
-pub(super) fn rebalance(step: &mut Step<'_, '_>) {
-    let error = step.rebalancing();
+/// Starts a rebalance, which makes all members rejoin. An empty group first waits for the initial
+/// rebalance delay.
+pub(super) fn rebalance(step: &mut GroupOperation<'_, '_>) {
+    let error = step.rebalance_in_progress();
     for id in step.group.members.keys().cloned().collect::<Vec<_>>() {
         let syncing = step
             .group
             .members
             .get_mut(&id)
-            .and_then(|member| member.syncing.take());
+            .and_then(|member| member.pending_sync.take());
         if let Some(waiter) = syncing {
-            step.answer(waiter, Err(error.clone()));
-            step.begin_session(&id);
+            step.respond(waiter, Err(error.clone()));
+            step.renew_session(&id);
         }
     }
     if step.group.phase == Phase::Syncing {
@@ -35,59 +36,61 @@ pub(super) fn rebalance(step: &mut Step<'_, '_>) {
     let open_until = step.now.plus_ms(delay).min(give_up_at);
     step.group.phase = Phase::Joining {
         open_until,
-        give_up_at,
+        deadline: give_up_at,
     };
-    step.timers.clear(&Timer::Syncs(step.id.clone()));
-    let next = if is_new { open_until } else { give_up_at };
-    step.timers.set(Timer::Joins(step.id.clone()), next);
+    step.timers.clear(&Timer::SyncPhase(step.id.clone()));
+    let first_deadline = if is_new { open_until } else { give_up_at };
+    step.timers.set(Timer::JoinPhase(step.id.clone()), first_deadline);
     complete_if_all_joined(step);
 }
 
-/// A group that takes over from the coordinator what it reads: everybody joins again. Until that is done
-/// the log knows no members, so that after a crash nobody goes on with half of the partitions.
-pub(crate) fn begin_anew(step: &mut Step<'_, '_>) {
+/// Starts a rebalance of a group that was just converted from a consumer group. The group is
+/// persisted without members until the rebalance completes, so that after a crash no member
+/// continues with a partial assignment.
+pub(crate) fn rebalance_after_downgrade(step: &mut GroupOperation<'_, '_>) {
     let members = std::mem::take(&mut step.group.members);
-    step.remember();
+    step.persist();
     step.group.members = members;
     rebalance(step);
 }
 
-/// Begins the generation if nobody is missing.
-pub(super) fn complete_if_all_joined(step: &mut Step<'_, '_>) {
+/// Starts the next generation if all members have joined.
+pub(super) fn complete_if_all_joined(step: &mut GroupOperation<'_, '_>) {
     let Phase::Joining { open_until, .. } = step.group.phase else {
         return;
     };
-    let all = step.group.expected.is_empty()
+    let all_joined = step.group.pending_members.is_empty()
         && step
             .group
             .members
             .values()
-            .all(|member| member.joining.is_some());
-    if all && step.now >= open_until {
+            .all(|member| member.pending_join.is_some());
+    if all_joined && step.now >= open_until {
         begin_generation(step);
     }
 }
 
-/// The time for joining, or for more members of a new group, is up.
-pub(crate) fn joins_are_due(step: &mut Step<'_, '_>) {
-    let Phase::Joining { give_up_at, .. } = step.group.phase else {
+/// Handles the expiry of the rebalance timeout or of the initial rebalance delay.
+pub(crate) fn on_join_timeout(step: &mut GroupOperation<'_, '_>) {
+    let Phase::Joining { deadline: give_up_at, .. } = step.group.phase else {
         return;
     };
     if step.now >= give_up_at {
         begin_generation(step);
         return;
     }
-    step.timers.set(Timer::Joins(step.id.clone()), give_up_at);
+    step.timers.set(Timer::JoinPhase(step.id.clone()), give_up_at);
     complete_if_all_joined(step);
 }
 
-/// Whoever has joined is in. Static members are in as long as their sessions last.
-fn begin_generation(step: &mut Step<'_, '_>) {
+/// Starts a generation with the members that have joined. Static members that have not joined
+/// remain until their sessions expire.
+fn begin_generation(step: &mut GroupOperation<'_, '_>) {
     let absent: Vec<MemberId> = step
         .group
         .members
         .iter()
-        .filter(|(_, member)| member.joining.is_none() && member.instance.is_none())
+        .filter(|(_, member)| member.pending_join.is_none() && member.instance.is_none())
         .map(|(id, _)| id.clone())
         .collect();
     for id in absent {
@@ -99,7 +102,7 @@ fn begin_generation(step: &mut Step<'_, '_>) {
         .group
         .members
         .iter()
-        .filter(|(_, member)| member.joining.is_some())
+        .filter(|(_, member)| member.pending_join.is_some())
         .map(|(id, _)| id.clone())
         .collect();
     let timeout = step.now.plus_ms(step.group.rebalance_timeout_ms());
@@ -107,12 +110,13 @@ fn begin_generation(step: &mut Step<'_, '_>) {
         if step.group.members.is_empty() {
             become_empty(step);
         } else {
-            // Nobody is there to lead; the static members come back, or their sessions end.
+            // No joined member can lead. Wait until the static members rejoin or their sessions
+            // expire.
             step.group.phase = Phase::Joining {
                 open_until: step.now,
-                give_up_at: timeout,
+                deadline: timeout,
             };
-            step.timers.set(Timer::Joins(step.id.clone()), timeout);
+            step.timers.set(Timer::JoinPhase(step.id.clone()), timeout);
         }
         return;
     };
@@ -125,48 +129,48 @@ fn begin_generation(step: &mut Step<'_, '_>) {
         step.group.leader = Some(first.clone());
     }
     step.group.generation = step.group.generation.saturating_add(1);
-    step.changes.rebalanced();
+    step.changes.count_rebalance();
     step.group.protocol = step.group.elect_protocol();
     step.group.phase = Phase::Syncing;
-    step.timers.clear(&Timer::Joins(step.id.clone()));
-    step.timers.set(Timer::Syncs(step.id.clone()), timeout);
+    step.timers.clear(&Timer::JoinPhase(step.id.clone()));
+    step.timers.set(Timer::SyncPhase(step.id.clone()), timeout);
     for member in step.group.members.values_mut() {
-        member.synced = member.joining.is_none();
+        member.synced = member.pending_join.is_none();
     }
     for id in &joined {
-        let answer = step.group.joined(id, true);
+        let response = step.group.join_response(id, true);
         let waiter = step
             .group
             .members
             .get_mut(id)
-            .and_then(|member| member.joining.take());
+            .and_then(|member| member.pending_join.take());
         if let Some(waiter) = waiter {
-            step.answer(waiter, Ok(ClassicAnswer::Joined(answer)));
+            step.respond(waiter, Ok(ClassicResponse::Join(response)));
         }
-        step.begin_session(id);
+        step.renew_session(id);
     }
 }
 
-fn become_empty(step: &mut Step<'_, '_>) {
+fn become_empty(step: &mut GroupOperation<'_, '_>) {
     step.group.generation = step.group.generation.saturating_add(1);
-    step.changes.rebalanced();
+    step.changes.count_rebalance();
     step.group.phase = Phase::Empty;
     step.group.protocol = None;
     step.group.leader = None;
-    step.timers.clear(&Timer::Joins(step.id.clone()));
-    step.remember();
+    step.timers.clear(&Timer::JoinPhase(step.id.clone()));
+    step.persist();
 }
 
-/// The time for asking for an assignment is up: whoever has not is gone.
-pub(crate) fn syncs_are_due(step: &mut Step<'_, '_>) {
-    let silent: Vec<MemberId> = step
+/// Removes the members that have not sent SyncGroup in time.
+pub(crate) fn on_sync_timeout(step: &mut GroupOperation<'_, '_>) {
+    let unsynced: Vec<MemberId> = step
         .group
         .members
         .iter()
         .filter(|(_, member)| !member.synced)
         .map(|(id, _)| id.clone())
         .collect();
-    if matches!(step.group.phase, Phase::Syncing | Phase::Stable) && !silent.is_empty() {
-        remove(step, &silent);
+    if matches!(step.group.phase, Phase::Syncing | Phase::Stable) && !unsynced.is_empty() {
+        remove(step, &unsynced);
     }
 }

@@ -1,22 +1,24 @@
-//! Whether who says to be a member is one, in this generation.
+//! Validation of a request's member id and generation, for heartbeats, syncs and commits.
 
 use super::group::{ClassicGroup, Phase};
 use super::messages::ClassicSender;
-use super::step::Step;
+use super::operation::GroupOperation;
 use crate::{GroupError, GroupId, InstanceId, MemberId, instance};
 
-/// A member is alive. The refusal tells it to join again where it has to.
-pub(crate) fn heartbeat(step: &mut Step<'_, '_>, sender: &ClassicSender) -> Result<(), GroupError> {
+/// Handles a heartbeat by renewing the member's session. Returns an error if the member must
+/// rejoin.
+pub(crate) fn heartbeat(step: &mut GroupOperation<'_, '_>, sender: &ClassicSender) -> Result<(), GroupError> {
     step.check_sender(sender)?;
-    step.begin_session(&sender.member);
+    step.renew_session(&sender.member);
     match step.group.phase {
         Phase::Empty => Err(step.unknown_member(&sender.member)),
-        Phase::Joining { .. } => Err(step.rebalancing()),
+        Phase::Joining { .. } => Err(step.rebalance_in_progress()),
         Phase::Syncing | Phase::Stable => Ok(()),
     }
 }
 
-/// Whether a member may commit. It may while the others join again, so that it can tell how far it came.
+/// Checks that a member may commit offsets. Commits are allowed in the join phase, so that members
+/// can save their positions before they rejoin.
 pub(crate) fn check_committer(
     group: &ClassicGroup,
     id: &GroupId,
@@ -29,7 +31,7 @@ pub(crate) fn check_committer(
     }
 }
 
-impl Step<'_, '_> {
+impl GroupOperation<'_, '_> {
     pub(super) fn check_sender(&self, sender: &ClassicSender) -> Result<(), GroupError> {
         self.group.check_sender(self.id, sender)
     }
@@ -71,6 +73,6 @@ impl ClassicGroup {
         member: &MemberId,
         instance: Option<&InstanceId>,
     ) -> Result<(), GroupError> {
-        instance::check_instance(id, member, instance, |it| self.holder(it))
+        instance::check_instance(id, member, instance, |it| self.static_member(it))
     }
 }

@@ -1,17 +1,18 @@
-//! [`sync`]: a member asks what it is to read; the leader brings the answer for all.
+//! [`sync`]: SyncGroup handling for classic groups.
 
 use super::group::Phase;
-use super::messages::{ClassicAnswer, ClassicSync};
-use super::step::Step;
+use super::messages::{ClassicResponse, ClassicSync};
+use super::operation::GroupOperation;
 use crate::GroupError;
 use crate::timers::Timer;
 
-/// Takes a sync. When it is not refused, its answer comes once the leader has handed in its own.
-pub(crate) fn sync(step: &mut Step<'_, '_>, request: &ClassicSync) -> Result<(), GroupError> {
+/// Handles a SyncGroup request. Unless it is rejected, the response is sent once the leader has
+/// submitted the assignment.
+pub(crate) fn sync(step: &mut GroupOperation<'_, '_>, request: &ClassicSync) -> Result<(), GroupError> {
     let id = &request.sender.member;
     step.check_sender(&request.sender)?;
-    let differs = |told: &Option<String>, known: Option<&String>| {
-        told.as_ref().is_some_and(|told| Some(told) != known)
+    let differs = |requested: &Option<String>, actual: Option<&String>| {
+        requested.as_ref().is_some_and(|requested| Some(requested) != actual)
     };
     if differs(&request.protocol_type, Some(&step.group.protocol_type))
         || differs(&request.protocol, step.group.protocol.as_ref())
@@ -22,16 +23,16 @@ pub(crate) fn sync(step: &mut Step<'_, '_>, request: &ClassicSync) -> Result<(),
     }
     match step.group.phase {
         Phase::Empty => return Err(step.unknown_member(id)),
-        Phase::Joining { .. } => return Err(step.rebalancing()),
+        Phase::Joining { .. } => return Err(step.rebalance_in_progress()),
         Phase::Syncing | Phase::Stable => {}
     }
-    let error = step.rebalancing();
-    let before = step.group.members.get_mut(id).and_then(|member| {
+    let error = step.rebalance_in_progress();
+    let previous_waiter = step.group.members.get_mut(id).and_then(|member| {
         member.synced = true;
-        member.syncing.replace(request.waiter)
+        member.pending_sync.replace(request.waiter)
     });
-    if let Some(before) = before {
-        step.answer(before, Err(error));
+    if let Some(previous_waiter) = previous_waiter {
+        step.respond(previous_waiter, Err(error));
     }
     if step.group.phase == Phase::Syncing && step.group.leader.as_ref() == Some(id) {
         // A member that the leader omits must not keep the assignment of an earlier generation.
@@ -42,30 +43,30 @@ pub(crate) fn sync(step: &mut Step<'_, '_>, request: &ClassicSync) -> Result<(),
             }
         }
         step.group.phase = Phase::Stable;
-        step.remember();
+        step.persist();
     }
     if step.group.phase == Phase::Stable {
-        answer_all(step);
+        complete_pending_syncs(step);
     } else {
-        step.begin_session(id);
+        step.renew_session(id);
     }
     Ok(())
 }
 
-fn answer_all(step: &mut Step<'_, '_>) {
+fn complete_pending_syncs(step: &mut GroupOperation<'_, '_>) {
     for id in step.group.members.keys().cloned().collect::<Vec<_>>() {
         let waiter = step
             .group
             .members
             .get_mut(&id)
-            .and_then(|member| member.syncing.take());
+            .and_then(|member| member.pending_sync.take());
         if let Some((waiter, member)) = waiter.zip(step.group.members.get(&id)) {
-            let synced = step.group.synced(member);
-            step.answer(waiter, Ok(ClassicAnswer::Synced(synced)));
-            step.begin_session(&id);
+            let synced = step.group.sync_response(member);
+            step.respond(waiter, Ok(ClassicResponse::Sync(synced)));
+            step.renew_session(&id);
         }
     }
     if step.group.members.values().all(|member| member.synced) {
-        step.timers.clear(&Timer::Syncs(step.id.clone()));
+        step.timers.clear(&Timer::SyncPhase(step.id.clone()));
     }
 }

@@ -1,8 +1,8 @@
-//! What members of a consumer group see.
+//! Tests of the KIP-848 protocol, from the members' point of view.
 
 use trimaran_types::TopicIdPartition;
 
-use crate::test_world::{World, group, joining, member, names};
+use crate::test_world::{World, group, join_heartbeat, member, names};
 use crate::{
     AssignorName, GroupError, GroupState, Heartbeat, InstanceId, Leave, MemberEpoch, Subscription,
     TopicPattern,
@@ -21,12 +21,12 @@ fn leave(id: &str) -> Leave {
         group: group("g"),
         member: member(id),
         instance: None,
-        returns: false,
+        temporary: false,
     }
 }
 
 #[test]
-fn the_first_member_gets_everything_in_one_reply() {
+fn first_member_gets_all_partitions_in_one_reply() {
     let mut world = World::new(&[("flights", 6)]);
     let reply = world.join("a", &["flights"]);
     assert_eq!(
@@ -34,7 +34,7 @@ fn the_first_member_gets_everything_in_one_reply() {
         (MemberEpoch(2), 6, true)
     );
     assert_eq!(state(&world), GroupState::Stable);
-    let again = world.beat("a").unwrap();
+    let again = world.heartbeat("a").unwrap();
     assert_eq!(
         (again.epoch, again.assignment_changed),
         (MemberEpoch(2), false)
@@ -43,83 +43,83 @@ fn the_first_member_gets_everything_in_one_reply() {
 }
 
 #[test]
-fn a_partition_changes_hands_only_after_it_was_released() {
+fn partition_is_reassigned_only_after_it_is_released() {
     let mut world = World::new(&[("flights", 6)]);
     world.join("a", &["flights"]);
     let joined = world.join("b", &["flights"]);
     assert_eq!((joined.assignment.len(), joined.settled), (0, false));
     assert_eq!(state(&world), GroupState::Reconciling);
     assert_eq!(
-        world.coordinator.members_to_move(&group("g")),
+        world.coordinator.members_to_reconcile(&group("g")),
         [member("a")]
     );
-    // Told to release three, "a" stays in its epoch until it has.
-    let told = world.beat("a").unwrap();
+    // Member "a" must release three partitions, and keeps its epoch until it has done so.
+    let revoking = world.heartbeat("a").unwrap();
     assert_eq!(
-        (told.epoch, told.assignment.len(), told.settled),
+        (revoking.epoch, revoking.assignment.len(), revoking.settled),
         (MemberEpoch(2), 3, false)
     );
-    assert_eq!(world.beat("b").unwrap().assignment.len(), 0);
-    let released = world.beat("a").unwrap();
+    assert_eq!(world.heartbeat("b").unwrap().assignment.len(), 0);
+    let released = world.heartbeat("a").unwrap();
     assert_eq!((released.epoch, released.settled), (MemberEpoch(3), true));
     assert_eq!(
-        world.coordinator.members_to_move(&group("g")),
+        world.coordinator.members_to_reconcile(&group("g")),
         [member("b")]
     );
-    assert_eq!(world.beat("b").unwrap().assignment.len(), 3);
+    assert_eq!(world.heartbeat("b").unwrap().assignment.len(), 3);
     assert_eq!(state(&world), GroupState::Stable);
-    assert!(world.coordinator.members_to_move(&group("g")).is_empty());
+    assert!(world.coordinator.members_to_reconcile(&group("g")).is_empty());
 }
 
 #[test]
-fn who_leaves_or_falls_silent_is_replaced() {
+fn partitions_of_departed_and_expired_members_are_reassigned() {
     let mut world = World::new(&[("flights", 6)]);
     for id in ["a", "b", "c"] {
         world.join(id, &["flights"]);
     }
     world.settle();
-    assert_eq!(world.counts(), [2, 2, 2]);
+    assert_eq!(world.owned_counts(), [2, 2, 2]);
     world.leave(&leave("b")).unwrap();
     world.settle();
-    assert_eq!(world.counts(), [3, 3]);
-    world.pass(44_000);
-    world.beat("a").unwrap();
-    world.pass(1_000);
-    let gone = GroupError::UnknownMember {
+    assert_eq!(world.owned_counts(), [3, 3]);
+    world.advance_time(44_000);
+    world.heartbeat("a").unwrap();
+    world.advance_time(1_000);
+    let unknown_member = GroupError::UnknownMember {
         group: group("g"),
         member: member("c"),
     };
-    assert_eq!(world.beat("c"), Err(gone));
+    assert_eq!(world.heartbeat("c"), Err(unknown_member));
     world.clients.remove(&member("c"));
     world.settle();
-    assert_eq!(world.counts(), [6]);
-    world.pass(45_000);
+    assert_eq!(world.owned_counts(), [6]);
+    world.advance_time(45_000);
     assert_eq!(state(&world), GroupState::Empty);
 }
 
 #[test]
-fn who_does_not_release_in_time_is_removed() {
+fn member_that_does_not_release_in_time_is_removed() {
     let mut world = World::new(&[("flights", 6)]);
     world.join("a", &["flights"]);
     world.join("b", &["flights"]);
-    let mut stubborn = world.next_heartbeat("a");
+    let mut unreleased = world.next_heartbeat("a");
     for _ in 0..6 {
-        world.send(&stubborn).expect("it is alive");
-        world.beat("b").unwrap();
-        stubborn.epoch = MemberEpoch(2);
-        world.pass(10_000);
+        world.send(&unreleased).expect("the session is still valid");
+        world.heartbeat("b").unwrap();
+        unreleased.epoch = MemberEpoch(2);
+        world.advance_time(10_000);
     }
     assert!(matches!(
-        world.send(&stubborn),
+        world.send(&unreleased),
         Err(GroupError::UnknownMember { .. })
     ));
     world.clients.remove(&member("a"));
     world.settle();
-    assert_eq!(world.counts(), [6]);
+    assert_eq!(world.owned_counts(), [6]);
 }
 
 #[test]
-fn a_new_coordinator_gives_everybody_a_fresh_session() {
+fn new_coordinator_restarts_all_sessions() {
     let mut world = World::new(&[("flights", 4)]);
     world.join("a", &["flights"]);
     world.join("b", &["flights"]);
@@ -132,9 +132,9 @@ fn a_new_coordinator_gives_everybody_a_fresh_session() {
         written,
         "nothing changed, nothing is written"
     );
-    world.pass(44_000);
+    world.advance_time(44_000);
     world.settle();
-    assert_eq!(world.counts(), [2, 2]);
+    assert_eq!(world.owned_counts(), [2, 2]);
 }
 
 #[test]
@@ -144,16 +144,16 @@ fn epochs_fence_members() {
     world.join("b", &["flights"]);
     world.settle();
     let current = world.next_heartbeat("a");
-    let at = |epoch| Heartbeat {
+    let at_epoch = |epoch| Heartbeat {
         epoch: MemberEpoch(epoch),
         ..current.clone()
     };
     assert!(matches!(
-        world.send(&at(7)),
+        world.send(&at_epoch(7)),
         Err(GroupError::FencedMemberEpoch { .. })
     ));
     world
-        .send(&at(2))
+        .send(&at_epoch(2))
         .expect("the reply with the epoch may have been lost");
     let everything = (0..6).map(|number| TopicIdPartition {
         topic_id: world.topic_id("flights"),
@@ -161,30 +161,30 @@ fn epochs_fence_members() {
     });
     let late = Heartbeat {
         owned: Some(everything.collect()),
-        ..at(2)
+        ..at_epoch(2)
     };
     assert!(matches!(
         world.send(&late),
         Err(GroupError::FencedMemberEpoch { .. })
     ));
     assert!(matches!(
-        world.send(&at(-3)),
+        world.send(&at_epoch(-3)),
         Err(GroupError::InvalidMemberEpoch { .. })
     ));
     let again = world.join("a", &["flights"]);
     assert_eq!(
         again.assignment.len(),
         3,
-        "who starts over gets its partitions back"
+        "a rejoining member gets its partitions back"
     );
 }
 
 #[test]
-fn a_refused_join_leaves_nothing_behind() {
+fn rejected_join_creates_no_state() {
     let mut world = World::new(&[("flights", 6)]);
     let incomplete = Heartbeat {
         subscription: None,
-        ..joining("a", &[])
+        ..join_heartbeat("a", &[])
     };
     assert!(matches!(
         world.send(&incomplete),
@@ -192,7 +192,7 @@ fn a_refused_join_leaves_nothing_behind() {
     ));
     let incomplete = Heartbeat {
         rebalance_timeout_ms: None,
-        ..joining("a", &[])
+        ..join_heartbeat("a", &[])
     };
     assert!(matches!(
         world.send(&incomplete),
@@ -200,7 +200,7 @@ fn a_refused_join_leaves_nothing_behind() {
     ));
     let later = Heartbeat {
         epoch: MemberEpoch(3),
-        ..joining("a", &[])
+        ..join_heartbeat("a", &[])
     };
     assert_eq!(
         world.send(&later),
@@ -210,12 +210,12 @@ fn a_refused_join_leaves_nothing_behind() {
 }
 
 #[test]
-fn a_static_member_comes_back_to_its_partitions() {
+fn rejoining_static_member_keeps_its_partitions() {
     let mut world = World::new(&[("flights", 6)]);
     let instance = Some(InstanceId::new("one").unwrap());
     let join = |id| Heartbeat {
         instance: instance.clone(),
-        ..joining(id, &["flights"])
+        ..join_heartbeat(id, &["flights"])
     };
     let first = world.send(&join("a-1")).unwrap();
     world.join("b", &["flights"]);
@@ -224,13 +224,13 @@ fn a_static_member_comes_back_to_its_partitions() {
         world.send(&join("a-2")),
         Err(GroupError::UnreleasedInstance { .. })
     ));
-    let away = Leave {
+    let temporary_leave = Leave {
         instance: instance.clone(),
-        returns: true,
+        temporary: true,
         ..leave("a-1")
     };
-    world.leave(&away).unwrap();
-    world.beat("b").unwrap();
+    world.leave(&temporary_leave).unwrap();
+    world.heartbeat("b").unwrap();
     let second = world.send(&join("a-2")).unwrap();
     assert_eq!((second.epoch, second.assignment.len()), (MemberEpoch(3), 3));
     assert_eq!(world.clients[&member("b")].owned.len(), 3);
@@ -242,11 +242,11 @@ fn a_static_member_comes_back_to_its_partitions() {
         world.send(&fenced),
         Err(GroupError::FencedInstance { .. })
     ));
-    assert_eq!(state(&world), GroupState::Stable, "nobody else had to move");
+    assert_eq!(state(&world), GroupState::Stable, "the other member's assignment is unchanged");
 }
 
 #[test]
-fn topics_may_come_grow_and_go() {
+fn assignment_follows_topic_creation_growth_and_deletion() {
     let mut world = World::new(&[("flights", 2), ("other", 9)]);
     let pattern = Some(TopicPattern::new("flights.*").unwrap());
     let subscription = Subscription {
@@ -255,32 +255,32 @@ fn topics_may_come_grow_and_go() {
     };
     let join = Heartbeat {
         subscription: Some(subscription),
-        ..joining("a", &[])
+        ..join_heartbeat("a", &[])
     };
     world.join_with(&join).unwrap();
-    assert_eq!(world.counts(), [2]);
+    assert_eq!(world.owned_counts(), [2]);
     for (topic, count, expected) in [("hotels", 3, 5), ("flights-late", 1, 6), ("flights", 2, 8)] {
         world.add_partitions(topic, count);
         world.settle();
-        assert_eq!(world.counts(), [expected], "{topic}");
+        assert_eq!(world.owned_counts(), [expected], "{topic}");
     }
     let written = world.log.len();
     world.add_partitions("__flights", 1);
     world.add_partitions("other", 1);
-    assert_eq!(world.log.len(), written, "nobody reads these");
+    assert_eq!(world.log.len(), written, "no member subscribes to these topics");
     world.remove_topic("flights");
     world.settle();
-    assert_eq!(world.counts(), [4]);
+    assert_eq!(world.owned_counts(), [4]);
 }
 
 #[test]
-fn most_members_choose_the_assignor_and_a_full_group_takes_no_more() {
+fn majority_selects_the_assignor_and_a_full_group_rejects_joins() {
     let mut world = World::new(&[("x", 3), ("y", 3)]);
     world.settings.group_size_max = 2;
     world.fail_over();
     let range = |id| Heartbeat {
         assignor: Some(AssignorName::Range),
-        ..joining(id, &["x", "y"])
+        ..join_heartbeat(id, &["x", "y"])
     };
     world.send(&range("a")).unwrap();
     world.send(&range("b")).unwrap();

@@ -1,7 +1,7 @@
-//! [`ConsumerGroup`]: what the log says of a group whose assignment is computed here.
+//! [`ConsumerGroup`]: the persistent state of a KIP-848 group.
 //!
-//! Each field is what the latest record of its key says, so the order of records of different keys
-//! does not matter, and a compacted log leads to the same state as a whole one.
+//! Each field holds the latest record of its key. The order of records with different keys
+//! therefore does not matter, and a compacted log yields the same state as the full log.
 //!
 //! Invariant: no partition is held by two members.
 
@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 
 use trimaran_types::{TopicIdPartition, TopicName};
 
-use super::member::{Current, MemberMetadata, MemberState};
+use super::member::{CurrentAssignment, MemberMetadata, MemberState};
 use crate::records::{GroupEpoch, Partitions, SubscribedTopics};
 use crate::{GroupError, GroupId, GroupState, InstanceId, MemberEpoch, MemberId, instance};
 
-static NOTHING: Partitions = Partitions::new();
+static NO_PARTITIONS: Partitions = Partitions::new();
 
-/// A group whose assignment is computed here.
+/// A group whose assignment the coordinator computes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct ConsumerGroup {
     pub(crate) epoch: Option<GroupEpoch>,
@@ -23,11 +23,11 @@ pub(crate) struct ConsumerGroup {
     pub(crate) target_epoch: Option<i32>,
     pub(crate) members: BTreeMap<MemberId, MemberMetadata>,
     pub(crate) targets: BTreeMap<MemberId, Partitions>,
-    pub(crate) current: BTreeMap<MemberId, Current>,
+    pub(crate) current: BTreeMap<MemberId, CurrentAssignment>,
 }
 
 impl ConsumerGroup {
-    /// Whether the log says anything of it.
+    /// Returns whether the log has any record of the group.
     pub(crate) fn exists(&self) -> bool {
         *self != Self::default()
     }
@@ -41,63 +41,65 @@ impl ConsumerGroup {
     }
 
     pub(crate) fn target(&self, member: &MemberId) -> &Partitions {
-        self.targets.get(member).unwrap_or(&NOTHING)
+        self.targets.get(member).unwrap_or(&NO_PARTITIONS)
     }
 
-    /// A compiled pattern takes far more memory than its text, and members of one program have the same.
-    pub(crate) fn with_known_pattern(&self, mut member: MemberMetadata) -> MemberMetadata {
+    /// Makes `member` share the first member's compiled pattern if the two are equal. A compiled
+    /// pattern is far larger than its text, and the members of one application use the same
+    /// pattern.
+    pub(crate) fn share_compiled_pattern(&self, mut member: MemberMetadata) -> MemberMetadata {
         let first = self.members.values().next();
-        let known = first.and_then(|first| first.subscription.pattern.as_ref());
-        if known.is_some() && member.subscription.pattern.as_ref() == known {
-            member.subscription.pattern = known.cloned();
+        let existing = first.and_then(|first| first.subscription.pattern.as_ref());
+        if existing.is_some() && member.subscription.pattern.as_ref() == existing {
+            member.subscription.pattern = existing.cloned();
         }
         member
     }
 
-    /// Whether the member speaks the classic protocol.
+    /// Returns whether the member uses the classic protocol.
     pub(crate) fn is_classic(&self, member: &MemberId) -> bool {
-        let known = self.members.get(member);
-        known.is_some_and(|member| member.classic.is_some())
+        let existing = self.members.get(member);
+        existing.is_some_and(|member| member.classic_protocols.is_some())
     }
 
-    /// The member that has a lasting name.
-    pub(crate) fn holder(&self, instance: &InstanceId) -> Option<&MemberId> {
+    /// Returns the member that holds `instance`.
+    pub(crate) fn static_member(&self, instance: &InstanceId) -> Option<&MemberId> {
         self.members
             .iter()
             .find(|(_, member)| member.instance.as_ref() == Some(instance))
             .map(|(id, _)| id)
     }
 
-    /// Whether the member may act under a lasting name.
+    /// Checks that `member` holds `instance`, if the request has one.
     pub(crate) fn check_instance(
         &self,
         group: &GroupId,
         member: &MemberId,
         instance: Option<&InstanceId>,
     ) -> Result<(), GroupError> {
-        instance::check_instance(group, member, instance, |it| self.holder(it))
+        instance::check_instance(group, member, instance, |it| self.static_member(it))
     }
 
-    /// Whether a member other than `than` may be reading the partition.
-    pub(crate) fn is_held_by_another(&self, partition: &TopicIdPartition, than: &MemberId) -> bool {
+    /// Returns whether a member other than `excluded` may still be consuming the partition.
+    pub(crate) fn is_held_by_another(&self, partition: &TopicIdPartition, excluded: &MemberId) -> bool {
         let mut members = self.current.iter();
-        members.any(|(id, current)| id != than && current.holds(partition))
+        members.any(|(id, current)| id != excluded && current.holds(partition))
     }
 
-    /// Whether a member wants the topic.
-    pub(crate) fn reads(&self, topic: &TopicName) -> bool {
+    /// Returns whether any member subscribes to `topic`.
+    pub(crate) fn is_subscribed_to(&self, topic: &TopicName) -> bool {
         self.members
             .values()
             .any(|member| member.subscription.includes(topic))
     }
 
-    /// Whether a heartbeat of the member would change something.
-    pub(crate) fn can_move(&self, member: &MemberId) -> bool {
+    /// Returns whether the member's next heartbeat would change its assignment or epoch.
+    pub(crate) fn can_reconcile(&self, member: &MemberId) -> bool {
         let Some(current) = self.current.get(member) else {
             return true;
         };
         match current.state {
-            _ if current.epoch == MemberEpoch::AWAY => false,
+            _ if current.epoch == MemberEpoch::LEFT_TEMPORARILY => false,
             MemberState::Releasing => true,
             _ if current.epoch.0 != self.target_epoch() => true,
             MemberState::Stable => false,

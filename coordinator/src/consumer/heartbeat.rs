@@ -1,30 +1,31 @@
-//! [`heartbeat`]: a member joins, is alive, or reports what it holds.
+//! [`heartbeat`]: ConsumerGroupHeartbeat handling, for joins, session renewal and reconciliation.
 
 use trimaran_types::TopicIdPartition;
 
 use super::messages::{Heartbeat, HeartbeatReply};
 use super::reconcile::{self, Target};
 use super::target::{assign_partitions, preferred_assignor};
-use super::{ConsumerGroup, Current, MemberMetadata};
+use super::{ConsumerGroup, CurrentAssignment, MemberMetadata};
 use crate::groups::Changes;
-use crate::records::{Fact, Partitions};
+use crate::records::{Payload, Partitions};
 use crate::{Context, CoordinatorSettings, GroupError, InstanceId, MemberEpoch, MemberId};
 
-/// Who waits for partitions of others asks for them so often: they lie idle until then.
+/// Maximum heartbeat interval of a member that is still reconciling. It is short because released
+/// partitions stay idle until their new owner's next heartbeat.
 const UNSETTLED_INTERVAL_MS: u32 = 500;
 
-/// As what the sender of a heartbeat is taken.
-enum Entry {
-    /// A member, who holds what the log says.
-    Known,
-    /// A member that begins again with nothing.
-    Joins,
-    /// The new run of a static member that was away: it takes over from this one.
-    TakesOver(MemberId),
+/// How the sender of a heartbeat is admitted to the group.
+enum Admission {
+    /// An existing member, which holds its persisted assignment.
+    Existing,
+    /// A member that joins or rejoins without partitions.
+    Joining,
+    /// A restarted static member, which replaces this temporarily departed member.
+    Replacing(MemberId),
 }
 
-/// Takes a heartbeat, of a member that speaks the classic protocol with the protocols that it knows.
-/// When it is refused, nothing has changed.
+/// Handles a heartbeat. For a classic member, `classic` lists its supported protocols. A rejected
+/// heartbeat leaves the state unchanged.
 pub(crate) fn heartbeat(
     changes: &mut Changes<'_>,
     context: Context<'_>,
@@ -32,25 +33,25 @@ pub(crate) fn heartbeat(
     request: &Heartbeat,
     classic: Option<&[(String, Vec<u8>)]>,
 ) -> Result<HeartbeatReply, GroupError> {
-    let entry = admit(changes, settings, request)?;
+    let admission = admit(changes, settings, request)?;
     let group = changes.consumer(&request.group);
-    let introduction = Introduction::of(group, request, &entry, classic)?;
+    let update = MemberUpdate::from_heartbeat(group, request, &admission, classic)?;
     let id = &request.group;
     if changes
         .group(id)
         .is_some_and(|group| group.classic.is_some())
     {
-        changes.write(id, Fact::Classic(None));
+        changes.write(id, Payload::Classic(None));
     }
-    let wants_other_topics = introduction.wants_other_topics;
+    let subscription_changed = update.subscription_changed;
     let assignor = |changes: &Changes<'_>| changes.consumer(id).map(preferred_assignor);
     // Counting the members' preferences takes time, so it is done only if this member's can have changed.
-    let assignor_before = introduction.metadata.as_ref().map(|_| assignor(changes));
-    introduction.write(changes, request);
-    let has_new_assignor = assignor_before.is_some_and(|before| before != assignor(changes));
+    let assignor_before = update.metadata.as_ref().map(|_| assignor(changes));
+    update.write(changes, request);
+    let has_new_assignor = assignor_before.is_some_and(|previous| previous != assignor(changes));
     let group = changes.consumer(id);
-    let is_behind = group.is_some_and(|group| group.epoch() > group.target_epoch());
-    if wants_other_topics || has_new_assignor || is_behind {
+    let target_is_stale = group.is_some_and(|group| group.epoch() > group.target_epoch());
+    if subscription_changed || has_new_assignor || target_is_stale {
         assign_partitions(changes, context, id);
     }
     let reply = reconcile_member(
@@ -58,8 +59,8 @@ pub(crate) fn heartbeat(
         context,
         settings,
         request,
-        &entry,
-        wants_other_topics,
+        &admission,
+        subscription_changed,
     );
     Ok(reply)
 }
@@ -70,30 +71,30 @@ fn reconcile_member(
     context: Context<'_>,
     settings: &CoordinatorSettings,
     request: &Heartbeat,
-    entry: &Entry,
+    admission: &Admission,
     has_new_subscription: bool,
 ) -> HeartbeatReply {
     let Heartbeat {
         group: id, member, ..
     } = request;
-    let nobody = ConsumerGroup::default();
-    let group = changes.consumer(id).unwrap_or(&nobody);
-    let before = group.current.get(member).cloned();
-    let start = match (entry, &before) {
-        (Entry::Known | Entry::Joins, Some(current)) => current.clone(),
-        _ => Current::joining(),
+    let empty_group = ConsumerGroup::default();
+    let group = changes.consumer(id).unwrap_or(&empty_group);
+    let previous = group.current.get(member).cloned();
+    let start = match (admission, &previous) {
+        (Admission::Existing | Admission::Joining, Some(current)) => current.clone(),
+        _ => CurrentAssignment::joining(),
     };
     let target = Target {
         epoch: group.target_epoch(),
         partitions: group.target(member),
     };
-    // Who joins says by joining that it holds nothing.
-    let owned = match entry {
-        Entry::Known => request.owned.as_deref(),
-        Entry::Joins | Entry::TakesOver(_) => Some(&[][..]),
+    // A joining member implicitly owns no partitions.
+    let owned = match admission {
+        Admission::Existing => request.owned.as_deref(),
+        Admission::Joining | Admission::Replacing(_) => Some(&[][..]),
     };
-    let held = |partition: &TopicIdPartition| group.is_held_by_another(partition, member);
-    let mut current = reconcile::next(&start, target, owned, held);
+    let held_by_other = |partition: &TopicIdPartition| group.is_held_by_another(partition, member);
+    let mut current = reconcile::next_assignment(&start, target, owned, held_by_other);
     if has_new_subscription && let Some(metadata) = group.members.get(member) {
         reconcile::revoke_unsubscribed(&mut current, |partition| {
             let topic = context.image.topics.get(partition.topic_id);
@@ -110,11 +111,11 @@ fn reconcile_member(
             interval_ms.min(UNSETTLED_INTERVAL_MS)
         },
         assignment: current.assigned.iter().copied().collect(),
-        assignment_changed: !matches!(entry, Entry::Known) || start.assigned != current.assigned,
+        assignment_changed: !matches!(admission, Admission::Existing) || start.assigned != current.assigned,
         settled,
     };
-    if before.as_ref() != Some(&current) {
-        changes.write(id, Fact::Current(member.clone(), Some(current)));
+    if previous.as_ref() != Some(&current) {
+        changes.write(id, Payload::Current(member.clone(), Some(current)));
     }
     reply
 }
@@ -123,7 +124,7 @@ fn admit(
     changes: &Changes<'_>,
     settings: &CoordinatorSettings,
     request: &Heartbeat,
-) -> Result<Entry, GroupError> {
+) -> Result<Admission, GroupError> {
     let Heartbeat {
         group: id,
         member,
@@ -138,7 +139,7 @@ fn admit(
         .and_then(|group| group.classic.as_ref())
         .is_some_and(|classic| !classic.members.is_empty());
     if has_classic_members {
-        return Err(GroupError::OtherProtocol {
+        return Err(GroupError::ProtocolMismatch {
             group: id.clone(),
             existing: "classic",
         });
@@ -146,19 +147,19 @@ fn admit(
     if *epoch != MemberEpoch::JOIN {
         let unknown = || GroupError::UnknownGroup { group: id.clone() };
         let group = changes.consumer(id).ok_or_else(unknown)?;
-        let current = known_member(group, request, request.instance.as_ref())?;
+        let current = existing_assignment(group, request, request.instance.as_ref())?;
         check_epoch(current, request)?;
-        return Ok(Entry::Known);
+        return Ok(Admission::Existing);
     }
     let owned = request.owned.as_ref().map_or(0, Vec::len);
     if owned > 0 {
         return Err(GroupError::JoinWithPartitions { owned });
     }
-    let nobody = ConsumerGroup::default();
-    let group = changes.consumer(id).unwrap_or(&nobody);
+    let empty_group = ConsumerGroup::default();
+    let group = changes.consumer(id).unwrap_or(&empty_group);
     if let Some(instance) = &request.instance {
-        match group.holder(instance) {
-            Some(holder) if holder != member => return take_over(group, request, instance, holder),
+        match group.static_member(instance) {
+            Some(holder) if holder != member => return replace_static_member(group, request, instance, holder),
             _ => {}
         }
     }
@@ -169,20 +170,20 @@ fn admit(
             limit,
         });
     }
-    Ok(Entry::Joins)
+    Ok(Admission::Joining)
 }
 
-fn take_over(
+fn replace_static_member(
     group: &ConsumerGroup,
     request: &Heartbeat,
     instance: &InstanceId,
     holder: &MemberId,
-) -> Result<Entry, GroupError> {
+) -> Result<Admission, GroupError> {
     let current = group.current.get(holder);
-    let has_left = current.is_some_and(|current| current.epoch == MemberEpoch::AWAY);
+    let has_left = current.is_some_and(|current| current.epoch == MemberEpoch::LEFT_TEMPORARILY);
     // A static member of the classic protocol does not announce that it shuts down.
     if has_left || group.is_classic(holder) {
-        return Ok(Entry::TakesOver(holder.clone()));
+        return Ok(Admission::Replacing(holder.clone()));
     }
     Err(GroupError::UnreleasedInstance {
         group: request.group.clone(),
@@ -191,12 +192,12 @@ fn take_over(
     })
 }
 
-/// What a member holds that says it is one.
-fn known_member<'a>(
+/// Returns the current assignment of the sender, or an error if it is not a member.
+fn existing_assignment<'a>(
     group: &'a ConsumerGroup,
     request: &Heartbeat,
     instance: Option<&InstanceId>,
-) -> Result<&'a Current, GroupError> {
+) -> Result<&'a CurrentAssignment, GroupError> {
     group.check_instance(&request.group, &request.member, instance)?;
     group
         .current
@@ -207,9 +208,9 @@ fn known_member<'a>(
         })
 }
 
-/// The epoch before the current one will do for a member that missed the last reply: it then holds
-/// nothing that it was not given.
-fn check_epoch(current: &Current, request: &Heartbeat) -> Result<(), GroupError> {
+/// Checks the member epoch. The previous epoch is accepted from a member that missed the last
+/// reply, provided that it owns only partitions assigned to it.
+fn check_epoch(current: &CurrentAssignment, request: &Heartbeat) -> Result<(), GroupError> {
     let missed_reply = || {
         let owned = request.owned.as_ref();
         request.epoch == current.previous_epoch
@@ -225,39 +226,39 @@ fn check_epoch(current: &Current, request: &Heartbeat) -> Result<(), GroupError>
     })
 }
 
-/// What a heartbeat says of its sender that was not known.
-struct Introduction {
-    /// The run that it takes over from, and what that was to read.
+/// The changes to a member's metadata that a heartbeat causes.
+struct MemberUpdate {
+    /// The static member that the sender replaces, and its target assignment.
     predecessor: Option<(MemberId, Partitions)>,
-    /// Who it is, where that is new.
+    /// The member's metadata, if it has to be written.
     metadata: Option<MemberMetadata>,
-    wants_other_topics: bool,
+    subscription_changed: bool,
 }
 
-impl Introduction {
-    fn of(
+impl MemberUpdate {
+    fn from_heartbeat(
         group: Option<&ConsumerGroup>,
         request: &Heartbeat,
-        entry: &Entry,
+        admission: &Admission,
         classic: Option<&[(String, Vec<u8>)]>,
     ) -> Result<Self, GroupError> {
-        let predecessor = match entry {
-            Entry::TakesOver(predecessor) => Some(predecessor),
-            Entry::Known | Entry::Joins => None,
+        let predecessor = match admission {
+            Admission::Replacing(predecessor) => Some(predecessor),
+            Admission::Existing | Admission::Joining => None,
         };
-        let known_as = predecessor.unwrap_or(&request.member);
-        let before = group.and_then(|group| group.members.get(known_as));
-        let now = MemberMetadata {
-            classic: classic.map(<[_]>::to_vec),
-            ..introduced(before, request)?
+        let stored_id = predecessor.unwrap_or(&request.member);
+        let previous = group.and_then(|group| group.members.get(stored_id));
+        let updated = MemberMetadata {
+            classic_protocols: classic.map(<[_]>::to_vec),
+            ..merge_metadata(previous, request)?
         };
         let target = |group: &ConsumerGroup, id| group.target(id).clone();
         Ok(Self {
             predecessor: predecessor
                 .zip(group)
                 .map(|(predecessor, group)| (predecessor.clone(), target(group, predecessor))),
-            wants_other_topics: before.is_none_or(|before| before.subscription != now.subscription),
-            metadata: (predecessor.is_some() || before != Some(&now)).then_some(now),
+            subscription_changed: previous.is_none_or(|previous| previous.subscription != updated.subscription),
+            metadata: (predecessor.is_some() || previous != Some(&updated)).then_some(updated),
         })
     }
 
@@ -267,43 +268,44 @@ impl Introduction {
         } = request;
         if let Some((predecessor, target)) = self.predecessor {
             changes.remove_member(id, &predecessor);
-            changes.write(id, Fact::Target(member.clone(), Some(target)));
+            changes.write(id, Payload::Target(member.clone(), Some(target)));
         }
         if let Some(metadata) = self.metadata {
-            changes.write(id, Fact::Member(member.clone(), Some(metadata)));
+            changes.write(id, Payload::Member(member.clone(), Some(metadata)));
         }
     }
 }
 
-/// What is known of the member now. One that is new has to say what it wants.
-fn introduced(
-    before: Option<&MemberMetadata>,
+/// Merges a heartbeat into the member's previous metadata. A new member must send its subscription
+/// and rebalance timeout.
+fn merge_metadata(
+    previous: Option<&MemberMetadata>,
     request: &Heartbeat,
 ) -> Result<MemberMetadata, GroupError> {
     let missing = |missing| GroupError::IncompleteJoin { missing };
     let subscription = request
         .subscription
         .as_ref()
-        .or(before.map(|before| &before.subscription));
+        .or(previous.map(|previous| &previous.subscription));
     let rebalance_timeout_ms = request
         .rebalance_timeout_ms
-        .or(before.map(|before| before.rebalance_timeout_ms));
+        .or(previous.map(|previous| previous.rebalance_timeout_ms));
     Ok(MemberMetadata {
         instance: request
             .instance
             .clone()
-            .or_else(|| before?.instance.clone()),
-        rack: request.rack.clone().or_else(|| before?.rack.clone()),
+            .or_else(|| previous?.instance.clone()),
+        rack: request.rack.clone().or_else(|| previous?.rack.clone()),
         client: request.client.clone(),
         subscription: subscription
-            .ok_or_else(|| missing("what it subscribes to"))?
+            .ok_or_else(|| missing("its subscription"))?
             .clone(),
         rebalance_timeout_ms: rebalance_timeout_ms
             .ok_or_else(|| missing("its rebalance timeout"))?,
         session_timeout_ms: request
             .session_timeout_ms
-            .or_else(|| before.filter(|it| it.classic.is_none())?.session_timeout_ms),
-        assignor: request.assignor.or_else(|| before?.assignor),
-        classic: None,
+            .or_else(|| previous.filter(|it| it.classic_protocols.is_none())?.session_timeout_ms),
+        assignor: request.assignor.or_else(|| previous?.assignor),
+        classic_protocols: None,
     })
 }

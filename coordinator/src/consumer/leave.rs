@@ -1,12 +1,12 @@
-//! [`leave`]: a member goes, and [`remove_members`]: members are taken for dead.
+//! Removal of members that [`leave`] or time out ([`remove_members`]).
 
 use super::messages::Leave;
 use super::target::assign_partitions;
 use crate::groups::Changes;
-use crate::records::Fact;
+use crate::records::Payload;
 use crate::{Context, GroupError, GroupId, MemberId};
 
-/// Takes a member's leave. When it is refused, nothing has changed.
+/// Handles a leave request. A rejected request leaves the state unchanged.
 pub(crate) fn leave(
     changes: &mut Changes<'_>,
     context: Context<'_>,
@@ -16,7 +16,7 @@ pub(crate) fn leave(
         group: id,
         member,
         instance,
-        returns,
+        temporary,
     } = request;
     let unknown_group = || GroupError::UnknownGroup { group: id.clone() };
     let group = changes.consumer(id).ok_or_else(unknown_group)?;
@@ -27,16 +27,16 @@ pub(crate) fn leave(
             member: member.clone(),
         });
     };
-    if *returns && instance.is_some() {
-        let away = current.away();
-        changes.write(id, Fact::Current(member.clone(), Some(away)));
+    if *temporary && instance.is_some() {
+        let departed = current.left_temporarily();
+        changes.write(id, Payload::Current(member.clone(), Some(departed)));
     } else {
         remove_members(changes, context, id, std::slice::from_ref(member));
     }
     Ok(())
 }
 
-/// Removes members and shares out what they had.
+/// Removes members and reassigns their partitions.
 pub(crate) fn remove_members(
     changes: &mut Changes<'_>,
     context: Context<'_>,

@@ -1,4 +1,4 @@
-//! A member of a consumer group: who it is, and what it holds.
+//! The metadata and current assignment of a consumer group member.
 
 use std::collections::BTreeMap;
 
@@ -7,53 +7,53 @@ use trimaran_types::TopicIdPartition;
 use crate::records::Partitions;
 use crate::{AssignorName, Client, InstanceId, MemberEpoch, Subscription};
 
-/// Who a member is and what it wants.
+/// A member's identity, subscription and timeouts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct MemberMetadata {
     pub(crate) instance: Option<InstanceId>,
     pub(crate) rack: Option<String>,
     pub(crate) client: Client,
     pub(crate) subscription: Subscription,
-    /// How long it may take to release partitions.
+    /// How long the member may take to release partitions.
     pub(crate) rebalance_timeout_ms: u32,
-    /// How long it may be silent, where it asked for a time of its own.
+    /// The member's own session timeout, if it requested one.
     pub(crate) session_timeout_ms: Option<u32>,
     pub(crate) assignor: Option<AssignorName>,
-    /// The protocols that it knows, each with what it wants, if it speaks the classic protocol.
-    pub(crate) classic: Option<Vec<(String, Vec<u8>)>>,
+    /// For a classic member, its supported protocols, each with its metadata.
+    pub(crate) classic_protocols: Option<Vec<(String, Vec<u8>)>>,
 }
 
-/// How far a member is on its way to the target assignment.
+/// A member's progress towards its target assignment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MemberState {
-    /// It holds what its epoch gives it.
+    /// The member holds the full assignment of its epoch.
     Stable,
-    /// It has to release partitions, and stays in its epoch until it has.
+    /// The member must release partitions, and keeps its epoch until it has done so.
     Releasing,
-    /// It is in the target's epoch, and some of its partitions are still with others.
+    /// The member is at the target epoch, but other members still hold some of its partitions.
     Waiting,
 }
 
 /// For each partition of a member, the member epoch at which it was assigned.
 pub(crate) type AssignmentEpochs = BTreeMap<TopicIdPartition, MemberEpoch>;
 
-/// What a member holds.
+/// The partitions that a member holds, and its epoch.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Current {
+pub(crate) struct CurrentAssignment {
     pub(crate) epoch: MemberEpoch,
-    /// Taken too, for a member that missed the reply with the later one.
+    /// Also accepted in heartbeats, in case the member missed the reply with the newer epoch.
     pub(crate) previous_epoch: MemberEpoch,
     pub(crate) state: MemberState,
-    /// What it may read.
+    /// The partitions that the member may consume.
     pub(crate) assigned: Partitions,
-    /// What it has to release, and may still be reading.
+    /// The partitions that the member must release and may still be consuming.
     pub(crate) releasing: Partitions,
     /// Covers `assigned` and `releasing`. Records of older releases leave it empty.
     pub(crate) assignment_epochs: AssignmentEpochs,
 }
 
-impl Current {
-    /// Of a member that comes with nothing in its hands.
+impl CurrentAssignment {
+    /// Returns the empty assignment of a joining member.
     pub(crate) const fn joining() -> Self {
         Self {
             epoch: MemberEpoch::JOIN,
@@ -65,17 +65,18 @@ impl Current {
         }
     }
 
-    /// Of a static member that will be back. It holds nothing meanwhile. Its partitions wait for it because
-    /// they stay its target; when they are shared out anew, nobody has to wait for it.
-    pub(crate) fn away(&self) -> Self {
+    /// Returns the assignment of a static member that has left temporarily. It holds no partitions,
+    /// so a reassignment need not wait for it. Until then its partitions stay reserved in its
+    /// target.
+    pub(crate) fn left_temporarily(&self) -> Self {
         Self {
-            epoch: MemberEpoch::AWAY,
+            epoch: MemberEpoch::LEFT_TEMPORARILY,
             previous_epoch: self.epoch,
             ..Self::joining()
         }
     }
 
-    /// Whether the member may be reading the partition.
+    /// Returns whether the member may be consuming the partition.
     pub(crate) fn holds(&self, partition: &TopicIdPartition) -> bool {
         self.assigned.contains(partition) || self.releasing.contains(partition)
     }
@@ -88,7 +89,7 @@ impl Current {
             .then(|| recorded.unwrap_or(self.epoch))
     }
 
-    /// Whether nothing is left to do for the target of this epoch.
+    /// Returns whether the member has fully converged on the target of `target_epoch`.
     pub(crate) fn is_settled(&self, target_epoch: i32) -> bool {
         self.state == MemberState::Stable && self.epoch.0 == target_epoch
     }

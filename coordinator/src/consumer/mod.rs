@@ -1,9 +1,9 @@
-//! Groups whose assignment is computed here (KIP-848).
+//! Consumer groups whose assignment the coordinator computes (KIP-848).
 //!
-//! Three epochs lead from a change to what members read. The *group epoch* grows when members,
-//! subscriptions or topics change; the *target assignment* is computed for it at once; each *member*
-//! follows heartbeat by heartbeat, and takes the target's epoch once it has released what others are
-//! to read.
+//! A change reaches the members through three epochs. The *group epoch* increases when members,
+//! subscriptions or topics change. The *target assignment* for that epoch is computed immediately.
+//! Each *member* then converges through its heartbeats, and advances to the target's epoch once it
+//! has released the partitions that move to other members.
 
 mod group;
 mod heartbeat;
@@ -19,6 +19,6 @@ mod consumer_test;
 pub(crate) use group::ConsumerGroup;
 pub(crate) use heartbeat::heartbeat;
 pub(crate) use leave::{leave, remove_members};
-pub(crate) use member::{AssignmentEpochs, Current, MemberMetadata, MemberState};
+pub(crate) use member::{AssignmentEpochs, CurrentAssignment, MemberMetadata, MemberState};
 pub use messages::{Heartbeat, HeartbeatReply, Leave};
-pub(crate) use target::{preferred_assignor, refresh};
+pub(crate) use target::{preferred_assignor, refresh_target};

@@ -1,84 +1,85 @@
-//! [`next`]: one step of a member towards what it is to read.
+//! [`next_assignment`]: one reconciliation step of a member towards its target assignment.
 //!
-//! A partition changes hands in two heartbeats: the one holder reports that it no longer has it, then
-//! the other gets it. No member waits for those that have nothing to do with its partitions.
+//! Moving a partition takes two heartbeats: the old owner reports that it has released it, and then
+//! the new owner receives it. A member only waits for members that hold its partitions.
 
 use trimaran_types::TopicIdPartition;
 
-use super::member::{Current, MemberState};
+use super::member::{CurrentAssignment, MemberState};
 use crate::MemberEpoch;
 use crate::records::Partitions;
 
-/// What a member is to read, and since which epoch of the group.
+/// A member's target assignment, and the group epoch for which it was computed.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Target<'a> {
     pub(super) epoch: i32,
     pub(super) partitions: &'a Partitions,
 }
 
-/// Where the member stands after a heartbeat that reports `owned`; `None` is "as before".
+/// Returns the member's assignment after a heartbeat that reports `owned`, where `None` means
+/// unchanged.
 ///
-/// `held` tells whether another member may be reading a partition.
-pub(super) fn next(
-    current: &Current,
+/// `held_by_other` returns whether another member may be consuming a partition.
+pub(super) fn next_assignment(
+    current: &CurrentAssignment,
     target: Target<'_>,
     owned: Option<&[TopicIdPartition]>,
-    held: impl Fn(&TopicIdPartition) -> bool,
-) -> Current {
+    held_by_other: impl Fn(&TopicIdPartition) -> bool,
+) -> CurrentAssignment {
     match current.state {
         MemberState::Stable if current.epoch.0 == target.epoch => current.clone(),
         MemberState::Releasing if still_owns(&current.releasing, owned) => current.clone(),
         MemberState::Stable | MemberState::Releasing | MemberState::Waiting => {
-            step(current, target, owned, held)
+            move_towards_target(current, target, owned, held_by_other)
         }
     }
 }
 
 /// Revokes what the target takes away. Only when that is released does the member move to the target's epoch
 /// and receive those of its new partitions that are free.
-fn step(
-    current: &Current,
+fn move_towards_target(
+    current: &CurrentAssignment,
     target: Target<'_>,
     owned: Option<&[TopicIdPartition]>,
-    held: impl Fn(&TopicIdPartition) -> bool,
-) -> Current {
+    held_by_other: impl Fn(&TopicIdPartition) -> bool,
+) -> CurrentAssignment {
     let (kept, revoked): (Partitions, Partitions) = current
         .assigned
         .iter()
         .partition(|partition| target.partitions.contains(partition));
-    let mut next = Current {
+    let mut next_assignment = CurrentAssignment {
         epoch: current.epoch,
         previous_epoch: current.epoch,
         assigned: kept,
-        ..Current::joining()
+        ..CurrentAssignment::joining()
     };
     if still_owns(&revoked, owned) {
-        next.state = MemberState::Releasing;
-        next.releasing = revoked;
+        next_assignment.state = MemberState::Releasing;
+        next_assignment.releasing = revoked;
     } else {
-        next.epoch = MemberEpoch(target.epoch);
+        next_assignment.epoch = MemberEpoch(target.epoch);
         for partition in target.partitions {
-            if !next.assigned.contains(partition) && held(partition) {
-                next.state = MemberState::Waiting;
+            if !next_assignment.assigned.contains(partition) && held_by_other(partition) {
+                next_assignment.state = MemberState::Waiting;
             } else {
-                next.assigned.insert(*partition);
+                next_assignment.assigned.insert(*partition);
             }
         }
     }
-    for partition in next.assigned.iter().chain(&next.releasing) {
+    for partition in next_assignment.assigned.iter().chain(&next_assignment.releasing) {
         // A partition that was released and is now assigned again counts as new.
         let is_kept = current.assigned.contains(partition);
         let since = current.assignment_epoch(partition).filter(|_| is_kept);
-        next.assignment_epochs
-            .insert(*partition, since.unwrap_or(next.epoch));
+        next_assignment.assignment_epochs
+            .insert(*partition, since.unwrap_or(next_assignment.epoch));
     }
-    next
+    next_assignment
 }
 
 /// Revokes the partitions of topics that the member has unsubscribed from. It applies to a member that is
-/// still releasing other partitions, whose assignment [`next`] leaves unchanged.
+/// still releasing other partitions, whose assignment [`next_assignment`] leaves unchanged.
 pub(super) fn revoke_unsubscribed(
-    current: &mut Current,
+    current: &mut CurrentAssignment,
     is_subscribed: impl Fn(&TopicIdPartition) -> bool,
 ) {
     if current.state == MemberState::Releasing {
@@ -89,7 +90,7 @@ pub(super) fn revoke_unsubscribed(
     }
 }
 
-/// Whether a member that reports `owned` may still be reading one of `partitions`.
+/// Returns whether a member that reports `owned` may still be consuming one of `partitions`.
 fn still_owns(partitions: &Partitions, owned: Option<&[TopicIdPartition]>) -> bool {
     match owned {
         None => !partitions.is_empty(),

@@ -1,4 +1,4 @@
-//! The target assignment: what each member of a group is to read.
+//! Computation of a group's target assignment.
 
 use std::collections::BTreeMap;
 
@@ -6,17 +6,17 @@ use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_types::{BrokerId, TopicId};
 
 use super::ConsumerGroup;
-use crate::assignor::{AssignedTopic, Candidate, assign};
+use crate::assignor::{AssignedTopic, MemberSpec, assign};
 use crate::groups::Changes;
-use crate::records::{Fact, GroupEpoch, Partitions, SubscribedTopic, SubscribedTopics};
+use crate::records::{Payload, GroupEpoch, Partitions, SubscribedTopic, SubscribedTopics};
 use crate::{AssignorName, Context, GroupId, MemberId, Subscription};
 
 /// The epoch of a group before its first member joins, as in Kafka.
 const INITIAL_EPOCH: i32 = 1;
 
-/// Shares out anew if the topics that the group reads are not those of the last time, or if that was
-/// never finished.
-pub(crate) fn refresh(changes: &mut Changes<'_>, context: Context<'_>, id: &GroupId) {
+/// Recomputes the target assignment if the subscribed topics have changed, or if the target is
+/// older than the group epoch.
+pub(crate) fn refresh_target(changes: &mut Changes<'_>, context: Context<'_>, id: &GroupId) {
     let Some(group) = changes
         .consumer(id)
         .filter(|group| !group.members.is_empty())
@@ -29,31 +29,31 @@ pub(crate) fn refresh(changes: &mut Changes<'_>, context: Context<'_>, id: &Grou
     }
 }
 
-/// Begins a new group epoch and computes its target assignment.
+/// Bumps the group epoch and computes its target assignment.
 pub(super) fn assign_partitions(changes: &mut Changes<'_>, context: Context<'_>, id: &GroupId) {
-    let nobody = ConsumerGroup::default();
-    let group = changes.consumer(id).unwrap_or(&nobody);
+    let empty_group = ConsumerGroup::default();
+    let group = changes.consumer(id).unwrap_or(&empty_group);
     let topics = subscribed_topics(group, context.image);
     let topics = (group.topics.as_ref() != Some(&topics)).then_some(topics);
     let epoch = group.epoch().max(INITIAL_EPOCH).saturating_add(1);
-    let empty_since = group.members.is_empty().then_some(context.wall);
+    let empty_since = group.members.is_empty().then_some(context.wall_time);
     let targets = new_targets(group, context.image);
     if let Some(topics) = topics {
-        changes.write(id, Fact::Topics(Some(topics)));
+        changes.write(id, Payload::Topics(Some(topics)));
     }
-    changes.rebalanced();
-    changes.write(id, Fact::Epoch(Some(GroupEpoch { epoch, empty_since })));
+    changes.count_rebalance();
+    changes.write(id, Payload::Epoch(Some(GroupEpoch { epoch, empty_since })));
     for (member, target) in targets {
-        changes.write(id, Fact::Target(member, Some(target)));
+        changes.write(id, Payload::Target(member, Some(target)));
     }
-    changes.write(id, Fact::TargetEpoch(Some(epoch)));
+    changes.write(id, Payload::TargetEpoch(Some(epoch)));
 }
 
-/// The existing topics that members want.
+/// Returns the existing topics that members subscribe to.
 fn subscribed_topics(group: &ConsumerGroup, image: &MetadataImage) -> SubscribedTopics {
     let mut topics = SubscribedTopics::new();
     for subscription in distinct_subscriptions(group) {
-        for topic in subscription.existing(image) {
+        for topic in subscription.existing_topics(image) {
             topics.insert(
                 topic.name.clone(),
                 SubscribedTopic {
@@ -66,7 +66,8 @@ fn subscribed_topics(group: &ConsumerGroup, image: &MetadataImage) -> Subscribed
     topics
 }
 
-/// Members of one program mostly want the same, which is then looked up once.
+/// Returns the distinct subscriptions. Members of one application usually share one, which then has
+/// to be resolved only once.
 fn distinct_subscriptions(group: &ConsumerGroup) -> Vec<&Subscription> {
     let mut distinct: Vec<&Subscription> = Vec::new();
     for member in group.members.values() {
@@ -81,17 +82,17 @@ fn partition_count(topic: &TopicImage) -> u32 {
     u32::try_from(topic.partition_count()).unwrap_or(u32::MAX)
 }
 
-/// The members whose target changes, with the new one.
+/// Returns the members whose target changes, each with its new target.
 fn new_targets(group: &ConsumerGroup, image: &MetadataImage) -> Vec<(MemberId, Partitions)> {
-    let wanted = Wanted::of(group, image);
-    let candidates: Vec<Candidate<'_>> = group
+    let index = SubscriptionIndex::new(group, image);
+    let candidates: Vec<MemberSpec<'_>> = group
         .members
         .iter()
-        .map(|(id, member)| Candidate {
+        .map(|(id, member)| MemberSpec {
             member: id,
             instance: member.instance.as_ref(),
             rack: member.rack.as_deref(),
-            topics: wanted.by(&member.subscription),
+            topics: index.topics_of(&member.subscription),
             target: group.target(id),
         })
         .collect();
@@ -100,7 +101,7 @@ fn new_targets(group: &ConsumerGroup, image: &MetadataImage) -> Vec<(MemberId, P
         .keys()
         .zip(assign(
             preferred_assignor(group),
-            &wanted.topics,
+            &index.topics,
             &candidates,
         ))
         .filter(|(id, target)| group.target(id) != target)
@@ -108,37 +109,37 @@ fn new_targets(group: &ConsumerGroup, image: &MetadataImage) -> Vec<(MemberId, P
         .collect()
 }
 
-/// The topics that are shared out, and which of them each subscription means, by their places.
-struct Wanted<'a> {
+/// The topics to assign, and for each subscription the indexes of its topics.
+struct SubscriptionIndex<'a> {
     topics: Vec<AssignedTopic<'a>>,
     subscriptions: Vec<(&'a Subscription, Vec<usize>)>,
 }
 
-impl<'a> Wanted<'a> {
-    fn of(group: &'a ConsumerGroup, image: &'a MetadataImage) -> Self {
+impl<'a> SubscriptionIndex<'a> {
+    fn new(group: &'a ConsumerGroup, image: &'a MetadataImage) -> Self {
         let with_racks = group.members.values().any(|member| member.rack.is_some());
-        let mut places: BTreeMap<TopicId, usize> = BTreeMap::new();
-        let mut wanted = Self {
+        let mut topic_positions: BTreeMap<TopicId, usize> = BTreeMap::new();
+        let mut index = Self {
             topics: Vec::new(),
             subscriptions: Vec::new(),
         };
         for subscription in distinct_subscriptions(group) {
-            let mut own = Vec::new();
-            for topic in subscription.existing(image) {
-                own.push(*places.entry(topic.topic_id).or_insert_with(|| {
-                    wanted.topics.push(assigned_topic(topic, image, with_racks));
-                    wanted.topics.len() - 1
+            let mut positions = Vec::new();
+            for topic in subscription.existing_topics(image) {
+                positions.push(*topic_positions.entry(topic.topic_id).or_insert_with(|| {
+                    index.topics.push(assigned_topic(topic, image, with_racks));
+                    index.topics.len() - 1
                 }));
             }
-            wanted.subscriptions.push((subscription, own));
+            index.subscriptions.push((subscription, positions));
         }
-        wanted
+        index
     }
 
-    fn by(&self, subscription: &Subscription) -> &[usize] {
+    fn topics_of(&self, subscription: &Subscription) -> &[usize] {
         self.subscriptions
             .iter()
-            .find(|(known, _)| *known == subscription)
+            .find(|(indexed, _)| *indexed == subscription)
             .map_or(&[], |(_, topics)| topics)
     }
 }
@@ -168,7 +169,7 @@ fn assigned_topic<'a>(
     }
 }
 
-/// The assignor that most members want; of equally wanted ones, the first of [`AssignorName::ALL`].
+/// Returns the assignor that most members prefer. Ties go to the first in [`AssignorName::ALL`].
 pub(crate) fn preferred_assignor(group: &ConsumerGroup) -> AssignorName {
     let votes = |assignor: &AssignorName| {
         group

@@ -1,14 +1,14 @@
-//! Groups whose leader computes who reads what: the requests of the older protocol.
+//! The coordinator's entry points for the classic group protocol.
 
 use std::collections::BTreeSet;
 
 use trimaran_types::MonotonicTime;
 
 use super::Coordinator;
-use crate::classic::{self, ClassicGroup, Step};
+use crate::classic::{self, ClassicGroup, GroupOperation};
 use crate::groups::Changes;
 use crate::instance::check_instance;
-use crate::offsets::{CommitKind, forget_membership};
+use crate::offsets::{CommitKind, delete_group_metadata};
 use crate::timers::Timer;
 use crate::{
     ClassicJoin, ClassicLeave, ClassicSender, ClassicSync, Committer, Context, Decision,
@@ -16,19 +16,20 @@ use crate::{
 };
 
 impl Coordinator {
-    /// A member joins, or joins again. The answer comes in [`Decision::woken`], now or later.
+    /// Handles a JoinGroup request. The response arrives in [`Decision::completions`] of this or a
+    /// later decision.
     ///
     /// # Errors
-    /// See [`GroupError`]. [`GroupError::MemberIdRequired`] has the id to come back with.
+    /// See [`GroupError`]. [`GroupError::MemberIdRequired`] carries the id to rejoin with.
     pub fn join(
         &mut self,
         context: Context<'_>,
         request: &ClassicJoin,
     ) -> Result<Decision<()>, GroupError> {
         let id = &request.group;
-        classic::check_timeout(&self.settings, request)?;
-        if self.is_computed(id) {
-            return self.join_computed(context, request);
+        classic::check_session_timeout(&self.settings, request)?;
+        if self.is_active_consumer_group(id) {
+            return self.join_mixed(context, request);
         }
         if !self.classic.contains_key(id) {
             if let Some(member) = &request.member {
@@ -37,44 +38,45 @@ impl Coordinator {
             }
             self.classic.insert(id.clone(), ClassicGroup::new(""));
         }
-        let joined = self.step(context, id, |step| {
+        let joined = self.with_classic_group(context, id, |step| {
             classic::join(step, request)?;
             if step.changes.consumer(id).is_some() {
-                forget_membership(step.changes, id);
+                delete_group_metadata(step.changes, id);
             }
             Ok(())
         });
-        self.drop_unused(id);
+        self.remove_classic_if_unused(id);
         joined
     }
 
-    /// A member asks what it is to read. The answer comes in [`Decision::woken`], now or later.
+    /// Handles a SyncGroup request. The response arrives in [`Decision::completions`] of this or a
+    /// later decision.
     pub fn sync(
         &mut self,
         context: Context<'_>,
         request: &ClassicSync,
     ) -> Result<Decision<()>, GroupError> {
-        if self.is_computed(&request.sender.group) {
-            return self.sync_computed(context, request);
+        if self.is_active_consumer_group(&request.sender.group) {
+            return self.sync_mixed(context, request);
         }
-        self.step(context, &request.sender.group, |step| {
+        self.with_classic_group(context, &request.sender.group, |step| {
             classic::sync(step, request)
         })
     }
 
-    /// A member of a classic group is alive.
+    /// Handles the heartbeat of a classic member.
     ///
     /// # Errors
-    /// See [`GroupError`]. [`GroupError::RebalanceInProgress`] tells it to join again.
+    /// See [`GroupError`]. [`GroupError::RebalanceInProgress`] means that the member must rejoin.
     pub fn classic_heartbeat(
         &mut self,
         context: Context<'_>,
         sender: &ClassicSender,
     ) -> Result<Decision<()>, GroupError> {
-        if self.is_computed(&sender.group) {
-            return self.heartbeat_computed(context, sender);
+        if self.is_active_consumer_group(&sender.group) {
+            return self.heartbeat_mixed(context, sender);
         }
-        self.step(context, &sender.group, |step| {
+        self.with_classic_group(context, &sender.group, |step| {
             classic::heartbeat(step, sender)
         })
     }
@@ -92,14 +94,14 @@ impl Coordinator {
             .map(|it| self.resolve_leaver(id, it))
             .collect();
         let members: BTreeSet<MemberId> = resolved.iter().flatten().cloned().collect();
-        let mut decision = Decision::nothing();
+        let mut decision = Decision::empty();
         if !members.is_empty() {
             decision = self.remove_members(context, id, members.into_iter().collect());
         }
         Decision {
             reply: resolved.into_iter().map(|it| it.map(drop)).collect(),
             records: decision.records,
-            woken: decision.woken,
+            completions: decision.completions,
             rebalances: decision.rebalances,
         }
     }
@@ -109,12 +111,12 @@ impl Coordinator {
         let ClassicLeave { member, instance } = request;
         let classic = self.classic.get(id);
         let consumer = self.groups.get(id).map(|group| &group.consumer);
-        if classic.is_some_and(|group| group.expected.contains(member)) {
+        if classic.is_some_and(|group| group.pending_members.contains(member)) {
             return Ok(member.clone());
         }
         let holder = instance.as_ref().and_then(|instance| match classic {
-            Some(group) => group.holder(instance),
-            None => consumer?.holder(instance),
+            Some(group) => group.static_member(instance),
+            None => consumer?.static_member(instance),
         });
         let member = holder
             .filter(|_| member.as_str().is_empty())
@@ -129,49 +131,50 @@ impl Coordinator {
         Err(GroupError::UnknownMember { group, member })
     }
 
-    pub(super) fn step(
+    pub(super) fn with_classic_group(
         &mut self,
         context: Context<'_>,
         id: &GroupId,
-        work: impl FnOnce(&mut Step<'_, '_>) -> Result<(), GroupError>,
+        work: impl FnOnce(&mut GroupOperation<'_, '_>) -> Result<(), GroupError>,
     ) -> Result<Decision<()>, GroupError> {
         let mut changes = Changes::new(&mut self.groups);
-        let mut woken = Vec::new();
+        let mut completions = Vec::new();
         let unknown = || GroupError::UnknownGroup { group: id.clone() };
-        let mut step = Step {
+        let mut step = GroupOperation {
             id,
             group: self.classic.get_mut(id).ok_or_else(unknown)?,
             changes: &mut changes,
             timers: &mut self.timers,
             settings: &self.settings,
             now: context.now,
-            wall: context.wall,
-            woken: &mut woken,
+            wall_time: context.wall_time,
+            completions: &mut completions,
         };
         work(&mut step)?;
         Ok(Decision {
-            woken,
-            ..changes.decide(())
+            completions,
+            ..changes.into_decision(())
         })
     }
 
-    /// Takes up the classic groups of the log; every member gets a fresh session.
+    /// Restores the persisted classic groups and restarts every member's session.
     pub(super) fn load_classic(&mut self, now: MonotonicTime) {
         for (id, group) in self.groups.iter() {
             let Some(value) = &group.classic else {
                 continue;
             };
-            let group = ClassicGroup::loaded(value);
-            for (member, known) in &group.members {
+            let group = ClassicGroup::from_record(value);
+            for (member, member_state) in &group.members {
                 let timer = Timer::Session(id.clone(), member.clone());
                 self.timers
-                    .set(timer, now.plus_ms(known.session_timeout_ms.into()));
+                    .set(timer, now.plus_ms(member_state.session_timeout_ms.into()));
             }
             self.classic.insert(id.clone(), group);
         }
     }
 
-    /// Whether a classic group lets this committer; `None` where the group is no classic one.
+    /// Checks that `committer` may commit to a classic group. Returns `None` if the group is not
+    /// classic.
     pub(super) fn check_classic_committer(
         &mut self,
         context: Context<'_>,
@@ -188,7 +191,7 @@ impl Coordinator {
         } = committer
         else {
             let group = id.clone();
-            return Some(Err(GroupError::MembersCommit { group, members }));
+            return Some(Err(GroupError::CommitByNonMember { group, members }));
         };
         let sender = ClassicSender {
             group: id.clone(),
@@ -203,21 +206,22 @@ impl Coordinator {
         }
         let checked = classic::check_committer(group, id, &sender);
         if checked.is_ok() {
-            // Who commits is alive. That the others may be joining again, its next heartbeat tells it.
+            // A commit renews the session. Ignore a rebalance error, which the member's next
+            // heartbeat will return.
             let _ = self.classic_heartbeat(context, &sender);
         }
         Some(checked)
     }
 
-    /// How many members a classic group has, those that are just joining too.
-    pub(super) fn classic_members(&self, id: &GroupId) -> usize {
+    /// Returns the number of members of a classic group, including those that are still joining.
+    pub(super) fn classic_member_count(&self, id: &GroupId) -> usize {
         self.classic.get(id).map_or(0, |group| group.members.len())
     }
 
-    /// Forgets a classic group of which neither a member nor the log knows.
-    pub(super) fn drop_unused(&mut self, id: &GroupId) {
+    /// Removes a classic group that has no members, no pending members and no record in the log.
+    pub(super) fn remove_classic_if_unused(&mut self, id: &GroupId) {
         let is_used =
-            |group: &ClassicGroup| !group.members.is_empty() || !group.expected.is_empty();
+            |group: &ClassicGroup| !group.members.is_empty() || !group.pending_members.is_empty();
         let is_logged = self
             .groups
             .get(id)

@@ -1,8 +1,8 @@
-//! The coordinator dies at each place where it can: one history of rebalances and commits is played again
-//! and again, and each time the log ends behind another record, with the answer lost.
+//! Crashes the coordinator at every possible point. One history of rebalances and commits runs
+//! repeatedly, each time with the log truncated after a different record and the response lost.
 //!
-//! Held after every step: no partition has two owners, by the log and by what the clients believe; a
-//! committed offset never goes back.
+//! Checked after every step: no partition has two owners, either in the log or in the clients'
+//! view, and no committed offset decreases.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,23 +11,23 @@ use trimaran_types::{TopicIdPartition, TopicPartition};
 use crate::test_world::{World, group, member, partition};
 use crate::{Committer, GroupState, Leave, MemberEpoch};
 
-/// What happens next, and to whom.
+/// One step of the history.
 #[derive(Debug, Clone, Copy)]
-enum Act {
-    /// A heartbeat; who is no member joins.
+enum Action {
+    /// The client sends a heartbeat, or joins if it is not a member.
     Beat(&'static str),
-    /// Offsets for all that the client holds.
+    /// The client commits offsets for all its partitions.
     Commit(&'static str),
     Leave(&'static str),
-    /// The client is paused: nobody hears of it again, until it commits at the end.
+    /// The client is paused and sends nothing until it commits at the end.
     Pause(&'static str),
-    /// Seconds.
+    /// The clock advances by this many seconds.
     Pass(u64),
 }
 
-use Act::{Beat, Commit, Leave as Leaves, Pass, Pause};
+use Action::{Beat, Commit, Leave as Leaves, Pass, Pause};
 
-const HISTORY: &[Act] = &[
+const HISTORY: &[Action] = &[
     Beat("a"),
     Commit("a"),
     Beat("b"),
@@ -56,22 +56,22 @@ const HISTORY: &[Act] = &[
     Commit("a"),
 ];
 
-/// The step in which the coordinator dies, and how many of its records are in the log.
-type Death = (usize, usize);
+/// The step in which the coordinator crashes, and how many of that step's records reach the log.
+type CrashPoint = (usize, usize);
 
 struct Run {
     world: World,
     acknowledged: BTreeMap<TopicPartition, i64>,
-    /// A client that was paused: its epoch, and what it was reading.
+    /// The paused client, with its epoch and partitions.
     paused: Option<(&'static str, i32, BTreeSet<TopicIdPartition>)>,
 }
 
 impl Run {
-    fn act(&mut self, act: Act) {
-        match act {
+    fn perform(&mut self, perform: Action) {
+        match perform {
             Beat(id) => {
                 let is_member = self.world.clients.contains_key(&member(id));
-                if !is_member || self.world.beat(id).is_err() {
+                if !is_member || self.world.heartbeat(id).is_err() {
                     self.world.clients.remove(&member(id));
                     self.world.join(id, &["x"]);
                 }
@@ -82,7 +82,7 @@ impl Run {
                     group: group("g"),
                     member: member(id),
                     instance: None,
-                    returns: false,
+                    temporary: false,
                 };
                 let _ = self.world.leave(&leave);
                 self.world.clients.remove(&member(id));
@@ -91,11 +91,11 @@ impl Run {
                 let client = self.world.clients.remove(&member(id));
                 self.paused = client.map(|client| (id, client.epoch, client.owned));
             }
-            Pass(seconds) => self.world.pass(seconds * 1_000),
+            Pass(seconds) => self.world.advance_time(seconds * 1_000),
         }
     }
 
-    fn by(id: &str, epoch: i32) -> Committer {
+    fn committer(id: &str, epoch: i32) -> Committer {
         Committer::Member {
             member: member(id),
             epoch: MemberEpoch(epoch),
@@ -108,115 +108,117 @@ impl Run {
             return;
         };
         for held in client.owned {
-            let place = partition("x", held.partition.0);
-            let next = self.world.committed(&place).unwrap_or_default() + 10;
-            let by = Self::by(id, client.epoch);
-            if self.world.commit(by, place.clone(), next) == Ok(Vec::new()) {
-                self.acknowledged.insert(place, next);
+            let topic_partition = partition("x", held.partition.0);
+            let next = self.world.committed(&topic_partition).unwrap_or_default() + 10;
+            let committer = Self::committer(id, client.epoch);
+            if self.world.commit(committer, topic_partition.clone(), next) == Ok(Vec::new()) {
+                self.acknowledged.insert(topic_partition, next);
             }
         }
     }
 
-    /// Plays the history; whether the coordinator died as it was to.
-    fn play(&mut self, death: Option<Death>) -> bool {
-        let mut has_died = false;
-        for (step, act) in HISTORY.iter().enumerate() {
+    /// Runs the history, and returns whether the crash point was reached.
+    fn play(&mut self, crash: Option<CrashPoint>) -> bool {
+        let mut has_crashed = false;
+        for (step, action) in HISTORY.iter().enumerate() {
             let (written, clients) = (self.world.log.len(), self.world.clients.clone());
             let acknowledged = self.acknowledged.clone();
-            self.act(*act);
-            if let Some((at, records)) = death
-                && at == step
+            self.perform(*action);
+            if let Some((crash_step, records)) = crash
+                && crash_step == step
             {
                 let lost = self.world.log.split_off(written).concat();
                 if records > lost.len() {
                     return false;
                 }
                 self.world.log.push(lost[..records].to_vec());
-                // Who waited for an answer has heard nothing; who left or was paused waits for none.
-                if matches!(act, Beat(_) | Commit(_)) {
+                // The response to a heartbeat or commit is lost. Clients that left or were paused
+                // expect none.
+                if matches!(action, Beat(_) | Commit(_)) {
                     (self.world.clients, self.acknowledged) = (clients, acknowledged);
                 }
                 self.world.fail_over();
-                has_died = true;
+                has_crashed = true;
             }
-            self.check(&format!("{death:?} {step} {act:?}"));
+            self.check(&format!("{crash:?} {step} {action:?}"));
         }
-        has_died
+        has_crashed
     }
 
-    fn check(&mut self, at: &str) {
-        let known = self.world.coordinator.groups.get(&group("g"));
+    fn check(&mut self, label: &str) {
+        let stored_group = self.world.coordinator.groups.get(&group("g"));
         let mut held = BTreeSet::new();
-        for current in known.iter().flat_map(|it| it.consumer.current.values()) {
+        for current in stored_group.iter().flat_map(|it| it.consumer.current.values()) {
             for partition in current.assigned.iter().chain(&current.releasing) {
                 assert!(
                     held.insert(*partition),
-                    "{at}: two members hold {partition}"
+                    "{label}: two members hold {partition}"
                 );
             }
         }
-        let mut read = BTreeSet::new();
+        let mut consumed = BTreeSet::new();
         for partition in self.world.clients.values().flat_map(|client| &client.owned) {
             assert!(
-                read.insert(*partition),
-                "{at}: two clients read {partition}"
+                consumed.insert(*partition),
+                "{label}: two clients read {partition}"
             );
         }
         for (partition, acknowledged) in &mut self.acknowledged {
             let committed = self.world.committed(partition).unwrap_or_default();
-            assert!(committed >= *acknowledged, "{at}: {partition} went back");
+            assert!(committed >= *acknowledged, "{label}: the committed offset of {partition} decreased");
             *acknowledged = committed;
         }
     }
 
-    /// Those who are left share everything, and the paused one cannot commit.
-    fn end(mut self, at: &str) {
+    /// Checks that the remaining members own all partitions and that the paused client cannot
+    /// commit.
+    fn finish(mut self, label: &str) {
         for _ in 0..6 {
-            self.act(Beat("a"));
-            self.act(Beat("d"));
-            self.act(Pass(10));
+            self.perform(Beat("a"));
+            self.perform(Beat("d"));
+            self.perform(Pass(10));
         }
         self.world.settle();
-        assert_eq!(self.world.counts(), [2, 2], "{at}");
+        assert_eq!(self.world.owned_counts(), [2, 2], "{label}");
         let described = self.world.coordinator.describe(&group("g")).unwrap();
         assert_eq!(described.state, GroupState::Stable);
-        let (id, epoch, read) = self.paused.take().unwrap();
-        for held in read {
+        let (id, epoch, consumed) = self.paused.take().unwrap();
+        for held in consumed {
             let late = self
                 .world
-                .commit(Self::by(id, epoch), partition("x", held.partition.0), 1);
-            assert!(late.is_err(), "{at}: a late commit was taken");
+                .commit(Self::committer(id, epoch), partition("x", held.partition.0), 1);
+            assert!(late.is_err(), "{label}: a late commit was accepted");
         }
-        self.check(at);
+        self.check(label);
     }
 }
 
 #[test]
-fn wherever_the_coordinator_dies_nothing_is_shared_and_nothing_goes_back() {
+fn crash_at_any_record_keeps_single_ownership_and_monotonic_offsets() {
     let run = || Run {
         world: World::new(&[("x", 4)]),
         acknowledged: BTreeMap::new(),
         paused: None,
     };
-    let mut whole = run();
-    whole.play(None);
+    let mut uninterrupted = run();
+    uninterrupted.play(None);
     assert!(
-        whole
+        uninterrupted
             .paused
             .as_ref()
-            .is_some_and(|(.., read)| !read.is_empty())
+            .is_some_and(|(.., consumed)| !consumed.is_empty())
     );
-    whole.end("without a death");
-    let mut deaths = 0;
-    for (step, act) in HISTORY.iter().enumerate() {
+    uninterrupted.finish("without a crash");
+    let mut crashes = 0;
+    for (step, action) in HISTORY.iter().enumerate() {
         for records in 0.. {
             let mut run = run();
             if !run.play(Some((step, records))) {
                 break;
             }
-            run.end(&format!("{act:?} after {records} records"));
-            deaths += 1;
+            run.finish(&format!("{action:?} after {records} records"));
+            crashes += 1;
         }
     }
-    assert!(deaths > 50, "only {deaths}");
+    assert!(crashes > 50, "only {crashes}");
 }

@@ -1,4 +1,4 @@
-//! Groups for people who look at them.
+//! Listing and describing groups.
 
 use super::Coordinator;
 use crate::classic::ClassicGroup;
@@ -9,7 +9,7 @@ use crate::{
 };
 
 impl Coordinator {
-    /// Every group.
+    /// Iterates over the ids of all groups.
     pub fn groups(&self) -> impl Iterator<Item = &GroupId> {
         let is_new = |id: &&GroupId| self.groups.get(id).is_none();
         self.groups
@@ -18,7 +18,7 @@ impl Coordinator {
             .chain(self.classic.keys().filter(is_new))
     }
 
-    /// A group, for people who look at it.
+    /// Describes a group, or returns `None` if it does not exist.
     pub fn describe(&self, id: &GroupId) -> Option<GroupDescription> {
         if let Some(classic) = self.classic.get(id) {
             return Some(describe_classic(id, classic));
@@ -28,7 +28,7 @@ impl Coordinator {
             return Some(describe_consumer(id, consumer));
         }
         Some(GroupDescription {
-            group: id.clone(),
+            group_id: id.clone(),
             state: GroupState::Empty,
             kind: GroupKind::Simple,
             epoch: 0,
@@ -55,13 +55,13 @@ fn describe_consumer(id: &GroupId, group: &ConsumerGroup) -> GroupDescription {
                 .map(|current| vector(&(&current.assigned | &current.releasing)))
                 .unwrap_or_default(),
             target: vector(group.target(member)),
-            is_classic: metadata.classic.is_some(),
+            is_classic: metadata.classic_protocols.is_some(),
             classic_subscription: None,
             classic_assignment: None,
         }
     });
     GroupDescription {
-        group: id.clone(),
+        group_id: id.clone(),
         state: group.state(),
         kind: GroupKind::Consumer,
         epoch: group.epoch(),
@@ -83,11 +83,11 @@ fn describe_classic(id: &GroupId, group: &ClassicGroup) -> GroupDescription {
         assignment: Vec::new(),
         target: Vec::new(),
         is_classic: true,
-        classic_subscription: Some(group.wish(member)),
+        classic_subscription: Some(group.selected_metadata(member)),
         classic_assignment: Some(member.assignment.clone()),
     });
     GroupDescription {
-        group: id.clone(),
+        group_id: id.clone(),
         state: group.state(),
         kind: if group.protocol_type.is_empty() {
             GroupKind::Simple

@@ -1,14 +1,14 @@
-//! Random histories of clients that join, leave, fall silent, miss replies and commit, while topics
-//! change and the coordinator dies.
+//! Random histories in which clients join, leave, time out, miss replies and commit, while topics
+//! change and the coordinator crashes.
 //!
-//! Held after every step:
-//! - no partition is held by two members;
-//! - a coordinator that reads the log stands where the one that wrote it stood;
-//! - a committed offset never goes back, although every client commits whatever it has read whenever it
-//!   likes, as one does that was paused for long.
+//! Checked after every step:
+//! - No partition is held by two members.
+//! - Replaying the log yields the state of the coordinator that wrote it.
+//! - No committed offset decreases, although clients commit their positions at arbitrary times, as
+//!   after a long pause.
 //!
-//! Held at the end, once all that are alive have reported: every partition that somebody wants has a
-//! reader who wants it.
+//! Checked at the end, once all live clients have sent heartbeats: every subscribed partition is
+//! assigned to a subscriber.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,21 +16,21 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use trimaran_types::{TopicIdPartition, TopicPartition};
 
-use crate::test_world::{World, group, joining, member, topic};
+use crate::test_world::{World, group, join_heartbeat, member, topic};
 use crate::{Committer, GroupState, Heartbeat, Leave, MemberEpoch};
 
 const CLIENTS: u8 = 5;
 const TOPICS: [&str; 3] = ["x", "y", "z"];
 
-/// One random choice: what happens, and to whom.
+/// One random step: the action, the client and a parameter.
 type Choice = (u8, u8, u8);
 
 struct History {
     world: World,
-    /// How far each client has read what it holds.
+    /// Each client's position in each partition that it owns.
     positions: BTreeMap<(String, TopicPartition), i64>,
     committed: BTreeMap<TopicPartition, i64>,
-    refused: usize,
+    rejected_commits: usize,
 }
 
 fn name(client: u8) -> String {
@@ -43,56 +43,56 @@ impl History {
             world: World::new(&[("x", 5), ("y", 3)]),
             positions: BTreeMap::new(),
             committed: BTreeMap::new(),
-            refused: 0,
+            rejected_commits: 0,
         }
     }
 
-    fn step(&mut self, (what, who, how): Choice) {
-        let id = name(who);
+    fn step(&mut self, (action, client_index, variant): Choice) {
+        let id = name(client_index);
         let is_client = self.world.clients.contains_key(&member(&id));
-        match what % 16 {
-            0..=2 if !is_client => self.join(&id, how),
-            0..=5 if is_client => self.beat(&id, how),
-            6..=8 if is_client => self.commit(&id, how),
+        match action % 16 {
+            0..=2 if !is_client => self.join(&id, variant),
+            0..=5 if is_client => self.heartbeat(&id, variant),
+            6..=8 if is_client => self.commit(&id, variant),
             9 if is_client => self.leave(&id),
-            10 => self.world.pass(u64::from(how) * 1_000),
-            11 => self.world.add_partitions(TOPICS[usize::from(how % 3)], 1),
+            10 => self.world.advance_time(u64::from(variant) * 1_000),
+            11 => self.world.add_partitions(TOPICS[usize::from(variant % 3)], 1),
             12..=13 => self.world.fail_over(),
             _ => {}
         }
         self.check();
     }
 
-    fn wishes(how: u8) -> Vec<&'static str> {
-        let wanted = |(place, _): &(usize, &&str)| how & (1 << place) != 0;
+    fn subscribed_topics(variant: u8) -> Vec<&'static str> {
+        let is_subscribed = |(index, _): &(usize, &&str)| variant & (1 << index) != 0;
         TOPICS
             .iter()
             .enumerate()
-            .filter(wanted)
+            .filter(is_subscribed)
             .map(|(_, topic)| *topic)
             .collect()
     }
 
-    fn join(&mut self, id: &str, how: u8) {
-        self.world.join(id, &Self::wishes(how));
-        self.read(id);
+    fn join(&mut self, id: &str, variant: u8) {
+        self.world.join(id, &Self::subscribed_topics(variant));
+        self.consume(id);
     }
 
-    /// A heartbeat; now and then the reply is lost, or the client changes its mind.
-    fn beat(&mut self, id: &str, how: u8) {
+    /// Sends a heartbeat. Sometimes the reply is lost or the request has a new subscription.
+    fn heartbeat(&mut self, id: &str, variant: u8) {
         let mut request = self.world.next_heartbeat(id);
-        if how % 8 == 1 {
-            request.subscription = joining(id, &Self::wishes(how / 8)).subscription;
+        if variant % 8 == 1 {
+            request.subscription = join_heartbeat(id, &Self::subscribed_topics(variant / 8)).subscription;
         }
-        let answered = if how % 5 == 2 {
+        let result = if variant % 5 == 2 {
             self.world.send(&request).map(drop)
         } else {
-            self.world.beat(id).map(drop)
+            self.world.heartbeat(id).map(drop)
         };
-        match answered {
-            Ok(()) => self.read(id),
-            // Fenced or forgotten: it drops everything and may join again.
-            Err(_) => self.forget(id),
+        match result {
+            Ok(()) => self.consume(id),
+            // The member is fenced or unknown, so it drops its partitions and may rejoin later.
+            Err(_) => self.remove_client(id),
         }
     }
 
@@ -101,13 +101,13 @@ impl History {
             group: group("g"),
             member: member(id),
             instance: None,
-            returns: false,
+            temporary: false,
         };
         let _ = self.world.leave(&request);
-        self.forget(id);
+        self.remove_client(id);
     }
 
-    fn forget(&mut self, id: &str) {
+    fn remove_client(&mut self, id: &str) {
         self.world.clients.remove(&member(id));
         self.positions.retain(|(client, _), _| client != id);
     }
@@ -131,8 +131,9 @@ impl History {
             .collect()
     }
 
-    /// The client reads on from where the group is, or from where it is itself.
-    fn read(&mut self, id: &str) {
+    /// Consumes one record per owned partition, from the client's position or else from the
+    /// committed offset.
+    fn consume(&mut self, id: &str) {
         let held = self.held(id);
         self.positions
             .retain(|(client, partition), _| client != id || held.contains(partition));
@@ -145,10 +146,10 @@ impl History {
         }
     }
 
-    fn commit(&mut self, id: &str, how: u8) {
+    fn commit(&mut self, id: &str, variant: u8) {
         let epoch = MemberEpoch(self.world.clients[&member(id)].epoch);
         let held: Vec<_> = self.held(id).into_iter().collect();
-        let Some(partition) = held.get(usize::from(how) % held.len().max(1)) else {
+        let Some(partition) = held.get(usize::from(variant) % held.len().max(1)) else {
             return;
         };
         let position = self.positions[&(id.to_owned(), partition.clone())];
@@ -158,7 +159,7 @@ impl History {
             instance: None,
         };
         if self.world.commit(committer, partition.clone(), position) != Ok(Vec::new()) {
-            self.refused += 1;
+            self.rejected_commits += 1;
             return;
         }
         let before = self
@@ -167,18 +168,18 @@ impl History {
             .unwrap_or_default();
         assert!(
             position >= before,
-            "{id} took {partition} back from {before} to {position}"
+            "{id} moved the offset of {partition} back from {before} to {position}"
         );
     }
 
     fn check(&self) {
         let replayed = self.world.replayed();
         assert_eq!(replayed.groups, self.world.coordinator.groups);
-        let Some(known) = self.world.coordinator.groups.get(&group("g")) else {
+        let Some(stored_group) = self.world.coordinator.groups.get(&group("g")) else {
             return;
         };
         let mut held = BTreeSet::new();
-        for current in known.consumer.current.values() {
+        for current in stored_group.consumer.current.values() {
             for partition in current.assigned.iter().chain(&current.releasing) {
                 assert!(held.insert(*partition), "two members hold {partition}");
             }
@@ -188,36 +189,37 @@ impl History {
         }
     }
 
-    /// Everybody who is still there reports, until those who are not have been given up.
-    fn end(mut self) -> usize {
+    /// Sends heartbeats from the live clients until all other sessions have expired, then checks
+    /// the assignment.
+    fn check_convergence(mut self) -> usize {
         for _ in 0..50 {
-            self.world.pass(1_000);
+            self.world.advance_time(1_000);
             for id in self.world.clients.keys().cloned().collect::<Vec<_>>() {
-                if self.world.beat(id.as_str()).is_err() {
+                if self.world.heartbeat(id.as_str()).is_err() {
                     self.world.join(id.as_str(), &["x"]);
                 }
             }
         }
         if self.world.clients.is_empty() {
-            return self.refused;
+            return self.rejected_commits;
         }
         self.world.settle();
         let described = self.world.coordinator.describe(&group("g")).unwrap();
         assert_eq!(described.state, GroupState::Stable);
-        let wants = |name: &str| {
+        let has_subscriber = |name: &str| {
             described
                 .members
                 .iter()
                 .any(|it| it.subscription.names.contains(&topic(name)))
         };
-        let wanted: usize = TOPICS
+        let expected: usize = TOPICS
             .iter()
-            .filter(|name| wants(name))
+            .filter(|name| has_subscriber(name))
             .filter_map(|name| self.world.image.topics.by_name(&topic(name)))
             .map(trimaran_metadata::TopicImage::partition_count)
             .sum();
-        assert_eq!(self.world.counts().iter().sum::<usize>(), wanted);
-        self.refused
+        assert_eq!(self.world.owned_counts().iter().sum::<usize>(), expected);
+        self.rejected_commits
     }
 }
 
@@ -230,41 +232,41 @@ proptest! {
     })]
 
     #[test]
-    fn nothing_is_shared_nothing_goes_back_nothing_is_forgotten(
+    fn random_histories_keep_ownership_offset_and_replay_invariants(
         choices in prop::collection::vec(any::<Choice>(), 1..80),
     ) {
         let mut history = History::new();
         for choice in choices {
             history.step(choice);
         }
-        history.end();
+        history.check_convergence();
     }
 }
 
 #[test]
-fn a_late_commit_of_a_paused_member_is_refused() {
+fn late_commit_of_a_paused_member_is_rejected() {
     let mut world = World::new(&[("x", 1)]);
     world.join("slow", &["x"]);
     let paused = world.next_heartbeat("slow");
-    world.pass(45_000);
+    world.advance_time(45_000);
     world.join("other", &["x"]);
-    let flight = crate::test_world::partition("x", 0);
-    let by = |id: &str, epoch| Committer::Member {
+    let topic_partition = crate::test_world::partition("x", 0);
+    let committer_for = |id: &str, epoch| Committer::Member {
         member: member(id),
         epoch,
         instance: None,
     };
     let epoch = MemberEpoch(world.clients[&member("other")].epoch);
     assert_eq!(
-        world.commit(by("other", epoch), flight.clone(), 80),
+        world.commit(committer_for("other", epoch), topic_partition.clone(), 80),
         Ok(Vec::new())
     );
     assert!(
         world
-            .commit(by("slow", paused.epoch), flight.clone(), 50)
+            .commit(committer_for("slow", paused.epoch), topic_partition.clone(), 50)
             .is_err()
     );
-    assert_eq!(world.committed(&flight), Some(80));
+    assert_eq!(world.committed(&topic_partition), Some(80));
 }
 
 #[test]
@@ -274,9 +276,9 @@ fn a_hundred_members_share_a_thousand_partitions() {
         world.join(&format!("m{number:02}"), &["x", "y"]);
     }
     world.settle();
-    assert_eq!(world.counts(), [10; 100]);
+    assert_eq!(world.owned_counts(), [10; 100]);
     let request = Heartbeat {
-        ..joining("m100", &["x", "y"])
+        ..join_heartbeat("m100", &["x", "y"])
     };
     world.send(&request).unwrap();
     assert_eq!(world.replayed().groups, world.coordinator.groups);

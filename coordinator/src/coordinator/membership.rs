@@ -1,9 +1,9 @@
-//! Members of groups whose assignment is computed here.
+//! The coordinator's entry points for the consumer group protocol (KIP-848).
 
 use trimaran_types::MonotonicTime;
 
 use super::Coordinator;
-use crate::consumer::{self, Current, MemberState};
+use crate::consumer::{self, CurrentAssignment, MemberState};
 use crate::groups::Changes;
 use crate::timers::Timer;
 use crate::{
@@ -12,28 +12,29 @@ use crate::{
 };
 
 impl Coordinator {
-    /// A member joins, is alive, or reports what it holds.
+    /// Handles a heartbeat, with which a member joins, renews its session or reports its owned
+    /// partitions.
     pub fn heartbeat(
         &mut self,
         context: Context<'_>,
         request: &Heartbeat,
     ) -> Result<Decision<HeartbeatReply>, GroupError> {
         let Heartbeat { group, member, .. } = request;
-        let taken_up = self.take_up_classic(context, request)?;
-        let before = self.current(group, member).cloned();
+        let upgrade_records = self.prepare_upgrade(context, request)?;
+        let previous = self.current_assignment(group, member).cloned();
         let mut changes = Changes::new(&mut self.groups);
-        for fact in taken_up {
-            changes.write(group, fact);
+        for payload in upgrade_records {
+            changes.write(group, payload);
         }
         let reply = consumer::heartbeat(&mut changes, context, &self.settings, request, None)?;
-        let mut decision = changes.decide(reply);
-        decision.woken = self.end_classic(context.now, group);
-        self.begin_session(context.now, group, member);
-        self.follow_release(context.now, group, member, before.as_ref());
+        let mut decision = changes.into_decision(reply);
+        decision.completions = self.remove_classic_state(context.now, group);
+        self.renew_session(context.now, group, member);
+        self.update_revocation_timer(context.now, group, member, previous.as_ref());
         Ok(decision)
     }
 
-    /// A member goes; the others get its partitions.
+    /// Removes a member and reassigns its partitions.
     pub fn leave(
         &mut self,
         context: Context<'_>,
@@ -41,21 +42,21 @@ impl Coordinator {
     ) -> Result<Decision<()>, GroupError> {
         let mut changes = Changes::new(&mut self.groups);
         consumer::leave(&mut changes, context, request)?;
-        let mut decision = changes.decide(());
+        let mut decision = changes.into_decision(());
         let Leave { group, member, .. } = request;
         self.timers
-            .clear(&Timer::Release(group.clone(), member.clone()));
-        if self.current(group, member).is_none() {
+            .clear(&Timer::Revocation(group.clone(), member.clone()));
+        if self.current_assignment(group, member).is_none() {
             self.timers
                 .clear(&Timer::Session(group.clone(), member.clone()));
         }
-        decision.extend(self.hand_back(context, group));
+        decision.extend(self.maybe_downgrade(context, group));
         Ok(decision)
     }
 
-    /// The members of a group for whom a heartbeat would change something now: they have partitions
-    /// to release or to get. For a broker that sends heartbeats for its clients.
-    pub fn members_to_move(&self, group: &GroupId) -> Vec<MemberId> {
+    /// Returns the members whose next heartbeat would revoke or assign partitions. A broker that
+    /// sends heartbeats on behalf of its clients uses this to send them early.
+    pub fn members_to_reconcile(&self, group: &GroupId) -> Vec<MemberId> {
         let Some(group) = self.groups.get(group) else {
             return Vec::new();
         };
@@ -63,12 +64,12 @@ impl Coordinator {
         group
             .members
             .keys()
-            .filter(|member| group.can_move(member))
+            .filter(|member| group.can_reconcile(member))
             .cloned()
             .collect()
     }
 
-    /// What a member wants to read, as it said last.
+    /// Returns the member's latest subscription.
     pub fn subscription(&self, group: &GroupId, member: &MemberId) -> Option<&Subscription> {
         let members = &self.groups.get(group)?.consumer.members;
         members.get(member).map(|member| &member.subscription)
@@ -92,25 +93,26 @@ impl Coordinator {
         }
     }
 
-    pub(super) fn current(&self, group: &GroupId, member: &MemberId) -> Option<&Current> {
+    pub(super) fn current_assignment(&self, group: &GroupId, member: &MemberId) -> Option<&CurrentAssignment> {
         self.groups.get(group)?.consumer.current.get(member)
     }
 
-    /// Gives a member that has begun to release partitions its time for that, once for each epoch.
-    pub(super) fn follow_release(
+    /// Starts the revocation timer when a member begins to release partitions, once per epoch, and
+    /// clears it when the member is done.
+    pub(super) fn update_revocation_timer(
         &mut self,
         now: MonotonicTime,
         group: &GroupId,
         member: &MemberId,
-        before: Option<&Current>,
+        previous: Option<&CurrentAssignment>,
     ) {
-        let releases =
-            |current: &Current| (current.state == MemberState::Releasing).then_some(current.epoch);
-        let timer = Timer::Release(group.clone(), member.clone());
-        let since = self.current(group, member).and_then(releases);
-        if since.is_none() {
+        let releasing_epoch =
+            |current: &CurrentAssignment| (current.state == MemberState::Releasing).then_some(current.epoch);
+        let timer = Timer::Revocation(group.clone(), member.clone());
+        let epoch = self.current_assignment(group, member).and_then(releasing_epoch);
+        if epoch.is_none() {
             self.timers.clear(&timer);
-        } else if since != before.and_then(releases) {
+        } else if epoch != previous.and_then(releasing_epoch) {
             let metadata = self
                 .groups
                 .get(group)

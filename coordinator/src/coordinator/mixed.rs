@@ -1,41 +1,41 @@
-//! Members of the classic protocol in a group whose assignment is computed here (KIP-848's migration).
+//! Classic members in a consumer group (the migration of KIP-848).
 //!
-//! A classic group takes this form when the first member comes that speaks the newer protocol, and its own
-//! again when the last such member goes. Meanwhile the members of the classic protocol join and get their
-//! share at once; a heartbeat tells them to join again when it has changed.
+//! A classic group is upgraded when the first member of the consumer protocol joins, and downgraded
+//! when the last one leaves. In between, classic members receive their assignment as soon as they
+//! join, and a heartbeat error makes them rejoin when it changes.
 
 use trimaran_types::MonotonicTime;
 
 use super::Coordinator;
-use crate::classic::{self, names};
-use crate::consumer::{self, ConsumerGroup, Current, MemberState};
+use crate::classic::{self, to_topic_partitions};
+use crate::consumer::{self, ConsumerGroup, CurrentAssignment, MemberState};
 use crate::groups::Changes;
-use crate::offsets::forget_membership;
-use crate::records::{Fact, MemberSubscription, assignment_for};
+use crate::offsets::delete_group_metadata;
+use crate::records::{Payload, MemberSubscription, assignment_for};
 use crate::timers::Timer;
 use crate::{
-    ClassicAnswer, ClassicJoin, ClassicSender, ClassicSync, Context, Decision, GroupError, GroupId,
-    Heartbeat, Joined, MemberEpoch, MemberId, Subscription, Synced, Woken,
+    ClassicResponse, ClassicJoin, ClassicSender, ClassicSync, Context, Decision, GroupError, GroupId,
+    Heartbeat, Join, MemberEpoch, MemberId, Subscription, Sync, Completion,
 };
 
 impl Coordinator {
-    /// Whether the group has members whose assignment is computed here.
-    pub(super) fn is_computed(&self, id: &GroupId) -> bool {
-        self.computed(id)
+    /// Returns whether the group is a consumer group that has members.
+    pub(super) fn is_active_consumer_group(&self, id: &GroupId) -> bool {
+        self.consumer_group(id)
             .is_some_and(|group| !group.members.is_empty())
     }
 
-    fn computed(&self, id: &GroupId) -> Option<&ConsumerGroup> {
+    fn consumer_group(&self, id: &GroupId) -> Option<&ConsumerGroup> {
         Some(&self.groups.get(id)?.consumer)
     }
 
-    /// What the log has to say of a classic group's members before one that speaks the newer protocol can
-    /// join them; nothing where there are none.
-    pub(super) fn take_up_classic(
+    /// Returns the records that upgrade a classic group so that a member of the consumer protocol
+    /// can join. They are empty if there are no classic members.
+    pub(super) fn prepare_upgrade(
         &self,
         context: Context<'_>,
         request: &Heartbeat,
-    ) -> Result<Vec<Fact>, GroupError> {
+    ) -> Result<Vec<Payload>, GroupError> {
         let id = &request.group;
         let Some(group) = self
             .classic
@@ -48,111 +48,112 @@ impl Coordinator {
             // Only a member that joins can convert the group.
             return Err(GroupError::UnknownGroup { group: id.clone() });
         }
-        let facts = classic::to_computed(group, context.image).ok_or_else(|| {
-            GroupError::OtherProtocol {
+        let payloads = classic::upgrade_to_consumer(group, context.image).ok_or_else(|| {
+            GroupError::ProtocolMismatch {
                 group: id.clone(),
                 existing: "classic",
             }
         })?;
-        // A member that is refused must not have changed the group: it is tried on a copy.
-        let mut copy = self.groups.only(id);
-        let mut trial = Changes::new(&mut copy);
-        for fact in &facts {
-            trial.write(id, fact.clone());
+        // A rejected join must not upgrade the group, so try it on a copy first.
+        let mut scratch = self.groups.clone_group(id);
+        let mut trial = Changes::new(&mut scratch);
+        for payload in &payloads {
+            trial.write(id, payload.clone());
         }
         consumer::heartbeat(&mut trial, context, &self.settings, request, None)?;
-        Ok(facts)
+        Ok(payloads)
     }
 
-    /// The group is no classic one any more: who waits in it joins again.
-    pub(super) fn end_classic(&mut self, now: MonotonicTime, id: &GroupId) -> Vec<Woken> {
+    /// Drops the classic state of an upgraded group, and fails its pending requests so that the
+    /// members rejoin.
+    pub(super) fn remove_classic_state(&mut self, now: MonotonicTime, id: &GroupId) -> Vec<Completion> {
         let Some(mut group) = self.classic.remove(id) else {
             return Vec::new();
         };
-        self.timers.clear(&Timer::Joins(id.clone()));
-        self.timers.clear(&Timer::Syncs(id.clone()));
-        for member in &group.expected {
+        self.timers.clear(&Timer::JoinPhase(id.clone()));
+        self.timers.clear(&Timer::SyncPhase(id.clone()));
+        for member in &group.pending_members {
             let timer = Timer::Session(id.clone(), member.clone());
             self.timers.clear(&timer);
         }
-        let mut woken = Vec::new();
-        for (member, known) in &mut group.members {
-            let waiting = [known.joining.take(), known.syncing.take()];
+        let mut completions = Vec::new();
+        for (member, member_state) in &mut group.members {
+            let waiting = [member_state.pending_join.take(), member_state.pending_sync.take()];
             let error = GroupError::RebalanceInProgress { group: id.clone() };
-            woken.extend(waiting.into_iter().flatten().map(|waiter| Woken {
+            completions.extend(waiting.into_iter().flatten().map(|waiter| Completion {
                 waiter,
-                answer: Err(error.clone()),
+                result: Err(error.clone()),
             }));
-            self.begin_session(now, id, member);
+            self.renew_session(now, id, member);
         }
-        woken
+        completions
     }
 
-    /// When all members that are left speak the classic protocol, one of them assigns again.
-    pub(super) fn hand_back(&mut self, context: Context<'_>, id: &GroupId) -> Decision<()> {
-        let group = self.computed(id);
-        let classic = group.and_then(|group| classic::from_computed(group, context.image));
+    /// Downgrades the group to a classic group if all remaining members use the classic protocol.
+    pub(super) fn maybe_downgrade(&mut self, context: Context<'_>, id: &GroupId) -> Decision<()> {
+        let group = self.consumer_group(id);
+        let classic = group.and_then(|group| classic::downgrade_to_classic(group, context.image));
         let Some(classic) = classic else {
-            return Decision::nothing();
+            return Decision::empty();
         };
         let mut changes = Changes::new(&mut self.groups);
         for member in classic.members.keys() {
             changes.remove_member(id, member);
-            let timer = Timer::Release(id.clone(), member.clone());
+            let timer = Timer::Revocation(id.clone(), member.clone());
             self.timers.clear(&timer);
         }
-        forget_membership(&mut changes, id);
-        let mut decision = changes.decide(());
+        delete_group_metadata(&mut changes, id);
+        let mut decision = changes.into_decision(());
         self.classic.insert(id.clone(), classic);
-        decision.extend(self.act(context, id, classic::begin_anew));
+        decision.extend(self.apply_to_classic_group(context, id, classic::rebalance_after_downgrade));
         decision
     }
 
-    /// A member of the classic protocol joins, or joins again. It is answered at once.
-    pub(super) fn join_computed(
+    /// Handles the JoinGroup request of a classic member, and responds immediately.
+    pub(super) fn join_mixed(
         &mut self,
         context: Context<'_>,
         request: &ClassicJoin,
     ) -> Result<Decision<()>, GroupError> {
         let id = &request.group;
         let no_common = || GroupError::NoCommonProtocol { group: id.clone() };
-        let (protocol, said) = request.protocols.first().ok_or_else(no_common)?;
-        let wish = MemberSubscription::read(said).ok_or_else(no_common)?;
-        let group = self.computed(id).ok_or_else(no_common)?;
+        let (protocol, encoded) = request.protocols.first().ok_or_else(no_common)?;
+        let subscription = MemberSubscription::parse(encoded).ok_or_else(no_common)?;
+        let group = self.consumer_group(id).ok_or_else(no_common)?;
         if request.protocol_type != "consumer" || !shares_protocol(group, request) {
             return Err(no_common());
         }
-        let holder = request.instance.as_ref().and_then(|it| group.holder(it));
+        let holder = request.instance.as_ref().and_then(|it| group.static_member(it));
         let member = match (&request.member, &request.instance) {
             (Some(member), instance) => {
                 group.check_instance(id, member, instance.as_ref())?;
                 member.clone()
             }
-            (None, None) if request.must_know_its_id => {
-                let member = request.fresh_member.clone();
+            (None, None) if request.requires_member_id => {
+                let member = request.generated_member_id.clone();
                 return Err(GroupError::MemberIdRequired { member });
             }
-            (None, _) => request.fresh_member.clone(),
+            (None, _) => request.generated_member_id.clone(),
         };
-        let before = group.current.get(&member).cloned();
+        let previous = group.current.get(&member).cloned();
         let replaced = holder.filter(|holder| **holder != member).and_then(|it| {
             let current = group.current.get(it)?;
-            Some((it.clone(), current.away()))
+            Some((it.clone(), current.left_temporarily()))
         });
-        let heartbeat = as_heartbeat(context, request, &member, wish, before.as_ref());
+        let heartbeat = as_heartbeat(context, request, &member, subscription, previous.as_ref());
         let mut changes = Changes::new(&mut self.groups);
-        if let Some((last_run, away)) = replaced {
-            // The last run of a static member is not asked.
-            changes.write(id, Fact::Current(last_run.clone(), Some(away)));
-            self.timers.clear(&Timer::Session(id.clone(), last_run));
+        if let Some((replaced_member, departed)) = replaced {
+            // The previous instance of a static member is replaced even if it has not left.
+            changes.write(id, Payload::Current(replaced_member.clone(), Some(departed)));
+            self.timers.clear(&Timer::Session(id.clone(), replaced_member));
         }
         let protocols = Some(&request.protocols[..]);
         let settings = &self.settings;
         let reply = consumer::heartbeat(&mut changes, context, settings, &heartbeat, protocols)?;
-        let mut decision = changes.decide(());
-        self.begin_session(context.now, id, &member);
-        self.follow_release(context.now, id, &member, before.as_ref());
-        let joined = Joined {
+        let mut decision = changes.into_decision(());
+        self.renew_session(context.now, id, &member);
+        self.update_revocation_timer(context.now, id, &member, previous.as_ref());
+        let joined = Join {
             member,
             generation: reply.epoch.0,
             protocol_type: request.protocol_type.clone(),
@@ -162,24 +163,24 @@ impl Coordinator {
             skips_assignment: false,
             members: Vec::new(),
         };
-        decision.woken.push(Woken {
+        decision.completions.push(Completion {
             waiter: request.waiter,
-            answer: Ok(ClassicAnswer::Joined(joined)),
+            result: Ok(ClassicResponse::Join(joined)),
         });
         Ok(decision)
     }
 
-    /// A member of the classic protocol asks what it is to read.
-    pub(super) fn sync_computed(
+    /// Handles the SyncGroup request of a classic member.
+    pub(super) fn sync_mixed(
         &mut self,
         context: Context<'_>,
         request: &ClassicSync,
     ) -> Result<Decision<()>, GroupError> {
         let ClassicSender { group, member, .. } = &request.sender;
         let current = self.check_sender(&request.sender)?.clone();
-        let target_epoch = self.computed(group).map_or(0, ConsumerGroup::target_epoch);
-        let metadata = self.computed(group).and_then(|it| it.members.get(member));
-        let joined_with = metadata.and_then(|it| it.classic.as_ref()?.first());
+        let target_epoch = self.consumer_group(group).map_or(0, ConsumerGroup::target_epoch);
+        let metadata = self.consumer_group(group).and_then(|it| it.members.get(member));
+        let joined_with = metadata.and_then(|it| it.classic_protocols.as_ref()?.first());
         let (protocol, subscription) = joined_with.cloned().unwrap_or_default();
         let differs =
             |sent: &Option<String>, actual: &str| sent.as_ref().is_some_and(|it| it != actual);
@@ -192,57 +193,57 @@ impl Coordinator {
                 group: group.clone(),
             });
         }
-        self.begin_session(context.now, group, member);
-        let synced = Synced {
+        self.renew_session(context.now, group, member);
+        let synced = Sync {
             protocol_type: request.protocol_type.clone().unwrap_or_default(),
             protocol: request.protocol.clone().unwrap_or_default(),
-            assignment: assignment_for(&subscription, &names(context.image, &current.assigned)),
+            assignment: assignment_for(&subscription, &to_topic_partitions(context.image, &current.assigned)),
         };
-        let mut decision = Decision::nothing();
-        decision.woken.push(Woken {
+        let mut decision = Decision::empty();
+        decision.completions.push(Completion {
             waiter: request.waiter,
-            answer: Ok(ClassicAnswer::Synced(synced)),
+            result: Ok(ClassicResponse::Sync(synced)),
         });
         Ok(decision)
     }
 
-    /// A member of the classic protocol is alive. It is told to join again when that would change what it
-    /// reads, and has its rebalance timeout for that.
-    pub(super) fn heartbeat_computed(
+    /// Handles the heartbeat of a classic member. If its assignment has to change, the member gets
+    /// an error and must rejoin within its rebalance timeout.
+    pub(super) fn heartbeat_mixed(
         &mut self,
         context: Context<'_>,
         sender: &ClassicSender,
     ) -> Result<Decision<()>, GroupError> {
         self.check_sender(sender)?;
         let ClassicSender { group, member, .. } = sender;
-        self.begin_session(context.now, group, member);
-        let known = self.computed(group);
-        if !known.is_some_and(|known| known.can_move(member)) {
-            return Ok(Decision::nothing());
+        self.renew_session(context.now, group, member);
+        let consumer_state = self.consumer_group(group);
+        if !consumer_state.is_some_and(|consumer_state| consumer_state.can_reconcile(member)) {
+            return Ok(Decision::empty());
         }
-        let metadata = known.and_then(|known| known.members.get(member));
+        let metadata = consumer_state.and_then(|consumer_state| consumer_state.members.get(member));
         let timeout = metadata.map_or(0, |metadata| metadata.rebalance_timeout_ms);
-        let timer = Timer::Release(group.clone(), member.clone());
+        let timer = Timer::Revocation(group.clone(), member.clone());
         self.timers
-            .begin(timer, context.now.plus_ms(timeout.into()));
+            .set_if_absent(timer, context.now.plus_ms(timeout.into()));
         Err(GroupError::RebalanceInProgress {
             group: group.clone(),
         })
     }
 
-    /// What a member holds that acts in its own generation.
-    fn check_sender(&self, sender: &ClassicSender) -> Result<&Current, GroupError> {
+    /// Checks the sender's membership and generation, and returns its current assignment.
+    fn check_sender(&self, sender: &ClassicSender) -> Result<&CurrentAssignment, GroupError> {
         let ClassicSender { group, member, .. } = sender;
         let unknown = || GroupError::UnknownMember {
             group: group.clone(),
             member: member.clone(),
         };
-        let known = self.computed(group).ok_or_else(unknown)?;
-        known.check_instance(group, member, sender.instance.as_ref())?;
-        let current = known
+        let consumer_state = self.consumer_group(group).ok_or_else(unknown)?;
+        consumer_state.check_instance(group, member, sender.instance.as_ref())?;
+        let current = consumer_state
             .current
             .get(member)
-            .filter(|_| known.is_classic(member));
+            .filter(|_| consumer_state.is_classic(member));
         let current = current.ok_or_else(unknown)?;
         if current.epoch.0 == sender.generation {
             return Ok(current);
@@ -258,7 +259,7 @@ impl Coordinator {
 /// Whether all classic members support one of the request's protocols. The group needs a common protocol when
 /// it becomes a classic group again.
 fn shares_protocol(group: &ConsumerGroup, request: &ClassicJoin) -> bool {
-    let supported = || group.members.values().filter_map(|it| it.classic.as_ref());
+    let supported = || group.members.values().filter_map(|it| it.classic_protocols.as_ref());
     request.protocols.iter().any(|(name, _)| {
         supported().all(|protocols| protocols.iter().any(|(other, _)| other == name))
     })
@@ -268,25 +269,25 @@ fn as_heartbeat(
     context: Context<'_>,
     request: &ClassicJoin,
     member: &MemberId,
-    wish: MemberSubscription,
-    before: Option<&Current>,
+    subscription: MemberSubscription,
+    previous: Option<&CurrentAssignment>,
 ) -> Heartbeat {
-    let held = wish.held.iter();
-    let held = held.filter_map(|partition| context.image.id_of(partition));
+    let owned = subscription.owned.iter();
+    let owned = owned.filter_map(|partition| context.image.resolve_partition_id(partition));
     Heartbeat {
         group: request.group.clone(),
         member: member.clone(),
-        epoch: before.map_or(MemberEpoch::JOIN, |before| before.epoch),
+        epoch: previous.map_or(MemberEpoch::JOIN, |previous| previous.epoch),
         instance: request.instance.clone(),
-        rack: wish.rack,
+        rack: subscription.rack,
         client: request.client.clone(),
         subscription: Some(Subscription {
-            names: wish.topics,
+            names: subscription.topics,
             pattern: None,
         }),
-        // Who is new holds nothing, whatever it says.
-        owned: Some(if before.is_some() {
-            held.collect()
+        // A new member owns no partitions, whatever it reports.
+        owned: Some(if previous.is_some() {
+            owned.collect()
         } else {
             Vec::new()
         }),

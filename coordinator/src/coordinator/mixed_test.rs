@@ -1,197 +1,198 @@
-//! A group whose members speak both protocols, on its way from the one to the other and back.
+//! Tests of groups with members of both protocols, through upgrade and downgrade.
 
 use std::collections::BTreeSet;
 
-use crate::test_clients::{At, ClassicClient, Clients};
-use crate::test_world::{group, joining, member};
+use crate::test_clients::{ClientState, ClassicClient, Clients};
+use crate::test_world::{group, join_heartbeat, member};
 use crate::{Committer, GroupError, GroupKind, InstanceId, Leave, MemberEpoch};
 
-/// Both kinds of clients of one group.
-struct Mixed {
+/// A group with classic and KIP-848 clients.
+struct MixedGroup {
     clients: Clients,
     rounds: usize,
-    /// The round in which the coordinator dies.
-    dies_in: usize,
+    /// The round in which the coordinator crashes.
+    crash_round: usize,
 }
 
-impl Mixed {
-    /// Everybody acts until each reads its share; no partition is ever read by two.
-    fn settle(&mut self, shares: &[usize]) {
+impl MixedGroup {
+    /// Steps all clients until they own `expected_counts` partitions, and checks that no partition
+    /// ever has two owners.
+    fn settle(&mut self, expected_counts: &[usize]) {
         for _ in 0..100 {
-            let is_in = |client: &ClassicClient| matches!(client.at, At::In(_));
-            if self.clients.classic.values().all(is_in) && self.shares() == shares {
+            let is_stable = |client: &ClassicClient| matches!(client.state, ClientState::Stable(_));
+            if self.clients.classic.values().all(is_stable) && self.owned_counts() == expected_counts {
                 return;
             }
             for name in self.clients.classic.keys().copied().collect::<Vec<_>>() {
-                self.clients.act(name);
+                self.clients.step(name);
                 self.check();
             }
             let world = &self.clients.world;
             for id in world.clients.keys().cloned().collect::<Vec<_>>() {
-                self.clients.world.beat(id.as_str()).unwrap();
+                self.clients.world.heartbeat(id.as_str()).unwrap();
                 self.clients.deliver();
                 self.check();
             }
             self.rounds += 1;
-            if self.rounds == self.dies_in {
+            if self.rounds == self.crash_round {
                 self.clients.fail_over();
             }
-            self.clients.pass(300);
+            self.clients.advance_time(300);
         }
-        panic!("{:?} and not {shares:?}", self.shares());
+        panic!("{:?} and not {expected_counts:?}", self.owned_counts());
     }
 
     fn check(&self) {
         let classic = self.clients.classic.values();
-        let classic = classic.flat_map(|client| &client.reads);
-        let newer = self.clients.world.clients.values();
-        let newer = newer.flat_map(|client| &client.owned);
-        let mut read = BTreeSet::new();
+        let classic = classic.flat_map(|client| &client.owned);
+        let consumer = self.clients.world.clients.values();
+        let consumer = consumer.flat_map(|client| &client.owned);
+        let mut owned = BTreeSet::new();
         for partition in classic
             .map(|it| it.partition)
-            .chain(newer.map(|it| it.partition))
+            .chain(consumer.map(|it| it.partition))
         {
-            assert!(read.insert(partition), "{partition} is read twice");
+            assert!(owned.insert(partition), "{partition} is read twice");
         }
     }
 
-    /// How many partitions the clients read, the fewest first.
-    fn shares(&self) -> Vec<usize> {
+    /// Returns the number of partitions that each client owns, in ascending order.
+    fn owned_counts(&self) -> Vec<usize> {
         let classic = self.clients.classic.values();
-        let classic = classic.map(|client| client.reads.len());
-        let mut shares: Vec<usize> = classic.chain(self.clients.world.counts()).collect();
-        shares.sort_unstable();
-        shares
+        let classic = classic.map(|client| client.owned.len());
+        let mut counts: Vec<usize> = classic.chain(self.clients.world.owned_counts()).collect();
+        counts.sort_unstable();
+        counts
     }
 
     fn kind(&self) -> GroupKind {
-        self.clients.described().kind
+        self.clients.describe().kind
     }
 }
 
-fn with(names: &[&'static str], keeps: bool, dies_in: usize) -> Mixed {
+fn mixed_group(names: &[&'static str], cooperative: bool, crash_round: usize) -> MixedGroup {
     let mut clients = Clients::new(&[]);
     for name in names {
-        clients.come(name, keeps);
+        clients.add_client(name, cooperative);
     }
-    Mixed {
+    MixedGroup {
         clients,
         rounds: 0,
-        dies_in,
+        crash_round,
     }
 }
 
-fn there_and_back(keeps: bool, dies_in: usize) {
-    let mut group_of = with(&["a", "b"], keeps, dies_in);
-    group_of.settle(&[3, 3]);
-    assert_eq!(group_of.kind(), GroupKind::Classic);
-    let At::In(joined) = group_of.clients.classic["a"].at.clone() else {
-        panic!("a is not in");
+fn upgrade_and_downgrade(cooperative: bool, crash_round: usize) {
+    let mut mixed = mixed_group(&["a", "b"], cooperative, crash_round);
+    mixed.settle(&[3, 3]);
+    assert_eq!(mixed.kind(), GroupKind::Classic);
+    let ClientState::Stable(joined) = mixed.clients.classic["a"].state.clone() else {
+        panic!("a is not a stable member");
     };
-    let read = group_of.clients.classic["a"].reads[0].clone();
-    let by = |epoch| Committer::Member {
+    let owned_partition = mixed.clients.classic["a"].owned[0].clone();
+    let committer_at = |epoch| Committer::Member {
         member: joined.member.clone(),
         epoch: MemberEpoch(epoch),
         instance: None,
     };
     let epoch = joined.generation;
     assert_eq!(
-        group_of.clients.world.commit(by(epoch), read.clone(), 5),
+        mixed.clients.world.commit(committer_at(epoch), owned_partition.clone(), 5),
         Ok(Vec::new())
     );
 
-    // The first client of the newer protocol takes all with it.
-    group_of.clients.world.join("new-1", &["x"]);
-    assert_eq!(group_of.kind(), GroupKind::Consumer);
+    // The first client of the consumer protocol upgrades the whole group.
+    mixed.clients.world.join("new-1", &["x"]);
+    assert_eq!(mixed.kind(), GroupKind::Consumer);
     assert_eq!(
-        group_of.clients.world.commit(by(epoch), read.clone(), 6),
+        mixed.clients.world.commit(committer_at(epoch), owned_partition.clone(), 6),
         Ok(Vec::new())
     );
-    group_of.settle(&[2, 2, 2]);
-    let lost = group_of.clients.classic["b"].reads[0].clone();
-    let late = group_of.clients.world.commit(by(epoch), lost, 1);
+    mixed.settle(&[2, 2, 2]);
+    let lost = mixed.clients.classic["b"].owned[0].clone();
+    let late = mixed.clients.world.commit(committer_at(epoch), lost, 1);
     assert!(matches!(late, Err(GroupError::IllegalGeneration { .. })));
-    group_of.clients.leave("a");
-    group_of.clients.world.join("new-2", &["x"]);
-    group_of.clients.come("c", keeps);
-    group_of.settle(&[1, 1, 2, 2]);
+    mixed.clients.leave("a");
+    mixed.clients.world.join("new-2", &["x"]);
+    mixed.clients.add_client("c", cooperative);
+    mixed.settle(&[1, 1, 2, 2]);
 
-    // When the last one of them goes, a client leads again.
+    // The group is downgraded when the last client of the consumer protocol leaves.
     for id in ["new-1", "new-2"] {
         let leave = Leave {
             group: group("g"),
             member: member(id),
             instance: None,
-            returns: false,
+            temporary: false,
         };
-        group_of.clients.world.leave(&leave).unwrap();
-        group_of.clients.deliver();
+        mixed.clients.world.leave(&leave).unwrap();
+        mixed.clients.deliver();
     }
-    assert_eq!(group_of.kind(), GroupKind::Classic);
-    group_of.settle(&[3, 3]);
-    assert_eq!(group_of.clients.world.committed(&read), Some(6));
+    assert_eq!(mixed.kind(), GroupKind::Classic);
+    mixed.settle(&[3, 3]);
+    assert_eq!(mixed.clients.world.committed(&owned_partition), Some(6));
     assert_eq!(
-        group_of.clients.world.replayed().groups,
-        group_of.clients.world.coordinator.groups
+        mixed.clients.world.replayed().groups,
+        mixed.clients.world.coordinator.groups
     );
 }
 
 #[test]
-fn a_group_changes_its_protocol_while_it_runs() {
-    there_and_back(false, 0);
+fn group_upgrades_and_downgrades_online() {
+    upgrade_and_downgrade(false, 0);
 }
 
 #[test]
-fn who_goes_on_reading_while_it_joins_again_may_do_so() {
-    there_and_back(true, 0);
+fn cooperative_members_survive_upgrade_and_downgrade() {
+    upgrade_and_downgrade(true, 0);
 }
 
 #[test]
-fn the_coordinator_may_die_in_every_round_of_the_change() {
-    for dies_in in 1..40 {
-        there_and_back(false, dies_in);
+fn migration_survives_a_coordinator_crash_in_any_round() {
+    for crash_round in 1..40 {
+        upgrade_and_downgrade(false, crash_round);
     }
 }
 
 #[test]
 fn only_a_joining_member_converts_a_classic_group() {
-    let mut group_of = with(&["a"], false, 0);
-    group_of.settle(&[6]);
-    let mut late = joining("new", &["x"]);
+    let mut mixed = mixed_group(&["a"], false, 0);
+    mixed.settle(&[6]);
+    let mut late = join_heartbeat("new", &["x"]);
     late.epoch = MemberEpoch(3);
-    let refused = group_of.clients.world.send(&late);
-    assert!(matches!(refused, Err(GroupError::UnknownGroup { .. })));
-    assert_eq!(group_of.kind(), GroupKind::Classic);
+    let result = mixed.clients.world.send(&late);
+    assert!(matches!(result, Err(GroupError::UnknownGroup { .. })));
+    assert_eq!(mixed.kind(), GroupKind::Classic);
     late.epoch = MemberEpoch::JOIN;
-    assert!(group_of.clients.world.send(&late).is_ok());
+    assert!(mixed.clients.world.send(&late).is_ok());
 }
 
 #[test]
-fn a_refused_member_does_not_change_the_group() {
-    let mut group_of = with(&["a"], false, 0);
-    group_of.settle(&[6]);
-    let written = group_of.clients.world.log.len();
-    let mut incomplete = joining("new", &["x"]);
+fn rejected_join_does_not_upgrade_the_group() {
+    let mut mixed = mixed_group(&["a"], false, 0);
+    mixed.settle(&[6]);
+    let written = mixed.clients.world.log.len();
+    let mut incomplete = join_heartbeat("new", &["x"]);
     incomplete.subscription = None;
-    let refused = group_of.clients.world.send(&incomplete);
-    assert!(matches!(refused, Err(GroupError::IncompleteJoin { .. })));
+    let result = mixed.clients.world.send(&incomplete);
+    assert!(matches!(result, Err(GroupError::IncompleteJoin { .. })));
     assert_eq!(
-        (group_of.kind(), group_of.clients.world.log.len()),
+        (mixed.kind(), mixed.clients.world.log.len()),
         (GroupKind::Classic, written)
     );
 }
 
 #[test]
 fn a_static_classic_member_restarts_with_the_consumer_protocol() {
-    let mut group_of = with(&["a"], false, 0);
+    let mut mixed = mixed_group(&["a"], false, 0);
     let instance = Some(InstanceId::new("one").unwrap());
-    let mut join = group_of.clients.request("a", None);
+    let mut join = mixed.clients.request("a", None);
     join.instance.clone_from(&instance);
-    group_of.clients.join("a", &join);
-    group_of.settle(&[6]);
-    let mut restarted = joining("new", &["x"]);
+    mixed.clients.join("a", &join);
+    mixed.settle(&[6]);
+    let mut restarted = join_heartbeat("new", &["x"]);
     restarted.instance = instance;
-    let reply = group_of.clients.world.send(&restarted).unwrap();
+    let reply = mixed.clients.world.send(&restarted).unwrap();
     assert_eq!(reply.assignment.len(), 6);
-    assert_eq!(group_of.clients.described().members.len(), 1);
+    assert_eq!(mixed.clients.describe().members.len(), 1);
 }

@@ -29,19 +29,21 @@ use crate::{
     Context, CoordinatorSettings, Decision, GroupId, MemberId, SkippedRecord, offsets as forgetting,
 };
 
-/// The groups of one partition of `__consumer_offsets`. See the crate for what its owner does.
+/// The groups of one partition of `__consumer_offsets`. The crate documentation describes how to
+/// drive it.
 #[derive(Debug)]
 pub struct Coordinator {
     settings: CoordinatorSettings,
-    /// What the log says. All else is soft: a new coordinator begins it afresh.
+    /// The state derived from the log. The other fields are soft state, which a new coordinator
+    /// rebuilds.
     groups: Groups,
-    /// Groups whose leader assigns, with those who are just joining.
+    /// The classic groups, including rebalances in progress.
     classic: BTreeMap<GroupId, ClassicGroup>,
     timers: Timers,
 }
 
 impl Coordinator {
-    /// One without groups, ready for [`Self::replay`].
+    /// Creates a coordinator without groups, ready for [`Self::replay`].
     pub fn new(settings: CoordinatorSettings) -> Self {
         Self {
             settings,
@@ -51,18 +53,18 @@ impl Coordinator {
         }
     }
 
-    /// Takes a record of the log.
+    /// Applies a record from the log.
     ///
     /// # Errors
-    /// What was skipped, and why; the next record may follow all the same. Records of unknown kinds
-    /// are left to whoever wrote them.
+    /// Returns the reason why the record was skipped, such as an unknown record type. Replay may
+    /// continue with the next record.
     pub fn replay(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), SkippedRecord> {
         self.groups.apply(Record::decode(key, value)?);
         Ok(())
     }
 
-    /// Begins to coordinate after the last record: every member gets a fresh session, and groups whose
-    /// topics changed meanwhile share out anew.
+    /// Starts coordinating after the last record is replayed. Restarts every member's session, and
+    /// rebalances the groups whose topics have changed in the meantime.
     pub fn start(&mut self, context: Context<'_>) -> Decision<()> {
         let members: Vec<_> = self
             .groups
@@ -76,56 +78,57 @@ impl Coordinator {
             })
             .collect();
         for (group, member) in members {
-            self.begin_session(context.now, &group, &member);
-            self.follow_release(context.now, &group, &member, None);
+            self.renew_session(context.now, &group, &member);
+            self.update_revocation_timer(context.now, &group, &member, None);
         }
         self.load_classic(context.now);
         let check = context.now.plus_ms(self.settings.offsets_check_interval_ms);
-        self.timers.set(Timer::Offsets, check);
-        let all: Vec<GroupId> = self.groups.iter().map(|(id, _)| id.clone()).collect();
+        self.timers.set(Timer::OffsetExpiry, check);
+        let group_ids: Vec<GroupId> = self.groups.iter().map(|(id, _)| id.clone()).collect();
         let mut changes = Changes::new(&mut self.groups);
-        for group in all {
-            consumer::refresh(&mut changes, context, &group);
+        for group in group_ids {
+            consumer::refresh_target(&mut changes, context, &group);
         }
-        changes.decide(())
+        changes.into_decision(())
     }
 
-    /// Topics were created, deleted or got partitions: groups that read them share out anew, and what
-    /// was committed for topics that are gone is forgotten. Other changes cost nothing.
+    /// Handles created and deleted topics and added partitions. Rebalances the groups that
+    /// subscribe to them, and deletes the committed offsets of deleted topics. Other metadata
+    /// changes are ignored.
     pub fn topics_changed(&mut self, context: Context<'_>, delta: &ImageDelta) -> Decision<()> {
-        let came_or_went = delta
+        let created_or_deleted = delta
             .partitions
             .iter()
             .filter(|it| it.old.is_none() || it.new.is_none());
-        let mut topics: Vec<_> = came_or_went.map(|partition| &partition.topic).collect();
+        let mut topics: Vec<_> = created_or_deleted.map(|partition| &partition.topic).collect();
         topics.dedup();
-        let reads_one = |id: &GroupId| {
+        let is_affected = |id: &GroupId| {
             let group = self.groups.get(id);
-            group.is_some_and(|group| topics.iter().any(|topic| group.reads(topic)))
+            group.is_some_and(|group| topics.iter().any(|topic| group.is_subscribed_to(topic)))
         };
         let affected: Vec<GroupId> = self
             .groups
             .iter()
             .map(|(id, _)| id)
-            .filter(|id| reads_one(id))
+            .filter(|id| is_affected(id))
             .cloned()
             .collect();
         let mut changes = Changes::new(&mut self.groups);
         for (topic_id, topic) in &delta.topics_removed {
-            forgetting::topic_removed(&mut changes, *topic_id, topic);
+            forgetting::delete_topic_offsets(&mut changes, *topic_id, topic);
         }
         for group in affected {
-            consumer::refresh(&mut changes, context, &group);
+            consumer::refresh_target(&mut changes, context, &group);
         }
-        changes.decide(())
+        changes.into_decision(())
     }
 
-    fn begin_session(&mut self, now: MonotonicTime, group: &GroupId, member: &MemberId) {
-        let own = self
+    fn renew_session(&mut self, now: MonotonicTime, group: &GroupId, member: &MemberId) {
+        let member_timeout = self
             .groups
             .get(group)
             .and_then(|group| group.consumer.members.get(member)?.session_timeout_ms);
-        let timeout = own.unwrap_or(self.settings.session_timeout_ms);
+        let timeout = member_timeout.unwrap_or(self.settings.session_timeout_ms);
         self.timers.set(
             Timer::Session(group.clone(), member.clone()),
             now.plus_ms(timeout.into()),

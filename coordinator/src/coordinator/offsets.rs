@@ -1,4 +1,5 @@
-//! Committed offsets, and groups as a whole.
+//! The coordinator's entry points for committing, fetching and deleting offsets, and for deleting
+//! groups.
 
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{Offset, TopicName, TopicPartition};
@@ -7,10 +8,10 @@ use super::Coordinator;
 use crate::classic::ClassicGroup;
 use crate::groups::Changes;
 use crate::offsets::{self, CommitKind};
-use crate::records::{ClassicGroupValue, Fact};
+use crate::records::{ClassicGroupValue, Payload};
 use crate::{
     CommitOptions, CommittedOffset, Committer, Context, Decision, GroupError, GroupId,
-    OffsetCommit, RefusedOffset,
+    OffsetCommit, RejectedOffset,
 };
 
 impl Coordinator {
@@ -22,7 +23,7 @@ impl Coordinator {
         &mut self,
         context: Context<'_>,
         request: &OffsetCommit,
-    ) -> Result<Decision<Vec<RefusedOffset>>, GroupError> {
+    ) -> Result<Decision<Vec<RejectedOffset>>, GroupError> {
         self.commit_with(context, request, CommitOptions::default())
     }
 
@@ -35,7 +36,7 @@ impl Coordinator {
         context: Context<'_>,
         request: &OffsetCommit,
         options: CommitOptions,
-    ) -> Result<Decision<Vec<RefusedOffset>>, GroupError> {
+    ) -> Result<Decision<Vec<RejectedOffset>>, GroupError> {
         let kind = if options.predates_member_epochs {
             CommitKind::PredatesMemberEpochs
         } else {
@@ -45,7 +46,7 @@ impl Coordinator {
         let mut changes = Changes::new(&mut self.groups);
         let (settings, retention_ms) = (&self.settings, options.retention_ms);
         let reply = offsets::commit(&mut changes, context, settings, request, retention_ms);
-        Ok(changes.decide(reply))
+        Ok(changes.into_decision(reply))
     }
 
     pub(super) fn check_committer(
@@ -59,7 +60,7 @@ impl Coordinator {
             committer,
             ..
         } = request;
-        let is_empty = self.classic_members(id) == 0 && !self.is_computed(id);
+        let is_empty = self.classic_member_count(id) == 0 && !self.is_active_consumer_group(id);
         // Before KIP-447, transactional producers did not know their consumer's member id.
         let is_old_producer =
             kind == CommitKind::Transactional && *committer == Committer::Standalone;
@@ -80,9 +81,9 @@ impl Coordinator {
         let mut changes = Changes::new(&mut self.groups);
         let group = changes.group(id);
         if group.is_none_or(|group| group.classic.is_none() && !group.consumer.exists()) {
-            changes.write(id, Fact::Classic(Some(ClassicGroupValue::default())));
+            changes.write(id, Payload::Classic(Some(ClassicGroupValue::default())));
         }
-        changes.decide(())
+        changes.into_decision(())
     }
 
     /// The positions that a group has committed, in the order of topics and partitions.
@@ -94,7 +95,7 @@ impl Coordinator {
         group: &GroupId,
     ) -> impl Iterator<Item = (&'a TopicPartition, &'a CommittedOffset)> {
         let stored = self.stored_offsets(image, group);
-        stored.filter(|(_, offset)| offset.next >= Offset::ZERO)
+        stored.filter(|(_, offset)| offset.next_offset >= Offset::ZERO)
     }
 
     /// Every committed offset of a group, negative ones included; none if there is no such group.
@@ -105,7 +106,7 @@ impl Coordinator {
         image: &'a MetadataImage,
         group: &GroupId,
     ) -> impl Iterator<Item = (&'a TopicPartition, &'a CommittedOffset)> {
-        let is_of_another = |partition: &TopicPartition, offset: &CommittedOffset| {
+        let is_for_old_topic = |partition: &TopicPartition, offset: &CommittedOffset| {
             let topic = image.topics.by_name(&partition.topic);
             topic
                 .zip(offset.topic_id)
@@ -115,7 +116,7 @@ impl Coordinator {
             .get(group)
             .into_iter()
             .flat_map(|group| &group.offsets)
-            .filter(move |(partition, offset)| !is_of_another(partition, offset))
+            .filter(move |(partition, offset)| !is_for_old_topic(partition, offset))
     }
 
     /// Forgets offsets. The reply lists those of topics that the group reads, which stay.
@@ -126,8 +127,8 @@ impl Coordinator {
         &mut self,
         group: &GroupId,
         partitions: &[TopicPartition],
-    ) -> Result<Decision<Vec<RefusedOffset>>, GroupError> {
-        let (classic, members) = (self.classic.get(group), self.classic_members(group));
+    ) -> Result<Decision<Vec<RejectedOffset>>, GroupError> {
+        let (classic, members) = (self.classic.get(group), self.classic_member_count(group));
         if classic.is_none() && self.groups.get(group).is_none() {
             let group = group.clone();
             return Err(GroupError::UnknownGroup { group });
@@ -142,15 +143,15 @@ impl Coordinator {
             |topic: &TopicName| topics.as_ref().is_some_and(|it| it.contains(topic));
         let mut changes = Changes::new(&mut self.groups);
         let reply = offsets::delete_offsets(&mut changes, group, partitions, is_subscribed);
-        Ok(changes.decide(reply))
+        Ok(changes.into_decision(reply))
     }
 
-    /// Forgets a group without members, and its offsets.
+    /// Deletes an empty group and its offsets.
     ///
     /// # Errors
-    /// When there is no such group, or it has members.
+    /// Fails if the group does not exist or has members.
     pub fn delete_group(&mut self, group: &GroupId) -> Result<Decision<()>, GroupError> {
-        let members = self.classic_members(group);
+        let members = self.classic_member_count(group);
         if members > 0 {
             return Err(GroupError::NonEmptyGroup {
                 group: group.clone(),
@@ -159,7 +160,7 @@ impl Coordinator {
         }
         let mut changes = Changes::new(&mut self.groups);
         offsets::delete_group(&mut changes, group)?;
-        let decision = changes.decide(());
+        let decision = changes.into_decision(());
         self.classic.remove(group);
         Ok(decision)
     }

@@ -1,79 +1,79 @@
-//! What happens when nothing else does.
+//! Timer handling: session timeouts, rebalance timeouts and offset expiry.
 
 use std::collections::BTreeMap;
 
 use trimaran_types::MonotonicTime;
 
 use super::Coordinator;
-use crate::classic::{self, Step};
+use crate::classic::{self, GroupOperation};
 use crate::groups::Changes;
 use crate::timers::Timer;
 use crate::{Context, Decision, GroupId, MemberId, consumer, offsets};
 
-/// Most timers that one tick takes, so that its records fit in one batch.
+/// Maximum number of timers handled per tick, so that the tick's records fit in one batch.
 const TIMERS_MAX: usize = 1_000;
 
-/// What is to become of a classic group.
-type Act = fn(&mut Step<'_, '_>);
+/// The handler of a classic group's join or sync timeout.
+type TimeoutHandler = fn(&mut GroupOperation<'_, '_>);
 
-/// The timers that have run out.
+/// The timers that have expired.
 #[derive(Default)]
-struct Due {
-    /// Members that were silent, or held on to partitions, for too long.
-    gone: BTreeMap<GroupId, Vec<MemberId>>,
-    /// Classic groups whose members took too long, and what to do about it.
-    late: Vec<(GroupId, Act)>,
-    offsets: bool,
+struct ExpiredTimers {
+    /// Members whose session or revocation timeout has expired.
+    expired_members: BTreeMap<GroupId, Vec<MemberId>>,
+    /// Classic groups whose join or sync phase has timed out, each with its handler.
+    rebalance_timeouts: Vec<(GroupId, TimeoutHandler)>,
+    offset_expiry: bool,
 }
 
 impl Coordinator {
-    /// When [`Self::tick`] has something to do next.
+    /// Returns when [`Self::tick`] must next be called.
     pub fn next_deadline(&self) -> Option<MonotonicTime> {
-        self.timers.next()
+        self.timers.next_deadline()
     }
 
-    /// Does what is due: ends sessions, removes members that do not release partitions, forgets
-    /// offsets that expired. More may be due at once.
+    /// Handles expired timers: ends sessions, removes members that did not release partitions, and
+    /// deletes expired offsets. Further timers may already be due when it returns.
     pub fn tick(&mut self, context: Context<'_>) -> Decision<()> {
-        let due = self.take_due(context.now);
-        let mut decision = Decision::nothing();
-        for (group, act) in due.late {
-            decision.extend(self.act(context, &group, act));
+        let expired = self.take_expired_timers(context.now);
+        let mut decision = Decision::empty();
+        for (group, action) in expired.rebalance_timeouts {
+            decision.extend(self.apply_to_classic_group(context, &group, action));
         }
-        for (group, members) in due.gone {
+        for (group, members) in expired.expired_members {
             decision.extend(self.remove_members(context, &group, members));
         }
-        if due.offsets {
+        if expired.offset_expiry {
             let mut changes = Changes::new(&mut self.groups);
-            let more = offsets::expire(&mut changes, &self.settings, context.wall);
-            decision.extend(changes.decide(()));
-            let pause = if more {
+            let more = offsets::expire(&mut changes, &self.settings, context.wall_time);
+            decision.extend(changes.into_decision(()));
+            let delay_ms = if more {
                 0
             } else {
                 self.settings.offsets_check_interval_ms
             };
-            self.timers.set(Timer::Offsets, context.now.plus_ms(pause));
+            self.timers.set(Timer::OffsetExpiry, context.now.plus_ms(delay_ms));
             for group in self.classic.keys().cloned().collect::<Vec<_>>() {
-                self.drop_unused(&group);
+                self.remove_classic_if_unused(&group);
             }
         }
         decision
     }
 
-    fn take_due(&mut self, now: MonotonicTime) -> Due {
-        let mut due = Due::default();
+    fn take_expired_timers(&mut self, now: MonotonicTime) -> ExpiredTimers {
+        let mut expired = ExpiredTimers::default();
         for _ in 0..TIMERS_MAX {
-            match self.timers.take_due(now) {
+            match self.timers.pop_expired(now) {
                 None => break,
-                Some(Timer::Offsets) => due.offsets = true,
-                Some(Timer::Joins(group)) => due.late.push((group, classic::joins_are_due)),
-                Some(Timer::Syncs(group)) => due.late.push((group, classic::syncs_are_due)),
-                Some(Timer::Session(group, member) | Timer::Release(group, member)) => {
-                    due.gone.entry(group).or_default().push(member);
+                Some(Timer::OffsetExpiry) => expired.offset_expiry = true,
+                Some(Timer::JoinPhase(group)) => expired.rebalance_timeouts.push((group, classic::on_join_timeout)),
+                Some(Timer::SyncPhase(group)) => expired.rebalance_timeouts.push((group, classic::on_sync_timeout)),
+                Some(Timer::Session(group, member) | Timer::Revocation(group, member)) => {
+                    expired.expired_members.entry(group).or_default().push(member);
                 }
             }
         }
-        due
+        expired
     }
 
     /// Removes members that left or timed out from a group of either protocol.
@@ -87,35 +87,35 @@ impl Coordinator {
             self.timers
                 .clear(&Timer::Session(group.clone(), member.clone()));
             self.timers
-                .clear(&Timer::Release(group.clone(), member.clone()));
+                .clear(&Timer::Revocation(group.clone(), member.clone()));
         }
         if self.classic.contains_key(group) {
-            let decision = self.act(context, group, |step| classic::remove(step, &members));
-            self.drop_unused(group);
+            let decision = self.apply_to_classic_group(context, group, |step| classic::remove(step, &members));
+            self.remove_classic_if_unused(group);
             return decision;
         }
         let mut changes = Changes::new(&mut self.groups);
-        let known = changes.consumer(group);
-        members.retain(|member| known.is_some_and(|it| it.members.contains_key(member)));
+        let consumer_group = changes.consumer(group);
+        members.retain(|member| consumer_group.is_some_and(|it| it.members.contains_key(member)));
         if !members.is_empty() {
             consumer::remove_members(&mut changes, context, group, &members);
         }
-        let mut decision = changes.decide(());
-        decision.extend(self.hand_back(context, group));
+        let mut decision = changes.into_decision(());
+        decision.extend(self.maybe_downgrade(context, group));
         decision
     }
 
-    /// Something that a classic group cannot refuse; one that is gone has nothing to do.
-    pub(super) fn act(
+    /// Runs an infallible action on a classic group. Does nothing if the group no longer exists.
+    pub(super) fn apply_to_classic_group(
         &mut self,
         context: Context<'_>,
         group: &GroupId,
-        act: impl FnOnce(&mut Step<'_, '_>),
+        action: impl FnOnce(&mut GroupOperation<'_, '_>),
     ) -> Decision<()> {
-        let done = self.step(context, group, |step| {
-            act(step);
+        let result = self.with_classic_group(context, group, |step| {
+            action(step);
             Ok(())
         });
-        done.unwrap_or_else(|_| Decision::nothing())
+        result.unwrap_or_else(|_| Decision::empty())
     }
 }

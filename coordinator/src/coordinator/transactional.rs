@@ -1,4 +1,4 @@
-//! Offsets that are committed together with what a producer writes (KIP-447).
+//! Offsets that are committed as part of a producer's transaction (KIP-447).
 
 use std::collections::BTreeSet;
 
@@ -10,49 +10,49 @@ use crate::groups::Changes;
 use crate::offsets::CommitKind;
 use crate::records::Record;
 use crate::{
-    Context, Decision, GroupError, GroupId, OffsetCommit, ProducerIdentity, RefusedOffset,
+    Context, Decision, GroupError, GroupId, OffsetCommit, ProducerIdentity, RejectedOffset,
     SkippedRecord, offsets,
 };
 
 impl Coordinator {
-    /// Remembers how far a group has come, for when the writer's transaction is committed. The records go
-    /// into a batch of that transaction. The reply lists what was not taken.
+    /// Writes offsets that take effect when the transaction of `writer` commits. The records must
+    /// be appended in a batch of that transaction. The reply lists the rejected offsets.
     ///
     /// # Errors
-    /// See [`GroupError`]. Who names no member may commit even so: the transaction's own rules keep it from
-    /// coming late.
+    /// See [`GroupError`]. A request without a member id is accepted even if the group has members,
+    /// because producer fencing rejects late commits.
     pub fn commit_in_transaction(
         &mut self,
         context: Context<'_>,
         writer: ProducerIdentity,
         request: &OffsetCommit,
-    ) -> Result<Decision<Vec<RefusedOffset>>, GroupError> {
+    ) -> Result<Decision<Vec<RejectedOffset>>, GroupError> {
         self.check_committer(context, request, CommitKind::Transactional)?;
         let mut changes = Changes::in_transaction(&mut self.groups, writer);
         let reply = offsets::commit(&mut changes, context, &self.settings, request, None);
-        Ok(changes.decide(reply))
+        Ok(changes.into_decision(reply))
     }
 
-    /// Who has written offsets in a transaction that has not ended.
+    /// Returns the producer's id and epoch if it has written offsets in an open transaction.
     pub fn open_transaction(&self, producer: ProducerId) -> Option<ProducerIdentity> {
-        let open = self.groups.pending_offsets.open(producer)?;
+        let open = self.groups.pending_offsets.open_transaction(producer)?;
         let epoch = open.epoch;
         Some(ProducerIdentity { producer, epoch })
     }
 
-    /// A transaction has ended: its marker is the next thing in the log.
+    /// Applies the end of a transaction. Its marker must be the next batch in the log.
     pub fn end_transaction(&mut self, producer: ProducerId, end: TransactionEnd) {
         self.groups.end_transaction(producer, end);
     }
 
-    /// Takes a record of the log that is part of a transaction.
+    /// Applies a transactional record from the log.
     pub fn replay_in_transaction(
         &mut self,
         writer: ProducerIdentity,
         key: &[u8],
         value: Option<&[u8]>,
     ) -> Result<(), SkippedRecord> {
-        self.groups.apply_in(writer, Record::decode(key, value)?);
+        self.groups.apply_transactional(writer, Record::decode(key, value)?);
         Ok(())
     }
 

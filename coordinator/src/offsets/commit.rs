@@ -3,9 +3,9 @@
 use trimaran_types::{KafkaError, Timestamp, TopicIdPartition, TopicPartition};
 
 use crate::groups::Changes;
-use crate::records::Fact;
+use crate::records::Payload;
 use crate::{
-    CommittedOffset, Context, CoordinatorSettings, OffsetCommit, OffsetToCommit, RefusedOffset,
+    CommittedOffset, Context, CoordinatorSettings, OffsetCommit, OffsetToCommit, RejectedOffset,
 };
 
 /// Stores the valid offsets of a request, and returns the others with their errors.
@@ -15,23 +15,23 @@ pub(crate) fn commit(
     settings: &CoordinatorSettings,
     request: &OffsetCommit,
     retention_ms: Option<i64>,
-) -> Vec<RefusedOffset> {
+) -> Vec<RejectedOffset> {
     // The record format reserves negative times for "no expiry of its own".
-    let expires_at = retention_ms.map(|ms| Timestamp(context.wall.0.saturating_add(ms).max(0)));
+    let expires_at = retention_ms.map(|ms| Timestamp(context.wall_time.0.saturating_add(ms).max(0)));
     let mut rejected = Vec::new();
     for (partition, offset) in &request.offsets {
         match check_offset(context, settings, partition, offset) {
             Ok(id) => {
                 let committed = CommittedOffset {
-                    next: offset.next,
+                    next_offset: offset.next_offset,
                     leader_epoch: offset.leader_epoch,
                     metadata: offset.metadata.clone(),
-                    committed_at: context.wall,
+                    committed_at: context.wall_time,
                     expires_at,
                     // The record version that has an expiry time has no topic id.
                     topic_id: expires_at.is_none().then_some(id.topic_id),
                 };
-                let fact = Fact::Offset(partition.clone(), Some(committed));
+                let fact = Payload::Offset(partition.clone(), Some(committed));
                 changes.write(&request.group, fact);
             }
             Err(rejection) => rejected.push(rejection),
@@ -46,13 +46,13 @@ pub(super) fn check_offset(
     settings: &CoordinatorSettings,
     partition: &TopicPartition,
     offset: &OffsetToCommit,
-) -> Result<TopicIdPartition, RefusedOffset> {
-    let rejection = |error, message| RefusedOffset {
+) -> Result<TopicIdPartition, RejectedOffset> {
+    let rejection = |error, message| RejectedOffset {
         partition: partition.clone(),
         error,
         message,
     };
-    let Some(id) = context.image.id_of(partition) else {
+    let Some(id) = context.image.resolve_partition_id(partition) else {
         let message = format!("there is no partition {partition}");
         return Err(rejection(KafkaError::UnknownTopicOrPartition, message));
     };

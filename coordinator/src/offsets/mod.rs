@@ -1,8 +1,8 @@
-//! Committed offsets: who may set them, and how long they are kept.
+//! Validation, expiry and deletion of committed offsets.
 
 mod commit;
 mod expiry;
-mod forget;
+mod delete;
 mod validate;
 
 #[cfg(test)]
@@ -14,5 +14,5 @@ mod validation_test;
 
 pub(crate) use commit::commit;
 pub(crate) use expiry::expire;
-pub(crate) use forget::{delete_group, delete_offsets, forget_membership, topic_removed};
+pub(crate) use delete::{delete_group, delete_offsets, delete_group_metadata, delete_topic_offsets};
 pub(crate) use validate::{CommitKind, check_consumer_commit, check_epoch};

@@ -1,4 +1,4 @@
-//! Who may commit, what is kept, and for how long.
+//! Tests of offset commit validation, retention and deletion.
 
 use trimaran_types::{KafkaError, Timestamp};
 
@@ -7,7 +7,7 @@ use crate::{Committer, GroupError, GroupKind, Leave, MemberEpoch};
 
 pub(super) const DAY: u64 = 24 * 60 * 60 * 1_000;
 
-pub(super) fn by(id: &str, epoch: i32) -> Committer {
+pub(super) fn committer(id: &str, epoch: i32) -> Committer {
     Committer::Member {
         member: member(id),
         epoch: MemberEpoch(epoch),
@@ -20,16 +20,16 @@ fn leave(id: &str) -> Leave {
         group: group("g"),
         member: member(id),
         instance: None,
-        returns: false,
+        temporary: false,
     }
 }
 
 #[test]
-fn members_commit_under_their_epoch_and_nobody_else_does() {
+fn only_members_at_their_current_epoch_may_commit() {
     let mut world = World::new(&[("flights", 2)]);
     let flight = || partition("flights", 0);
     assert!(matches!(
-        world.commit(by("a", 2), flight(), 5),
+        world.commit(committer("a", 2), flight(), 5),
         Err(GroupError::UnknownGroup { .. })
     ));
     assert_eq!(
@@ -44,17 +44,17 @@ fn members_commit_under_their_epoch_and_nobody_else_does() {
     assert_eq!(
         world.committed(&flight()),
         Some(5),
-        "a group keeps what it had"
+        "a join preserves existing offsets"
     );
-    assert_eq!(world.commit(by("a", 2), flight(), 7), Ok(Vec::new()));
-    let stale = world.commit(by("a", 1), flight(), 6);
+    assert_eq!(world.commit(committer("a", 2), flight(), 7), Ok(Vec::new()));
+    let stale = world.commit(committer("a", 1), flight(), 6);
     assert!(matches!(stale, Err(GroupError::StaleMemberEpoch { .. })));
-    let unknown = world.commit(by("b", 1), flight(), 6);
+    let unknown = world.commit(committer("b", 1), flight(), 6);
     assert!(matches!(unknown, Err(GroupError::UnknownMember { .. })));
     let outsider = world.commit(Committer::Standalone, flight(), 6);
     assert_eq!(
         outsider,
-        Err(GroupError::MembersCommit {
+        Err(GroupError::CommitByNonMember {
             group: group("g"),
             members: 1
         })
@@ -63,64 +63,64 @@ fn members_commit_under_their_epoch_and_nobody_else_does() {
 }
 
 #[test]
-fn what_cannot_be_committed_is_refused_one_by_one() {
+fn invalid_offsets_are_rejected_per_partition() {
     let mut world = World::new(&[("flights", 2)]);
-    let mut refusal = |partition, next| {
-        let refused = world
+    let mut commit_error = |partition, next| {
+        let rejected = world
             .commit(Committer::Standalone, partition, next)
             .unwrap();
-        refused.first().map(|it| it.error)
+        rejected.first().map(|it| it.error)
     };
     let unknown = Some(KafkaError::UnknownTopicOrPartition);
-    assert_eq!(refusal(partition("hotels", 0), 1), unknown);
-    assert_eq!(refusal(partition("flights", 2), 1), unknown);
-    assert_eq!(refusal(partition("flights", 1), 1), None);
+    assert_eq!(commit_error(partition("hotels", 0), 1), unknown);
+    assert_eq!(commit_error(partition("flights", 2), 1), unknown);
+    assert_eq!(commit_error(partition("flights", 1), 1), None);
 }
 
 #[test]
-fn offsets_outlive_the_last_member_by_the_retention() {
+fn offsets_expire_one_retention_period_after_the_group_empties() {
     let mut world = World::new(&[("flights", 2), ("hotels", 1)]);
     world
         .commit(Committer::Standalone, partition("hotels", 0), 3)
         .unwrap();
     world.join("a", &["flights"]);
     world
-        .commit(by("a", 2), partition("flights", 0), 5)
+        .commit(committer("a", 2), partition("flights", 0), 5)
         .unwrap();
     for _ in 0..20 * 48 {
-        world.pass(DAY / 48 / 60);
-        world.beat("a").unwrap();
+        world.advance_time(DAY / 48 / 60);
+        world.heartbeat("a").unwrap();
     }
     for _ in 0..8 * 24 * 120 {
-        world.pass(30_000);
-        world.beat("a").unwrap();
+        world.advance_time(30_000);
+        world.heartbeat("a").unwrap();
     }
     assert_eq!(
         world.committed(&partition("flights", 0)),
         Some(5),
-        "it is read"
+        "offsets of a subscribed topic do not expire"
     );
     assert_eq!(
         world.committed(&partition("hotels", 0)),
         None,
-        "nobody has read it for long"
+        "offsets of an unsubscribed topic expire"
     );
     world.leave(&leave("a")).unwrap();
     world.fail_over();
-    world.pass(7 * DAY - 1_000);
+    world.advance_time(7 * DAY - 1_000);
     assert_eq!(world.committed(&partition("flights", 0)), Some(5));
-    world.pass(DAY / 24);
+    world.advance_time(DAY / 24);
     assert_eq!(world.committed(&partition("flights", 0)), None);
     assert_eq!(
         world.coordinator.groups().count(),
         0,
-        "nothing is left of the group"
+        "the empty group is deleted"
     );
     assert_eq!(world.replayed().groups().count(), 0);
 }
 
 #[test]
-fn offsets_and_groups_are_deleted_when_nobody_reads() {
+fn deletion_of_offsets_and_groups_requires_no_subscribers() {
     let mut world = World::new(&[("flights", 2), ("hotels", 1)]);
     let both = [partition("flights", 0), partition("hotels", 0)];
     for partition in both.clone() {
@@ -131,13 +131,13 @@ fn offsets_and_groups_are_deleted_when_nobody_reads() {
         .coordinator
         .delete_offsets(&group("g"), &both)
         .unwrap();
-    let refused = world.append(decision);
-    assert_eq!(refused.len(), 1);
-    assert_eq!(refused[0].error, KafkaError::GroupSubscribedToTopic);
+    let rejected = world.append(decision);
+    assert_eq!(rejected.len(), 1);
+    assert_eq!(rejected[0].error, KafkaError::GroupSubscribedToTopic);
     assert_eq!(world.committed(&both[1]), None);
-    let refused = world.coordinator.delete_group(&group("g"));
+    let rejected = world.coordinator.delete_group(&group("g"));
     assert_eq!(
-        refused,
+        rejected,
         Err(GroupError::NonEmptyGroup {
             group: group("g"),
             members: 1
@@ -160,7 +160,7 @@ fn offsets_and_groups_are_deleted_when_nobody_reads() {
 }
 
 #[test]
-fn a_topic_takes_its_offsets_with_it() {
+fn deleting_a_topic_deletes_its_offsets() {
     let mut world = World::new(&[("flights", 2), ("hotels", 1)]);
     for partition in [partition("flights", 1), partition("hotels", 0)] {
         world.commit(Committer::Standalone, partition, 3).unwrap();

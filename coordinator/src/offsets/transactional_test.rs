@@ -1,4 +1,4 @@
-//! Offsets in transactions: when they count, and which of them.
+//! Tests of when transactional offsets take effect, and which one wins.
 
 use trimaran_records::TransactionEnd::{self, Abort, Commit};
 use trimaran_types::{Offset, ProducerEpoch, ProducerId, TopicPartition};
@@ -13,52 +13,52 @@ fn writer(producer: i64) -> ProducerIdentity {
     }
 }
 
-/// Something that a history does.
+/// One step of a test history.
 #[derive(Clone, Copy)]
-enum Act {
+enum Action {
     Write(i64, i64),
-    Outside(i64),
+    NonTransactional(i64),
     End(i64, TransactionEnd),
 }
 
-fn act(world: &mut World, place: &TopicPartition, act: Act) {
-    match act {
-        Act::Write(producer, next) => {
+fn perform(world: &mut World, topic_partition: &TopicPartition, perform: Action) {
+    match perform {
+        Action::Write(producer, next) => {
             let offset = OffsetToCommit {
-                next: Offset(next),
+                next_offset: Offset(next),
                 leader_epoch: None,
                 metadata: String::new(),
             };
             let request = OffsetCommit {
                 group: group("g"),
                 committer: Committer::Standalone,
-                offsets: vec![(place.clone(), offset)],
+                offsets: vec![(topic_partition.clone(), offset)],
             };
             let context = context(&world.image, world.now);
             let coordinator = &mut world.coordinator;
-            let decided = coordinator.commit_in_transaction(context, writer(producer), &request);
-            let decided = decided.unwrap();
-            assert_eq!((decided.records.len(), decided.reply.len()), (1, 0));
+            let decision = coordinator.commit_in_transaction(context, writer(producer), &request);
+            let decision = decision.unwrap();
+            assert_eq!((decision.records.len(), decision.reply.len()), (1, 0));
         }
-        Act::Outside(next) => {
-            let refused = world.commit(Committer::Standalone, place.clone(), next);
-            assert_eq!(refused, Ok(Vec::new()));
+        Action::NonTransactional(next) => {
+            let result = world.commit(Committer::Standalone, topic_partition.clone(), next);
+            assert_eq!(result, Ok(Vec::new()));
         }
-        Act::End(producer, end) => {
+        Action::End(producer, end) => {
             world.coordinator.end_transaction(ProducerId(producer), end);
         }
     }
 }
 
 #[test]
-fn an_offset_counts_when_its_transaction_does_and_the_last_one_written_wins() {
-    use Act::{End, Outside, Write};
-    let table: [(&[Act], Option<i64>); 8] = [
+fn offset_applies_on_commit_and_the_last_write_wins() {
+    use Action::{End, NonTransactional, Write};
+    let table: [(&[Action], Option<i64>); 8] = [
         (&[Write(1, 5)], None),
         (&[Write(1, 5), End(1, Commit)], Some(5)),
         (&[Write(1, 5), End(1, Abort)], None),
-        (&[Outside(3), Write(1, 5), End(1, Abort)], Some(3)),
-        (&[Write(1, 5), Outside(7), End(1, Commit)], Some(7)),
+        (&[NonTransactional(3), Write(1, 5), End(1, Abort)], Some(3)),
+        (&[Write(1, 5), NonTransactional(7), End(1, Commit)], Some(7)),
         (
             &[Write(1, 5), Write(2, 6), End(2, Commit), End(1, Commit)],
             Some(6),
@@ -72,13 +72,13 @@ fn an_offset_counts_when_its_transaction_does_and_the_last_one_written_wins() {
             Some(5),
         ),
     ];
-    for (number, (acts, expected)) in table.into_iter().enumerate() {
+    for (number, (actions, expected)) in table.into_iter().enumerate() {
         let mut world = World::new(&[("t", 1)]);
-        let place = partition("t", 0);
-        for each in acts {
-            act(&mut world, &place, *each);
+        let topic_partition = partition("t", 0);
+        for action in actions {
+            perform(&mut world, &topic_partition, *action);
         }
-        assert_eq!(world.committed(&place), expected, "row {number}");
+        assert_eq!(world.committed(&topic_partition), expected, "row {number}");
         let pending_offsets = world.coordinator.pending_offsets_of(&group("g"));
         assert_eq!(
             pending_offsets.len(),
@@ -89,55 +89,55 @@ fn an_offset_counts_when_its_transaction_does_and_the_last_one_written_wins() {
 }
 
 #[test]
-fn an_undecided_offset_outlives_the_committed_one_but_not_its_group_or_topic() {
+fn pending_offset_survives_expiry_but_not_group_or_topic_deletion() {
     const DAY: u64 = 24 * 60 * 60 * 1_000;
     let (both, only_new) = (partition("t", 0), partition("t", 1));
-    let after = |what: fn(&mut World)| {
+    let offsets_after = |event: fn(&mut World)| {
         let mut world = World::new(&[("t", 2)]);
-        act(&mut world, &both, Act::Outside(3));
-        world.pass(6 * DAY);
-        act(&mut world, &both, Act::Write(1, 5));
-        act(&mut world, &only_new, Act::Write(1, 6));
-        what(&mut world);
-        act(&mut world, &both, Act::End(1, Commit));
+        perform(&mut world, &both, Action::NonTransactional(3));
+        world.advance_time(6 * DAY);
+        perform(&mut world, &both, Action::Write(1, 5));
+        perform(&mut world, &only_new, Action::Write(1, 6));
+        event(&mut world);
+        perform(&mut world, &both, Action::End(1, Commit));
         (world.committed(&both), world.committed(&only_new))
     };
-    assert_eq!(after(|world| world.pass(2 * DAY)), (Some(5), Some(6)));
+    assert_eq!(offsets_after(|world| world.advance_time(2 * DAY)), (Some(5), Some(6)));
     let group_is_deleted = |world: &mut World| {
         let deleted = world.coordinator.delete_group(&group("g")).unwrap();
         world.append(deleted);
     };
-    assert_eq!(after(group_is_deleted), (None, None));
-    assert_eq!(after(|world| world.remove_topic("t")), (None, None));
+    assert_eq!(offsets_after(group_is_deleted), (None, None));
+    assert_eq!(offsets_after(|world| world.remove_topic("t")), (None, None));
 }
 
 #[test]
 fn members_are_checked_and_a_transaction_stays_open_until_it_ends() {
     let mut world = World::new(&[("t", 1)]);
     world.join("one", &["t"]);
-    let place = partition("t", 0);
-    // Older clients name no member.
-    act(&mut world, &place, Act::Write(1, 5));
+    let topic_partition = partition("t", 0);
+    // Older clients send no member id.
+    perform(&mut world, &topic_partition, Action::Write(1, 5));
     assert_eq!(
         world.coordinator.open_transaction(ProducerId(1)),
         Some(writer(1))
     );
-    act(&mut world, &place, Act::End(1, Commit));
+    perform(&mut world, &topic_partition, Action::End(1, Commit));
     assert_eq!(world.coordinator.open_transaction(ProducerId(1)), None);
-    assert_eq!(world.committed(&place), Some(5));
-    let stranger = Committer::Member {
+    assert_eq!(world.committed(&topic_partition), Some(5));
+    let non_member = Committer::Member {
         member: crate::test_world::member("stranger"),
         epoch: crate::MemberEpoch(1),
         instance: None,
     };
     let request = OffsetCommit {
         group: group("g"),
-        committer: stranger,
+        committer: non_member,
         offsets: Vec::new(),
     };
     let context = context(&world.image, world.now);
-    let refused = world
+    let result = world
         .coordinator
         .commit_in_transaction(context, writer(1), &request);
-    assert!(refused.is_err());
+    assert!(result.is_err());
 }

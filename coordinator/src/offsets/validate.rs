@@ -1,7 +1,7 @@
 //! Which members of a consumer-protocol group may commit and fetch offsets, and under which epochs.
 
 use super::commit::check_offset;
-use crate::consumer::{ConsumerGroup, Current};
+use crate::consumer::{ConsumerGroup, CurrentAssignment};
 use crate::{
     Committer, Context, CoordinatorSettings, GroupError, GroupId, MemberEpoch, MemberId,
     OffsetCommit,
@@ -30,7 +30,7 @@ pub(crate) fn check_consumer_commit(
     let id = &request.group;
     let Committer::Member { member, epoch, .. } = &request.committer else {
         let (group, members) = (id.clone(), group.members.len());
-        return Err(GroupError::MembersCommit { group, members });
+        return Err(GroupError::CommitByNonMember { group, members });
     };
     let current = current_assignment(group, id, member)?;
     if kind == CommitKind::PredatesMemberEpochs && !group.is_classic(member) {
@@ -83,7 +83,7 @@ fn current_assignment<'a>(
     group: &'a ConsumerGroup,
     id: &GroupId,
     member: &MemberId,
-) -> Result<&'a Current, GroupError> {
+) -> Result<&'a CurrentAssignment, GroupError> {
     let unknown = || GroupError::UnknownMember {
         group: id.clone(),
         member: member.clone(),

@@ -2,8 +2,8 @@
 
 use trimaran_types::{KafkaError, Offset, ProducerEpoch, ProducerId, TopicPartition};
 
-use super::offsets_test::{DAY, by};
-use crate::test_clients::{At, Clients};
+use super::offsets_test::{DAY, committer};
+use crate::test_clients::{ClientState, Clients};
 use crate::test_world::{World, context, group, member, partition};
 use crate::{
     CommitOptions, Committer, GroupError, GroupId, GroupKind, OffsetCommit, OffsetToCommit,
@@ -17,7 +17,7 @@ const PRODUCER: ProducerIdentity = ProducerIdentity {
 
 fn request(committer: Committer, partitions: &[&TopicPartition]) -> OffsetCommit {
     let offset = OffsetToCommit {
-        next: Offset(7),
+        next_offset: Offset(7),
         leader_epoch: None,
         metadata: String::new(),
     };
@@ -39,7 +39,7 @@ impl World {
         let context = context(&self.image, self.now);
         match self.coordinator.commit_with(context, request, options) {
             Ok(decision) => self.append(decision).first().map(|it| it.error),
-            Err(error) => Some(error.kafka()),
+            Err(error) => Some(error.kafka_error()),
         }
     }
 
@@ -55,12 +55,12 @@ impl World {
 #[test]
 fn a_negative_epoch_is_accepted_only_while_the_group_has_no_members() {
     let mut world = World::new(&[("t", 1)]);
-    let outsider = request(by("own-id", -1), &[&partition("t", 0)]);
+    let outsider = request(committer("own-id", -1), &[&partition("t", 0)]);
     let commit = |world: &mut World| world.commit_error(&outsider, CommitOptions::default());
     assert_eq!(commit(&mut world), None);
     world.join("a", &["t"]);
     assert_eq!(commit(&mut world), Some(KafkaError::UnknownMemberId));
-    world.pass(45_000);
+    world.advance_time(45_000);
     assert_eq!(commit(&mut world), None);
 }
 
@@ -82,7 +82,7 @@ fn an_earlier_epoch_is_accepted_only_for_partitions_held_since_then() {
         ["kept", "lost", "regained", "new"].map(|it| partition(it, 0));
     let stale = Some(KafkaError::StaleMemberEpoch);
     let options = CommitOptions::default();
-    let mixed = request(by("a", first), &[&kept, &lost]);
+    let mixed = request(committer("a", first), &[&kept, &lost]);
     assert_eq!(world.commit_error(&mixed, options), stale);
     assert_eq!(world.committed(&kept), None, "the whole request fails");
     for (epoch, partition, expected) in [
@@ -94,12 +94,12 @@ fn an_earlier_epoch_is_accepted_only_for_partitions_held_since_then() {
         (current, &new, None),
         (current, &lost, None),
     ] {
-        let commit = request(by("a", epoch), &[partition]);
+        let commit = request(committer("a", epoch), &[partition]);
         let error = world.commit_error(&commit, options);
         assert_eq!(error, expected, "{partition} at {epoch}");
         let error = world.commit_transactionally(&commit).err();
         assert_eq!(
-            error.map(|it| it.kafka()),
+            error.map(|it| it.kafka_error()),
             expected,
             "{partition} at {epoch}"
         );
@@ -114,20 +114,20 @@ fn a_consumer_protocol_member_needs_a_version_with_member_epochs() {
         predates_member_epochs: true,
         ..CommitOptions::default()
     };
-    let error = world.commit_error(&request(by("a", epoch), &[&partition("t", 0)]), options);
+    let error = world.commit_error(&request(committer("a", epoch), &[&partition("t", 0)]), options);
     assert_eq!(error, Some(KafkaError::UnsupportedVersion));
 }
 
 #[test]
 fn only_a_transactional_commit_is_accepted_while_the_assignment_is_missing() {
     let mut clients = Clients::new(&["a"]);
-    clients.act("a");
-    clients.act("a");
-    clients.pass(1_000);
-    let At::Joined(joined) = clients.classic["a"].at.clone() else {
+    clients.step("a");
+    clients.step("a");
+    clients.advance_time(1_000);
+    let ClientState::Joined(joined) = clients.classic["a"].state.clone() else {
         panic!("the member has not joined");
     };
-    let committer = by(joined.member.as_str(), joined.generation);
+    let committer = committer(joined.member.as_str(), joined.generation);
     let commit = request(committer, &[&partition("x", 0)]);
     let error = clients
         .world
@@ -148,7 +148,7 @@ fn a_negative_offset_is_stored_but_is_no_position() {
     assert_eq!(world.committed(&partition), None);
     let id = group("g");
     let stored = world.coordinator.stored_offsets(&world.image, &id);
-    assert_eq!(stored.map(|(_, it)| it.next.0).collect::<Vec<_>>(), [-2]);
+    assert_eq!(stored.map(|(_, it)| it.next_offset.0).collect::<Vec<_>>(), [-2]);
 }
 
 #[test]
@@ -165,10 +165,10 @@ fn the_retention_of_a_commit_replaces_the_default() {
         let commit = request(Committer::Standalone, &[&partition]);
         assert_eq!(world.commit_error(&commit, options), None);
         world.fail_over();
-        world.pass(DAY / 2);
+        world.advance_time(DAY / 2);
         let mut days = 0;
         while days < 12 && world.committed(&partition).is_some() {
-            world.pass(DAY);
+            world.advance_time(DAY);
             days += 1;
         }
         assert_eq!(days, days_kept, "{retention_ms}");
@@ -223,6 +223,6 @@ fn deleting_an_offset_discards_a_pending_one_and_a_created_group_expires_later()
     assert!(world.coordinator.pending_offsets_of(&group("g")).is_empty());
     let kind = |world: &World| world.coordinator.describe(&group("g")).map(|it| it.kind);
     assert_eq!(kind(&world), Some(GroupKind::Simple));
-    world.pass(world.settings.offsets_check_interval_ms);
+    world.advance_time(world.settings.offsets_check_interval_ms);
     assert_eq!(kind(&world), None);
 }

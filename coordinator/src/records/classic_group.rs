@@ -1,58 +1,60 @@
-//! A classic group: `GroupMetadataValue`, with all members in one record.
+//! The record of a classic group: Kafka's `GroupMetadataValue`, which holds all members.
 //!
 //! ```text
-//! value 3  protocol type string, generation i32, protocol string?, leader string?, since i64,
+//! value 3  protocol type string, generation i32, protocol string?, leader string?, timestamp i64,
 //!          members: member id string, instance id string?, client id string, client host string,
 //!                   rebalance timeout i32, session timeout i32, subscription bytes, assignment bytes
 //! ```
-//! Values 0 to 2 lack the times and the instance ids; they are read. 4 is 3 in the flexible form.
+//!
+//! Version 3 is written. Versions 0 to 2, which have fewer fields, and version 4, the flexible
+//! encoding of 3, can also be read.
 
 use trimaran_types::{Timestamp, TopicName};
 
-use super::reader::{Malformed, Reader};
+use super::reader::{DecodeError, Reader};
 use super::writer::Writer;
 use crate::{Client, InstanceId, MemberId};
 
-/// A classic group as it stands in the log.
+/// The persisted state of a classic group.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct ClassicGroupValue {
-    /// What its members use it for: `consumer`, `connect`.
+    /// The protocol type, such as `consumer` or `connect`.
     pub(crate) protocol_type: String,
-    /// Counts its rebalances.
+    /// Incremented by every rebalance.
     pub(crate) generation: i32,
     /// The assignor that the members agreed on.
     pub(crate) protocol: Option<String>,
     /// The member that computes the assignment.
     pub(crate) leader: Option<MemberId>,
-    /// Since when it has been in its state: for an empty group, since when it is empty.
-    pub(crate) since: Option<Timestamp>,
-    /// The members, by id.
+    /// When the group entered its current state. For an empty group, that is when it became empty.
+    pub(crate) state_timestamp: Option<Timestamp>,
+    /// The members, sorted by id.
     pub(crate) members: Vec<ClassicMemberValue>,
 }
 
-/// A member of a classic group as it stands in the log.
+/// The persisted state of a classic member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ClassicMemberValue {
-    /// Its id.
+    /// The member id.
     pub(crate) member: MemberId,
-    /// Its lasting name.
+    /// The group instance id of a static member.
     pub(crate) instance: Option<InstanceId>,
-    /// Who it is.
+    /// The client id and host.
     pub(crate) client: Client,
-    /// How long the others wait for it to join again.
+    /// How long a rebalance waits for the member to rejoin.
     pub(crate) rebalance_timeout_ms: i32,
-    /// How long it may be silent.
+    /// How long the member may go without a heartbeat.
     pub(crate) session_timeout_ms: i32,
-    /// What it wants, in the words of the protocol.
+    /// The subscription, in the protocol's encoding.
     pub(crate) subscription: Vec<u8>,
-    /// What it got from the leader.
+    /// The assignment from the leader, in the protocol's encoding.
     pub(crate) assignment: Vec<u8>,
 }
 
 impl ClassicGroupValue {
-    /// Whether members read the topic. Consumers say so in words that are known; of all others it is
-    /// assumed while there are any.
-    pub(crate) fn reads(&self, topic: &TopicName) -> bool {
+    /// Returns whether any member subscribes to `topic`. Only the consumer protocol can be decoded,
+    /// so members of other protocols are assumed to subscribe to every topic.
+    pub(crate) fn is_subscribed_to(&self, topic: &TopicName) -> bool {
         self.members.iter().any(|member| {
             self.protocol_type != "consumer"
                 || subscribes(&member.subscription, topic).unwrap_or(true)
@@ -60,8 +62,9 @@ impl ClassicGroupValue {
     }
 }
 
-/// Whether a consumer's subscription names the topic: version i16, topics as an array of strings.
-fn subscribes(subscription: &[u8], topic: &TopicName) -> Result<bool, Malformed> {
+/// Returns whether an encoded subscription (version i16, then an array of topic names) contains
+/// `topic`.
+fn subscribes(subscription: &[u8], topic: &TopicName) -> Result<bool, DecodeError> {
     let mut reader = Reader::new(subscription);
     reader.i16()?;
     for _ in 0..reader.array_length()? {
@@ -78,7 +81,7 @@ pub(super) fn encode(group: &ClassicGroupValue) -> Vec<u8> {
     writer.i32(group.generation);
     writer.nullable_string(group.protocol.as_deref());
     writer.nullable_string(group.leader.as_ref().map(MemberId::as_str));
-    writer.i64(group.since.map_or(-1, |since| since.0));
+    writer.i64(group.state_timestamp.map_or(-1, |since| since.0));
     writer.array_length(group.members.len());
     for member in &group.members {
         writer.string(member.member.as_str());
@@ -93,11 +96,11 @@ pub(super) fn encode(group: &ClassicGroupValue) -> Vec<u8> {
     writer.finish()
 }
 
-pub(super) fn decode(version: i16, value: &mut Reader<'_>) -> Result<ClassicGroupValue, Malformed> {
+pub(super) fn decode(version: i16, value: &mut Reader<'_>) -> Result<ClassicGroupValue, DecodeError> {
     if !(0..=4).contains(&version) {
-        return Err(Malformed::Version(version));
+        return Err(DecodeError::Version(version));
     }
-    let mut fields = Fields {
+    let mut fields = FieldReader {
         flexible: version >= 4,
         value,
     };
@@ -106,22 +109,22 @@ pub(super) fn decode(version: i16, value: &mut Reader<'_>) -> Result<ClassicGrou
         generation: fields.value.i32()?,
         protocol: fields.nullable_string()?.map(str::to_owned),
         leader: fields.nullable_string()?.map(member_id).transpose()?,
-        since: None,
+        state_timestamp: None,
         members: Vec::new(),
     };
     if version >= 2 {
-        group.since = Some(fields.value.i64()?)
+        group.state_timestamp = Some(fields.value.i64()?)
             .filter(|since| *since >= 0)
             .map(Timestamp);
     }
     for _ in 0..fields.array_length()? {
-        group.members.push(member(version, &mut fields)?);
+        group.members.push(decode_member(version, &mut fields)?);
     }
-    fields.end()?;
+    fields.skip_tagged_fields()?;
     Ok(group)
 }
 
-fn member(version: i16, fields: &mut Fields<'_, '_>) -> Result<ClassicMemberValue, Malformed> {
+fn decode_member(version: i16, fields: &mut FieldReader<'_, '_>) -> Result<ClassicMemberValue, DecodeError> {
     let member = member_id(fields.string()?)?;
     let instance = if version >= 3 {
         fields.nullable_string()?
@@ -141,7 +144,7 @@ fn member(version: i16, fields: &mut Fields<'_, '_>) -> Result<ClassicMemberValu
     let member = ClassicMemberValue {
         member,
         instance: instance
-            .map(|instance| InstanceId::new(instance).map_err(|_| Malformed::Field("instance id")))
+            .map(|instance| InstanceId::new(instance).map_err(|_| DecodeError::Field("instance id")))
             .transpose()?,
         client,
         rebalance_timeout_ms: rebalance_timeout_ms.unwrap_or(session_timeout_ms),
@@ -149,22 +152,22 @@ fn member(version: i16, fields: &mut Fields<'_, '_>) -> Result<ClassicMemberValu
         subscription: fields.bytes()?.to_vec(),
         assignment: fields.bytes()?.to_vec(),
     };
-    fields.end()?;
+    fields.skip_tagged_fields()?;
     Ok(member)
 }
 
-fn member_id(text: &str) -> Result<MemberId, Malformed> {
-    MemberId::new(text).map_err(|_| Malformed::Field("member id"))
+fn member_id(text: &str) -> Result<MemberId, DecodeError> {
+    MemberId::new(text).map_err(|_| DecodeError::Field("member id"))
 }
 
-/// The fields of either variant.
-struct Fields<'r, 'a> {
+/// Reads fields in either the flexible or the non-flexible encoding.
+struct FieldReader<'r, 'a> {
     flexible: bool,
     value: &'r mut Reader<'a>,
 }
 
-impl<'a> Fields<'_, 'a> {
-    fn string(&mut self) -> Result<&'a str, Malformed> {
+impl<'a> FieldReader<'_, 'a> {
+    fn string(&mut self) -> Result<&'a str, DecodeError> {
         if self.flexible {
             self.value.compact_string()
         } else {
@@ -172,7 +175,7 @@ impl<'a> Fields<'_, 'a> {
         }
     }
 
-    fn nullable_string(&mut self) -> Result<Option<&'a str>, Malformed> {
+    fn nullable_string(&mut self) -> Result<Option<&'a str>, DecodeError> {
         if self.flexible {
             self.value.compact_nullable_string()
         } else {
@@ -180,7 +183,7 @@ impl<'a> Fields<'_, 'a> {
         }
     }
 
-    fn bytes(&mut self) -> Result<&'a [u8], Malformed> {
+    fn bytes(&mut self) -> Result<&'a [u8], DecodeError> {
         if self.flexible {
             self.value.compact_bytes()
         } else {
@@ -188,7 +191,7 @@ impl<'a> Fields<'_, 'a> {
         }
     }
 
-    fn array_length(&mut self) -> Result<usize, Malformed> {
+    fn array_length(&mut self) -> Result<usize, DecodeError> {
         if self.flexible {
             self.value.compact_length()
         } else {
@@ -196,9 +199,9 @@ impl<'a> Fields<'_, 'a> {
         }
     }
 
-    fn end(&mut self) -> Result<(), Malformed> {
+    fn skip_tagged_fields(&mut self) -> Result<(), DecodeError> {
         if self.flexible {
-            self.value.tagged(|_, _| Ok(()))
+            self.value.tagged_fields(|_, _| Ok(()))
         } else {
             Ok(())
         }

@@ -16,19 +16,19 @@
 
 use trimaran_types::{PartitionIndex, Timestamp, TopicIdPartition, TopicName};
 
-use super::reader::{Malformed, Reader};
+use super::reader::{DecodeError, Reader};
 use super::writer::Writer;
 use super::{GroupEpoch, Partitions, SubscribedTopic, SubscribedTopics};
-use crate::consumer::{AssignmentEpochs, Current, MemberMetadata, MemberState};
+use crate::consumer::{AssignmentEpochs, CurrentAssignment, MemberMetadata, MemberState};
 use crate::{AssignorName, Client, InstanceId, MemberEpoch, Pattern, Subscription, TopicPattern};
 
-const EMPTY_SINCE: u32 = 1000;
-const CLASSIC: u32 = 0;
-const SESSION_TIMEOUT: u32 = 1000;
+const EMPTY_SINCE_TAG: u32 = 1000;
+const CLASSIC_TAG: u32 = 0;
+const SESSION_TIMEOUT_TAG: u32 = 1000;
 const HEARTBEAT_PATTERN: u32 = 1001;
 const ASSIGNMENT_EPOCHS: u32 = 0;
 
-/// How a member's state is written; frozen.
+/// The stored code of each member state. These values must not change.
 const STATES: [(MemberState, i8); 3] = [
     (MemberState::Stable, 0),
     (MemberState::Releasing, 1),
@@ -40,17 +40,17 @@ pub(super) fn encode_epoch(value: &GroupEpoch) -> Vec<u8> {
     writer.i32(value.epoch);
     let empty_since = value
         .empty_since
-        .map(|since| (EMPTY_SINCE, since.0.to_be_bytes().to_vec()));
-    writer.tagged(empty_since.as_slice());
+        .map(|since| (EMPTY_SINCE_TAG, since.0.to_be_bytes().to_vec()));
+    writer.tagged_fields(empty_since.as_slice());
     writer.finish()
 }
 
-pub(super) fn epoch(version: i16, value: &mut Reader<'_>) -> Result<GroupEpoch, Malformed> {
-    expect_zero(version)?;
+pub(super) fn decode_epoch(version: i16, value: &mut Reader<'_>) -> Result<GroupEpoch, DecodeError> {
+    expect_version_zero(version)?;
     let epoch = value.i32()?;
     let mut empty_since = None;
-    value.tagged(|tag, mut field| {
-        if tag == EMPTY_SINCE {
+    value.tagged_fields(|tag, mut field| {
+        if tag == EMPTY_SINCE_TAG {
             empty_since = Some(Timestamp(field.i64()?));
         }
         Ok(())
@@ -66,19 +66,19 @@ pub(super) fn encode_topics(topics: &SubscribedTopics) -> Vec<u8> {
         writer.compact_string(name.as_str());
         writer.u32(topic.partitions);
         writer.compact_length(0);
-        writer.tagged(&[]);
+        writer.tagged_fields(&[]);
     }
-    writer.tagged(&[]);
+    writer.tagged_fields(&[]);
     writer.finish()
 }
 
-pub(super) fn topics(version: i16, value: &mut Reader<'_>) -> Result<SubscribedTopics, Malformed> {
-    expect_zero(version)?;
+pub(super) fn decode_topics(version: i16, value: &mut Reader<'_>) -> Result<SubscribedTopics, DecodeError> {
+    expect_version_zero(version)?;
     let mut topics = SubscribedTopics::new();
     for _ in 0..value.compact_length()? {
-        let topic_id = value.topic_id()?.ok_or(Malformed::Field("topic id"))?;
+        let topic_id = value.topic_id()?.ok_or(DecodeError::Field("topic id"))?;
         let name = topic_name(value.compact_string()?)?;
-        let partitions = u32::try_from(value.i32()?).map_err(|_| Malformed::Field("partitions"))?;
+        let partitions = u32::try_from(value.i32()?).map_err(|_| DecodeError::Field("partitions"))?;
         for _ in 0..value.compact_length()? {
             value.i32()?;
             for _ in 0..value.compact_length()? {
@@ -118,9 +118,9 @@ pub(super) fn encode_member(member: &MemberMetadata) -> Vec<u8> {
     writer.compact_nullable_string(member.assignor.map(AssignorName::as_str));
     let session_timeout = member.session_timeout_ms.map(|ms| {
         let ms = i32::try_from(ms).unwrap_or(i32::MAX);
-        match &member.classic {
-            Some(protocols) => (CLASSIC, encode_classic(ms, protocols)),
-            None => (SESSION_TIMEOUT, ms.to_be_bytes().to_vec()),
+        match &member.classic_protocols {
+            Some(protocols) => (CLASSIC_TAG, encode_classic(ms, protocols)),
+            None => (SESSION_TIMEOUT_TAG, ms.to_be_bytes().to_vec()),
         }
     });
     let heartbeat_pattern = heartbeat_pattern.map(|pattern| {
@@ -132,29 +132,29 @@ pub(super) fn encode_member(member: &MemberMetadata) -> Vec<u8> {
         .into_iter()
         .chain(heartbeat_pattern)
         .collect();
-    writer.tagged(&tags);
+    writer.tagged_fields(&tags);
     writer.finish()
 }
 
-/// `ClassicMemberMetadata`: a byte that says that it is there, session timeout i32, and of each protocol
-/// its name and what the member wants by it.
+/// Encodes `ClassicMemberMetadata`: a presence byte, the session timeout as an i32, and each
+/// protocol's name and metadata.
 fn encode_classic(session_timeout_ms: i32, protocols: &[(String, Vec<u8>)]) -> Vec<u8> {
     let mut writer = Writer::default();
     writer.i8(1);
     writer.i32(session_timeout_ms);
     writer.compact_length(protocols.len());
-    for (name, wish) in protocols {
+    for (name, metadata) in protocols {
         writer.compact_string(name);
-        writer.compact_bytes(wish);
-        writer.tagged(&[]);
+        writer.compact_bytes(metadata);
+        writer.tagged_fields(&[]);
     }
-    writer.tagged(&[]);
+    writer.tagged_fields(&[]);
     writer.finish()
 }
 
 type ClassicMember = (i32, Vec<(String, Vec<u8>)>);
 
-fn classic(mut field: Reader<'_>) -> Result<Option<ClassicMember>, Malformed> {
+fn decode_classic(mut field: Reader<'_>) -> Result<Option<ClassicMember>, DecodeError> {
     if field.i8()? != 1 {
         return Ok(None);
     }
@@ -168,11 +168,11 @@ fn classic(mut field: Reader<'_>) -> Result<Option<ClassicMember>, Malformed> {
     Ok(Some((session_timeout_ms, protocols)))
 }
 
-pub(super) fn member(version: i16, value: &mut Reader<'_>) -> Result<MemberMetadata, Malformed> {
-    expect_zero(version)?;
+pub(super) fn decode_member(version: i16, value: &mut Reader<'_>) -> Result<MemberMetadata, DecodeError> {
+    expect_version_zero(version)?;
     let instance = value.compact_nullable_string()?;
     let instance = instance
-        .map(|instance| InstanceId::new(instance).map_err(|_| Malformed::Field("instance id")))
+        .map(|instance| InstanceId::new(instance).map_err(|_| DecodeError::Field("instance id")))
         .transpose()?;
     let rack = value.compact_nullable_string()?.map(str::to_owned);
     let client = Client {
@@ -188,17 +188,17 @@ pub(super) fn member(version: i16, value: &mut Reader<'_>) -> Result<MemberMetad
     let pattern = value.compact_nullable_string()?;
     let mut heartbeat_pattern = None;
     let rebalance_timeout_ms = u32::try_from(value.i32()?).unwrap_or_default();
-    let assignor = value.compact_nullable_string()?.and_then(AssignorName::of);
+    let assignor = value.compact_nullable_string()?.and_then(AssignorName::from_name);
     let (mut session_timeout_ms, mut protocols) = (None, None);
-    value.tagged(|tag, mut field| {
-        if tag == SESSION_TIMEOUT {
+    value.tagged_fields(|tag, mut field| {
+        if tag == SESSION_TIMEOUT_TAG {
             session_timeout_ms = u32::try_from(field.i32()?).ok();
         } else if tag == HEARTBEAT_PATTERN {
             heartbeat_pattern = Some(field.compact_string()?);
-        } else if tag == CLASSIC
-            && let Some((ms, known)) = classic(field)?
+        } else if tag == CLASSIC_TAG
+            && let Some((ms, classic_protocols)) = decode_classic(field)?
         {
-            (session_timeout_ms, protocols) = (u32::try_from(ms).ok(), Some(known));
+            (session_timeout_ms, protocols) = (u32::try_from(ms).ok(), Some(classic_protocols));
         }
         Ok(())
     })?;
@@ -208,7 +208,7 @@ pub(super) fn member(version: i16, value: &mut Reader<'_>) -> Result<MemberMetad
     };
     subscription.pattern = pattern
         .transpose()
-        .map_err(|_| Malformed::Field("pattern"))?;
+        .map_err(|_| DecodeError::Field("pattern"))?;
     Ok(MemberMetadata {
         instance,
         rack,
@@ -217,35 +217,35 @@ pub(super) fn member(version: i16, value: &mut Reader<'_>) -> Result<MemberMetad
         rebalance_timeout_ms,
         session_timeout_ms,
         assignor,
-        classic: protocols,
+        classic_protocols: protocols,
     })
 }
 
 pub(super) fn encode_target_epoch(epoch: i32) -> Vec<u8> {
     let mut writer = Writer::version(0);
     writer.i32(epoch);
-    writer.tagged(&[]);
+    writer.tagged_fields(&[]);
     writer.finish()
 }
 
-pub(super) fn target_epoch(version: i16, value: &mut Reader<'_>) -> Result<i32, Malformed> {
-    expect_zero(version)?;
+pub(super) fn decode_target_epoch(version: i16, value: &mut Reader<'_>) -> Result<i32, DecodeError> {
+    expect_version_zero(version)?;
     value.i32()
 }
 
 pub(super) fn encode_target(target: &Partitions) -> Vec<u8> {
     let mut writer = Writer::version(0);
     write_partitions(&mut writer, target, &AssignmentEpochs::new());
-    writer.tagged(&[]);
+    writer.tagged_fields(&[]);
     writer.finish()
 }
 
-pub(super) fn target(version: i16, value: &mut Reader<'_>) -> Result<Partitions, Malformed> {
-    expect_zero(version)?;
+pub(super) fn decode_target(version: i16, value: &mut Reader<'_>) -> Result<Partitions, DecodeError> {
+    expect_version_zero(version)?;
     partitions(value, &mut AssignmentEpochs::new())
 }
 
-pub(super) fn encode_current(current: &Current) -> Vec<u8> {
+pub(super) fn encode_current(current: &CurrentAssignment) -> Vec<u8> {
     let mut writer = Writer::version(0);
     writer.i32(current.epoch.0);
     writer.i32(current.previous_epoch.0);
@@ -253,21 +253,21 @@ pub(super) fn encode_current(current: &Current) -> Vec<u8> {
     writer.i8(state.map_or(0, |(_, number)| *number));
     write_partitions(&mut writer, &current.assigned, &current.assignment_epochs);
     write_partitions(&mut writer, &current.releasing, &current.assignment_epochs);
-    writer.tagged(&[]);
+    writer.tagged_fields(&[]);
     writer.finish()
 }
 
-pub(super) fn current(version: i16, value: &mut Reader<'_>) -> Result<Current, Malformed> {
-    expect_zero(version)?;
+pub(super) fn decode_current(version: i16, value: &mut Reader<'_>) -> Result<CurrentAssignment, DecodeError> {
+    expect_version_zero(version)?;
     let epoch = MemberEpoch(value.i32()?);
     let previous_epoch = MemberEpoch(value.i32()?);
     let number = value.i8()?;
-    let state = STATES.iter().find(|(_, known)| *known == number);
+    let state = STATES.iter().find(|(_, code)| *code == number);
     let mut assignment_epochs = AssignmentEpochs::new();
-    Ok(Current {
+    Ok(CurrentAssignment {
         epoch,
         previous_epoch,
-        state: state.ok_or(Malformed::Field("state"))?.0,
+        state: state.ok_or(DecodeError::Field("state"))?.0,
         assigned: partitions(value, &mut assignment_epochs)?,
         releasing: partitions(value, &mut assignment_epochs)?,
         assignment_epochs,
@@ -297,7 +297,7 @@ fn write_partitions(writer: &mut Writer, partitions: &Partitions, epochs: &Assig
             }
             (ASSIGNMENT_EPOCHS, field.finish())
         });
-        writer.tagged(field.as_slice());
+        writer.tagged_fields(field.as_slice());
     }
 }
 
@@ -305,20 +305,20 @@ fn write_partitions(writer: &mut Writer, partitions: &Partitions, epochs: &Assig
 fn partitions(
     value: &mut Reader<'_>,
     epochs: &mut AssignmentEpochs,
-) -> Result<Partitions, Malformed> {
+) -> Result<Partitions, DecodeError> {
     let mut partitions = Partitions::new();
     for _ in 0..value.compact_length()? {
-        let topic_id = value.topic_id()?.ok_or(Malformed::Field("topic id"))?;
+        let topic_id = value.topic_id()?.ok_or(DecodeError::Field("topic id"))?;
         let mut of_topic = Vec::new();
         for _ in 0..value.compact_length()? {
             let number = value.i32()?;
-            let number = u32::try_from(number).map_err(|_| Malformed::Field("partition"))?;
+            let number = u32::try_from(number).map_err(|_| DecodeError::Field("partition"))?;
             of_topic.push(TopicIdPartition {
                 topic_id,
                 partition: PartitionIndex(number),
             });
         }
-        value.tagged(|tag, mut field| {
+        value.tagged_fields(|tag, mut field| {
             if tag == ASSIGNMENT_EPOCHS && field.compact_nullable_length()? == Some(of_topic.len())
             {
                 for partition in &of_topic {
@@ -332,18 +332,18 @@ fn partitions(
     Ok(partitions)
 }
 
-fn skip_tags(value: &mut Reader<'_>) -> Result<(), Malformed> {
-    value.tagged(|_, _| Ok(()))
+fn skip_tags(value: &mut Reader<'_>) -> Result<(), DecodeError> {
+    value.tagged_fields(|_, _| Ok(()))
 }
 
-fn topic_name(text: &str) -> Result<TopicName, Malformed> {
-    TopicName::new(text).map_err(|_| Malformed::Field("topic name"))
+fn topic_name(text: &str) -> Result<TopicName, DecodeError> {
+    TopicName::new(text).map_err(|_| DecodeError::Field("topic name"))
 }
 
-fn expect_zero(version: i16) -> Result<(), Malformed> {
+fn expect_version_zero(version: i16) -> Result<(), DecodeError> {
     if version == 0 {
         Ok(())
     } else {
-        Err(Malformed::Version(version))
+        Err(DecodeError::Version(version))
     }
 }

@@ -1,9 +1,10 @@
-//! What members of classic consumer groups say to each other: the subscription that each sends with its
-//! join, and the assignment that it gets (`ConsumerProtocolSubscription`, `ConsumerProtocolAssignment`).
+//! The consumer protocol that classic members embed in their requests: the subscription in
+//! JoinGroup (`ConsumerProtocolSubscription`) and the assignment in SyncGroup
+//! (`ConsumerProtocolAssignment`).
 //!
 //! ```text
-//! subscription   version i16, topic names, user data bytes?; from 1 on: held (topic name, partitions i32);
-//!                from 2 on: generation i32; from 3 on: rack string?
+//! subscription   version i16, topic names, user data bytes?; v1+: owned (topic name, partitions i32);
+//!                v2+: generation i32; v3+: rack string?
 //! assignment     version i16, topic name, partitions i32; user data bytes?
 //! ```
 
@@ -11,52 +12,54 @@ use std::collections::BTreeSet;
 
 use trimaran_types::{PartitionIndex, TopicName, TopicPartition};
 
-use super::reader::{Malformed, Reader};
+use super::reader::{DecodeError, Reader};
 use super::writer::Writer;
 
 /// The newest version of subscriptions and assignments.
 const VERSION_MAX: i16 = 3;
 
-/// What a member wants, and what it says to hold.
+/// A classic member's subscribed topics, owned partitions and rack.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct MemberSubscription {
     pub(crate) topics: BTreeSet<TopicName>,
-    pub(crate) held: Vec<TopicPartition>,
+    pub(crate) owned: Vec<TopicPartition>,
     pub(crate) rack: Option<String>,
 }
 
 impl MemberSubscription {
-    /// Reads a subscription; `None` where it is in other words.
-    pub(crate) fn read(bytes: &[u8]) -> Option<Self> {
+    /// Decodes a subscription. Returns `None` if the bytes are not in the consumer protocol's
+    /// format.
+    pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
         Self::decode(Reader::new(bytes)).ok()
     }
 
-    fn decode(mut said: Reader<'_>) -> Result<Self, Malformed> {
-        let version = said.i16()?;
-        let mut wish = Self::default();
-        for _ in 0..said.array_length()? {
+    fn decode(mut reader: Reader<'_>) -> Result<Self, DecodeError> {
+        let version = reader.i16()?;
+        let mut subscription = Self::default();
+        for _ in 0..reader.array_length()? {
             // An illegal name is a topic that does not exist, and does not invalidate the subscription.
-            wish.topics.extend(TopicName::new(said.string()?).ok());
+            subscription.topics.extend(TopicName::new(reader.string()?).ok());
         }
-        said.nullable_bytes()?;
+        reader.nullable_bytes()?;
         if version >= 1 {
-            wish.held = partitions(&mut said)?;
+            subscription.owned = read_partitions(&mut reader)?;
         }
         if version >= 2 {
-            said.i32()?;
+            reader.i32()?;
         }
         if version >= 3 {
-            wish.rack = said.nullable_string()?.map(str::to_owned);
+            subscription.rack = reader.nullable_string()?.map(str::to_owned);
         }
-        Ok(wish)
+        Ok(subscription)
     }
 }
 
-/// The partitions of an assignment; `None` where it is in other words.
-pub(crate) fn assigned(bytes: &[u8]) -> Option<Vec<TopicPartition>> {
-    let mut said = Reader::new(bytes);
-    said.i16().ok()?;
-    partitions(&mut said).ok()
+/// Decodes the partitions of an assignment. Returns `None` if the bytes are not in the consumer
+/// protocol's format.
+pub(crate) fn decode_assignment(bytes: &[u8]) -> Option<Vec<TopicPartition>> {
+    let mut reader = Reader::new(bytes);
+    reader.i16().ok()?;
+    read_partitions(&mut reader).ok()
 }
 
 /// Whether an assignment carries data of its assignor in addition to the partitions.
@@ -64,7 +67,7 @@ pub(crate) fn has_user_data(assignment: &[u8]) -> bool {
     let user_data = || {
         let mut reader = Reader::new(assignment);
         reader.i16()?;
-        partitions(&mut reader)?;
+        read_partitions(&mut reader)?;
         reader.nullable_bytes()
     };
     user_data().is_ok_and(|data| data.is_some_and(|data| !data.is_empty()))
@@ -73,13 +76,13 @@ pub(crate) fn has_user_data(assignment: &[u8]) -> bool {
 /// An assignment in the version of the member's subscription. All versions have the same fields.
 pub(crate) fn assignment_for(subscription: &[u8], partitions: &[TopicPartition]) -> Vec<u8> {
     let version = Reader::new(subscription).i16().unwrap_or_default();
-    let mut bytes = assignment_bytes(partitions);
+    let mut bytes = encode_assignment(partitions);
     bytes[..2].copy_from_slice(&version.clamp(0, VERSION_MAX).to_be_bytes());
     bytes
 }
 
-/// An assignment; the partitions come by topic.
-pub(crate) fn assignment_bytes(partitions: &[TopicPartition]) -> Vec<u8> {
+/// Encodes an assignment. `read_partitions` must be grouped by topic.
+pub(crate) fn encode_assignment(partitions: &[TopicPartition]) -> Vec<u8> {
     let topics: Vec<_> = partitions
         .chunk_by(|one, next| one.topic == next.topic)
         .filter_map(|of_topic| Some((&of_topic.first()?.topic, of_topic)))
@@ -93,17 +96,17 @@ pub(crate) fn assignment_bytes(partitions: &[TopicPartition]) -> Vec<u8> {
             writer.u32(partition.partition.0);
         }
     }
-    // No data of an assignor's own.
+    // The assignor's user data is null.
     writer.i32(-1);
     writer.finish()
 }
 
-fn partitions(said: &mut Reader<'_>) -> Result<Vec<TopicPartition>, Malformed> {
+fn read_partitions(reader: &mut Reader<'_>) -> Result<Vec<TopicPartition>, DecodeError> {
     let mut partitions = Vec::new();
-    for _ in 0..said.array_length()? {
-        let topic = name(said.string()?)?;
-        for _ in 0..said.array_length()? {
-            let number = u32::try_from(said.i32()?).map_err(|_| Malformed::Field("partition"))?;
+    for _ in 0..reader.array_length()? {
+        let topic = topic_name(reader.string()?)?;
+        for _ in 0..reader.array_length()? {
+            let number = u32::try_from(reader.i32()?).map_err(|_| DecodeError::Field("partition"))?;
             partitions.push(TopicPartition {
                 topic: topic.clone(),
                 partition: PartitionIndex(number),
@@ -113,8 +116,8 @@ fn partitions(said: &mut Reader<'_>) -> Result<Vec<TopicPartition>, Malformed> {
     Ok(partitions)
 }
 
-fn name(text: &str) -> Result<TopicName, Malformed> {
-    TopicName::new(text).map_err(|_| Malformed::Field("topic"))
+fn topic_name(text: &str) -> Result<TopicName, DecodeError> {
+    TopicName::new(text).map_err(|_| DecodeError::Field("topic"))
 }
 
 #[cfg(test)]
@@ -136,7 +139,7 @@ mod tests {
             bytes[1] = version;
             let expected = MemberSubscription {
                 topics: BTreeSet::from([topic("x")]),
-                held: if version >= 1 {
+                owned: if version >= 1 {
                     vec![partition("x", 1)]
                 } else {
                     Vec::new()
@@ -144,29 +147,29 @@ mod tests {
                 rack: (version >= 3).then(|| "r".to_owned()),
             };
             assert_eq!(
-                MemberSubscription::read(&bytes),
+                MemberSubscription::parse(&bytes),
                 Some(expected),
                 "version {version}"
             );
-            assert_eq!(MemberSubscription::read(&bytes[..bytes.len() - 1]), None);
+            assert_eq!(MemberSubscription::parse(&bytes[..bytes.len() - 1]), None);
         }
     }
 
     #[test]
     fn an_illegal_topic_name_does_not_invalidate_a_subscription() {
         let bytes = b"\0\0\0\0\0\x02\0\x01#\0\x01x\xff\xff\xff\xff";
-        let subscription = MemberSubscription::read(bytes).unwrap();
+        let subscription = MemberSubscription::parse(bytes).unwrap();
         assert_eq!(subscription.topics, BTreeSet::from([topic("x")]));
     }
 
     #[test]
-    fn an_assignment_is_read_as_it_was_written() {
+    fn assignment_round_trips() {
         let all = [partition("x", 0), partition("x", 4), partition("y", 1)];
-        assert_eq!(assigned(&assignment_bytes(&all)), Some(all.to_vec()));
+        assert_eq!(decode_assignment(&encode_assignment(&all)), Some(all.to_vec()));
         assert_eq!(
-            assignment_bytes(&[]),
+            encode_assignment(&[]),
             [0, 0, 0, 0, 0, 0, 255, 255, 255, 255]
         );
-        assert_eq!(assigned(&[0, 0, 0, 0, 0, 9]), None);
+        assert_eq!(decode_assignment(&[0, 0, 0, 0, 0, 9]), None);
     }
 }

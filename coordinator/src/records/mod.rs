@@ -1,8 +1,8 @@
-//! [`Record`]: what `__consumer_offsets` remembers, in Kafka's own form; `transaction` has what
-//! `__transaction_state` does.
+//! [`Record`]: the records of `__consumer_offsets`, in Kafka's format. The `transaction` module has those of `__transaction_state`.
 //!
-//! The first 16 bits of a key say what it is about, those of a value how it is written. Both are
-//! frozen: Kafka's tools read what is written here, and records that Kafka wrote are read.
+//! The first 16 bits of a key identify the record type, and those of a value its version. Both
+//! formats are frozen, because Kafka's tools read these records and Trimaran reads records that
+//! Kafka wrote.
 
 mod classic_group;
 mod consumer_group;
@@ -23,111 +23,112 @@ use trimaran_types::{Timestamp, TopicId, TopicIdPartition, TopicName, TopicParti
 
 pub(crate) use self::classic_group::{ClassicGroupValue, ClassicMemberValue};
 pub(crate) use self::consumer_protocol::{
-    MemberSubscription, assigned, assignment_bytes, assignment_for, has_user_data,
+    MemberSubscription, decode_assignment, encode_assignment, assignment_for, has_user_data,
 };
-use self::reader::{Malformed, Reader};
-use crate::consumer::{Current, MemberMetadata};
+use self::reader::{DecodeError, Reader};
+use crate::consumer::{CurrentAssignment, MemberMetadata};
 use crate::{CommittedOffset, EncodedRecord, GroupId, MemberId, SkippedRecord};
 
-/// Partitions, by topic and number.
+/// A set of partitions, sorted by topic id and index.
 pub(crate) type Partitions = BTreeSet<TopicIdPartition>;
 
-/// What a group reads, as it was when partitions were last shared out.
+/// The subscribed topics of a group when its target assignment was last computed.
 pub(crate) type SubscribedTopics = BTreeMap<TopicName, SubscribedTopic>;
 
-/// One fact about a group, or that it no longer holds.
+/// A decoded record or tombstone of `__consumer_offsets`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Record {
     /// The group.
     pub(crate) group: GroupId,
-    /// What about it.
-    pub(crate) fact: Fact,
+    /// The rest of the key, and the value.
+    pub(crate) payload: Payload,
 }
 
-/// What a record says. Absent means "no longer".
+/// A record's type, its key fields other than the group, and its value. A value of `None` is a
+/// tombstone.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Fact {
-    /// How far it has come in a partition. Keys 0 and 1.
+pub(crate) enum Payload {
+    /// A committed offset. Key versions 0 and 1.
     Offset(TopicPartition, Option<CommittedOffset>),
-    /// All of a classic group. Key 2.
+    /// The whole state of a classic group. Key version 2.
     Classic(Option<ClassicGroupValue>),
-    /// Its epoch. Key 3.
+    /// The group epoch. Key version 3.
     Epoch(Option<GroupEpoch>),
-    /// The topics that it reads. Key 4.
+    /// The subscribed topics. Key version 4.
     Topics(Option<SubscribedTopics>),
-    /// Who a member is and what it wants. Key 5.
+    /// A member's metadata and subscription. Key version 5.
     Member(MemberId, Option<MemberMetadata>),
-    /// The epoch of the target assignment. Key 6.
+    /// The epoch of the target assignment. Key version 6.
     TargetEpoch(Option<i32>),
-    /// What a member is to read. Key 7.
+    /// A member's target assignment. Key version 7.
     Target(MemberId, Option<Partitions>),
-    /// What a member holds. Key 8.
-    Current(MemberId, Option<Current>),
+    /// A member's current assignment. Key version 8.
+    Current(MemberId, Option<CurrentAssignment>),
 }
 
 /// A group's epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct GroupEpoch {
-    /// Counts what makes partitions be shared out anew.
+    /// Incremented by every change that requires a new target assignment.
     pub(crate) epoch: i32,
-    /// Since when it has had no members.
+    /// When the group became empty, if it has no members.
     pub(crate) empty_since: Option<Timestamp>,
 }
 
-/// A topic that a group reads.
+/// A topic that a group subscribes to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SubscribedTopic {
-    /// Its id.
+    /// The topic id.
     pub(crate) topic_id: TopicId,
-    /// How many partitions it had.
+    /// The partition count at the time of the assignment.
     pub(crate) partitions: u32,
 }
 
 impl Record {
-    /// The record as it goes into the log.
+    /// Encodes the record for the log.
     pub(crate) fn encode(&self) -> EncodedRecord {
         let group = &self.group;
-        match &self.fact {
-            Fact::Offset(partition, offset) => EncodedRecord {
+        match &self.payload {
+            Payload::Offset(partition, offset) => EncodedRecord {
                 key: offset::encode_key(group, partition),
                 value: offset.as_ref().map(offset::encode),
             },
-            Fact::Classic(value) => EncodedRecord {
+            Payload::Classic(value) => EncodedRecord {
                 key: group_key(2, group),
                 value: value.as_ref().map(classic_group::encode),
             },
-            Fact::Epoch(value) => EncodedRecord {
+            Payload::Epoch(value) => EncodedRecord {
                 key: group_key(3, group),
                 value: value.as_ref().map(consumer_group::encode_epoch),
             },
-            Fact::Topics(value) => EncodedRecord {
+            Payload::Topics(value) => EncodedRecord {
                 key: group_key(4, group),
                 value: value.as_ref().map(consumer_group::encode_topics),
             },
-            Fact::Member(member, value) => EncodedRecord {
+            Payload::Member(member, value) => EncodedRecord {
                 key: member_key(5, group, member),
                 value: value.as_ref().map(consumer_group::encode_member),
             },
-            Fact::TargetEpoch(value) => EncodedRecord {
+            Payload::TargetEpoch(value) => EncodedRecord {
                 key: group_key(6, group),
                 value: value.map(consumer_group::encode_target_epoch),
             },
-            Fact::Target(member, value) => EncodedRecord {
+            Payload::Target(member, value) => EncodedRecord {
                 key: member_key(7, group, member),
                 value: value.as_ref().map(consumer_group::encode_target),
             },
-            Fact::Current(member, value) => EncodedRecord {
+            Payload::Current(member, value) => EncodedRecord {
                 key: member_key(8, group, member),
                 value: value.as_ref().map(consumer_group::encode_current),
             },
         }
     }
 
-    /// Reads a record of the log.
+    /// Decodes a record from the log.
     pub(crate) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Self, SkippedRecord> {
         let mut reader = Reader::new(key);
         let version = reader.i16().map_err(|error| unreadable("a key", error))?;
-        let what = match version {
+        let record_type = match version {
             0 | 1 => "a committed offset",
             2 => "a classic group",
             3 => "a group's epoch",
@@ -138,36 +139,36 @@ impl Record {
             8 => "a member's assignment",
             _ => return Err(SkippedRecord::UnknownKind { version }),
         };
-        Self::read(version, reader, value.map(Reader::new)).map_err(|error| unreadable(what, error))
+        Self::decode_parts(version, reader, value.map(Reader::new)).map_err(|error| unreadable(record_type, error))
     }
 
-    fn read(
+    fn decode_parts(
         version: i16,
         mut key: Reader<'_>,
         value: Option<Reader<'_>>,
-    ) -> Result<Self, Malformed> {
+    ) -> Result<Self, DecodeError> {
         let group =
-            GroupId::allowing_empty(key.string()?).map_err(|_| Malformed::Field("group"))?;
-        let mut member = || MemberId::new(key.string()?).map_err(|_| Malformed::Field("member id"));
-        let fact = match version {
-            0 | 1 => Fact::Offset(offset::partition(&mut key)?, read(value, offset::decode)?),
-            2 => Fact::Classic(read(value, classic_group::decode)?),
-            3 => Fact::Epoch(read(value, consumer_group::epoch)?),
-            4 => Fact::Topics(read(value, consumer_group::topics)?),
-            5 => Fact::Member(member()?, read(value, consumer_group::member)?),
-            6 => Fact::TargetEpoch(read(value, consumer_group::target_epoch)?),
-            7 => Fact::Target(member()?, read(value, consumer_group::target)?),
-            _ => Fact::Current(member()?, read(value, consumer_group::current)?),
+            GroupId::allowing_empty(key.string()?).map_err(|_| DecodeError::Field("group"))?;
+        let mut member = || MemberId::new(key.string()?).map_err(|_| DecodeError::Field("member id"));
+        let payload = match version {
+            0 | 1 => Payload::Offset(offset::decode_key_partition(&mut key)?, decode_value(value, offset::decode)?),
+            2 => Payload::Classic(decode_value(value, classic_group::decode)?),
+            3 => Payload::Epoch(decode_value(value, consumer_group::decode_epoch)?),
+            4 => Payload::Topics(decode_value(value, consumer_group::decode_topics)?),
+            5 => Payload::Member(member()?, decode_value(value, consumer_group::decode_member)?),
+            6 => Payload::TargetEpoch(decode_value(value, consumer_group::decode_target_epoch)?),
+            7 => Payload::Target(member()?, decode_value(value, consumer_group::decode_target)?),
+            _ => Payload::Current(member()?, decode_value(value, consumer_group::decode_current)?),
         };
-        Ok(Self { group, fact })
+        Ok(Self { group, payload })
     }
 }
 
-/// Reads a value, if there is one, behind the version that it begins with.
-fn read<T>(
+/// Decodes a value, which starts with its version. Returns `None` for a tombstone.
+fn decode_value<T>(
     value: Option<Reader<'_>>,
-    decode: impl Fn(i16, &mut Reader<'_>) -> Result<T, Malformed>,
-) -> Result<Option<T>, Malformed> {
+    decode: impl Fn(i16, &mut Reader<'_>) -> Result<T, DecodeError>,
+) -> Result<Option<T>, DecodeError> {
     value
         .map(|mut reader| {
             let version = reader.i16()?;
@@ -176,9 +177,9 @@ fn read<T>(
         .transpose()
 }
 
-fn unreadable(what: &'static str, error: Malformed) -> SkippedRecord {
+fn unreadable(record_type: &'static str, error: DecodeError) -> SkippedRecord {
     SkippedRecord::Unreadable {
-        what,
+        record_type,
         reason: error.to_string(),
     }
 }

@@ -1,26 +1,26 @@
-//! [`Reader`]: the other direction of [`super::writer::Writer`], for bytes that may be anything.
+//! [`Reader`]: decodes what [`super::writer::Writer`] encodes, and rejects malformed input.
 
 use trimaran_types::TopicId;
 use uuid::Uuid;
 
-/// Why bytes cannot be read.
+/// The reason why a key or value cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Malformed {
-    #[error("it ends too early")]
+pub(super) enum DecodeError {
+    #[error("unexpected end of data")]
     TooShort,
-    #[error("a length of {0} cannot be")]
+    #[error("invalid length {0}")]
     Length(i64),
-    #[error("a text is not UTF-8")]
-    NotText,
+    #[error("a string is not valid UTF-8")]
+    InvalidUtf8,
     #[error("version {0} of the value is unknown")]
     Version(i16),
-    #[error("'{0}' holds something that cannot be")]
+    #[error("invalid value in field '{0}'")]
     Field(&'static str),
 }
 
-type Read<T> = Result<T, Malformed>;
+type DecodeResult<T> = Result<T, DecodeError>;
 
-/// Takes fields from the front of a buffer.
+/// Reads fields from the front of a buffer.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reader<'a>(&'a [u8]);
 
@@ -29,41 +29,41 @@ impl<'a> Reader<'a> {
         Self(bytes)
     }
 
-    fn take(&mut self, length: usize) -> Read<&'a [u8]> {
-        let (taken, rest) = self.0.split_at_checked(length).ok_or(Malformed::TooShort)?;
+    fn take(&mut self, length: usize) -> DecodeResult<&'a [u8]> {
+        let (taken, rest) = self.0.split_at_checked(length).ok_or(DecodeError::TooShort)?;
         self.0 = rest;
         Ok(taken)
     }
 
-    fn array<const N: usize>(&mut self) -> Read<[u8; N]> {
-        let (taken, rest) = self.0.split_first_chunk().ok_or(Malformed::TooShort)?;
+    fn array<const N: usize>(&mut self) -> DecodeResult<[u8; N]> {
+        let (taken, rest) = self.0.split_first_chunk().ok_or(DecodeError::TooShort)?;
         self.0 = rest;
         Ok(*taken)
     }
 
-    pub(super) fn i8(&mut self) -> Read<i8> {
+    pub(super) fn i8(&mut self) -> DecodeResult<i8> {
         self.array().map(i8::from_be_bytes)
     }
 
-    pub(super) fn i16(&mut self) -> Read<i16> {
+    pub(super) fn i16(&mut self) -> DecodeResult<i16> {
         self.array().map(i16::from_be_bytes)
     }
 
-    pub(super) fn i32(&mut self) -> Read<i32> {
+    pub(super) fn i32(&mut self) -> DecodeResult<i32> {
         self.array().map(i32::from_be_bytes)
     }
 
-    pub(super) fn i64(&mut self) -> Read<i64> {
+    pub(super) fn i64(&mut self) -> DecodeResult<i64> {
         self.array().map(i64::from_be_bytes)
     }
 
-    /// The id of a topic; the zero id stands for none.
-    pub(super) fn topic_id(&mut self) -> Read<Option<TopicId>> {
+    /// Reads a topic id. The nil UUID decodes as `None`.
+    pub(super) fn topic_id(&mut self) -> DecodeResult<Option<TopicId>> {
         let id = Uuid::from_bytes(self.array()?);
         Ok((!id.is_nil()).then(|| TopicId::from_uuid(id)))
     }
 
-    pub(super) fn varint(&mut self) -> Read<u32> {
+    pub(super) fn varint(&mut self) -> DecodeResult<u32> {
         let mut value = 0_u32;
         for shift in [0, 7, 14, 21, 28] {
             let [byte] = self.array()?;
@@ -72,79 +72,80 @@ impl<'a> Reader<'a> {
                 return Ok(value);
             }
         }
-        Err(Malformed::Length(i64::from(value)))
+        Err(DecodeError::Length(i64::from(value)))
     }
 
-    fn text(&mut self, length: usize) -> Read<&'a str> {
-        std::str::from_utf8(self.take(length)?).map_err(|_| Malformed::NotText)
+    fn text(&mut self, length: usize) -> DecodeResult<&'a str> {
+        std::str::from_utf8(self.take(length)?).map_err(|_| DecodeError::InvalidUtf8)
     }
 
-    pub(super) fn string(&mut self) -> Read<&'a str> {
-        self.nullable_string()?.ok_or(Malformed::Length(-1))
+    pub(super) fn string(&mut self) -> DecodeResult<&'a str> {
+        self.nullable_string()?.ok_or(DecodeError::Length(-1))
     }
 
-    pub(super) fn nullable_string(&mut self) -> Read<Option<&'a str>> {
+    pub(super) fn nullable_string(&mut self) -> DecodeResult<Option<&'a str>> {
         let length = self.i16()?;
         if length == -1 {
             return Ok(None);
         }
-        let length = usize::try_from(length).map_err(|_| Malformed::Length(length.into()))?;
+        let length = usize::try_from(length).map_err(|_| DecodeError::Length(length.into()))?;
         self.text(length).map(Some)
     }
 
-    pub(super) fn bytes(&mut self) -> Read<&'a [u8]> {
+    pub(super) fn bytes(&mut self) -> DecodeResult<&'a [u8]> {
         let length = self.array_length()?;
         self.take(length)
     }
 
-    pub(super) fn nullable_bytes(&mut self) -> Read<Option<&'a [u8]>> {
+    pub(super) fn nullable_bytes(&mut self) -> DecodeResult<Option<&'a [u8]>> {
         match self.i32()? {
             -1 => Ok(None),
             length => {
                 let length =
-                    usize::try_from(length).map_err(|_| Malformed::Length(length.into()))?;
+                    usize::try_from(length).map_err(|_| DecodeError::Length(length.into()))?;
                 self.take(length).map(Some)
             }
         }
     }
 
-    pub(super) fn array_length(&mut self) -> Read<usize> {
+    pub(super) fn array_length(&mut self) -> DecodeResult<usize> {
         let length = self.i32()?;
-        usize::try_from(length).map_err(|_| Malformed::Length(length.into()))
+        usize::try_from(length).map_err(|_| DecodeError::Length(length.into()))
     }
 
-    pub(super) fn compact_nullable_length(&mut self) -> Read<Option<usize>> {
+    pub(super) fn compact_nullable_length(&mut self) -> DecodeResult<Option<usize>> {
         let length = self.varint()?.checked_sub(1);
         Ok(length.and_then(|length| usize::try_from(length).ok()))
     }
 
-    pub(super) fn compact_length(&mut self) -> Read<usize> {
-        self.compact_nullable_length()?.ok_or(Malformed::Length(-1))
+    pub(super) fn compact_length(&mut self) -> DecodeResult<usize> {
+        self.compact_nullable_length()?.ok_or(DecodeError::Length(-1))
     }
 
-    pub(super) fn compact_string(&mut self) -> Read<&'a str> {
+    pub(super) fn compact_string(&mut self) -> DecodeResult<&'a str> {
         let length = self.compact_length()?;
         self.text(length)
     }
 
-    pub(super) fn compact_nullable_string(&mut self) -> Read<Option<&'a str>> {
+    pub(super) fn compact_nullable_string(&mut self) -> DecodeResult<Option<&'a str>> {
         match self.compact_nullable_length()? {
             Some(length) => self.text(length).map(Some),
             None => Ok(None),
         }
     }
 
-    pub(super) fn compact_bytes(&mut self) -> Read<&'a [u8]> {
+    pub(super) fn compact_bytes(&mut self) -> DecodeResult<&'a [u8]> {
         let length = self.compact_length()?;
         self.take(length)
     }
 
-    /// The tagged fields at the end of a structure: each is given to `read`, which may ignore it.
-    pub(super) fn tagged(&mut self, mut read: impl FnMut(u32, Reader<'a>) -> Read<()>) -> Read<()> {
+    /// Reads the tagged fields at the end of a structure and passes each to `read`, which may
+    /// ignore it.
+    pub(super) fn tagged_fields(&mut self, mut read: impl FnMut(u32, Reader<'a>) -> DecodeResult<()>) -> DecodeResult<()> {
         for _ in 0..self.varint()? {
             let tag = self.varint()?;
             let length = self.varint()?;
-            let length = usize::try_from(length).map_err(|_| Malformed::Length(length.into()))?;
+            let length = usize::try_from(length).map_err(|_| DecodeError::Length(length.into()))?;
             read(tag, Reader(self.take(length)?))?;
         }
         Ok(())

@@ -1,12 +1,12 @@
-//! Our bytes are Kafka's: `golden.txt` was written by the classes of Kafka 4.1.0, one record a line,
-//! as name, key and value in hexadecimal.
+//! Checks the encoding against `golden.txt`, which the classes of Kafka 4.1.0 wrote. Each line has
+//! a record's name, and its key and value in hexadecimal.
 
 use proptest::prelude::*;
 use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition};
 use uuid::Uuid;
 
-use super::{ClassicGroupValue, ClassicMemberValue, Fact, GroupEpoch, Record, SubscribedTopic};
-use crate::consumer::{Current, MemberMetadata, MemberState};
+use super::{ClassicGroupValue, ClassicMemberValue, Payload, GroupEpoch, Record, SubscribedTopic};
+use crate::consumer::{CurrentAssignment, MemberMetadata, MemberState};
 use crate::test_world::{group, member, names, partition, topic};
 use crate::{
     AssignorName, Client, CommittedOffset, EncodedRecord, InstanceId, MemberEpoch, SkippedRecord,
@@ -15,8 +15,8 @@ use crate::{
 
 const GOLDEN: &str = include_str!("golden.txt");
 
-/// Of these Kafka writes newer versions, and so do we.
-const OLD: [&str; 3] = ["offset-0", "offset-3", "classic-4"];
+/// Records in versions that are decoded but never written.
+const DECODE_ONLY: [&str; 3] = ["offset-0", "offset-3", "classic-4"];
 
 fn bytes(hex: &str) -> Vec<u8> {
     let digits = hex
@@ -32,7 +32,7 @@ fn golden() -> Vec<(&'static str, EncodedRecord)> {
     records_in(GOLDEN)
 }
 
-/// The records of a text such as `golden.txt`.
+/// Parses the records of a file such as `golden.txt`.
 pub(super) fn records_in(text: &'static str) -> Vec<(&'static str, EncodedRecord)> {
     let record = |line: &'static str| {
         let [name, key, value] = line.split(' ').collect::<Vec<_>>()[..] else {
@@ -50,7 +50,7 @@ pub(super) fn records_in(text: &'static str) -> Vec<(&'static str, EncodedRecord
     text.lines().map(record).collect()
 }
 
-fn at(topic: u8, number: u32) -> TopicIdPartition {
+fn partition_at(topic: u8, number: u32) -> TopicIdPartition {
     let id: Vec<u8> = (1..=16).map(|byte| byte + topic * 16).collect();
     let topic_id = TopicId::from_uuid(Uuid::from_slice(&id).unwrap());
     TopicIdPartition {
@@ -61,12 +61,12 @@ fn at(topic: u8, number: u32) -> TopicIdPartition {
 
 fn offset(name: &str) -> CommittedOffset {
     CommittedOffset {
-        next: Offset(42),
+        next_offset: Offset(42),
         leader_epoch: (!["offset-0", "offset-1"].contains(&name)).then_some(7),
         metadata: "note".to_owned(),
         committed_at: Timestamp(1_700_000_000_000),
         expires_at: (name == "offset-1").then_some(Timestamp(1_700_000_000_999)),
-        topic_id: (name == "offset-4-topic").then(|| at(0, 0).topic_id),
+        topic_id: (name == "offset-4-topic").then(|| partition_at(0, 0).topic_id),
     }
 }
 
@@ -81,7 +81,7 @@ fn classic(name: &str) -> ClassicGroupValue {
     let value = ClassicGroupValue {
         protocol_type: "consumer".to_owned(),
         generation: 6,
-        since: Some(Timestamp(1_700_000_000_000)),
+        state_timestamp: Some(Timestamp(1_700_000_000_000)),
         ..ClassicGroupValue::default()
     };
     if name == "classic-empty" {
@@ -115,12 +115,12 @@ fn metadata(name: &str) -> MemberMetadata {
             rebalance_timeout_ms: 60_000,
             session_timeout_ms: Some(300_000),
             assignor: None,
-            classic: None,
+            classic_protocols: None,
         };
     }
     let pattern = (name == "member").then(|| TopicPattern::new("f.*").unwrap());
     let protocols = [("range", vec![1, 2]), ("sticky", vec![3])];
-    let classic = protocols.map(|(name, wish)| (name.to_owned(), wish));
+    let classic = protocols.map(|(name, metadata_bytes)| (name.to_owned(), metadata_bytes));
     let is_classic = name == "member-classic";
     MemberMetadata {
         instance: Some(InstanceId::new("one").unwrap()),
@@ -133,47 +133,47 @@ fn metadata(name: &str) -> MemberMetadata {
         rebalance_timeout_ms: 60_000,
         session_timeout_ms: is_classic.then_some(45_000),
         assignor: (!is_classic).then_some(AssignorName::Range),
-        classic: is_classic.then(|| classic.to_vec()),
+        classic_protocols: is_classic.then(|| classic.to_vec()),
     }
 }
 
 fn expected(name: &str) -> Record {
     let epoch = |epoch, since: Option<i64>| {
-        Fact::Epoch(Some(GroupEpoch {
+        Payload::Epoch(Some(GroupEpoch {
             epoch,
             empty_since: since.map(Timestamp),
         }))
     };
     let flights = SubscribedTopic {
-        topic_id: at(0, 0).topic_id,
+        topic_id: partition_at(0, 0).topic_id,
         partitions: 300,
     };
-    let current = Current {
+    let current = CurrentAssignment {
         epoch: MemberEpoch(9),
         previous_epoch: MemberEpoch(8),
         state: MemberState::Releasing,
-        assigned: [at(0, 0), at(0, 200)].into(),
-        releasing: [at(1, 1)].into(),
+        assigned: [partition_at(0, 0), partition_at(0, 200)].into(),
+        releasing: [partition_at(1, 1)].into(),
         assignment_epochs: match name {
-            "current-epochs" => [(at(0, 0), 4), (at(0, 200), 9), (at(1, 1), 7)]
+            "current-epochs" => [(partition_at(0, 0), 4), (partition_at(0, 200), 9), (partition_at(1, 1), 7)]
                 .map(|(partition, epoch)| (partition, MemberEpoch(epoch)))
                 .into(),
             _ => [].into(),
         },
     };
-    let fact = match name {
-        "offset-tombstone" => Fact::Offset(partition("flights", 3), None),
+    let payload = match name {
+        "offset-tombstone" => Payload::Offset(partition("flights", 3), None),
         _ if name.starts_with("offset") => {
-            Fact::Offset(partition("flights", 3), Some(offset(name)))
+            Payload::Offset(partition("flights", 3), Some(offset(name)))
         }
-        _ if name.starts_with("classic") => Fact::Classic(Some(classic(name))),
+        _ if name.starts_with("classic") => Payload::Classic(Some(classic(name))),
         "epoch" => epoch(9, None),
         "epoch-empty" => epoch(10, Some(1_700_000_000_000)),
-        "topics" => Fact::Topics(Some([(topic("flights"), flights)].into())),
-        "target-epoch" => Fact::TargetEpoch(Some(9)),
-        "target" => Fact::Target(member("m-1"), Some([at(0, 0), at(0, 200), at(1, 1)].into())),
-        "current" | "current-epochs" => Fact::Current(member("m-1"), Some(current)),
-        _ => Fact::Member(member("m-1"), Some(metadata(name))),
+        "topics" => Payload::Topics(Some([(topic("flights"), flights)].into())),
+        "target-epoch" => Payload::TargetEpoch(Some(9)),
+        "target" => Payload::Target(member("m-1"), Some([partition_at(0, 0), partition_at(0, 200), partition_at(1, 1)].into())),
+        "current" | "current-epochs" => Payload::Current(member("m-1"), Some(current)),
+        _ => Payload::Member(member("m-1"), Some(metadata(name))),
     };
     let id = if name.starts_with("offset") {
         "grüße"
@@ -182,18 +182,18 @@ fn expected(name: &str) -> Record {
     };
     Record {
         group: group(id),
-        fact,
+        payload,
     }
 }
 
 #[test]
-fn kafkas_records_are_read_and_ours_are_its_own() {
+fn encoding_matches_kafka_golden_records() {
     let golden = golden();
     assert_eq!(golden.len(), 19);
     for (name, encoded) in golden {
         let record = Record::decode(&encoded.key, encoded.value.as_deref());
         assert_eq!(record, Ok(expected(name)), "{name}");
-        if !OLD.contains(&name) {
+        if !DECODE_ONLY.contains(&name) {
             assert_eq!(expected(name).encode(), encoded, "{name}");
         }
     }
@@ -205,10 +205,10 @@ fn a_heartbeat_pattern_is_restored_and_older_releases_can_read_its_record() {
         let record = |pattern| {
             let mut value = metadata("member");
             value.subscription.pattern = pattern;
-            let fact = Fact::Member(member("m-1"), Some(value));
+            let payload = Payload::Member(member("m-1"), Some(value));
             Record {
                 group: group("g"),
-                fact,
+                payload,
             }
         };
         let written = record(Some(TopicPattern::from_heartbeat(text).unwrap()));
@@ -223,7 +223,7 @@ fn a_heartbeat_pattern_is_restored_and_older_releases_can_read_its_record() {
 }
 
 #[test]
-fn what_is_not_known_is_skipped_with_a_note() {
+fn unknown_key_and_value_versions_are_skipped() {
     let share_group = [0, 11, 0, 1, b'g'];
     assert_eq!(
         Record::decode(&share_group, None),
@@ -237,21 +237,22 @@ fn what_is_not_known_is_skipped_with_a_note() {
 }
 
 #[test]
-fn cut_records_are_unreadable_and_never_worse() {
+fn truncated_records_are_reported_as_unreadable() {
     for (name, encoded) in golden() {
         for length in 0..encoded.key.len() {
-            let cut = Record::decode(&encoded.key[..length], encoded.value.as_deref());
+            let truncated = Record::decode(&encoded.key[..length], encoded.value.as_deref());
             assert!(
-                matches!(cut, Err(SkippedRecord::Unreadable { .. })),
+                matches!(truncated, Err(SkippedRecord::Unreadable { .. })),
                 "{name} {length}"
             );
         }
         let value = encoded.value.unwrap_or_default();
-        // What may follow the epoch of a target assignment is of no interest.
+        // The decoder ignores the bytes after a target epoch, so only truncate within the first
+        // six.
         for length in 0..value.len().min(6) {
-            let cut = Record::decode(&encoded.key, Some(&value[..length]));
+            let truncated = Record::decode(&encoded.key, Some(&value[..length]));
             assert!(
-                matches!(cut, Err(SkippedRecord::Unreadable { .. })),
+                matches!(truncated, Err(SkippedRecord::Unreadable { .. })),
                 "{name} {length}"
             );
         }
@@ -260,7 +261,7 @@ fn cut_records_are_unreadable_and_never_worse() {
 
 proptest! {
     #[test]
-    fn any_bytes_are_read_or_refused(
+    fn arbitrary_bytes_round_trip_or_are_rejected(
         version in 0..9_u8,
         key in prop::collection::vec(any::<u8>(), 0..40),
         value in prop::collection::vec(any::<u8>(), 0..80),
@@ -274,12 +275,12 @@ proptest! {
     }
 
     #[test]
-    fn long_notes_are_cut_at_a_character(length in 32_700..32_800_usize) {
+    fn long_metadata_is_truncated_at_a_character_boundary(length in 32_700..32_800_usize) {
         let mut committed = offset("offset-1");
         committed.metadata = format!("{}é", "x".repeat(length));
         let record = Record {
             group: group("g"),
-            fact: Fact::Offset(partition("flights", 3), Some(committed)),
+            payload: Payload::Offset(partition("flights", 3), Some(committed)),
         };
         let encoded = record.encode();
         prop_assert!(Record::decode(&encoded.key, encoded.value.as_deref()).is_ok());

@@ -15,11 +15,11 @@ use trimaran_types::{
     PartitionIndex, ProducerEpoch, ProducerId, Timestamp, TopicName, TopicPartition,
 };
 
-use super::reader::{Malformed, Reader};
+use super::reader::{DecodeError, Reader};
 use super::unreadable;
 use super::writer::Writer;
 use crate::{
-    EncodedRecord, Protocol, SkippedRecord, Transaction, TransactionState, TransactionalId,
+    EncodedRecord, TransactionVersion, SkippedRecord, Transaction, TransactionState, TransactionalId,
 };
 
 const PREVIOUS_PRODUCER: u32 = 0;
@@ -28,7 +28,7 @@ const PROTOCOL: u32 = 2;
 /// Far above the tags that Kafka assigns, which count up from 0.
 const LAST_EPOCH: u32 = 1_000;
 
-/// What is known of a transactional id, or that nothing is any more.
+/// Encodes the state of a transactional id, or a tombstone for `None`.
 pub(crate) fn encode(id: &TransactionalId, transaction: Option<&Transaction>) -> EncodedRecord {
     let mut key = Writer::version(0);
     key.string(id.as_str());
@@ -44,11 +44,11 @@ fn encode_value(transaction: &Transaction) -> Vec<u8> {
     value.i16(transaction.epoch.0);
     value.u32(transaction.timeout_ms);
     value.i8(transaction.state.code());
-    put_partitions(&mut value, &transaction.partitions);
+    write_partitions(&mut value, &transaction.partitions);
     value.i64(transaction.updated_at.0);
     value.i64(transaction.started_at.map_or(-1, |at| at.0));
     let id = |tag, id: Option<ProducerId>| id.map(|id| (tag, id.0.to_be_bytes().to_vec()));
-    let protocol = (transaction.protocol != Protocol::default())
+    let protocol = (transaction.protocol != TransactionVersion::default())
         .then(|| (PROTOCOL, transaction.protocol.0.to_be_bytes().to_vec()));
     let tagged = [
         id(PREVIOUS_PRODUCER, transaction.previous_producer),
@@ -56,11 +56,11 @@ fn encode_value(transaction: &Transaction) -> Vec<u8> {
         protocol,
         (transaction.last_epoch).map(|epoch| (LAST_EPOCH, epoch.0.to_be_bytes().to_vec())),
     ];
-    value.tagged(&tagged.into_iter().flatten().collect::<Vec<_>>());
+    value.tagged_fields(&tagged.into_iter().flatten().collect::<Vec<_>>());
     value.finish()
 }
 
-fn put_partitions(value: &mut Writer, partitions: &BTreeSet<TopicPartition>) {
+fn write_partitions(value: &mut Writer, partitions: &BTreeSet<TopicPartition>) {
     let mut topics: BTreeMap<&TopicName, Vec<PartitionIndex>> = BTreeMap::new();
     for TopicPartition { topic, partition } in partitions {
         topics.entry(topic).or_default().push(*partition);
@@ -72,37 +72,37 @@ fn put_partitions(value: &mut Writer, partitions: &BTreeSet<TopicPartition>) {
         for number in numbers {
             value.u32(number.0);
         }
-        value.tagged(&[]);
+        value.tagged_fields(&[]);
     }
 }
 
-/// Reads a record of the log.
+/// Decodes a record from the log.
 pub(crate) fn decode(
     key: &[u8],
     value: Option<&[u8]>,
 ) -> Result<(TransactionalId, Option<Transaction>), SkippedRecord> {
-    let what = "a transactional id";
+    let record_type = "a transactional id";
     let mut key = Reader::new(key);
     let version = key.i16().map_err(|error| unreadable("a key", error))?;
     if version != 0 {
         return Err(SkippedRecord::UnknownKind { version });
     }
-    let id = key.string().map_err(|error| unreadable(what, error))?;
-    let id = TransactionalId::new(id).map_err(|_| unreadable(what, Malformed::Field("id")))?;
+    let id = key.string().map_err(|error| unreadable(record_type, error))?;
+    let id = TransactionalId::new(id).map_err(|_| unreadable(record_type, DecodeError::Field("id")))?;
     let value = value.map(|value| decode_value(Reader::new(value)));
-    let value = value.transpose().map_err(|error| unreadable(what, error))?;
+    let value = value.transpose().map_err(|error| unreadable(record_type, error))?;
     Ok((id, value))
 }
 
-fn decode_value(mut value: Reader<'_>) -> Result<Transaction, Malformed> {
+fn decode_value(mut value: Reader<'_>) -> Result<Transaction, DecodeError> {
     let version = value.i16()?;
     if !(0..=1).contains(&version) {
-        return Err(Malformed::Version(version));
+        return Err(DecodeError::Version(version));
     }
     let (producer, epoch) = (ProducerId(value.i64()?), ProducerEpoch(value.i16()?));
-    let timeout_ms = u32::try_from(value.i32()?).map_err(|_| Malformed::Field("timeout"))?;
-    let state = TransactionState::of_code(value.i8()?).ok_or(Malformed::Field("state"))?;
-    let partitions = take_partitions(&mut value, version >= 1)?;
+    let timeout_ms = u32::try_from(value.i32()?).map_err(|_| DecodeError::Field("timeout"))?;
+    let state = TransactionState::from_code(value.i8()?).ok_or(DecodeError::Field("state"))?;
+    let partitions = read_partitions(&mut value, version >= 1)?;
     let (updated_at, started_at) = (Timestamp(value.i64()?), value.i64()?);
     let mut transaction = Transaction {
         producer,
@@ -115,15 +115,15 @@ fn decode_value(mut value: Reader<'_>) -> Result<Transaction, Malformed> {
         partitions,
         updated_at,
         started_at: (started_at >= 0).then_some(Timestamp(started_at)),
-        protocol: Protocol::default(),
+        protocol: TransactionVersion::default(),
     };
     if version >= 1 {
-        value.tagged(|tag, mut field| {
+        value.tagged_fields(|tag, mut field| {
             let id = |id: i64| (id >= 0).then_some(ProducerId(id));
             match tag {
                 PREVIOUS_PRODUCER => transaction.previous_producer = id(field.i64()?),
                 NEXT_PRODUCER => transaction.next_producer = id(field.i64()?),
-                PROTOCOL => transaction.protocol = Protocol(field.i16()?),
+                PROTOCOL => transaction.protocol = TransactionVersion(field.i16()?),
                 LAST_EPOCH => transaction.last_epoch = Some(ProducerEpoch(field.i16()?)),
                 _ => {}
             }
@@ -133,14 +133,14 @@ fn decode_value(mut value: Reader<'_>) -> Result<Transaction, Malformed> {
     Ok(transaction)
 }
 
-fn take_partitions(
+fn read_partitions(
     value: &mut Reader<'_>,
     is_flexible: bool,
-) -> Result<BTreeSet<TopicPartition>, Malformed> {
+) -> Result<BTreeSet<TopicPartition>, DecodeError> {
     let mut partitions = BTreeSet::new();
     let topics = match is_flexible {
         true => value.compact_nullable_length()?,
-        // Absent is -1.
+        // A length of -1 means null.
         false => usize::try_from(value.i32()?).ok(),
     };
     for _ in 0..topics.unwrap_or(0) {
@@ -148,20 +148,20 @@ fn take_partitions(
             true => value.compact_string()?,
             false => value.string()?,
         };
-        let topic = TopicName::new(name).map_err(|_| Malformed::Field("topic"))?;
+        let topic = TopicName::new(name).map_err(|_| DecodeError::Field("topic"))?;
         let numbers = match is_flexible {
             true => value.compact_length()?,
             false => value.array_length()?,
         };
         for _ in 0..numbers {
-            let number = u32::try_from(value.i32()?).map_err(|_| Malformed::Field("partition"))?;
+            let number = u32::try_from(value.i32()?).map_err(|_| DecodeError::Field("partition"))?;
             partitions.insert(TopicPartition {
                 topic: topic.clone(),
                 partition: PartitionIndex(number),
             });
         }
         if is_flexible {
-            value.tagged(|_, _| Ok(()))?;
+            value.tagged_fields(|_, _| Ok(()))?;
         }
     }
     Ok(partitions)

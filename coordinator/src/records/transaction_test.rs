@@ -1,5 +1,5 @@
-//! Our bytes are Kafka's: `golden_transactions.txt` was written by the classes of Kafka 4.1.0, one record a
-//! line, as name, key and value in hexadecimal.
+//! Checks the encoding against `golden_transactions.txt`, which the classes of Kafka 4.1.0 wrote.
+//! Each line has a record's name, and its key and value in hexadecimal.
 
 use proptest::prelude::*;
 use trimaran_types::{ProducerEpoch, ProducerId, Timestamp};
@@ -7,12 +7,12 @@ use trimaran_types::{ProducerEpoch, ProducerId, Timestamp};
 use super::records_test::records_in;
 use super::transaction::{decode, encode};
 use crate::test_world::partition;
-use crate::{Protocol, SkippedRecord, Transaction, TransactionState, TransactionalId};
+use crate::{TransactionVersion, SkippedRecord, Transaction, TransactionState, TransactionalId};
 
 const GOLDEN: &str = include_str!("golden_transactions.txt");
 
 fn expected(name: &str) -> Option<Transaction> {
-    let known = Transaction {
+    let base = Transaction {
         producer: ProducerId(4711),
         epoch: ProducerEpoch(3),
         last_epoch: None,
@@ -23,9 +23,9 @@ fn expected(name: &str) -> Option<Transaction> {
         partitions: [].into(),
         updated_at: Timestamp(1_700_000_000_001),
         started_at: None,
-        protocol: Protocol(0),
+        protocol: TransactionVersion(0),
     };
-    let ongoing = |known: Transaction| Transaction {
+    let ongoing = |base: Transaction| Transaction {
         state: TransactionState::Ongoing,
         partitions: [
             partition("flights", 0),
@@ -34,20 +34,20 @@ fn expected(name: &str) -> Option<Transaction> {
         ]
         .into(),
         started_at: Some(Timestamp(1_700_000_000_000)),
-        ..known
+        ..base
     };
     match name {
-        "empty" => Some(known),
+        "empty" => Some(base),
         "ongoing" => Some(Transaction {
-            protocol: Protocol(2),
-            ..ongoing(known)
+            protocol: TransactionVersion(2),
+            ..ongoing(base)
         }),
-        "ongoing-0" => Some(ongoing(known)),
+        "ongoing-0" => Some(ongoing(base)),
         "rotated" => Some(Transaction {
             state: TransactionState::CompleteCommit,
             previous_producer: Some(ProducerId(4000)),
             next_producer: Some(ProducerId(5000)),
-            ..known
+            ..base
         }),
         "gone" => None,
         other => panic!("{other}"),
@@ -55,7 +55,7 @@ fn expected(name: &str) -> Option<Transaction> {
 }
 
 #[test]
-fn records_are_kafkas_bytes_both_ways() {
+fn encoding_matches_kafka_golden_records() {
     let id = TransactionalId::new("billing").unwrap();
     let golden = records_in(GOLDEN);
     assert_eq!(golden.len(), 5);
@@ -63,15 +63,15 @@ fn records_are_kafkas_bytes_both_ways() {
         let transaction = expected(name);
         let decoded = decode(&record.key, record.value.as_deref());
         assert_eq!(decoded, Ok((id.clone(), transaction.clone())), "{name}");
-        // Of the older form Kafka writes the newer one, and so do we.
+        // Version 0 is decoded but never written.
         if name != "ongoing-0" {
             assert_eq!(encode(&id, transaction.as_ref()), record, "{name}");
         }
         let value = record.value.unwrap_or_default();
         for length in 0..value.len() {
-            let cut = decode(&record.key, Some(&value[..length]));
+            let truncated = decode(&record.key, Some(&value[..length]));
             assert!(
-                matches!(cut, Err(SkippedRecord::Unreadable { .. })),
+                matches!(truncated, Err(SkippedRecord::Unreadable { .. })),
                 "{name} {length}"
             );
         }
@@ -80,7 +80,7 @@ fn records_are_kafkas_bytes_both_ways() {
 
 proptest! {
     #[test]
-    fn any_bytes_are_read_or_refused(
+    fn arbitrary_bytes_round_trip_or_are_rejected(
         version in 0..3_u8,
         value in prop::collection::vec(any::<u8>(), 0..90),
     ) {

@@ -1,9 +1,9 @@
-//! [`Writer`]: Kafka's binary form, in its older and its flexible variant.
+//! [`Writer`]: Kafka's binary encoding, both non-flexible and flexible.
 
 use trimaran_types::TopicId;
 use uuid::Uuid;
 
-/// Longest text of the older variant, in bytes.
+/// Maximum length of a non-compact string, in bytes.
 const STRING_BYTES_MAX: usize = 32_767;
 
 /// Appends fields to a buffer.
@@ -11,7 +11,7 @@ const STRING_BYTES_MAX: usize = 32_767;
 pub(super) struct Writer(Vec<u8>);
 
 impl Writer {
-    /// Begins with the version that tells how to read the rest.
+    /// Creates a writer whose buffer starts with `version`.
     pub(super) fn version(version: i16) -> Self {
         let mut writer = Self::default();
         writer.i16(version);
@@ -38,7 +38,7 @@ impl Writer {
         self.0.extend(value.to_be_bytes());
     }
 
-    /// A number that Kafka stores signed; what is beyond its range is cut to it.
+    /// Writes `value` as an i32, saturating at `i32::MAX`.
     pub(super) fn u32(&mut self, value: u32) {
         self.i32(i32::try_from(value).unwrap_or(i32::MAX));
     }
@@ -48,7 +48,7 @@ impl Writer {
         self.0.extend(id.as_bytes());
     }
 
-    /// Seven bits in each byte, the lowest first.
+    /// Writes an unsigned varint: seven bits per byte, least significant first.
     pub(super) fn varint(&mut self, mut value: u32) {
         while value >= 0x80 {
             self.0
@@ -58,8 +58,8 @@ impl Writer {
         self.0.push(u8::try_from(value).unwrap_or_default());
     }
 
-    /// A text behind a length of 15 bits. Ids and names are always shorter; of a longer note or client
-    /// name only the beginning is kept.
+    /// Writes a string with an i16 length prefix. Ids and topic names always fit. Longer offset
+    /// metadata and client ids are truncated.
     pub(super) fn string(&mut self, text: &str) {
         let text = &text[..text.floor_char_boundary(STRING_BYTES_MAX)];
         self.i16(i16::try_from(text.len()).unwrap_or(i16::MAX));
@@ -79,12 +79,12 @@ impl Writer {
     }
 
     pub(super) fn array_length(&mut self, length: usize) {
-        self.i32(i32::try_from(length).expect("a record holds fewer than 2^31 of anything"));
+        self.i32(i32::try_from(length).expect("lengths in a record are below 2^31"));
     }
 
-    /// A length of the flexible variant: one more than it is, since 0 means "absent".
+    /// Writes a compact length, which is the length plus one because 0 means null.
     pub(super) fn compact_length(&mut self, length: usize) {
-        let length = u32::try_from(length).expect("a record holds fewer than 2^31 of anything");
+        let length = u32::try_from(length).expect("lengths in a record are below 2^31");
         self.varint(length + 1);
     }
 
@@ -105,8 +105,8 @@ impl Writer {
         }
     }
 
-    /// The fields that stand behind a number, in its order. What a reader does not know it skips.
-    pub(super) fn tagged(&mut self, fields: &[(u32, Vec<u8>)]) {
+    /// Writes tagged fields, which must be sorted by tag. Readers skip unknown tags.
+    pub(super) fn tagged_fields(&mut self, fields: &[(u32, Vec<u8>)]) {
         self.varint(u32::try_from(fields.len()).expect("a record has a few tagged fields"));
         for (tag, bytes) in fields {
             self.varint(*tag);

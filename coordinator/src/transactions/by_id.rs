@@ -5,183 +5,185 @@ use std::collections::{BTreeMap, BTreeSet};
 use trimaran_types::{ProducerEpoch, ProducerId, Timestamp, TopicPartition};
 
 use super::{
-    Ending, ProducerIdentity, Protocol, Step, Transaction, TransactionError, TransactionSettings,
+    PendingMarkers, ProducerIdentity, TransactionVersion, TransactionDecision, Transaction, TransactionError, TransactionSettings,
     TransactionState,
 };
 use crate::records::transaction::{decode, encode};
 use crate::{SkippedRecord, TransactionalId};
 
-/// A producer takes over a transactional id.
+/// An InitProducerId request, with which a producer takes over a transactional id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Initialize {
     /// The transactional id.
     pub id: TransactionalId,
-    /// How long its transactions may last.
+    /// The producer's transaction timeout.
     pub timeout_ms: i32,
-    /// Who it is already: it goes on after an error, unless somebody else has taken over (KIP-360).
+    /// The producer's existing id and epoch, if it is recovering from an error. Recovery fails if
+    /// another producer has taken over (KIP-360).
     pub current: Option<ProducerIdentity>,
 }
 
-/// The transactional ids of one partition of `__transaction_state`. What its owner does is what the crate
-/// says of groups; times are the wall clock's, since they stand in records.
+/// The transactional ids of one partition of `__transaction_state`. Its owner drives it as the
+/// crate documentation describes for groups. All times are wall-clock times, because they are
+/// stored in records.
 #[derive(Debug)]
 pub struct Transactions {
     pub(super) settings: TransactionSettings,
-    /// What the log says. Only [`Self::apply`] changes it.
-    pub(super) known: BTreeMap<TransactionalId, Transaction>,
-    /// What happens by itself, in order.
+    /// The state derived from the log. Only [`Self::apply`] changes it.
+    pub(super) by_id: BTreeMap<TransactionalId, Transaction>,
+    /// The deadlines of transaction timeouts and id expiry, earliest first.
     pub(super) timeouts: BTreeSet<(Timestamp, TransactionalId)>,
 }
 
 impl Transactions {
-    /// Without any, ready for [`Self::replay`].
+    /// Creates an empty state, ready for [`Self::replay`].
     pub const fn new(settings: TransactionSettings) -> Self {
         Self {
             settings,
-            known: BTreeMap::new(),
+            by_id: BTreeMap::new(),
             timeouts: BTreeSet::new(),
         }
     }
 
-    /// Takes a record of the log.
+    /// Applies a record from the log.
     ///
     /// # Errors
-    /// What was skipped, and why; the next record may follow all the same.
+    /// Returns the reason why the record was skipped. Replay may continue with the next record.
     pub fn replay(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), SkippedRecord> {
         let (id, transaction) = decode(key, value)?;
         self.apply(id, transaction);
         Ok(())
     }
 
-    /// The transactions that an earlier coordinator has decided on and not carried out to the end.
-    pub fn endings(&self) -> impl Iterator<Item = Ending> {
-        let endings = self.known.iter();
-        endings.filter_map(|(id, transaction)| Ending::of(id, transaction))
+    /// Returns the transactions that an earlier coordinator prepared but did not complete.
+    pub fn pending_markers(&self) -> impl Iterator<Item = PendingMarkers> {
+        let transactions = self.by_id.iter();
+        transactions.filter_map(|(id, transaction)| PendingMarkers::for_prepared(id, transaction))
     }
 
-    /// What is known of an id.
+    /// Returns the state of a transactional id.
     pub fn get(&self, id: &TransactionalId) -> Option<&Transaction> {
-        self.known.get(id)
+        self.by_id.get(id)
     }
 
-    /// Every id.
+    /// Iterates over all transactional ids and their states.
     pub fn iter(&self) -> impl Iterator<Item = (&TransactionalId, &Transaction)> {
-        self.known.iter()
+        self.by_id.iter()
     }
 
     pub(super) fn apply(&mut self, id: TransactionalId, transaction: Option<Transaction>) {
         let expiration_ms = self.settings.id_expiration_ms;
-        let due = |transaction: &Transaction| transaction.due(expiration_ms);
-        if let Some(at) = self.known.get(&id).and_then(due) {
-            self.timeouts.remove(&(at, id.clone()));
+        let deadline_of = |transaction: &Transaction| transaction.deadline(expiration_ms);
+        if let Some(deadline) = self.by_id.get(&id).and_then(deadline_of) {
+            self.timeouts.remove(&(deadline, id.clone()));
         }
         match transaction {
             Some(transaction) => {
-                let at = due(&transaction);
-                self.timeouts.extend(at.map(|at| (at, id.clone())));
-                self.known.insert(id, transaction);
+                let deadline = deadline_of(&transaction);
+                self.timeouts.extend(deadline.map(|deadline| (deadline, id.clone())));
+                self.by_id.insert(id, transaction);
             }
-            None => drop(self.known.remove(&id)),
+            None => drop(self.by_id.remove(&id)),
         }
     }
 
-    /// Lets a record count, and tells what follows from it.
+    /// Applies a new state for `id`, and returns its record and any markers to write.
     pub(super) fn write<T>(
         &mut self,
         id: &TransactionalId,
         transaction: Transaction,
         reply: Result<T, TransactionError>,
-    ) -> Step<T> {
-        let step = Step {
+    ) -> TransactionDecision<T> {
+        let step = TransactionDecision {
             record: Some(encode(id, Some(&transaction))),
-            ending: Ending::of(id, &transaction),
+            markers: PendingMarkers::for_prepared(id, &transaction),
             reply,
         };
         self.apply(id.clone(), Some(transaction));
         step
     }
 
-    /// A producer takes over an id, and fences whoever had it. `fresh` is a producer id that nobody has; it
-    /// may be left out, and is asked for where it is needed.
-    pub fn initialize(
+    /// Gives a transactional id to a producer and fences its previous holder. `new_producer_id` is
+    /// an unused producer id. If it is needed but absent, the reply is `NeedsProducerId`.
+    pub fn init_producer_id(
         &mut self,
         now: Timestamp,
         request: &Initialize,
-        fresh: Option<ProducerId>,
-    ) -> Step<ProducerIdentity> {
+        new_producer_id: Option<ProducerId>,
+    ) -> TransactionDecision<ProducerIdentity> {
         let max = self.settings.timeout_max_ms;
         let timeout_ms = match u32::try_from(request.timeout_ms) {
             Ok(timeout_ms) if (1..=max).contains(&timeout_ms) => timeout_ms,
             _ => {
                 let sent = request.timeout_ms;
-                return Step::refused(TransactionError::InvalidTimeout { sent, max });
+                return TransactionDecision::rejected(TransactionError::InvalidTimeout { sent, max });
             }
         };
         let id = &request.id;
-        let Some(known) = self.known.get(id) else {
-            let Some(producer) = fresh else {
-                return Step::refused(TransactionError::NeedsProducerId);
+        let Some(stored) = self.by_id.get(id) else {
+            let Some(producer) = new_producer_id else {
+                return TransactionDecision::rejected(TransactionError::NeedsProducerId);
             };
             let first = ProducerIdentity {
                 producer,
                 epoch: ProducerEpoch(0),
             };
-            return self.write(id, empty(first, timeout_ms, now), Ok(first));
+            return self.write(id, empty_transaction(first, timeout_ms, now), Ok(first));
         };
-        let present = known.identity();
-        let earlier = request.current.filter(|current| *current != present);
+        let stored_identity = stored.identity();
+        let earlier = request.current.filter(|current| *current != stored_identity);
         if let Some(earlier) = earlier
-            && let Err(error) = check_last_epoch(id, known, earlier)
+            && let Err(error) = check_last_epoch(id, stored, earlier)
         {
-            return Step::refused(error);
+            return TransactionDecision::rejected(error);
         }
         let last_epoch = request.current.map(|current| current.epoch);
-        let ending = || TransactionError::Ending { id: id.clone() };
-        match known.state {
+        let ending = || TransactionError::ConcurrentTransactions { id: id.clone() };
+        match stored.state {
             TransactionState::PrepareCommit | TransactionState::PrepareAbort => {
-                return Step::refused(ending());
+                return TransactionDecision::rejected(ending());
             }
             // The caller retries when the markers are written.
             TransactionState::Ongoing => return self.fence(now, id, last_epoch, Err(ending())),
             _ => {}
         }
-        let (next, previous_producer) = match fresh {
+        let (next, previous_producer) = match new_producer_id {
             // The epoch was already bumped for this producer.
-            _ if earlier.is_some() && !present.is_spent() => (present, known.previous_producer),
-            _ if !present.is_last() => (present.next(), known.previous_producer),
+            _ if earlier.is_some() && !stored_identity.is_fencing_epoch() => (stored_identity, stored.previous_producer),
+            _ if !stored_identity.is_epoch_exhausted() => (stored_identity.bumped(), stored.previous_producer),
             Some(producer) => {
                 let epoch = ProducerEpoch(0);
-                (ProducerIdentity { producer, epoch }, Some(known.producer))
+                (ProducerIdentity { producer, epoch }, Some(stored.producer))
             }
-            None => return Step::refused(TransactionError::NeedsProducerId),
+            None => return TransactionDecision::rejected(TransactionError::NeedsProducerId),
         };
         let transaction = Transaction {
             last_epoch,
             previous_producer,
-            ..empty(next, timeout_ms, now)
+            ..empty_transaction(next, timeout_ms, now)
         };
         self.write(id, transaction, Ok(next))
     }
 
-    /// Adds partitions to the transaction, which begins with the first one.
+    /// Adds partitions to the transaction, and starts one if none is ongoing.
     pub fn add_partitions(
         &mut self,
         now: Timestamp,
         id: &TransactionalId,
         sender: ProducerIdentity,
         partitions: BTreeSet<TopicPartition>,
-        protocol: Protocol,
-    ) -> Step<()> {
-        let mut transaction = match self.held_by(id, sender) {
+        protocol: TransactionVersion,
+    ) -> TransactionDecision<()> {
+        let mut transaction = match self.validate_producer(id, sender) {
             Ok(transaction) => transaction.clone(),
-            Err(error) => return Step::refused(error),
+            Err(error) => return TransactionDecision::rejected(error),
         };
         match transaction.state {
             TransactionState::PrepareCommit | TransactionState::PrepareAbort => {
-                return Step::refused(TransactionError::Ending { id: id.clone() });
+                return TransactionDecision::rejected(TransactionError::ConcurrentTransactions { id: id.clone() });
             }
             TransactionState::Ongoing if partitions.is_subset(&transaction.partitions) => {
-                return Step::reply(Ok(()));
+                return TransactionDecision::reply(Ok(()));
             }
             TransactionState::Ongoing => {}
             _ => transaction.started_at = Some(now),
@@ -193,21 +195,21 @@ impl Transactions {
         self.write(id, transaction, Ok(()))
     }
 
-    /// Whether a partition is part of the sender's transaction: its leader asks before it takes the first
-    /// records, so that none come after the end (KIP-890).
+    /// Checks that a partition is part of the sender's transaction. The partition leader verifies
+    /// this before it appends the first records, so that none arrive after the marker (KIP-890).
     ///
     /// # Errors
-    /// It is not, now.
+    /// Fails if the sender has no ongoing transaction that includes the partition.
     pub fn check_partition(
         &self,
         id: &TransactionalId,
         sender: ProducerIdentity,
         partition: &TopicPartition,
     ) -> Result<(), TransactionError> {
-        let transaction = self.held_by(id, sender)?;
+        let transaction = self.validate_producer(id, sender)?;
         match transaction.state {
             TransactionState::PrepareCommit | TransactionState::PrepareAbort => {
-                Err(TransactionError::Ending { id: id.clone() })
+                Err(TransactionError::ConcurrentTransactions { id: id.clone() })
             }
             TransactionState::Ongoing if transaction.partitions.contains(partition) => Ok(()),
             _ => Err(TransactionError::NotInTransaction {
@@ -217,19 +219,19 @@ impl Transactions {
         }
     }
 
-    /// The transaction of an id, if the sender holds it.
-    pub(super) fn held_by(
+    /// Returns the state of `id` if `sender` has its current producer id and epoch.
+    pub(super) fn validate_producer(
         &self,
         id: &TransactionalId,
         sender: ProducerIdentity,
     ) -> Result<&Transaction, TransactionError> {
-        match self.known.get(id) {
-            Some(known) if known.identity() == sender => Ok(known),
-            Some(known) if known.continues_as(sender) => {
-                Err(TransactionError::Ending { id: id.clone() })
+        match self.by_id.get(id) {
+            Some(stored) if stored.identity() == sender => Ok(stored),
+            Some(stored) if stored.continues_as(sender) => {
+                Err(TransactionError::ConcurrentTransactions { id: id.clone() })
             }
-            Some(known) if known.producer == sender.producer => Err(fenced(id, sender)),
-            _ => Err(other_producer(id, sender)),
+            Some(stored) if stored.producer == sender.producer => Err(fenced(id, sender)),
+            _ => Err(producer_mismatch(id, sender)),
         }
     }
 }
@@ -238,25 +240,25 @@ impl Transactions {
 /// missed the latest bump: a response was lost, or the transaction timed out.
 fn check_last_epoch(
     id: &TransactionalId,
-    known: &Transaction,
+    stored: &Transaction,
     sent: ProducerIdentity,
 ) -> Result<(), TransactionError> {
-    if known.continues_as(sent) {
-        return Err(TransactionError::Ending { id: id.clone() });
+    if stored.continues_as(sent) {
+        return Err(TransactionError::ConcurrentTransactions { id: id.clone() });
     }
-    let is_same_producer = sent.producer == known.producer
-        || (known.previous_producer == Some(sent.producer) && sent.is_last());
+    let is_same_producer = sent.producer == stored.producer
+        || (stored.previous_producer == Some(sent.producer) && sent.is_epoch_exhausted());
     // An ongoing transaction shows that the producer knows its new epoch, so this request is stale.
     let has_missed_bump =
-        known.last_epoch == Some(sent.epoch) && known.state != TransactionState::Ongoing;
+        stored.last_epoch == Some(sent.epoch) && stored.state != TransactionState::Ongoing;
     match is_same_producer && has_missed_bump {
         true => Ok(()),
         false => Err(fenced(id, sent)),
     }
 }
 
-/// An id without a transaction.
-pub(super) const fn empty(
+/// Returns the state of a transactional id that has no transaction.
+pub(super) const fn empty_transaction(
     identity: ProducerIdentity,
     timeout_ms: u32,
     now: Timestamp,
@@ -272,12 +274,12 @@ pub(super) const fn empty(
         partitions: BTreeSet::new(),
         updated_at: now,
         started_at: None,
-        protocol: Protocol(0),
+        protocol: TransactionVersion(0),
     }
 }
 
-pub(super) fn other_producer(id: &TransactionalId, sender: ProducerIdentity) -> TransactionError {
-    TransactionError::OtherProducer {
+pub(super) fn producer_mismatch(id: &TransactionalId, sender: ProducerIdentity) -> TransactionError {
+    TransactionError::ProducerMismatch {
         id: id.clone(),
         producer: sender.producer,
     }

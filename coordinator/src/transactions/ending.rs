@@ -1,36 +1,36 @@
-//! How transactions end: by their producers, by time, or because somebody takes over.
+//! Ending transactions: by EndTxn, by timeout, or because another producer takes over the id.
 
 use std::collections::BTreeSet;
 
 use trimaran_records::TransactionEnd;
 use trimaran_types::{ProducerEpoch, ProducerId, Timestamp};
 
-use super::by_id::{fenced, other_producer};
+use super::by_id::{fenced, producer_mismatch};
 use super::{
-    Ending, ProducerIdentity, Protocol, Step, Transaction, TransactionError, TransactionState,
+    PendingMarkers, ProducerIdentity, TransactionVersion, TransactionDecision, Transaction, TransactionError, TransactionState,
     Transactions,
 };
 use crate::TransactionalId;
 use crate::records::transaction::encode;
 
-/// Most ids that one tick deals with, so that their records fit in one batch.
-const DUE_MAX: usize = 1_000;
+/// Maximum number of ids handled per tick, so that their records fit in one batch.
+const EXPIRED_PER_TICK_MAX: usize = 1_000;
 
-/// A producer ends its transaction.
+/// An EndTxn request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EndTransaction {
     /// The transactional id.
     pub id: TransactionalId,
-    /// Who it is.
+    /// The producer's id and epoch.
     pub sender: ProducerIdentity,
-    /// Whether the records count.
+    /// Whether to commit or abort.
     pub end: TransactionEnd,
-    /// How it does transactions.
-    pub protocol: Protocol,
+    /// The client's transaction protocol version.
+    pub protocol: TransactionVersion,
 }
 
-impl Ending {
-    pub(super) fn of(id: &TransactionalId, transaction: &Transaction) -> Option<Self> {
+impl PendingMarkers {
+    pub(super) fn for_prepared(id: &TransactionalId, transaction: &Transaction) -> Option<Self> {
         let end = match transaction.state {
             TransactionState::PrepareCommit => TransactionEnd::Commit,
             TransactionState::PrepareAbort => TransactionEnd::Abort,
@@ -56,46 +56,46 @@ enum RequestEpoch {
 impl Transactions {
     /// Ends a transaction, and returns the producer id and epoch for the next one.
     ///
-    /// `fresh` is an unused producer id. The caller passes one only after [`TransactionError::NeedsProducerId`].
+    /// `new_producer_id` is an unused producer id. The caller passes one only after [`TransactionError::NeedsProducerId`].
     pub fn end(
         &mut self,
         now: Timestamp,
         request: &EndTransaction,
-        fresh: Option<ProducerId>,
-    ) -> Step<ProducerIdentity> {
+        new_producer_id: Option<ProducerId>,
+    ) -> TransactionDecision<ProducerIdentity> {
         use RequestEpoch::{BeforeBump, Current};
         use TransactionEnd::{Abort, Commit};
         use TransactionState as S;
         let id = &request.id;
-        let (known, epoch) = match self.check_end_epoch(request) {
-            Ok(found) => found,
-            Err(error) => return Step::refused(error),
+        let (stored, epoch) = match self.check_end_epoch(request) {
+            Ok(classified) => classified,
+            Err(error) => return TransactionDecision::rejected(error),
         };
-        let bumps_epoch = request.protocol.has_epoch_each();
+        let bumps_epoch = request.protocol.bumps_epoch_per_transaction();
         // Without an epoch bump, a request and its retry are identical.
         let may_be_retry = epoch == BeforeBump || !bumps_epoch;
-        match (known.state, request.end, epoch) {
+        match (stored.state, request.end, epoch) {
             (S::PrepareCommit | S::PrepareAbort, ..) => {
-                Step::refused(TransactionError::Ending { id: id.clone() })
+                TransactionDecision::rejected(TransactionError::ConcurrentTransactions { id: id.clone() })
             }
-            (S::Ongoing, _, Current) => self.decide(now, request, fresh),
+            (S::Ongoing, _, Current) => self.prepare_end(now, request, new_producer_id),
             // `InitProducerId` made the bump, or the next transaction has begun.
-            (S::Empty | S::Ongoing, _, BeforeBump) => Step::refused(fenced(id, request.sender)),
-            (S::CompleteAbort, Abort, BeforeBump) if known.identity().is_spent() => {
-                let transaction = known.clone();
-                self.rotate_producer_id(id, transaction, fresh)
+            (S::Empty | S::Ongoing, _, BeforeBump) => TransactionDecision::rejected(fenced(id, request.sender)),
+            (S::CompleteAbort, Abort, BeforeBump) if stored.identity().is_fencing_epoch() => {
+                let transaction = stored.clone();
+                self.rotate_producer_id(id, transaction, new_producer_id)
             }
             (S::CompleteCommit, Commit, _) | (S::CompleteAbort, Abort, _) if may_be_retry => {
-                Step::reply(Ok(known.identity()))
+                TransactionDecision::reply(Ok(stored.identity()))
             }
-            (S::CompleteAbort, Commit, BeforeBump) if known.has_timed_out() => {
-                Step::refused(TransactionError::AbortedBefore { id: id.clone() })
+            (S::CompleteAbort, Commit, BeforeBump) if stored.has_timed_out() => {
+                TransactionDecision::rejected(TransactionError::AlreadyAborted { id: id.clone() })
             }
             // The producer does not know whether any partition was added.
             (S::Empty | S::CompleteCommit | S::CompleteAbort, Abort, Current) if bumps_epoch => {
-                self.decide(now, request, fresh)
+                self.prepare_end(now, request, new_producer_id)
             }
-            (state, ..) => Step::refused(TransactionError::InvalidState {
+            (state, ..) => TransactionDecision::rejected(TransactionError::InvalidState {
                 id: id.clone(),
                 state,
             }),
@@ -107,21 +107,21 @@ impl Transactions {
         request: &EndTransaction,
     ) -> Result<(&Transaction, RequestEpoch), TransactionError> {
         let EndTransaction { id, sender, .. } = request;
-        let is_before_bump = |known: &&Transaction| {
-            let current = known.identity();
-            if known.previous_producer == Some(sender.producer) {
-                return sender.is_last() && current.epoch == ProducerEpoch(0);
+        let is_before_bump = |stored: &&Transaction| {
+            let current = stored.identity();
+            if stored.previous_producer == Some(sender.producer) {
+                return sender.is_epoch_exhausted() && current.epoch == ProducerEpoch(0);
             }
             // A takeover that exhausts the epochs leaves nothing for the fenced producer to continue with.
             let can_continue =
-                !current.is_spent() || known.next_producer.is_some() || known.last_epoch.is_some();
-            *sender != current && sender.next() == current && can_continue
+                !current.is_fencing_epoch() || stored.next_producer.is_some() || stored.last_epoch.is_some();
+            *sender != current && sender.bumped() == current && can_continue
         };
-        match self.known.get(id).filter(is_before_bump) {
-            Some(known) if request.protocol.has_epoch_each() => {
-                Ok((known, RequestEpoch::BeforeBump))
+        match self.by_id.get(id).filter(is_before_bump) {
+            Some(stored) if request.protocol.bumps_epoch_per_transaction() => {
+                Ok((stored, RequestEpoch::BeforeBump))
             }
-            _ => Ok((self.held_by(id, *sender)?, RequestEpoch::Current)),
+            _ => Ok((self.validate_producer(id, *sender)?, RequestEpoch::Current)),
         }
     }
 
@@ -130,41 +130,41 @@ impl Transactions {
         &mut self,
         id: &TransactionalId,
         mut transaction: Transaction,
-        fresh: Option<ProducerId>,
-    ) -> Step<ProducerIdentity> {
-        let Some(next) = fresh.map(first_of) else {
-            return Step::refused(TransactionError::NeedsProducerId);
+        new_producer_id: Option<ProducerId>,
+    ) -> TransactionDecision<ProducerIdentity> {
+        let Some(next) = new_producer_id.map(initial_identity) else {
+            return TransactionDecision::rejected(TransactionError::NeedsProducerId);
         };
         transaction.previous_producer = Some(transaction.producer);
         transaction.set_identity(next);
         self.write(id, transaction, Ok(next))
     }
 
-    /// Writes the decision down. Whoever wrote in the transaction and comes late is fenced by its markers,
-    /// where each transaction has an epoch of its own.
-    fn decide(
+    /// Writes the `PrepareCommit` or `PrepareAbort` record. If the protocol bumps the epoch per
+    /// transaction, the markers fence late writes of this transaction.
+    fn prepare_end(
         &mut self,
         now: Timestamp,
         request: &EndTransaction,
-        fresh: Option<ProducerId>,
-    ) -> Step<ProducerIdentity> {
+        new_producer_id: Option<ProducerId>,
+    ) -> TransactionDecision<ProducerIdentity> {
         let id = &request.id;
-        let Some(mut transaction) = self.known.get(id).cloned() else {
-            return Step::refused(other_producer(id, request.sender));
+        let Some(mut transaction) = self.by_id.get(id).cloned() else {
+            return TransactionDecision::rejected(producer_mismatch(id, request.sender));
         };
-        let present = transaction.identity();
-        let mut next = present;
-        if request.protocol.has_epoch_each() {
-            next = present.next();
+        let stored_identity = transaction.identity();
+        let mut next = stored_identity;
+        if request.protocol.bumps_epoch_per_transaction() {
+            next = stored_identity.bumped();
             transaction.set_identity(next);
-            if present.is_last() {
-                let Some(producer) = fresh else {
-                    return Step::refused(TransactionError::NeedsProducerId);
+            if stored_identity.is_epoch_exhausted() {
+                let Some(producer) = new_producer_id else {
+                    return TransactionDecision::rejected(TransactionError::NeedsProducerId);
                 };
                 transaction.next_producer = Some(producer);
-                next = first_of(producer);
+                next = initial_identity(producer);
             }
-            transaction.last_epoch = Some(present.epoch);
+            transaction.last_epoch = Some(stored_identity.epoch);
         }
         if transaction.state != TransactionState::Ongoing {
             transaction.started_at = Some(now);
@@ -186,77 +186,78 @@ impl Transactions {
         id: &TransactionalId,
         last_epoch: Option<ProducerEpoch>,
         reply: Result<T, TransactionError>,
-    ) -> Step<T> {
-        let Some(mut transaction) = self.known.get(id).cloned() else {
-            return Step::reply(reply);
+    ) -> TransactionDecision<T> {
+        let Some(mut transaction) = self.by_id.get(id).cloned() else {
+            return TransactionDecision::reply(reply);
         };
-        transaction.set_identity(transaction.identity().next());
+        transaction.set_identity(transaction.identity().bumped());
         transaction.last_epoch = last_epoch;
         transaction.state = TransactionState::PrepareAbort;
         transaction.updated_at = now;
         self.write(id, transaction, reply)
     }
 
-    /// Every partition of the transaction has its marker.
-    pub fn marked(
+    /// Completes a transaction after all its markers are written.
+    pub fn markers_written(
         &mut self,
         now: Timestamp,
         id: &TransactionalId,
         identity: ProducerIdentity,
-    ) -> Step<()> {
-        let known = self.known.get(id);
-        let Some(known) = known.filter(|known| known.identity() == identity) else {
-            return Step::reply(Ok(()));
+    ) -> TransactionDecision<()> {
+        let stored = self.by_id.get(id);
+        let Some(stored) = stored.filter(|stored| stored.identity() == identity) else {
+            return TransactionDecision::reply(Ok(()));
         };
-        let mut transaction = known.clone();
-        transaction.state = match known.state {
+        let mut transaction = stored.clone();
+        transaction.state = match stored.state {
             TransactionState::PrepareCommit => TransactionState::CompleteCommit,
             TransactionState::PrepareAbort => TransactionState::CompleteAbort,
-            _ => return Step::reply(Ok(())),
+            _ => return TransactionDecision::reply(Ok(())),
         };
         if let Some(producer) = transaction.next_producer.take() {
             transaction.previous_producer = Some(transaction.producer);
-            transaction.set_identity(first_of(producer));
+            transaction.set_identity(initial_identity(producer));
         }
         transaction.partitions = BTreeSet::new();
         transaction.updated_at = now;
         self.write(id, transaction, Ok(()))
     }
 
-    /// When [`Self::tick`] has something to do next.
-    pub fn next_due(&self) -> Option<Timestamp> {
-        self.timeouts.first().map(|(at, _)| *at)
+    /// Returns when [`Self::tick`] must next be called.
+    pub fn next_deadline(&self) -> Option<Timestamp> {
+        self.timeouts.first().map(|(deadline, _)| *deadline)
     }
 
-    /// Aborts transactions that took too long, and forgets ids that nobody uses. More may be due at once.
-    pub fn tick(&mut self, now: Timestamp) -> Vec<Step<()>> {
+    /// Aborts timed-out transactions and deletes expired ids. Further deadlines may already be due
+    /// when it returns.
+    pub fn tick(&mut self, now: Timestamp) -> Vec<TransactionDecision<()>> {
         let mut steps = Vec::new();
-        while steps.len() < DUE_MAX
-            && let Some((at, id)) = self.timeouts.first().cloned()
-            && at <= now
+        while steps.len() < EXPIRED_PER_TICK_MAX
+            && let Some((deadline, id)) = self.timeouts.first().cloned()
+            && deadline <= now
         {
-            steps.push(match self.known.get(&id) {
-                Some(known) if known.state == TransactionState::Ongoing => {
-                    self.fence(now, &id, Some(known.epoch), Ok(()))
+            steps.push(match self.by_id.get(&id) {
+                Some(stored) if stored.state == TransactionState::Ongoing => {
+                    self.fence(now, &id, Some(stored.epoch), Ok(()))
                 }
-                _ => self.forget(id),
+                _ => self.expire_id(id),
             });
         }
         steps
     }
 
-    fn forget(&mut self, id: TransactionalId) -> Step<()> {
+    fn expire_id(&mut self, id: TransactionalId) -> TransactionDecision<()> {
         let record = encode(&id, None);
         self.apply(id, None);
-        Step {
+        TransactionDecision {
             record: Some(record),
-            ending: None,
+            markers: None,
             reply: Ok(()),
         }
     }
 }
 
-const fn first_of(producer: ProducerId) -> ProducerIdentity {
+const fn initial_identity(producer: ProducerId) -> ProducerIdentity {
     ProducerIdentity {
         producer,
         epoch: ProducerEpoch(0),

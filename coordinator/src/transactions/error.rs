@@ -1,33 +1,33 @@
-//! [`TransactionError`]: why the coordinator refuses.
+//! [`TransactionError`]: errors of transaction operations.
 
 use trimaran_types::{KafkaError, ProducerEpoch, ProducerId, TopicPartition};
 
 use super::TransactionState;
 use crate::TransactionalId;
 
-/// Why the coordinator refuses.
+/// The reason why the transaction coordinator rejected a request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TransactionError {
-    /// Ask again, and bring a producer id that nobody has. No client hears of it.
+    /// The caller must retry with an unused producer id. This error never reaches a client.
     #[error("a new producer id is needed")]
     NeedsProducerId,
-    /// A timeout that is not allowed.
+    /// The transaction timeout is outside the allowed range.
     #[error("a transaction timeout of {sent} ms is not between 1 and {max}")]
     InvalidTimeout {
-        /// What was asked for.
+        /// The requested timeout, in milliseconds.
         sent: i32,
-        /// The most.
+        /// The maximum, in milliseconds.
         max: u32,
     },
-    /// The id is not known, or belongs to another producer id.
+    /// The transactional id is unknown, or belongs to another producer id.
     #[error("transactional id '{id}' does not belong to producer {producer}; restart the producer")]
-    OtherProducer {
+    ProducerMismatch {
         /// The transactional id.
         id: TransactionalId,
-        /// Who asked.
+        /// The producer id in the request.
         producer: ProducerId,
     },
-    /// Somebody else has taken over the id, or the transaction took too long.
+    /// Another producer has taken over the id, or the transaction timed out.
     #[error(
         "the producer in epoch {sent} was fenced: transactional id '{id}' was taken over by another \
          producer, or its transaction took longer than transaction.timeout.ms"
@@ -38,9 +38,9 @@ pub enum TransactionError {
         /// The epoch of the request.
         sent: ProducerEpoch,
     },
-    /// The last transaction is being ended.
+    /// The markers of the previous transaction are still being written.
     #[error("the last transaction of '{id}' is still being ended; try again")]
-    Ending {
+    ConcurrentTransactions {
         /// The transactional id.
         id: TransactionalId,
     },
@@ -53,21 +53,21 @@ pub enum TransactionError {
         /// The transactional id.
         id: TransactionalId,
     },
-    /// Nothing that could be ended so.
+    /// The transaction's state does not allow the requested commit or abort.
     #[error("the transaction of '{id}' is {}, so it cannot be committed or aborted now", state.as_str())]
     InvalidState {
         /// The transactional id.
         id: TransactionalId,
-        /// How far it is.
+        /// The transaction's state.
         state: TransactionState,
     },
-    /// It was aborted, and its producer does not know yet.
+    /// The coordinator aborted the transaction before the producer tried to commit it.
     #[error("the transaction of '{id}' took too long and was aborted: abort it, and do it again")]
-    AbortedBefore {
+    AlreadyAborted {
         /// The transactional id.
         id: TransactionalId,
     },
-    /// A partition that the transaction does not have.
+    /// The partition is not part of an ongoing transaction.
     #[error("{partition} is not part of a transaction of '{id}' now; abort the transaction")]
     NotInTransaction {
         /// The transactional id.
@@ -78,18 +78,18 @@ pub enum TransactionError {
 }
 
 impl TransactionError {
-    /// The error under Kafka's name.
-    pub const fn kafka(&self) -> KafkaError {
+    /// Returns the corresponding Kafka error.
+    pub const fn kafka_error(&self) -> KafkaError {
         match self {
             Self::NeedsProducerId => KafkaError::CoordinatorLoadInProgress,
             Self::InvalidTimeout { .. } => KafkaError::InvalidTransactionTimeout,
-            Self::OtherProducer { .. } => KafkaError::InvalidProducerIdMapping,
+            Self::ProducerMismatch { .. } => KafkaError::InvalidProducerIdMapping,
             Self::Fenced { .. } => KafkaError::ProducerFenced,
-            Self::Ending { .. } | Self::StaleConnection { .. } => {
+            Self::ConcurrentTransactions { .. } | Self::StaleConnection { .. } => {
                 KafkaError::ConcurrentTransactions
             }
             Self::InvalidState { .. } => KafkaError::InvalidTxnState,
-            Self::AbortedBefore { .. } | Self::NotInTransaction { .. } => {
+            Self::AlreadyAborted { .. } | Self::NotInTransaction { .. } => {
                 KafkaError::TransactionAbortable
             }
         }

@@ -1,9 +1,9 @@
-//! Transactions (KIP-98, KIP-360, KIP-890): one producer's records in many partitions, and its groups'
-//! offsets, count together or not at all.
+//! The transaction coordinator (KIP-98, KIP-360, KIP-890), which commits or aborts a producer's
+//! records and consumer offsets atomically across partitions.
 //!
-//! What a transactional id is at is one record of `__transaction_state`. That the record says
-//! `PrepareCommit` or `PrepareAbort` is the decision; after it the owner writes a marker into each of the
-//! transaction's partitions, as often as it takes, and tells [`Transactions::marked`].
+//! The state of a transactional id is one record of `__transaction_state`. A `PrepareCommit` or
+//! `PrepareAbort` record fixes the outcome. The owner then writes a marker to each of the
+//! transaction's partitions, retrying as needed, and calls [`Transactions::markers_written`].
 //!
 //! Reading order: `state`, `transaction`, `by_id`, `ending`.
 
@@ -12,11 +12,11 @@ mod ending;
 mod error;
 mod settings;
 mod state;
-mod step;
+mod decision;
 mod transaction;
 
 #[cfg(test)]
-mod laws_test;
+mod atomicity_test;
 #[cfg(test)]
 mod transactions_test;
 
@@ -25,5 +25,5 @@ pub use ending::EndTransaction;
 pub use error::TransactionError;
 pub use settings::TransactionSettings;
 pub use state::TransactionState;
-pub use step::{Ending, Step};
-pub use transaction::{ProducerIdentity, Protocol, Transaction};
+pub use decision::{PendingMarkers, TransactionDecision};
+pub use transaction::{ProducerIdentity, TransactionVersion, Transaction};

@@ -1,11 +1,11 @@
 //! [`TransactionSettings`]: the limits that all transactions share.
 
-/// The limits that all transactions share, under Kafka's names for them.
+/// The limits that all transactions share. Each field names its Kafka setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TransactionSettings {
-    /// `transaction.max.timeout.ms`: longest time that a producer may ask for.
+    /// `transaction.max.timeout.ms`: the largest timeout that a producer may request.
     pub timeout_max_ms: u32,
-    /// `transactional.id.expiration.ms`: an id that is not used for so long is forgotten.
+    /// `transactional.id.expiration.ms`: an id that is unused for this long is deleted.
     pub id_expiration_ms: u64,
 }
 

@@ -1,28 +1,28 @@
-//! [`TransactionState`]: how far a transactional id is with its transaction.
+//! [`TransactionState`]: the state of a transactional id's latest transaction.
 
-/// How far a transactional id is with its transaction.
+/// The state of a transactional id's latest transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TransactionState {
-    /// It has not begun one yet.
+    /// No transaction has started yet.
     Empty,
-    /// Partitions are being written.
+    /// The producer is writing to the transaction's partitions.
     Ongoing,
-    /// Its records will count; not every partition knows.
+    /// The transaction will commit, and its markers are being written.
     PrepareCommit,
-    /// Its records will not count; not every partition knows.
+    /// The transaction will abort, and its markers are being written.
     PrepareAbort,
-    /// Every partition knows that its records count.
+    /// Every partition has a commit marker.
     CompleteCommit,
-    /// Every partition knows that its records do not count.
+    /// Every partition has an abort marker.
     CompleteAbort,
-    /// The id is being forgotten. Never written here; Kafka knows it.
+    /// The id is being deleted. Kafka defines this state, but Trimaran never writes it.
     Dead,
-    /// Its producer is being fenced. Never written here; Kafka knows it.
+    /// The producer is being fenced. Kafka defines this state, but Trimaran never writes it.
     PrepareEpochFence,
 }
 
 impl TransactionState {
-    /// Every state, in the order of the numbers.
+    /// All states, in the order of their stored codes.
     pub const ALL: [Self; 8] = [
         Self::Empty,
         Self::Ongoing,
@@ -34,7 +34,7 @@ impl TransactionState {
         Self::PrepareEpochFence,
     ];
 
-    /// Kafka's name of it.
+    /// Returns Kafka's name for the state.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Empty => "Empty",
@@ -49,13 +49,13 @@ impl TransactionState {
     }
 
     pub(crate) fn code(self) -> i8 {
-        let place = Self::ALL.iter().position(|state| *state == self);
-        place
-            .and_then(|place| i8::try_from(place).ok())
+        let index = Self::ALL.iter().position(|state| *state == self);
+        index
+            .and_then(|index| i8::try_from(index).ok())
             .unwrap_or(0)
     }
 
-    pub(crate) fn of_code(code: i8) -> Option<Self> {
+    pub(crate) fn from_code(code: i8) -> Option<Self> {
         Self::ALL.get(usize::try_from(code).ok()?).copied()
     }
 }

@@ -1,4 +1,4 @@
-//! [`Transaction`]: what the log says of a transactional id.
+//! [`Transaction`]: the persistent state of a transactional id.
 
 use std::collections::BTreeSet;
 
@@ -6,29 +6,29 @@ use trimaran_types::{ProducerEpoch, ProducerId, Timestamp, TopicPartition};
 
 use super::TransactionState;
 
-/// A producer id in the hands of one of its holders.
+/// A producer id and epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProducerIdentity {
-    /// The id.
+    /// The producer id.
     pub producer: ProducerId,
-    /// Which holder. A higher epoch fences the lower ones.
+    /// The producer epoch. A higher epoch fences all lower ones.
     pub epoch: ProducerEpoch,
 }
 
 impl ProducerIdentity {
-    /// Whether no holder may come after this one under the same id: the last epoch is kept, so that it can
-    /// always be fenced.
-    pub(super) const fn is_last(self) -> bool {
+    /// Returns whether no further epoch can be given out for this producer id. The maximum epoch is
+    /// reserved, so that the producer can always be fenced.
+    pub(super) const fn is_epoch_exhausted(self) -> bool {
         self.epoch.0 >= i16::MAX - 1
     }
 
-    /// Whether this is the epoch that is kept for fencing.
-    pub(super) const fn is_spent(self) -> bool {
+    /// Returns whether this is the maximum epoch, which is reserved for fencing.
+    pub(super) const fn is_fencing_epoch(self) -> bool {
         self.epoch.0 == i16::MAX
     }
 
-    /// The next holder; the last epoch has none.
-    pub(super) const fn next(self) -> Self {
+    /// Returns the identity with the next epoch, saturating at the maximum.
+    pub(super) const fn bumped(self) -> Self {
         Self {
             producer: self.producer,
             epoch: ProducerEpoch(self.epoch.0.saturating_add(1)),
@@ -36,49 +36,49 @@ impl ProducerIdentity {
     }
 }
 
-/// How a client does transactions (`transaction.version`).
+/// The version of the transaction protocol that a client uses (`transaction.version`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub struct Protocol(pub i16);
+pub struct TransactionVersion(pub i16);
 
-impl Protocol {
-    /// Each transaction has an epoch of its own, and what is written adds its partition (KIP-890).
-    pub const EPOCH_EACH: Self = Self(2);
+impl TransactionVersion {
+    /// Every transaction bumps the epoch, and a write adds its partition implicitly (KIP-890).
+    pub const V2: Self = Self(2);
 
-    pub(super) fn has_epoch_each(self) -> bool {
-        self >= Self::EPOCH_EACH
+    pub(super) fn bumps_epoch_per_transaction(self) -> bool {
+        self >= Self::V2
     }
 }
 
-/// What the log says of a transactional id.
+/// The persistent state of a transactional id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Transaction {
-    /// The producer id that it writes under.
+    /// The current producer id.
     pub producer: ProducerId,
-    /// The latest epoch; while markers are written, theirs.
+    /// The latest epoch. While markers are being written, it is the epoch that they carry.
     pub epoch: ProducerEpoch,
     /// The epoch that the current producer held before the latest bump. `InitProducerId` still accepts it, because
     /// the producer may not know of the bump (KIP-360, KIP-588). `None` after another producer has taken over.
     pub last_epoch: Option<ProducerEpoch>,
-    /// The id before, whose epochs were used up.
+    /// The previous producer id, whose epochs were exhausted.
     pub previous_producer: Option<ProducerId>,
-    /// The id to go on with once the markers are written.
+    /// The producer id to switch to once the markers are written.
     pub next_producer: Option<ProducerId>,
     /// A transaction that lasts longer is aborted.
     pub timeout_ms: u32,
-    /// How far it is.
+    /// The state of the latest transaction.
     pub state: TransactionState,
-    /// Where records or offsets were written, and no marker yet.
+    /// The partitions of the transaction, until all their markers are written.
     pub partitions: BTreeSet<TopicPartition>,
-    /// When this was written.
+    /// The time of the last state change.
     pub updated_at: Timestamp,
     /// When the transaction got its first partition.
     pub started_at: Option<Timestamp>,
-    /// How the client does transactions.
-    pub protocol: Protocol,
+    /// The client's transaction protocol version.
+    pub protocol: TransactionVersion,
 }
 
 impl Transaction {
-    /// The holder of the id.
+    /// Returns the current producer id and epoch.
     pub const fn identity(&self) -> ProducerIdentity {
         ProducerIdentity {
             producer: self.producer,
@@ -86,7 +86,8 @@ impl Transaction {
         }
     }
 
-    /// Whether the holder was told to go on as this one, which waits for the markers.
+    /// Returns whether `identity` has the next producer id, which takes effect once the markers are
+    /// written.
     pub(super) fn continues_as(&self, identity: ProducerIdentity) -> bool {
         self.next_producer == Some(identity.producer)
     }
@@ -103,8 +104,8 @@ impl Transaction {
         self.epoch = identity.epoch;
     }
 
-    /// When something happens to it by itself: its transaction is aborted, or it is forgotten.
-    pub(super) fn due(&self, id_expiration_ms: u64) -> Option<Timestamp> {
+    /// Returns when the ongoing transaction times out, or when the idle id expires.
+    pub(super) fn deadline(&self, id_expiration_ms: u64) -> Option<Timestamp> {
         let after = |at: Timestamp, ms: u64| {
             Timestamp(at.0.saturating_add(i64::try_from(ms).unwrap_or(i64::MAX)))
         };

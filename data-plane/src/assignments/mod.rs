@@ -1,12 +1,12 @@
-//! [`Assignments`]: the metadata's word about this broker's replicas, carried out.
+//! [`Assignments`]: applies each metadata image to this broker's replicas.
 //!
-//! Follows the image. Replicas that are open hear of it at once, leaders before followers (KIP-631), unless it
-//! concerns very many; those whose folder has to be made, opened or deleted come beside that, and hold up nobody
-//! else. A replica that cannot be opened now is tried again. It decides nothing: which state is newer is for the
-//! owners to say.
+//! Open replicas are updated immediately, leaders before followers (KIP-631), unless a change
+//! affects very many. Logs are created, opened and deleted concurrently, so that they do not delay
+//! other replicas. Failed opens are retried. This module only passes state on: each partition's
+//! owner decides whether a state is newer than its own.
 
 mod changes;
-mod folders;
+mod lifecycle;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -23,22 +23,23 @@ use crate::partition::{AssignedRole, Assignment, PartitionHandle, PartitionRole,
 use crate::replicas::Replicas;
 
 use changes::changes;
-use folders::Folders;
+use lifecycle::ReplicaLifecycle;
 
-/// Pause before replicas that could not be opened are tried again.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// The interval between attempts to open replicas that failed to open.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A change that concerns more replicas is told to some of them at a time, with a pause behind them. When a broker stops
-/// or comes back, thousands have to hear of it, and producers would wait meanwhile. Partitions that they write to get new
-/// leaders by an entry of their own, which comes first.
-const MANY: usize = 100;
-/// How many hear of it at a time, and the pause.
-const UNHURRIED: usize = 10;
-const UNHURRIED_PAUSE: Duration = Duration::from_millis(1);
+/// A change that affects more replicas than this is applied in small batches, with pauses. When a
+/// broker stops or returns, thousands of replicas change, and updating them all at once would delay
+/// producers. Partitions with active producers get their new leaders in a separate, earlier
+/// metadata entry.
+const IMMEDIATE_UPDATES_MAX: usize = 100;
+/// The number of deferred updates per batch.
+const DEFERRED_BATCH_SIZE: usize = 10;
+const DEFERRED_BATCH_INTERVAL: Duration = Duration::from_millis(1);
 
-/// The report to the controllers is made anew so long after a change: it looks at every replica, and a broker's death
-/// comes as many changes.
-const REPORT_PAUSE: Duration = Duration::from_millis(100);
+/// The delay between a change and rebuilding the report to the controllers. A rebuild visits every
+/// replica, and a broker failure arrives as many changes.
+const REPORT_DELAY: Duration = Duration::from_millis(100);
 
 /// Brings the replicas in line with each new image.
 #[derive(Debug)]
@@ -46,32 +47,31 @@ pub struct Assignments {
     replicas: Arc<Replicas>,
     fetchers: Arc<Fetchers>,
     applied: Arc<MetadataImage>,
-    folders: Folders,
-    /// Replicas that are to hear of something with many others, each once however much it is, and when the next ones
-    /// do.
-    unhurried: BTreeSet<TopicIdPartition>,
-    next_unhurried: Instant,
-    /// When the report is made anew; `None` when nothing has changed since.
+    lifecycle: ReplicaLifecycle,
+    /// Replicas with a deferred update. Several changes to one replica coalesce into one update.
+    deferred: BTreeSet<TopicIdPartition>,
+    next_deferred_at: Instant,
+    /// When to rebuild the report, or `None` if it is up to date.
     report_at: Option<Instant>,
 }
 
 impl Assignments {
-    /// Nothing is applied yet; the first image is taken as a whole.
+    /// Starts from an empty image, so the first image is applied in full.
     pub fn new(replicas: Arc<Replicas>, fetchers: Arc<Fetchers>) -> Self {
         Self {
-            folders: Folders::new(Arc::clone(&replicas)),
+            lifecycle: ReplicaLifecycle::new(Arc::clone(&replicas)),
             replicas,
             fetchers,
             applied: Arc::new(MetadataImage::default()),
-            unhurried: BTreeSet::new(),
-            next_unhurried: Instant::now(),
+            deferred: BTreeSet::new(),
+            next_deferred_at: Instant::now(),
             report_at: None,
         }
     }
 
-    /// Applies each image that comes, until it is dropped or no more can come.
+    /// Applies each new image until the future is dropped or the channel closes.
     pub async fn run(mut self, mut images: watch::Receiver<Arc<MetadataImage>>) {
-        let mut retry = tokio::time::interval(RETRY_PAUSE);
+        let mut retry = tokio::time::interval(RETRY_INTERVAL);
         retry.set_missed_tick_behavior(MissedTickBehavior::Delay);
         images.mark_changed();
         loop {
@@ -82,192 +82,195 @@ impl Assignments {
                         return;
                     }
                     let image = Arc::clone(&images.borrow_and_update());
-                    self.take_on(image).await;
+                    self.start_applying(image).await;
                 }
-                Some(tried) = self.folders.next(&self.applied) => self.tried(&tried).await,
-                () = tokio::time::sleep_until(self.next_unhurried), if !self.unhurried.is_empty() => {
-                    self.tell_next().await;
+                Some(attempted) = self.lifecycle.next_completed(&self.applied) => self.on_open_attempts(&attempted).await,
+                () = tokio::time::sleep_until(self.next_deferred_at), if !self.deferred.is_empty() => {
+                    self.update_next_deferred().await;
                 }
                 () = tokio::time::sleep_until(self.report_at.unwrap_or_else(Instant::now)), if self.report_at.is_some() => {
-                    self.report();
+                    self.refresh_report();
                 }
-                () = self.replicas.damage_found() => {
-                    self.retry();
-                    self.report();
+                () = self.replicas.wait_for_damage() => {
+                    self.retry_offline();
+                    self.refresh_report();
                 }
-                _ = retry.tick() => self.retry(),
+                _ = retry.tick() => self.retry_offline(),
             }
         }
     }
 
-    /// Applies one image to its end. The start does so before the broker asks to be unfenced.
+    /// Applies one image completely. At start-up the broker calls this before it requests
+    /// unfencing.
     pub async fn apply(&mut self, image: Arc<MetadataImage>) {
-        self.take_on(image).await;
-        while let Some(tried) = self.folders.next(&self.applied).await {
-            self.tried(&tried).await;
+        self.start_applying(image).await;
+        while let Some(attempted) = self.lifecycle.next_completed(&self.applied).await {
+            self.on_open_attempts(&attempted).await;
         }
-        while !self.unhurried.is_empty() {
-            self.tell_next().await;
+        while !self.deferred.is_empty() {
+            self.update_next_deferred().await;
         }
-        self.report();
+        self.refresh_report();
     }
 
-    fn report(&mut self) {
+    fn refresh_report(&mut self) {
         self.report_at = None;
         self.replicas.update_report(&self.applied);
     }
 
-    /// Passes an image on to the replicas that are open, and notes what is to be done on folders.
-    async fn take_on(&mut self, image: Arc<MetadataImage>) {
-        let own = self.replicas.context().broker_id;
+    /// Updates the open replicas from `image`, and queues the logs to open or delete.
+    async fn start_applying(&mut self, image: Arc<MetadataImage>) {
+        let local_id = self.replicas.context().broker_id;
         let delta = ImageDelta::between(&self.applied, &image);
-        let found = changes(&delta, &self.applied, &image, own);
-        let before = std::mem::replace(&mut self.applied, image);
-        // Only what this process has seen assigned and then taken away is deleted; what lay in the
-        // directory before is the start's to judge.
-        for id in found.ended {
-            self.fetchers.forget(id);
-            if let Some(topic) = before.topics.get(id.topic_id) {
+        let replica_changes = changes(&delta, &self.applied, &image, local_id);
+        let previous = std::mem::replace(&mut self.applied, image);
+        // Delete only replicas whose removal this process has observed. Start-up handles logs that
+        // were already in the directory.
+        for id in replica_changes.removed {
+            self.fetchers.unfollow(id);
+            if let Some(topic) = previous.topics.get(id.topic_id) {
                 let name = TopicPartition {
                     topic: topic.name.clone(),
                     partition: id.partition,
                 };
-                self.folders.delete(name, id.topic_id);
+                self.lifecycle.delete(name, id.topic_id);
             }
         }
         let mut open = Vec::new();
-        self.unhurried.extend(found.with_other_peers);
-        for id in found.touched {
+        self.deferred.extend(replica_changes.peers_changed);
+        for id in replica_changes.updated {
             let handle = self.replicas.table().get(id);
-            match handle.filter(|it| !self.folders.is_ending(it.topic(), id.topic_id)) {
-                Some(handle) if !found.have_settings_changed && self.follows_on(&handle) => {}
+            match handle.filter(|replica| !self.lifecycle.is_pending_deletion(replica.topic(), id.topic_id)) {
+                Some(handle) if !replica_changes.have_settings_changed && self.is_following_current_epoch(&handle) => {}
                 Some(handle) => open.push(handle),
-                None => self.folders.open(id),
+                None => self.lifecycle.open(id),
             }
         }
-        if open.len() > MANY {
-            self.unhurried.extend(open.iter().map(PartitionHandle::id));
+        if open.len() > IMMEDIATE_UPDATES_MAX {
+            self.deferred.extend(open.iter().map(PartitionHandle::id));
         } else {
-            self.tell(open).await;
+            self.update_replicas(open).await;
         }
         if self.replicas.has_reported() {
-            // What has been mended since must not be told again.
-            self.report();
+            // Rebuild now, so that problems that have been repaired are not reported again.
+            self.refresh_report();
         } else {
-            let due = Instant::now() + REPORT_PAUSE;
+            let due = Instant::now() + REPORT_DELAY;
             self.report_at.get_or_insert(due);
         }
     }
 
-    /// Tells some of those that need not hurry.
-    async fn tell_next(&mut self) {
-        let next = std::iter::from_fn(|| self.unhurried.pop_first());
-        let open = next.take(UNHURRIED);
+    /// Applies the next batch of deferred updates.
+    async fn update_next_deferred(&mut self) {
+        let next = std::iter::from_fn(|| self.deferred.pop_first());
+        let open = next.take(DEFERRED_BATCH_SIZE);
         let open = open.filter_map(|id| self.replicas.table().get(id));
         let open = open.collect();
-        self.tell(open).await;
-        self.next_unhurried = Instant::now() + UNHURRIED_PAUSE;
+        self.update_replicas(open).await;
+        self.next_deferred_at = Instant::now() + DEFERRED_BATCH_INTERVAL;
     }
 
-    /// Whether the replica follows the leader that it is to follow. Of ISRs and other brokers only leaders need to
-    /// hear: when a broker dies, something changes in thousands of partitions.
-    fn follows_on(&self, handle: &PartitionHandle) -> bool {
-        let (status, wanted) = (handle.status(), self.applied.partition(handle.id()));
-        let epoch = wanted.map(|state| state.leader_epoch);
+    /// Returns whether the replica already follows the current leader epoch. Only leaders need ISR
+    /// and broker changes, and skipping followers saves thousands of updates when a broker fails.
+    fn is_following_current_epoch(&self, handle: &PartitionHandle) -> bool {
+        let (status, state) = (handle.status(), self.applied.partition(handle.id()));
+        let epoch = state.map(|state| state.leader_epoch);
         status.role == PartitionRole::Follower && status.leader_epoch == epoch
     }
 
-    /// Tries those again that could not be opened.
-    fn retry(&mut self) {
-        for id in self.replicas.refused() {
-            if !self.folders.is_opening(id) {
-                self.folders.open(id);
+    /// Queues the replicas that failed to open for another attempt.
+    fn retry_offline(&mut self) {
+        for id in self.replicas.failed_to_open() {
+            if !self.lifecycle.is_opening(id) {
+                self.lifecycle.open(id);
             }
         }
     }
 
-    /// These replicas are open now, or could not be opened.
-    async fn tried(&mut self, tried: &[TopicIdPartition]) {
+    /// Handles finished attempts to open replicas, successful or not.
+    async fn on_open_attempts(&mut self, on_open_attempts: &[TopicIdPartition]) {
         let mut open = Vec::new();
-        for id in tried {
+        for id in on_open_attempts {
             match self.replicas.table().get(*id) {
                 Some(handle) => open.push(handle),
-                None => self.fetchers.forget(*id),
+                None => self.fetchers.unfollow(*id),
             }
         }
-        let all_are_open = open.len() == tried.len();
-        self.tell(open).await;
+        let all_are_open = open.len() == on_open_attempts.len();
+        self.update_replicas(open).await;
         if !all_are_open {
-            self.report();
+            self.refresh_report();
         }
     }
 
-    /// Tells open replicas what the image wants of them: those that lead first.
-    async fn tell(&mut self, open: Vec<PartitionHandle>) {
+    /// Sends open replicas their assignments from the current image, leaders first.
+    async fn update_replicas(&mut self, open: Vec<PartitionHandle>) {
         let (context, fetchers) = (self.replicas.context(), &self.fetchers);
         let image = &self.applied;
         let leads = |handle: &PartitionHandle| {
             let state = image.partition(handle.id());
             state.is_some_and(|state| state.leader == Some(context.broker_id))
         };
-        // One that is deleted next is followed by another of its name, which the fetchers would take for it.
-        let stay = open
+        // Skip replicas that await deletion: the fetchers would confuse them with a successor of
+        // the same name.
+        let retained = open
             .into_iter()
-            .filter(|it| !self.folders.is_ending(it.topic(), it.id().topic_id));
-        let (leaders, others): (Vec<_>, Vec<_>) = stay.partition(leads);
-        // The partitions of a topic share them, which may be thousands.
+            .filter(|replica| !self.lifecycle.is_pending_deletion(replica.topic(), replica.id().topic_id));
+        let (leaders, others): (Vec<_>, Vec<_>) = retained.partition(leads);
+        // Share the settings between a topic's partitions, of which there may be thousands.
         let mut settings = HashMap::new();
         for handle in leaders.into_iter().chain(others) {
-            if let Some(wanted) = assignment(image, context, &handle, &mut settings) {
-                // What a broker that stops has handed over, it copies no more: with thousands of partitions, producers
-                // waited four times as long meanwhile.
-                let has_left =
+            if let Some(target) = assignment_for(image, context, &handle, &mut settings) {
+                // A stopping broker does not replicate partitions whose leadership it has handed
+                // over. With thousands of partitions, doing so quadrupled produce latency.
+                let has_handed_over =
                     self.replicas.has_resigned() && handle.status().role == PartitionRole::Leader;
-                assign(fetchers, handle, wanted, has_left).await;
+                assign(fetchers, handle, target, has_handed_over).await;
             }
         }
     }
 }
 
-/// What the image wants of a replica; nothing of one that is deleted next.
-fn assignment(
+/// Returns the replica's assignment, or `None` if the image no longer places it on this broker.
+fn assignment_for(
     image: &MetadataImage,
     context: &BrokerContext,
     handle: &PartitionHandle,
     settings: &mut HashMap<(TopicId, usize), Arc<TopicSettings>>,
 ) -> Option<Assignment> {
-    let (id, own) = (handle.id(), context.broker_id);
+    let (id, local_id) = (handle.id(), context.broker_id);
     let state = image.partition(id)?;
-    if !state.replicas.contains(&own) {
+    if !state.replicas.contains(&local_id) {
         return None;
     }
     let settings = settings
         .entry((id.topic_id, state.settled_replicas()))
         .or_insert_with(|| {
             let topic = &handle.topic().topic;
-            Arc::new(TopicSettings::of(
+            Arc::new(TopicSettings::from_image(
                 image,
                 topic,
                 state,
                 &context.log_defaults,
             ))
         });
-    Some(Assignment::of(image, state, own, Arc::clone(settings)))
+    Some(Assignment::from_image(image, state, local_id, Arc::clone(settings)))
 }
 
-/// Tells the replica's owner, and points the fetchers. One that `has_left` follows nobody.
+/// Sends the assignment to the replica's owner and updates the fetchers. A replica that
+/// `has_transferred_leaderships` does not fetch.
 async fn assign(
     fetchers: &Fetchers,
     handle: PartitionHandle,
     assignment: Assignment,
-    has_left: bool,
+    has_handed_over: bool,
 ) {
     let (id, role, epoch) = (handle.id(), assignment.role, assignment.state.leader_epoch);
     if !handle.assign(assignment).await {
         return;
     }
     match role {
-        AssignedRole::Follower { leader } if !has_left => fetchers.follow(handle, leader, epoch),
-        _ => fetchers.forget(id),
+        AssignedRole::Follower { leader } if !has_handed_over => fetchers.follow(handle, leader, epoch),
+        _ => fetchers.unfollow(id),
     }
 }

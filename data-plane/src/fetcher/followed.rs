@@ -1,4 +1,4 @@
-//! [`FollowedPartitions`]: what one loop is to fetch, as the metadata wants it.
+//! [`FollowedPartitions`]: passes added and removed partitions to a fetch loop.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,10 +10,12 @@ use trimaran_types::{LeaderEpoch, TopicIdPartition};
 
 use crate::partition::PartitionHandle;
 
-/// What differs from what the loop knows: the partition as it is to be followed now, or not any more.
+/// Changes that the loop has not seen yet: `Some` to follow a partition in that epoch, `None` to
+/// stop.
 pub(super) type Changes = BTreeMap<TopicIdPartition, Option<(PartitionHandle, LeaderEpoch)>>;
 
-/// Changes of the partitions of one leader. Made by the assignments, taken up by the loop.
+/// Pending changes to the partitions followed on one leader. `Assignments` produces them and the
+/// fetch loop consumes them.
 #[derive(Debug, Default)]
 pub(super) struct FollowedPartitions {
     changes: Mutex<Changes>,
@@ -29,13 +31,13 @@ impl FollowedPartitions {
         self.additions.notify_one();
     }
 
-    /// The loop finds out before its next question; what it is waiting for may go on.
+    /// Removes the partition from the next request. The current long poll is not interrupted.
     pub(super) fn remove(&self, partition: TopicIdPartition) {
         self.changes.lock().insert(partition, None);
     }
 
-    /// Takes what has changed since the last call.
-    pub(super) fn take(&self) -> Changes {
+    /// Returns and clears the pending changes.
+    pub(super) fn take_changes(&self) -> Changes {
         let _ = self.additions.notified().now_or_never();
         std::mem::take(&mut self.changes.lock())
     }
@@ -50,13 +52,13 @@ impl FollowedPartitions {
         self.has_responded.swap(false, Ordering::Relaxed)
     }
 
-    /// Whether there is nothing to take.
-    pub(super) fn is_settled(&self) -> bool {
+    /// Returns whether no changes are pending.
+    pub(super) fn has_no_changes(&self) -> bool {
         self.changes.lock().is_empty()
     }
 
-    /// Waits for something new to follow. What came before the call counts, once.
-    pub(super) async fn additions(&self) {
+    /// Waits until a partition is added. An addition made before the call wakes it once.
+    pub(super) async fn wait_for_addition(&self) {
         self.additions.notified().await;
     }
 }

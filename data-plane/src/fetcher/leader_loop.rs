@@ -1,4 +1,4 @@
-//! [`LeaderLoop`]: fetches everything that this broker follows at one leader.
+//! [`LeaderLoop`]: fetches all partitions that this broker follows on one leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use futures_util::FutureExt as _;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use trimaran_metadata::MetadataImage;
-use trimaran_types::replica::{FetchQuestion, ReplicaFetchResponse};
+use trimaran_types::replica::{IncrementalFetchRequest, ReplicaFetchResponse};
 use trimaran_types::{BrokerEpoch, BrokerId};
 
 use super::backoff::Backoff;
@@ -16,16 +16,17 @@ use super::positions::Positions;
 use super::throttle::Throttle;
 use crate::context::BrokerContext;
 use crate::failures::FailureKind;
-use crate::network::{FetchStream, NoAnswer};
+use crate::network::{FetchStream, RpcError};
 
-/// An empty answer that comes sooner than this is no long poll: the loop slows down by itself.
-const ANSWER_SOONEST: Duration = Duration::from_millis(5);
-const SLOW_DOWN: Duration = Duration::from_millis(20);
+/// An empty response that arrives sooner than this was not long-polled, so the loop sleeps to avoid
+/// spinning.
+const LONG_POLL_MIN: Duration = Duration::from_millis(5);
+const EMPTY_RESPONSE_DELAY: Duration = Duration::from_millis(20);
 
-/// How much longer than the long poll an answer may take before the leader counts as hanging.
-const GRACE: Duration = Duration::from_secs(3);
+/// How long a response may take beyond the long poll before the request times out.
+const RESPONSE_GRACE: Duration = Duration::from_secs(3);
 
-/// One loop; see the module.
+/// The fetch loop for one leader.
 #[derive(Debug)]
 pub(super) struct LeaderLoop {
     context: BrokerContext,
@@ -35,15 +36,15 @@ pub(super) struct LeaderLoop {
     fetch_failed: Arc<Notify>,
     positions: Positions,
     backoff: Backoff,
-    /// The connection of the last exchange, for the next one.
-    stream: Option<Kept>,
+    /// The connection to reuse for the next request.
+    stream: Option<IdleConnection>,
 }
 
-/// A connection to a leader on which nothing is owed, and where it leads.
-type Kept = (String, Box<dyn FetchStream>);
+/// A leader's address and a connection to it with no request in flight.
+type IdleConnection = (String, Box<dyn FetchStream>);
 
-/// Where a leader is, and in which run.
-type Location = (String, BrokerEpoch);
+/// A leader's inter-broker address and broker epoch.
+type LeaderEndpoint = (String, BrokerEpoch);
 
 impl LeaderLoop {
     pub(super) fn new(
@@ -68,93 +69,94 @@ impl LeaderLoop {
     pub(super) async fn run(mut self) {
         let mut image = self.context.image.clone();
         loop {
-            let changes = self.followed.take();
-            self.positions.follow(changes, &self.throttle).await;
+            let changes = self.followed.take_changes();
+            self.positions.apply_changes(changes, &self.throttle).await;
             if self.positions.is_empty() {
-                self.followed.additions().await;
+                self.followed.wait_for_addition().await;
                 continue;
             }
-            let place = location_of(&image.borrow_and_update(), self.leader);
-            match (&place, self.context.current_broker_epoch()) {
-                (Some(place), Some(epoch)) => self.fetch(&mut image, place, epoch).await,
+            let endpoint = endpoint_of(&image.borrow_and_update(), self.leader);
+            match (&endpoint, self.context.current_broker_epoch()) {
+                (Some(endpoint), Some(epoch)) => self.fetch(&mut image, endpoint, epoch).await,
                 _ => {
-                    let pause = self.backoff.failed();
-                    pause_until_moved(&mut image, self.leader, place.as_ref(), pause).await;
+                    let pause = self.backoff.next_delay();
+                    back_off(&mut image, self.leader, endpoint.as_ref(), pause).await;
                 }
             }
         }
     }
 
-    /// One exchange with the leader, or one wait for a reason to have one.
+    /// Sends one fetch and delivers its response, or waits until there is something to fetch.
     async fn fetch(
         &mut self,
         image: &mut watch::Receiver<Arc<MetadataImage>>,
-        place: &Location,
+        endpoint: &LeaderEndpoint,
         broker_epoch: BrokerEpoch,
     ) {
-        self.positions.hear(&self.throttle).await;
-        self.stream.take_if(|(to, _)| *to != place.0);
-        let is_kept = self.stream.is_some();
-        if !is_kept {
-            self.positions.begin_stream();
+        self.positions.collect_replies(&self.throttle).await;
+        self.stream.take_if(|(to, _)| *to != endpoint.0);
+        let is_reused = self.stream.is_some();
+        if !is_reused {
+            self.positions.reset_session();
         }
         let wait = self.context.replication.fetch_wait_max;
         let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
-        let (begun, own) = (Instant::now(), (self.context.broker_id, broker_epoch));
-        let Some(question) = self.positions.question(begun, own, wait_ms) else {
-            // What is followed no more makes no noise, and owners may have to be heard.
-            if self.followed.is_settled() {
-                let until = self.positions.next_turn();
+        let (started, identity) = (Instant::now(), (self.context.broker_id, broker_epoch));
+        let Some(request) = self.positions.build_request(started, identity, wait_ms) else {
+            // Do not sleep while changes are pending: removals send no notification, and owners'
+            // replies may be outstanding.
+            if self.followed.has_no_changes() {
+                let until = self.positions.next_resume_at();
                 tokio::select! {
-                    () = self.followed.additions() => {}
+                    () = self.followed.wait_for_addition() => {}
                     () = sleep_until(until) => {}
                 }
             }
             return;
         };
-        match self.exchange(&place.0, &question).await {
+        match self.send_request(&endpoint.0, &request).await {
             Ok(response) => {
-                self.backoff.succeeded();
+                self.backoff.reset();
                 let failures = &self.context.failures;
                 failures.resolve(FailureKind::FetchFailing, self.leader);
                 self.followed.leader_responded();
                 let is_empty = response.partitions.is_empty();
                 self.positions.deliver(response, &self.throttle).await;
-                let is_early = question.wait_ms > 10 && begun.elapsed() < ANSWER_SOONEST;
-                if is_empty && is_early && self.followed.is_settled() {
-                    tokio::time::sleep(SLOW_DOWN).await;
+                let is_early = request.wait_ms > 10 && started.elapsed() < LONG_POLL_MIN;
+                if is_empty && is_early && self.followed.has_no_changes() {
+                    tokio::time::sleep(EMPTY_RESPONSE_DELAY).await;
                 }
             }
-            // A stream that has ended since the last fetch says nothing about the leader: a new one is tried at once.
-            Err(_) if is_kept => self.fetch_failed.notify_one(),
+            // A reused connection may have closed while idle, so reconnect without backing off.
+            Err(_) if is_reused => self.fetch_failed.notify_one(),
             Err(error) => {
                 self.fetch_failed.notify_one();
-                let pause = self.backoff.failed();
+                let pause = self.backoff.next_delay();
                 let failures = &self.context.failures;
                 failures.record(FailureKind::FetchFailing, self.leader, &error);
-                if self.backoff.is_first() {
+                if self.backoff.is_first_failure() {
                     tracing::warn!(
                         leader = %self.leader,
-                        address = place.0,
+                        address = endpoint.0,
                         %error,
-                        "cannot copy from a leader; trying again"
+                        "cannot fetch from the leader; retrying"
                     );
                 }
-                pause_until_moved(image, self.leader, Some(place), pause).await;
+                back_off(image, self.leader, Some(endpoint), pause).await;
             }
         }
     }
 
-    /// Asks the leader at `address`, on the stream of the last exchange where there is one. It is left for the next
-    /// one only when nothing is owed on it.
-    async fn exchange(
+    /// Sends `request` to the leader at `address`, reusing the idle connection if there is one. The
+    /// connection is retained only after a complete response.
+    async fn send_request(
         &mut self,
         address: &str,
-        question: &FetchQuestion,
-    ) -> Result<ReplicaFetchResponse, NoAnswer> {
-        let wait_ms = question.wait_ms;
+        request: &IncrementalFetchRequest,
+    ) -> Result<ReplicaFetchResponse, RpcError> {
+        let wait_ms = request.wait_ms;
         let progress = crate::transfer_progress::TransferProgress::default();
-        let asking = async {
+        let round_trip = async {
             let mut stream = match self.stream.take() {
                 Some((_, stream)) => stream,
                 None => {
@@ -164,37 +166,37 @@ impl LeaderLoop {
             };
             stream.report_progress_to(&progress);
             // New partitions must not wait for the long poll to end.
-            let hurry = self.followed.additions().boxed();
-            let response = stream.ask(question, hurry).await?;
+            let interrupt = self.followed.wait_for_addition().boxed();
+            let response = stream.fetch(request, interrupt).await?;
             self.stream = Some((address.to_owned(), stream));
             Ok(response)
         };
-        let limit = Duration::from_millis(wait_ms) + GRACE;
-        match progress.unless_stalled(limit, asking).await {
-            Ok(answer) => answer,
-            Err(_) => Err(NoAnswer(format!(
-                "no answer within {wait_ms} ms and {} s more",
-                GRACE.as_secs()
+        let limit = Duration::from_millis(wait_ms) + RESPONSE_GRACE;
+        match progress.unless_stalled(limit, round_trip).await {
+            Ok(result) => result,
+            Err(_) => Err(RpcError(format!(
+                "no response within {wait_ms} ms plus a grace period of {} s",
+                RESPONSE_GRACE.as_secs()
             ))),
         }
     }
 }
 
-/// Pauses after a failure, but no longer than until the leader is somewhere else.
-async fn pause_until_moved(
+/// Sleeps for `pause` after a failure, or until the leader's endpoint changes.
+async fn back_off(
     image: &mut watch::Receiver<Arc<MetadataImage>>,
     leader: BrokerId,
-    failed_at: Option<&Location>,
+    failed_endpoint: Option<&LeaderEndpoint>,
     pause: Duration,
 ) {
-    let moved = image.wait_for(|image| location_of(image, leader).as_ref() != failed_at);
+    let endpoint_changed = image.wait_for(|image| endpoint_of(image, leader).as_ref() != failed_endpoint);
     tokio::select! {
-        _ = moved => {}
+        _ = endpoint_changed => {}
         () = tokio::time::sleep(pause) => {}
     }
 }
 
-fn location_of(image: &MetadataImage, broker: BrokerId) -> Option<Location> {
+fn endpoint_of(image: &MetadataImage, broker: BrokerId) -> Option<LeaderEndpoint> {
     let registration = image.brokers.get(broker)?;
     Some((
         registration.inter_node_address.clone(),

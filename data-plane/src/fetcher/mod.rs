@@ -1,11 +1,13 @@
-//! The followers' side of replication: one loop for each leader broker.
+//! The follower side of replication: one fetch loop per leader broker.
 //!
-//! A loop asks its leader for all partitions that this broker follows there in one long poll, hands
-//! each answer to the partition's owner, and asks on when the records are written and synced, so
-//! that each fetch reports where its replica stands. One whose sync takes long is left out meanwhile.
-//! Leaders that cannot be reached are tried again with growing pauses, and at once when the metadata says
-//! that they are elsewhere. Replicas that a reassignment adds may be held back until they have all that is
-//! committed; nobody else is.
+//! Each loop fetches all partitions that this broker follows on that leader in one long poll, and
+//! passes each result to the partition's owner. It fetches again once the records are written and
+//! synced, so that every request reports the replica's position. A partition whose sync is slow is
+//! left out until the sync finishes.
+//!
+//! An unreachable leader is retried with exponential backoff, or immediately when its registration
+//! changes. Only replicas that a reassignment adds are throttled, and only until they reach the
+//! high watermark.
 
 mod backoff;
 mod followed;
@@ -29,7 +31,7 @@ use followed::FollowedPartitions;
 use leader_loop::LeaderLoop;
 use throttle::Throttle;
 
-/// The loops of this broker, by leader.
+/// This broker's fetch loops, one per leader.
 #[derive(Debug)]
 pub struct Fetchers {
     context: BrokerContext,
@@ -42,13 +44,13 @@ pub struct Fetchers {
 #[derive(Debug, Default)]
 struct State {
     loops: HashMap<BrokerId, (Arc<FollowedPartitions>, JoinHandle<()>)>,
-    /// Where each partition is followed.
-    places: HashMap<TopicIdPartition, (BrokerId, LeaderEpoch)>,
+    /// The leader and leader epoch that each partition follows.
+    leaders: HashMap<TopicIdPartition, (BrokerId, LeaderEpoch)>,
     stopped: bool,
 }
 
 impl Fetchers {
-    /// No loop yet.
+    /// Creates an empty set of fetchers.
     pub fn new(context: BrokerContext) -> Self {
         Self {
             throttle: Arc::new(Throttle::new(context.clone())),
@@ -58,37 +60,37 @@ impl Fetchers {
         }
     }
 
-    /// Follows the partition at `leader`. A new leader epoch begins anew, even at the same leader
-    /// (KIP-595); the same one changes nothing.
+    /// Starts fetching the partition from `leader`. A new leader epoch resets the fetch state, even
+    /// if the leader is the same (KIP-595). Repeating the current epoch has no effect.
     pub fn follow(&self, handle: PartitionHandle, leader: BrokerId, epoch: LeaderEpoch) {
         let mut state = self.state.lock();
         let id = handle.id();
-        if state.stopped || state.places.get(&id) == Some(&(leader, epoch)) {
+        if state.stopped || state.leaders.get(&id) == Some(&(leader, epoch)) {
             return;
         }
-        state.forget(id);
-        state.places.insert(id, (leader, epoch));
+        state.unfollow(id);
+        state.leaders.insert(id, (leader, epoch));
         let (followed, _) = state.loops.entry(leader).or_insert_with(|| {
             let followed = Arc::new(FollowedPartitions::default());
             let throttle = Arc::clone(&self.throttle);
             let fetch_failed = Arc::clone(&self.fetch_failed);
             let shared = (self.context.clone(), throttle);
-            let fetching = LeaderLoop::new(shared, leader, Arc::clone(&followed), fetch_failed);
-            (followed, tokio::spawn(fetching.run()))
+            let leader_loop = LeaderLoop::new(shared, leader, Arc::clone(&followed), fetch_failed);
+            (followed, tokio::spawn(leader_loop.run()))
         });
         followed.insert(handle, epoch);
     }
 
-    /// Follows the partition no more.
-    pub fn forget(&self, partition: TopicIdPartition) {
-        self.state.lock().forget(partition);
+    /// Stops fetching the partition.
+    pub fn unfollow(&self, partition: TopicIdPartition) {
+        self.state.lock().unfollow(partition);
     }
 
-    /// Ends all loops; what was being copied stays as it is.
+    /// Aborts all fetch loops. Records that were already replicated are unaffected.
     pub fn stop(&self) {
         let mut state = self.state.lock();
         state.stopped = true;
-        state.places.clear();
+        state.leaders.clear();
         for (_, (_, task)) in state.loops.drain() {
             task.abort();
         }
@@ -96,8 +98,8 @@ impl Fetchers {
 }
 
 impl State {
-    fn forget(&mut self, partition: TopicIdPartition) {
-        if let Some((leader, _)) = self.places.remove(&partition)
+    fn unfollow(&mut self, partition: TopicIdPartition) {
+        if let Some((leader, _)) = self.leaders.remove(&partition)
             && let Some((followed, _)) = self.loops.get(&leader)
         {
             followed.remove(partition);

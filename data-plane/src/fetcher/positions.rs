@@ -1,7 +1,6 @@
-//! [`Positions`]: what a loop remembers of each partition, the questions that it makes of them, and the answers, handed
-//! to the owners, of which each tells how to go on.
+//! [`Positions`]: the per-partition state of a fetch loop. It builds fetch requests, delivers the results to the partitions' owners, and collects their next positions.
 //!
-//! Of thousands of partitions few have news, and only those are looked at.
+//! Requests are incremental: of thousands of partitions, only the few that changed are visited.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -12,68 +11,69 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 use trimaran_replication::follower::FetchPosition;
 use trimaran_types::limits::REPLICA_FETCH_BYTES_MAX;
-use trimaran_types::replica::{FetchPartition, FetchQuestion, ReplicaFetchResponse};
+use trimaran_types::replica::{FetchPartition, IncrementalFetchRequest, ReplicaFetchResponse};
 use trimaran_types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicIdPartition};
 
 use super::backoff::Backoff;
 use super::followed::{Changes, FollowedPartitions};
 use super::throttle::Throttle;
-use crate::partition::{Event, Fetched, FollowerNext, PartitionHandle};
+use crate::partition::{Event, Fetched, NextFetch, PartitionHandle};
 
-/// A sync that takes longer, in milliseconds, holds up its own partition alone.
-const SYNC_LONG_MS: u64 = 5;
-const SYNC_LONG: Duration = Duration::from_millis(SYNC_LONG_MS);
+/// A sync that takes longer than this delays only its own partition.
+const SLOW_SYNC_MS: u64 = 5;
+const SLOW_SYNC: Duration = Duration::from_millis(SLOW_SYNC_MS);
 
-/// One partition, as its loop sees it.
+/// The fetch state of one partition.
 #[derive(Debug)]
-struct Following {
+struct PartitionFetchState {
     handle: PartitionHandle,
     epoch: LeaderEpoch,
-    /// What to ask next; `None` when this leader epoch has nothing more to give.
+    /// The next position to fetch, or `None` if fetching has stopped for this leader epoch.
     position: Option<FetchPosition>,
     paused_until: Option<Instant>,
     backoff: Backoff,
-    /// Its owner has not said yet how to go on.
-    is_busy: bool,
+    /// Whether the owner has yet to reply with the next position.
+    awaits_owner: bool,
 }
 
-impl Following {
-    /// What it is to be asked for now, if it is.
-    fn wanted(&self, now: Instant) -> Option<FetchPosition> {
+impl PartitionFetchState {
+    /// Returns the position to fetch, unless the partition is paused or awaits its owner.
+    fn fetchable(&self, now: Instant) -> Option<FetchPosition> {
         let is_paused = self.paused_until.is_some_and(|until| until > now);
-        self.position.filter(|_| !self.is_busy && !is_paused)
+        self.position.filter(|_| !self.awaits_owner && !is_paused)
     }
 }
 
-/// What an owner was given, and is to answer when that is written and synced.
+/// An owner's outstanding reply, which it sends once the fetched records are written and synced.
 #[derive(Debug)]
-struct Given {
+struct PendingReply {
     id: TopicIdPartition,
     epoch: LeaderEpoch,
-    next: oneshot::Receiver<FollowerNext>,
+    receiver: oneshot::Receiver<NextFetch>,
     bytes: usize,
     high_watermark: Offset,
-    /// Until then the others wait for it.
-    late: Instant,
+    /// The other partitions wait for this reply until then.
+    deadline: Instant,
 }
 
 /// The partitions of one loop.
 #[derive(Debug, Default)]
 pub(super) struct Positions {
     followed: Arc<FollowedPartitions>,
-    by_id: BTreeMap<TopicIdPartition, Following>,
-    /// What the leader was asked for on this stream, and remembers.
-    asked: BTreeMap<TopicIdPartition, FetchPosition>,
-    /// Where what is wanted may differ from that.
-    news: BTreeSet<TopicIdPartition>,
+    by_id: BTreeMap<TopicIdPartition, PartitionFetchState>,
+    /// The positions that the leader has cached in this connection's fetch session.
+    session: BTreeMap<TopicIdPartition, FetchPosition>,
+    /// The partitions whose position may differ from `session`.
+    dirty: BTreeSet<TopicIdPartition>,
     pauses: BTreeSet<(Instant, TopicIdPartition)>,
-    given: Vec<Given>,
-    /// The partition that the last question began with, so that none starves behind a full answer.
-    turn: Option<TopicIdPartition>,
+    pending: Vec<PendingReply>,
+    /// The first partition of the previous request. It rotates so that no partition starves when
+    /// responses are full.
+    first_partition: Option<TopicIdPartition>,
 }
 
 impl Positions {
-    /// None yet of those in `followed`.
+    /// Creates an empty state for the partitions that `followed` will supply.
     pub(super) fn new(followed: Arc<FollowedPartitions>) -> Self {
         Self {
             followed,
@@ -81,207 +81,211 @@ impl Positions {
         }
     }
 
-    /// Whether nothing is followed.
+    /// Returns whether no partition is followed.
     pub(super) fn is_empty(&self) -> bool {
         self.by_id.is_empty()
     }
 
-    /// Follows what is wanted now; new partitions are asked where they stand.
-    pub(super) async fn follow(&mut self, changes: Changes, throttle: &Throttle) {
+    /// Adds and removes partitions, and queries the owners of new ones for their positions.
+    pub(super) async fn apply_changes(&mut self, changes: Changes, throttle: &Throttle) {
         let mut has_new = false;
-        for (id, wanted) in changes {
+        for (id, change) in changes {
             self.by_id.remove(&id);
-            self.news.insert(id);
-            let Some((handle, epoch)) = wanted else {
+            self.dirty.insert(id);
+            let Some((handle, epoch)) = change else {
                 continue;
             };
-            let (reply, next) = oneshot::channel();
-            if !handle.send(Event::Where(reply)).await {
+            let (reply, receiver) = oneshot::channel();
+            if !handle.send(Event::GetFetchPosition(reply)).await {
                 continue;
             }
             has_new = true;
-            self.given.push(Given {
+            self.pending.push(PendingReply {
                 id,
                 epoch,
-                next,
+                receiver,
                 bytes: 0,
                 high_watermark: Offset::ZERO,
-                late: Instant::now() + SYNC_LONG,
+                deadline: Instant::now() + SLOW_SYNC,
             });
-            let following = Following {
+            let state = PartitionFetchState {
                 handle,
                 epoch,
                 position: None,
                 paused_until: None,
                 backoff: Backoff::default(),
-                is_busy: true,
+                awaits_owner: true,
             };
-            self.by_id.insert(id, following);
+            self.by_id.insert(id, state);
         }
         if has_new {
             tokio::task::yield_now().await;
-            self.hear(throttle).await;
+            self.collect_replies(throttle).await;
         }
     }
 
-    /// The leader knows of nothing that was asked: there is a new stream to it.
-    pub(super) fn begin_stream(&mut self) {
-        self.asked.clear();
-        self.news.extend(self.by_id.keys());
+    /// Resets the fetch session for a new connection, so that the next request lists every
+    /// partition.
+    pub(super) fn reset_session(&mut self) {
+        self.session.clear();
+        self.dirty.extend(self.by_id.keys());
     }
 
-    /// When the first pause ends; `None` when nothing is paused.
-    pub(super) fn next_turn(&self) -> Option<Instant> {
+    /// Returns when the earliest pause ends, or `None` if no partition is paused.
+    pub(super) fn next_resume_at(&self) -> Option<Instant> {
         self.pauses.first().map(|(until, _)| *until)
     }
 
-    /// A question about all partitions that are not paused; `None` when there is nothing to ask or to take back.
-    pub(super) fn question(
+    /// Builds the next incremental request, or returns `None` if there is nothing to fetch or to
+    /// remove from the session.
+    pub(super) fn build_request(
         &mut self,
         now: Instant,
         (replica_id, broker_epoch): (BrokerId, BrokerEpoch),
         wait_ms: u64,
-    ) -> Option<FetchQuestion> {
-        while self.next_turn().is_some_and(|until| until <= now) {
-            let over = self.pauses.pop_first();
-            self.news.extend(over.map(|(_, id)| id));
+    ) -> Option<IncrementalFetchRequest> {
+        while self.next_resume_at().is_some_and(|until| until <= now) {
+            let expired = self.pauses.pop_first();
+            self.dirty.extend(expired.map(|(_, id)| id));
         }
-        let (mut changed, mut gone) = (Vec::new(), Vec::new());
-        for id in std::mem::take(&mut self.news) {
-            let wanted = self.by_id.get(&id).and_then(|known| known.wanted(now));
-            match wanted {
+        let (mut changed, mut removed) = (Vec::new(), Vec::new());
+        for id in std::mem::take(&mut self.dirty) {
+            let fetchable = self.by_id.get(&id).and_then(|entry| entry.fetchable(now));
+            match fetchable {
                 Some(position) => {
-                    if self.asked.insert(id, position) != Some(position) {
-                        changed.push(fetch_of(id, position));
+                    if self.session.insert(id, position) != Some(position) {
+                        changed.push(to_fetch_partition(id, position));
                     }
                 }
-                None => gone.extend(self.asked.remove(&id).map(|_| id)),
+                None => removed.extend(self.session.remove(&id).map(|_| id)),
             }
         }
-        if self.asked.is_empty() && gone.is_empty() {
+        if self.session.is_empty() && removed.is_empty() {
             return None;
         }
-        let after = self.turn.map_or(Unbounded, Excluded);
-        let next = self.asked.range((after, Unbounded)).next();
-        let next = next.or_else(|| self.asked.first_key_value());
-        self.turn = next.map(|(id, _)| *id);
-        Some(FetchQuestion {
+        let after = self.first_partition.map_or(Unbounded, Excluded);
+        let next = self.session.range((after, Unbounded)).next();
+        let next = next.or_else(|| self.session.first_key_value());
+        self.first_partition = next.map(|(id, _)| *id);
+        Some(IncrementalFetchRequest {
             replica_id,
             broker_epoch,
             wait_ms: self.wait_ms(now, wait_ms),
             bytes_max: REPLICA_FETCH_BYTES_MAX,
-            first: self.turn,
+            first_partition: self.first_partition,
             changed,
-            gone,
+            removed,
         })
     }
 
-    /// How long the leader may hold the answer.
+    /// Returns how long the leader may delay its response.
     fn wait_ms(&self, now: Instant, wait_ms: u64) -> u64 {
-        if self.asked.is_empty() {
+        if self.session.is_empty() {
             return 0;
         }
         // A pause that ends soon must not wait for the long poll.
-        let pause_ms = self.next_turn().map(|until| {
+        let pause_ms = self.next_resume_at().map(|until| {
             let pause = until.saturating_duration_since(now).as_millis();
             u64::try_from(pause).unwrap_or(u64::MAX).max(1)
         });
-        // Nor must the word that something is synced.
-        let sync_ms = (!self.given.is_empty()).then_some(SYNC_LONG_MS);
+        // Keep the long poll short while a sync is pending, so that the leader learns of it
+        // promptly.
+        let sync_ms = (!self.pending.is_empty()).then_some(SLOW_SYNC_MS);
         let waits = [Some(wait_ms), pause_ms, sync_ms];
         waits.into_iter().flatten().min().unwrap_or(wait_ms)
     }
 
-    /// Gives every partition its part, and waits until all of them have written and synced it, or one takes
-    /// long.
+    /// Passes each partition's result to its owner, and waits until all have written and synced it
+    /// or their deadline passes.
     pub(super) async fn deliver(&mut self, response: ReplicaFetchResponse, throttle: &Throttle) {
         for result in response.partitions {
             let id = result.partition;
-            let Some(known) = self.by_id.get_mut(&id) else {
+            let Some(entry) = self.by_id.get_mut(&id) else {
                 continue;
             };
-            let Some(asked) = known.position else {
+            let Some(position) = entry.position else {
                 continue;
             };
-            self.news.insert(id);
-            let (reply, next) = oneshot::channel();
-            let given = Given {
+            self.dirty.insert(id);
+            let (reply, receiver) = oneshot::channel();
+            let pending = PendingReply {
                 id,
-                epoch: known.epoch,
-                next,
+                epoch: entry.epoch,
+                receiver,
                 bytes: result.records.len(),
                 high_watermark: result.high_watermark,
-                late: Instant::now() + SYNC_LONG,
+                deadline: Instant::now() + SLOW_SYNC,
             };
             let fetched = Box::new(Fetched {
-                asked,
+                position,
                 result,
                 reply,
             });
-            if known.handle.send(Event::Fetched(fetched)).await {
-                known.is_busy = true;
-                self.given.push(given);
+            if entry.handle.send(Event::Fetched(fetched)).await {
+                entry.awaits_owner = true;
+                self.pending.push(pending);
             } else {
-                known.position = None;
+                entry.position = None;
             }
         }
-        // Who need not sync has written it after this, and no timer is set for them.
+        // Yield so that owners that need no sync can reply before any timer is set.
         tokio::task::yield_now().await;
-        self.hear(throttle).await;
+        self.collect_replies(throttle).await;
     }
 
-    /// Hears from owners how to go on: from each, until it is late, and from then on only while there is nothing
-    /// else to do. Their disk may hang, and others of this loop lie on another one.
-    pub(super) async fn hear(&mut self, throttle: &Throttle) {
-        while !self.given.is_empty() {
-            for mut given in std::mem::take(&mut self.given) {
-                match timeout_at(given.late, &mut given.next).await {
-                    Ok(next) => self.go_on(&given, next.ok(), throttle),
-                    Err(_) => self.given.push(given),
+    /// Waits for each owner's reply until its deadline, and beyond that only while there is nothing
+    /// else to do. One disk may hang while other partitions of this loop are on a healthy one.
+    pub(super) async fn collect_replies(&mut self, throttle: &Throttle) {
+        while !self.pending.is_empty() {
+            for mut pending in std::mem::take(&mut self.pending) {
+                match timeout_at(pending.deadline, &mut pending.receiver).await {
+                    Ok(next) => self.on_owner_reply(&pending, next.ok(), throttle),
+                    Err(_) => self.pending.push(pending),
                 }
             }
             let now = Instant::now();
-            let is_wanted = |known: &Following| known.wanted(now).is_some();
-            if !self.followed.is_settled() || self.by_id.values().any(is_wanted) {
+            let is_fetchable = |entry: &PartitionFetchState| entry.fetchable(now).is_some();
+            if !self.followed.has_no_changes() || self.by_id.values().any(is_fetchable) {
                 return;
             }
-            for given in &mut self.given {
-                given.late = now + SYNC_LONG;
+            for pending in &mut self.pending {
+                pending.deadline = now + SLOW_SYNC;
             }
         }
     }
 
-    fn go_on(&mut self, given: &Given, next: Option<FollowerNext>, throttle: &Throttle) {
-        let known = self.by_id.get_mut(&given.id);
-        // A replica that has begun another epoch is another entry, which comes with the metadata.
-        let Some(known) = known.filter(|known| known.epoch == given.epoch) else {
+    fn on_owner_reply(&mut self, pending: &PendingReply, next: Option<NextFetch>, throttle: &Throttle) {
+        let entry = self.by_id.get_mut(&pending.id);
+        // Ignore a reply for an old epoch. The metadata update creates a new entry.
+        let Some(entry) = entry.filter(|entry| entry.epoch == pending.epoch) else {
             return;
         };
-        known.is_busy = false;
-        self.news.insert(given.id);
-        let Some(FollowerNext { position, pause }) = next else {
-            known.position = None;
+        entry.awaits_owner = false;
+        self.dirty.insert(pending.id);
+        let Some(NextFetch { position, pause }) = next else {
+            entry.position = None;
             return;
         };
-        known.position = position.filter(|position| position.leader_epoch == given.epoch);
+        entry.position = position.filter(|position| position.leader_epoch == pending.epoch);
         if pause {
-            known.paused_until = Some(Instant::now() + known.backoff.failed());
+            entry.paused_until = Some(Instant::now() + entry.backoff.next_delay());
         } else {
-            // Who has all that is committed may be in sync, or about to be.
-            let lags = known
+            // Do not throttle a replica at the high watermark: it may be in the ISR or about to
+            // join.
+            let lags = entry
                 .position
-                .is_some_and(|it| it.fetch_offset < given.high_watermark);
-            let pause = lags.then(|| throttle.pause_after(given.id, given.bytes));
-            known.paused_until = pause.flatten();
-            known.backoff.succeeded();
+                .is_some_and(|next_position| next_position.fetch_offset < pending.high_watermark);
+            let pause = lags.then(|| throttle.pause_after(pending.id, pending.bytes));
+            entry.paused_until = pause.flatten();
+            entry.backoff.reset();
         }
-        if let (Some(until), Some(_)) = (known.paused_until, known.position) {
-            self.pauses.insert((until, given.id));
+        if let (Some(until), Some(_)) = (entry.paused_until, entry.position) {
+            self.pauses.insert((until, pending.id));
         }
     }
 }
 
-fn fetch_of(partition: TopicIdPartition, position: FetchPosition) -> FetchPartition {
+fn to_fetch_partition(partition: TopicIdPartition, position: FetchPosition) -> FetchPartition {
     FetchPartition {
         partition,
         current_leader_epoch: position.leader_epoch,

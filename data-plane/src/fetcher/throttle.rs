@@ -1,4 +1,4 @@
-//! [`Throttle`]: how fast replicas that a reassignment adds are copied.
+//! [`Throttle`]: limits the replication rate of replicas that a reassignment adds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,14 +11,14 @@ use trimaran_types::{BrokerId, MetadataOffset, TopicIdPartition};
 use crate::context::BrokerContext;
 use crate::rate_limit::RateLimit;
 
-/// Bytes a second that a broker takes in for all replicas which reassignments add; absent: as many as
-/// come. Kafka's name.
-const TAKEN: &str = "follower.replication.throttled.rate";
+/// Kafka's setting for the bytes per second that a broker fetches for all such replicas. Unlimited
+/// if unset.
+const FOLLOWER_RATE_KEY: &str = "follower.replication.throttled.rate";
 
-/// Bytes a second that a broker gives to all such replicas of others.
-const GIVEN: &str = "leader.replication.throttled.rate";
+/// Kafka's setting for the bytes per second that a broker sends to all such replicas.
+const LEADER_RATE_KEY: &str = "leader.replication.throttled.rate";
 
-/// One for all loops of a broker.
+/// The replication throttle that all fetch loops of a broker share.
 #[derive(Debug)]
 pub(super) struct Throttle {
     context: BrokerContext,
@@ -27,15 +27,16 @@ pub(super) struct Throttle {
 
 #[derive(Debug, Default)]
 struct Limits {
-    own: RateLimit,
+    inbound: RateLimit,
     leaders: BTreeMap<BrokerId, LeaderLimit>,
 }
 
-/// What may be taken from one leader.
+/// This broker's share of one leader's outbound rate.
 #[derive(Debug, Default)]
 struct LeaderLimit {
     rate_limit: RateLimit,
-    /// How many brokers copy from it, by the metadata up to there.
+    /// The cached number of throttled followers of this leader, with the metadata offset at which
+    /// they were counted.
     followers: (MetadataOffset, u64),
 }
 
@@ -47,26 +48,27 @@ impl Throttle {
         }
     }
 
-    /// Until when a replica that lags behind must wait, after so many bytes.
+    /// Returns when a lagging replica may fetch again after receiving `bytes`, or `None` if it is
+    /// not throttled.
     pub(super) fn pause_after(&self, partition: TopicIdPartition, bytes: usize) -> Option<Instant> {
-        let (own, image) = (self.context.broker_id, self.context.current_image());
+        let (local_id, image) = (self.context.broker_id, self.context.current_image());
         let state = image.partition(partition)?;
-        if !is_copied(state, own) {
+        if !is_throttled(state, local_id) {
             return None;
         }
         let rate = |broker, key| image.broker_config(broker, key)?.parse::<u64>().ok();
         let leader = state.leader?;
-        let (taken, given) = (rate(own, TAKEN), rate(leader, GIVEN));
-        if (taken, given) == (None, None) {
+        let (follower_rate, leader_rate) = (rate(local_id, FOLLOWER_RATE_KEY), rate(leader, LEADER_RATE_KEY));
+        if (follower_rate, leader_rate) == (None, None) {
             return None;
         }
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
         let now = Instant::now();
         let mut limits = self.limits.lock();
-        let own_pause = limits.own.pause_after(bytes, taken, now.into_std());
-        let from = limits.leaders.entry(leader).or_default();
-        let pause = from.pause_after(bytes, given, &image, leader, now);
-        now.checked_add(pause.max(own_pause))
+        let inbound_pause = limits.inbound.pause_after(bytes, follower_rate, now.into_std());
+        let leader_limit = limits.leaders.entry(leader).or_default();
+        let pause = leader_limit.pause_after(bytes, leader_rate, &image, leader, now);
+        now.checked_add(pause.max(inbound_pause))
     }
 }
 
@@ -74,32 +76,32 @@ impl LeaderLimit {
     fn pause_after(
         &mut self,
         bytes: u64,
-        given: Option<u64>,
+        leader_rate: Option<u64>,
         image: &MetadataImage,
         leader: BrokerId,
         now: Instant,
     ) -> Duration {
-        let known_at = image.position.next_offset;
-        if given.is_some() && self.followers.0 != known_at {
-            self.followers = (known_at, followers(image, leader));
+        let image_offset = image.position.next_offset;
+        if leader_rate.is_some() && self.followers.0 != image_offset {
+            self.followers = (image_offset, throttled_follower_count(image, leader));
         }
-        // They do not hear of each other's bytes, so each has an equal part.
-        let part = given.map(|rate| rate / self.followers.1.max(1));
-        self.rate_limit.pause_after(bytes, part, now.into_std())
+        // Followers cannot see each other's traffic, so each gets an equal share.
+        let share = leader_rate.map(|rate| rate / self.followers.1.max(1));
+        self.rate_limit.pause_after(bytes, share, now.into_std())
     }
 }
 
-/// Whether the replica is on its way in. One that is in sync is waited for by producers, whatever else is
-/// being moved.
-fn is_copied(state: &PartitionState, replica: BrokerId) -> bool {
+/// Returns whether the replica is being added and is not in the ISR yet. In-sync replicas are never
+/// throttled, because producers wait for them.
+fn is_throttled(state: &PartitionState, replica: BrokerId) -> bool {
     state.adding_replicas.contains(&replica) && !state.isr.contains(&replica)
 }
 
-fn followers(image: &MetadataImage, leader: BrokerId) -> u64 {
-    let copied = image.partitions_led_by(leader).flat_map(|found| {
-        let adding = found.state.adding_replicas.iter().copied();
-        adding.filter(|replica| is_copied(found.state, *replica))
+fn throttled_follower_count(image: &MetadataImage, leader: BrokerId) -> u64 {
+    let throttled = image.partitions_led_by(leader).flat_map(|partition| {
+        let adding = partition.state.adding_replicas.iter().copied();
+        adding.filter(|replica| is_throttled(partition.state, *replica))
     });
-    let followers: BTreeSet<BrokerId> = copied.collect();
+    let followers: BTreeSet<BrokerId> = throttled.collect();
     u64::try_from(followers.len()).unwrap_or(u64::MAX)
 }

@@ -1,8 +1,8 @@
-//! ISR changes: what the partitions' leaders propose, sent to the controllers, answered.
+//! Sends the ISR proposals of local leaders to the controllers, and returns the responses.
 //!
-//! One request is in flight for the whole broker, with the proposals of all partitions in it. It is
-//! repeated until it is answered: until then the leaders must assume that it may have taken effect
-//! (KIP-497). Bound: one proposal for each partition.
+//! The broker has one request in flight, which batches the proposals of many partitions. It is
+//! retried until it gets a response, and until then the leaders must assume that it may have taken
+//! effect (KIP-497). The queue holds at most one proposal per partition.
 
 mod worker;
 
@@ -16,56 +16,56 @@ use trimaran_types::TopicIdPartition;
 
 pub use worker::IsrWorker;
 
-/// Where leaders put their proposals. Cheap to clone.
+/// The queue of ISR proposals. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub struct IsrChanges(Arc<Waiting>);
+pub struct IsrChanges(Arc<Pending>);
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct Pending {
     proposals: Mutex<BTreeMap<TopicIdPartition, IsrProposal>>,
-    news: Notify,
+    notify: Notify,
 }
 
 impl IsrChanges {
-    /// None yet.
+    /// Creates an empty queue.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Has `proposal` sent; it replaces an earlier one of the partition.
+    /// Queues `proposal`, replacing any queued proposal of the partition.
     pub fn propose(&self, partition: TopicIdPartition, proposal: IsrProposal) {
         self.0.proposals.lock().insert(partition, proposal);
-        self.0.news.notify_one();
+        self.0.notify.notify_one();
     }
 
-    /// The leadership has ended; what was not sent yet need not be.
+    /// Removes the partition's unsent proposal because its leader epoch has ended.
     pub fn withdraw(&self, partition: TopicIdPartition) {
         self.0.proposals.lock().remove(&partition);
     }
 
     /// Takes up to `count_max` proposals.
     fn take(&self, count_max: usize) -> BTreeMap<TopicIdPartition, IsrProposal> {
-        let mut waiting = self.0.proposals.lock();
-        let rest = waiting.keys().nth(count_max).copied();
-        let later = rest.map(|key| waiting.split_off(&key)).unwrap_or_default();
-        let taken = std::mem::replace(&mut *waiting, later);
-        if !waiting.is_empty() {
-            self.0.news.notify_one();
+        let mut pending = self.0.proposals.lock();
+        let split_key = pending.keys().nth(count_max).copied();
+        let remaining = split_key.map(|key| pending.split_off(&key)).unwrap_or_default();
+        let batch = std::mem::replace(&mut *pending, remaining);
+        if !pending.is_empty() {
+            self.0.notify.notify_one();
         }
-        taken
+        batch
     }
 
-    /// Puts back what could not be sent, unless the partition has proposed anew.
-    fn put_back(&self, proposals: BTreeMap<TopicIdPartition, IsrProposal>) {
-        let mut waiting = self.0.proposals.lock();
+    /// Requeues proposals that could not be sent, unless the partition has a newer one.
+    fn requeue(&self, proposals: BTreeMap<TopicIdPartition, IsrProposal>) {
+        let mut pending = self.0.proposals.lock();
         for (partition, proposal) in proposals {
-            waiting.entry(partition).or_insert(proposal);
+            pending.entry(partition).or_insert(proposal);
         }
-        self.0.news.notify_one();
+        self.0.notify.notify_one();
     }
 
-    async fn news(&self) {
-        self.0.news.notified().await;
+    async fn wait_for_proposals(&self) {
+        self.0.notify.notified().await;
     }
 }
 
@@ -100,20 +100,20 @@ mod tests {
             changes.propose(id(partition), proposal(1));
         }
         changes.withdraw(id(4));
-        changes.news().await;
+        changes.wait_for_proposals().await;
         let first = changes.take(3);
         assert_eq!(
             first.keys().copied().collect::<Vec<_>>(),
             [id(0), id(1), id(2)]
         );
-        // What was left behind is news by itself.
-        changes.news().await;
+        // The remaining proposal triggers another notification.
+        changes.wait_for_proposals().await;
         changes.propose(id(1), proposal(2));
-        changes.put_back(first);
+        changes.requeue(first);
         let second = changes.take(10);
         let epochs: Vec<i32> = second
             .values()
-            .map(|known| known.partition_epoch.0)
+            .map(|queued| queued.partition_epoch.0)
             .collect();
         assert_eq!(epochs, [1, 2, 1, 1]);
         assert!(changes.take(10).is_empty());

@@ -1,23 +1,24 @@
-//! [`IsrWorker`]: the one task that talks to the controllers about ISRs.
+//! [`IsrWorker`]: the task that sends ISR proposals to the controllers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use trimaran_replication::leader::{IsrAnswer, IsrProposal};
+use trimaran_replication::leader::{IsrResponse, IsrProposal};
 use trimaran_types::{Backoff, KafkaError, LeaderEpoch, PartitionEpoch, TopicIdPartition};
 
 use super::IsrChanges;
 use crate::context::BrokerContext;
-use crate::partition::{Event, IsrAnswered};
+use crate::partition::{Event, IsrResponded};
 use crate::replicas::ReplicaTable;
 
 /// Delays after requests that fail as a whole or in part. The maximum is short, because writes wait for the ISR.
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(50, 400);
 
-/// Most partitions in one request; the controllers bound what they decide at once.
+/// The maximum number of partitions per request, because the controllers limit the size of a
+/// change.
 const PARTITIONS_MAX: usize = 1_000;
 
-/// Sends proposals and brings the answers back to the owners.
+/// Sends proposals and delivers the responses to the partitions' owners.
 #[derive(Debug)]
 pub struct IsrWorker {
     context: BrokerContext,
@@ -27,12 +28,12 @@ pub struct IsrWorker {
 
 type Proposals = BTreeMap<TopicIdPartition, IsrProposal>;
 
-/// The proposals whose leaders have heard that an attempt has no answer, since the controllers
-/// answered last; at most one for each partition.
-type Told = BTreeMap<TopicIdPartition, (LeaderEpoch, PartitionEpoch)>;
+/// The proposals, at most one per partition, whose leaders have been notified that an attempt got
+/// no response. Cleared by the next response.
+type NotifiedProposals = BTreeMap<TopicIdPartition, (LeaderEpoch, PartitionEpoch)>;
 
 impl IsrWorker {
-    /// For the proposals in `changes`, of the replicas in `table`.
+    /// Creates a worker that sends the proposals in `changes` for the replicas in `table`.
     pub const fn new(
         context: BrokerContext,
         changes: IsrChanges,
@@ -48,28 +49,28 @@ impl IsrWorker {
     /// Runs until it is dropped.
     pub async fn run(self) {
         let mut is_failing = false;
-        let mut told = Told::new();
+        let mut notified = NotifiedProposals::new();
         let mut backoff = RETRY_BACKOFF;
         loop {
-            self.changes.news().await;
+            self.changes.wait_for_proposals().await;
             let proposals = self.changes.take(PARTITIONS_MAX);
             if proposals.is_empty() {
                 continue;
             }
             let Some(broker_epoch) = self.context.current_broker_epoch() else {
-                self.changes.put_back(proposals);
+                self.changes.requeue(proposals);
                 tokio::time::sleep(backoff.next_delay()).await;
                 continue;
             };
-            let asked = self.context.network.alter_isr(broker_epoch, &proposals);
-            match asked.await {
-                Ok(answers) => {
+            let request = self.context.network.alter_isr(broker_epoch, &proposals);
+            match request.await {
+                Ok(responses) => {
                     if is_failing {
-                        tracing::info!("the controllers answer again: ISR changes go on");
+                        tracing::info!("the controllers are reachable again: resuming ISR changes");
                     }
                     is_failing = false;
-                    told.clear();
-                    if self.deliver(proposals, answers).await {
+                    notified.clear();
+                    if self.deliver(proposals, responses).await {
                         tokio::time::sleep(backoff.next_delay()).await;
                     } else {
                         backoff.reset();
@@ -81,63 +82,64 @@ impl IsrWorker {
                         tracing::warn!(
                             partitions,
                             %cause,
-                            "no controller answers, so changes of the ISR wait"
+                            "no controller responds, so ISR changes are delayed"
                         );
                     }
                     is_failing = true;
-                    self.tell_unanswered(&proposals, &mut told).await;
-                    self.changes.put_back(proposals);
+                    self.notify_no_response(&proposals, &mut notified).await;
+                    self.changes.requeue(proposals);
                     tokio::time::sleep(backoff.next_delay()).await;
                 }
             }
         }
     }
 
-    /// Hands every owner its answer. A proposal that the answer left out is sent again.
-    /// Tells whether some failed, so that the next round does not follow at once.
+    /// Delivers each response to its owner. A proposal that has no response fails with an error
+    /// that makes the leader resend it. Returns whether any proposal failed, so that the caller can
+    /// back off.
     async fn deliver(
         &self,
         proposals: Proposals,
-        answers: Vec<(TopicIdPartition, IsrAnswer)>,
+        responses: Vec<(TopicIdPartition, IsrResponse)>,
     ) -> bool {
-        let mut left = proposals;
+        let mut remaining = proposals;
         let mut some_failed = false;
-        for (partition, answer) in answers {
-            let Some(proposal) = left.remove(&partition) else {
+        for (partition, response) in responses {
+            let Some(proposal) = remaining.remove(&partition) else {
                 continue;
             };
-            some_failed |= answer != IsrAnswer::Committed;
-            self.tell(partition, &proposal, answer).await;
+            some_failed |= response != IsrResponse::Committed;
+            self.notify_owner(partition, &proposal, response).await;
         }
-        for (partition, proposal) in left {
+        for (partition, proposal) in remaining {
             some_failed = true;
-            self.tell(partition, &proposal, IsrAnswer::Unanswered).await;
-            let answer = IsrAnswer::Failed(KafkaError::UnknownServerError);
-            self.tell(partition, &proposal, answer).await;
+            self.notify_owner(partition, &proposal, IsrResponse::NoResponse).await;
+            let response = IsrResponse::Failed(KafkaError::UnknownServerError);
+            self.notify_owner(partition, &proposal, response).await;
         }
         some_failed
     }
 
-    /// Tells the owners that an attempt has no answer, once for each proposal.
-    async fn tell_unanswered(&self, proposals: &Proposals, told: &mut Told) {
+    /// Notifies the owners that an attempt got no response, once per proposal.
+    async fn notify_no_response(&self, proposals: &Proposals, notified: &mut NotifiedProposals) {
         for (partition, proposal) in proposals {
             let epochs = (proposal.leader_epoch, proposal.partition_epoch);
-            if told.insert(*partition, epochs) != Some(epochs) {
-                self.tell(*partition, proposal, IsrAnswer::Unanswered).await;
+            if notified.insert(*partition, epochs) != Some(epochs) {
+                self.notify_owner(*partition, proposal, IsrResponse::NoResponse).await;
             }
         }
     }
 
-    async fn tell(&self, partition: TopicIdPartition, proposal: &IsrProposal, answer: IsrAnswer) {
+    async fn notify_owner(&self, partition: TopicIdPartition, proposal: &IsrProposal, response: IsrResponse) {
         let Some(handle) = self.table.get(partition) else {
             return;
         };
-        let answered = IsrAnswered {
+        let event = IsrResponded {
             leader_epoch: proposal.leader_epoch,
-            proposed_on: proposal.partition_epoch,
-            answer,
+            base_epoch: proposal.partition_epoch,
+            response,
         };
-        // An owner that has ended has no use for it.
-        handle.send(Event::IsrAnswered(Box::new(answered))).await;
+        // The send fails only if the owner has stopped, and then the response is not needed.
+        handle.send(Event::IsrResponded(Box::new(event))).await;
     }
 }

@@ -43,7 +43,7 @@ struct Shared {
 }
 
 impl LogCleaner {
-    /// Starts the threads that `config` asks for.
+    /// Starts the configured number of threads.
     pub fn start(replicas: Arc<Replicas>, config: LogCleanerConfig) -> io::Result<Arc<Self>> {
         let shared = Arc::new(Shared {
             replicas,
@@ -61,7 +61,7 @@ impl LogCleaner {
         let threads = (0..count).map(|number| {
             let shared = Arc::clone(&shared);
             let thread = std::thread::Builder::new().name(format!("log-cleaner-{number}"));
-            thread.spawn(move || shared.work())
+            thread.spawn(move || shared.run_worker())
         });
         let threads = threads.collect::<io::Result<Vec<_>>>()?;
         Ok(Arc::new(Self {
@@ -70,7 +70,7 @@ impl LogCleaner {
         }))
     }
 
-    /// Ends the threads; a pass that is under way breaks off. Blocks until they have ended.
+    /// Interrupts running passes and blocks until all threads have exited.
     pub fn stop(&self) {
         let busy = {
             let mut queue = self.shared.queue.lock();
@@ -78,7 +78,7 @@ impl LogCleaner {
             queue.busy()
         };
         self.shared.changed.notify_all();
-        // A pass that begins only now sees the flag before its first pause.
+        // A pass that starts after this point sees the flag before its first pause.
         for handle in busy {
             handle.reader().interrupt_cleaning();
         }
@@ -90,23 +90,23 @@ impl LogCleaner {
         }
     }
 
-    /// What has been done so far.
+    /// Returns the cleaner's counters.
     pub fn stats(&self) -> &CleanerStats {
         &self.shared.stats
     }
 
-    /// How many logs are left alone because they could not be cleaned.
-    pub fn uncleanable(&self) -> usize {
-        self.shared.queue.lock().uncleanable()
+    /// Returns the number of logs that are marked uncleanable.
+    pub fn uncleanable_count(&self) -> usize {
+        self.shared.queue.lock().uncleanable_count()
     }
 }
 
 impl Shared {
-    /// Waits; `false` when it is time to stop.
+    /// Sleeps for `time`. Returns `false` if the cleaner is stopping.
     fn wait(&self, time: Duration) -> bool {
         let mut queue = self.queue.lock();
-        let goes_on = |queue: &mut Queue| !queue.is_stopping;
-        self.changed.wait_while_for(&mut queue, goes_on, time);
+        let is_running = |queue: &mut Queue| !queue.is_stopping;
+        self.changed.wait_while_for(&mut queue, is_running, time);
         !queue.is_stopping
     }
 }

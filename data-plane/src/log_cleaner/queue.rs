@@ -1,6 +1,6 @@
-//! [`Queue`]: which logs are being cleaned, and which are left alone, for a while or for good.
+//! [`Queue`]: tracks which logs are being compacted and which are skipped.
 //!
-//! What is left alone is one life of a replica. One that was begun anew in its place is another log.
+//! A skip applies to one instance of a replica, so a recreated replica starts without it.
 
 use std::collections::HashMap;
 use std::time::Instant;
@@ -9,15 +9,15 @@ use trimaran_types::TopicIdPartition;
 
 use crate::partition::PartitionHandle;
 
-/// One life of a replica.
-pub(super) trait Life: Clone {
+/// One instance of a replica, from its opening until it is closed or recreated.
+pub(super) trait ReplicaInstance: Clone {
     /// The partition.
     fn id(&self) -> TopicIdPartition;
-    /// Whether both are the same life of it.
+    /// Returns whether both values refer to the same instance.
     fn is_same(&self, other: &Self) -> bool;
 }
 
-impl Life for PartitionHandle {
+impl ReplicaInstance for PartitionHandle {
     fn id(&self) -> TopicIdPartition {
         Self::id(self)
     }
@@ -27,36 +27,37 @@ impl Life for PartitionHandle {
     }
 }
 
-/// Why a log is left alone.
+/// Why the cleaner skips a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Rest {
-    /// It could not be cleaned; it may be then.
-    Until(Instant),
-    /// The same, because bytes of it were damaged.
-    Doubted(Instant),
-    /// It cannot be cleaned.
-    ForGood,
-    /// It is damaged, and was the last one in sync.
+enum SkipReason {
+    /// A pass failed with a transient error. Retry at this time.
+    RetryAt(Instant),
+    /// A pass found corruption. Retry at this time to confirm it.
+    SuspectedCorrupt(Instant),
+    /// A pass failed with a permanent error.
+    Uncleanable,
+    /// The log is corrupt but stays in service as the last in-sync replica.
     LastInSync,
 }
 
-impl Rest {
-    /// From when on it may be taken again.
-    const fn until(self) -> Option<Instant> {
+impl SkipReason {
+    /// Returns when the log may be retried, if ever.
+    const fn retry_at(self) -> Option<Instant> {
         match self {
-            Self::Until(until) | Self::Doubted(until) => Some(until),
-            Self::ForGood | Self::LastInSync => None,
+            Self::RetryAt(until) | Self::SuspectedCorrupt(until) => Some(until),
+            Self::Uncleanable | Self::LastInSync => None,
         }
     }
 }
 
-/// What the threads agree on. Holds replicas of this broker only, each once.
+/// The state that the cleaner threads share. It has at most one entry per local replica in each
+/// map.
 #[derive(Debug)]
 pub(super) struct Queue<L = PartitionHandle> {
     pub(super) is_stopping: bool,
-    /// A thread is at them.
+    /// The logs that are being compacted.
     busy: HashMap<TopicIdPartition, L>,
-    resting: HashMap<TopicIdPartition, (L, Rest)>,
+    instance: HashMap<TopicIdPartition, (L, SkipReason)>,
 }
 
 impl<L> Default for Queue<L> {
@@ -64,101 +65,102 @@ impl<L> Default for Queue<L> {
         Self {
             is_stopping: false,
             busy: HashMap::new(),
-            resting: HashMap::new(),
+            instance: HashMap::new(),
         }
     }
 }
 
-impl<L: Life> Queue<L> {
-    /// Whether a thread may take the log.
-    pub(super) fn is_free(&self, log: &L, now: Instant) -> bool {
+impl<L: ReplicaInstance> Queue<L> {
+    /// Returns whether a thread may compact the log now.
+    pub(super) fn is_available(&self, log: &L, now: Instant) -> bool {
         !self.busy.contains_key(&log.id())
             && self
-                .rest_of(log)
-                .is_none_or(|rest| rest.until().is_some_and(|until| until <= now))
+                .skip_reason(log)
+                .is_none_or(|reason| reason.retry_at().is_some_and(|until| until <= now))
     }
 
-    fn rest_of(&self, log: &L) -> Option<Rest> {
-        let (resting, rest) = self.resting.get(&log.id())?;
-        resting.is_same(log).then_some(*rest)
+    fn skip_reason(&self, log: &L) -> Option<SkipReason> {
+        let (instance, reason) = self.instance.get(&log.id())?;
+        instance.is_same(log).then_some(*reason)
     }
 
-    fn set(&mut self, log: &L, rest: Rest) {
-        self.resting.insert(log.id(), (log.clone(), rest));
+    fn skip(&mut self, log: &L, reason: SkipReason) {
+        self.instance.insert(log.id(), (log.clone(), reason));
     }
 
-    /// A thread takes the log; `false` when another one has it.
-    pub(super) fn begin(&mut self, log: &L) -> bool {
-        let is_free = !self.busy.contains_key(&log.id());
-        if is_free {
+    /// Marks the log as busy. Returns `false` if another thread already has it.
+    pub(super) fn try_acquire(&mut self, log: &L) -> bool {
+        let is_available = !self.busy.contains_key(&log.id());
+        if is_available {
             self.busy.insert(log.id(), log.clone());
         }
-        is_free
+        is_available
     }
 
-    /// The thread has let go of it.
-    pub(super) fn end(&mut self, log: &L) {
+    /// Marks the log as no longer busy.
+    pub(super) fn release(&mut self, log: &L) {
         self.busy.remove(&log.id());
     }
 
-    /// Those that a thread is at.
+    /// Returns the logs that are being compacted.
     pub(super) fn busy(&self) -> Vec<L> {
         self.busy.values().cloned().collect()
     }
 
-    /// It was cleaned.
-    pub(super) fn cleaned(&mut self, log: &L) {
-        self.resting.remove(&log.id());
+    /// Clears any skip after a successful pass.
+    pub(super) fn mark_cleaned(&mut self, log: &L) {
+        self.instance.remove(&log.id());
     }
 
-    /// It could not be cleaned; the others come first. A doubt stays.
-    pub(super) fn leave_until(&mut self, log: &L, until: Instant) {
-        let rest = match self.rest_of(log) {
-            Some(Rest::Doubted(_)) => Rest::Doubted(until),
-            _ => Rest::Until(until),
+    /// Skips the log until `retry_at`, preserving any suspicion of corruption.
+    pub(super) fn skip_until(&mut self, log: &L, until: Instant) {
+        let reason = match self.skip_reason(log) {
+            Some(SkipReason::SuspectedCorrupt(_)) => SkipReason::SuspectedCorrupt(until),
+            _ => SkipReason::RetryAt(until),
         };
-        self.set(log, rest);
+        self.skip(log, reason);
     }
 
-    /// Bytes of it were damaged; they are looked at again. `false` when they were before.
-    pub(super) fn doubt(&mut self, log: &L, until: Instant) -> bool {
-        let is_new = !matches!(self.rest_of(log), Some(Rest::Doubted(_)));
-        self.set(log, Rest::Doubted(until));
+    /// Records suspected corruption and schedules a retry. Returns `false` if the log was already
+    /// suspected.
+    pub(super) fn mark_suspected(&mut self, log: &L, until: Instant) -> bool {
+        let is_new = !matches!(self.skip_reason(log), Some(SkipReason::SuspectedCorrupt(_)));
+        self.skip(log, SkipReason::SuspectedCorrupt(until));
         is_new
     }
 
-    /// It cannot be cleaned.
-    pub(super) fn leave(&mut self, log: &L) {
-        self.set(log, Rest::ForGood);
+    /// Skips the log permanently.
+    pub(super) fn mark_uncleanable(&mut self, log: &L) {
+        self.skip(log, SkipReason::Uncleanable);
     }
 
-    /// It is damaged, and nobody else is in sync.
-    pub(super) fn keep_last_in_sync(&mut self, log: &L) {
-        self.set(log, Rest::LastInSync);
+    /// Skips a corrupt log that is the last in-sync replica.
+    pub(super) fn mark_last_in_sync(&mut self, log: &L) {
+        self.skip(log, SkipReason::LastInSync);
     }
 
-    /// Those that were kept because nobody else was in sync.
+    /// Returns the corrupt logs that stay in service as the last in-sync replica.
     pub(super) fn last_in_sync(&self) -> Vec<L> {
-        let kept = self.resting.values();
-        kept.filter(|(_, rest)| *rest == Rest::LastInSync)
+        let skipped = self.instance.values();
+        skipped.filter(|(_, reason)| *reason == SkipReason::LastInSync)
             .map(|(log, _)| log.clone())
             .collect()
     }
 
-    /// How many cannot be cleaned.
-    pub(super) fn uncleanable(&self) -> usize {
-        let rests = self.resting.values();
-        rests.filter(|(_, rest)| rest.until().is_none()).count()
+    /// Returns the number of logs that are skipped with no retry scheduled.
+    pub(super) fn uncleanable_count(&self) -> usize {
+        let reasons = self.instance.values();
+        reasons.filter(|(_, reason)| reason.retry_at().is_none()).count()
     }
 
-    /// Forgets replicas that are no more.
+    /// Drops the entries of replicas that are not in `hosted`.
     pub(super) fn retain(&mut self, hosted: &[L]) {
-        if self.resting.is_empty() {
+        if self.instance.is_empty() {
             return;
         }
         let hosted: HashMap<_, _> = hosted.iter().map(|log| (log.id(), log)).collect();
-        self.resting
-            .retain(|id, (log, _)| hosted.get(id).is_some_and(|now| now.is_same(log)));
+        self.instance
+            .retain(|id, (log, _)| hosted.get(id).is_some_and(|current| current.is_same(log)));
     }
 }
 
@@ -171,11 +173,11 @@ mod tests {
 
     use super::*;
 
-    /// Partition, life.
+    /// A partition index and an instance number.
     #[derive(Debug, Clone, Copy)]
     struct Replica(u32, u32);
 
-    impl Life for Replica {
+    impl ReplicaInstance for Replica {
         fn id(&self) -> TopicIdPartition {
             TopicIdPartition {
                 topic_id: TopicId::from_uuid(Uuid::from_u128(7)),
@@ -189,55 +191,55 @@ mod tests {
     }
 
     #[test]
-    fn who_is_taken_or_left_alone_is_not_free() {
+    fn busy_or_skipped_log_is_not_available() {
         let mut queue = Queue::default();
         let (log, other) = (Replica(0, 0), Replica(1, 0));
         let now = Instant::now();
         let later = now + Duration::from_secs(1);
-        assert!(queue.is_free(&log, now) && queue.begin(&log));
-        assert!(!queue.is_free(&log, now) && !queue.begin(&log));
-        assert!(queue.is_free(&other, now));
-        queue.leave_until(&log, later);
-        queue.end(&log);
-        assert!(!queue.is_free(&log, now) && queue.is_free(&log, later));
-        assert_eq!(queue.uncleanable(), 0);
-        queue.cleaned(&log);
-        assert!(queue.is_free(&log, now));
-        queue.leave(&log);
-        assert!(!queue.is_free(&log, later));
-        assert_eq!(queue.uncleanable(), 1);
+        assert!(queue.is_available(&log, now) && queue.try_acquire(&log));
+        assert!(!queue.is_available(&log, now) && !queue.try_acquire(&log));
+        assert!(queue.is_available(&other, now));
+        queue.skip_until(&log, later);
+        queue.release(&log);
+        assert!(!queue.is_available(&log, now) && queue.is_available(&log, later));
+        assert_eq!(queue.uncleanable_count(), 0);
+        queue.mark_cleaned(&log);
+        assert!(queue.is_available(&log, now));
+        queue.mark_uncleanable(&log);
+        assert!(!queue.is_available(&log, later));
+        assert_eq!(queue.uncleanable_count(), 1);
     }
 
     #[test]
-    fn damage_is_believed_when_it_is_met_twice() {
+    fn corruption_is_confirmed_by_a_second_pass() {
         let mut queue = Queue::default();
-        let (log, anew) = (Replica(0, 0), Replica(0, 1));
+        let (log, recreated) = (Replica(0, 0), Replica(0, 1));
         let now = Instant::now();
-        assert!(queue.doubt(&log, now) && queue.is_free(&log, now));
-        // A look that came to nothing in between settles nothing.
-        queue.leave_until(&log, now);
-        assert!(!queue.doubt(&log, now));
-        queue.cleaned(&log);
-        assert!(queue.doubt(&log, now));
-        assert!(queue.doubt(&anew, now), "another log");
-        queue.keep_last_in_sync(&anew);
-        assert!(!queue.is_free(&anew, now));
-        assert_eq!((queue.last_in_sync().len(), queue.uncleanable()), (1, 1));
+        assert!(queue.mark_suspected(&log, now) && queue.is_available(&log, now));
+        // A transient failure in between does not clear the suspicion.
+        queue.skip_until(&log, now);
+        assert!(!queue.mark_suspected(&log, now));
+        queue.mark_cleaned(&log);
+        assert!(queue.mark_suspected(&log, now));
+        assert!(queue.mark_suspected(&recreated, now), "another log");
+        queue.mark_last_in_sync(&recreated);
+        assert!(!queue.is_available(&recreated, now));
+        assert_eq!((queue.last_in_sync().len(), queue.uncleanable_count()), (1, 1));
     }
 
     #[test]
-    fn another_life_of_the_replica_is_another_log() {
+    fn recreated_replica_is_not_skipped() {
         let mut queue = Queue::default();
-        let (log, anew) = (Replica(0, 0), Replica(0, 1));
+        let (log, recreated) = (Replica(0, 0), Replica(0, 1));
         let now = Instant::now();
-        queue.leave(&log);
-        assert!(!queue.is_free(&log, now) && queue.is_free(&anew, now));
+        queue.mark_uncleanable(&log);
+        assert!(!queue.is_available(&log, now) && queue.is_available(&recreated, now));
         queue.retain(&[log, Replica(1, 0)]);
-        assert_eq!(queue.uncleanable(), 1);
-        queue.retain(&[anew]);
-        assert_eq!(queue.uncleanable(), 0);
-        queue.leave_until(&anew, now + Duration::from_secs(1));
+        assert_eq!(queue.uncleanable_count(), 1);
+        queue.retain(&[recreated]);
+        assert_eq!(queue.uncleanable_count(), 0);
+        queue.skip_until(&recreated, now + Duration::from_secs(1));
         queue.retain(&[]);
-        assert!(queue.is_free(&anew, now));
+        assert!(queue.is_available(&recreated, now));
     }
 }

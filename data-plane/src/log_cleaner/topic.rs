@@ -1,4 +1,4 @@
-//! What the metadata says about the compaction of a topic, and about the speed of this broker's cleaner.
+//! Reads a topic's compaction settings and the broker's dynamic cleaner settings from the metadata.
 
 use std::time::Duration;
 
@@ -6,17 +6,17 @@ use trimaran_commit_log::CompactionSettings;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{BrokerId, TopicName};
 
-/// The settings in force. The controllers have checked every value; one that still cannot be used
-/// counts as not set.
+/// Returns the topic's effective compaction settings. The controllers validate every value, and one
+/// that is invalid anyway falls back to the default.
 pub(super) fn compaction_settings(
     image: &MetadataImage,
-    own: BrokerId,
+    local_id: BrokerId,
     topic: &TopicName,
 ) -> CompactionSettings {
-    let set = |key: &str| image.effective_config_on(own, topic, key).map(str::trim);
-    let number = |key: &str| -> Option<u64> { set(key)?.parse().ok() };
+    let setting = |key: &str| image.effective_config_on_broker(local_id, topic, key).map(str::trim);
+    let number = |key: &str| -> Option<u64> { setting(key)?.parse().ok() };
     let ratio = |key: &str| -> Option<f64> {
-        let ratio: f64 = set(key)?.parse().ok()?;
+        let ratio: f64 = setting(key)?.parse().ok()?;
         (0.0..=1.0).contains(&ratio).then_some(ratio)
     };
     let defaults = CompactionSettings::default();
@@ -28,16 +28,15 @@ pub(super) fn compaction_settings(
     }
 }
 
-/// `log.cleaner.backoff.ms` and `log.cleaner.io.max.bytes.per.second`, where the cluster has set them
-/// while this broker runs.
+/// Dynamic overrides of `log.cleaner.backoff.ms` and `log.cleaner.io.max.bytes.per.second`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct CleanerOverrides {
     pub(super) backoff: Option<Duration>,
     pub(super) bytes_per_second_max: Option<u64>,
 }
 
-pub(super) fn cleaner_overrides(image: &MetadataImage, own: BrokerId) -> CleanerOverrides {
-    let number = |key: &str| -> Option<u64> { image.broker_config(own, key)?.parse().ok() };
+pub(super) fn cleaner_overrides(image: &MetadataImage, local_id: BrokerId) -> CleanerOverrides {
+    let number = |key: &str| -> Option<u64> { image.broker_config(local_id, key)?.parse().ok() };
     CleanerOverrides {
         backoff: number("log.cleaner.backoff.ms").map(Duration::from_millis),
         bytes_per_second_max: number("log.cleaner.io.max.bytes.per.second"),

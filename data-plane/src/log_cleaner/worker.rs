@@ -1,11 +1,11 @@
-//! One thread of the cleaner.
+//! The main loop of a log cleaner thread.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
 use trimaran_commit_log::{
     CleanControl, CleanError, CleanJob, CleanPlan, CleanReport, CleanedSegment, Cleaner,
-    CompactionSettings, LogConfig, ReplaceError, Replaced, filthiest,
+    CompactionSettings, LogConfig, ReplaceError, ReplacedFiles, filthiest,
 };
 use trimaran_types::Offset;
 
@@ -13,35 +13,35 @@ use super::Shared;
 use super::topic::{CleanerOverrides, cleaner_overrides, compaction_settings};
 use crate::failures::FailureKind;
 use crate::partition::{Clock, PartitionHandle, TopicSettings};
-use crate::replicas::Suspected;
+use crate::replicas::CorruptionOutcome;
 
-/// A log that is due.
-struct Due {
+/// A log that is eligible for compaction.
+struct Candidate {
     handle: PartitionHandle,
     settings: CompactionSettings,
     config: LogConfig,
 }
 
-/// A thread's hold on a log; let go of when it is dropped.
-struct Busy<'a> {
+/// Releases a busy log on drop.
+struct BusyGuard<'a> {
     shared: &'a Shared,
     handle: &'a PartitionHandle,
 }
 
-impl Drop for Busy<'_> {
+impl Drop for BusyGuard<'_> {
     fn drop(&mut self) {
-        self.shared.queue.lock().end(self.handle);
+        self.shared.queue.lock().release(self.handle);
     }
 }
 
 impl Shared {
-    /// Cleans what is due until it is told to stop.
-    pub(super) fn work(&self) {
-        let mut cleaner = Cleaner::new(self.config.of_one_thread());
+    /// Compacts eligible logs until the cleaner stops.
+    pub(super) fn run_worker(&self) {
+        let mut cleaner = Cleaner::new(self.config.per_thread_settings());
         loop {
-            let go_on = match self.take() {
-                Some((due, plan)) => {
-                    self.clean(&mut cleaner, &due, plan);
+            let is_running = match self.acquire_dirtiest() {
+                Some((candidate, plan)) => {
+                    self.clean(&mut cleaner, &candidate, plan);
                     !self.queue.lock().is_stopping
                 }
                 None => {
@@ -49,34 +49,33 @@ impl Shared {
                     self.wait(self.backoff())
                 }
             };
-            if !go_on {
+            if !is_running {
                 return;
             }
         }
     }
 
-    /// The filthiest log that is due and that no other thread is at.
-    fn take(&self) -> Option<(Due, CleanPlan)> {
+    /// Acquires the dirtiest eligible log that no other thread is compacting.
+    fn acquire_dirtiest(&self) -> Option<(Candidate, CleanPlan)> {
         let image = self.replicas.context().current_image();
-        let own = self.replicas.context().broker_id;
+        let local_id = self.replicas.context().broker_id;
         let now = Clock::wall();
         let handles = self.replicas.table().all();
         self.queue.lock().retain(&handles);
-        self.recheck_kept();
-        let looked = Instant::now();
+        self.recheck_last_in_sync();
+        let scan_time = Instant::now();
         let mut ratio_max = 0.0_f64;
-        let due = handles.into_iter().filter_map(|handle| {
+        let candidates = handles.into_iter().filter_map(|handle| {
             let topic = &handle.topic().topic;
             if !handle.status().needs_keys
                 || !handle.is_in_service()
-                || !self.queue.lock().is_free(&handle, looked)
+                || !self.queue.lock().is_available(&handle, scan_time)
             {
                 return None;
             }
-            let settings = compaction_settings(&image, own, topic);
+            let settings = compaction_settings(&image, local_id, topic);
             let status = handle.status();
-            // Nothing that is not committed, nothing that is not on this disk, and no transaction
-            // that is open, or whose end is not committed.
+            // Compact only committed, flushed records below the first unstable offset.
             let limit = status.high_watermark.min(status.flushed_end);
             let limit = status.first_unstable.map_or(limit, |at| limit.min(at));
             let plan = handle.reader().plan_cleaning(limit, &settings, now)?;
@@ -86,34 +85,34 @@ impl Shared {
             }
             let state = image.partition(handle.id())?;
             let config =
-                TopicSettings::of(&image, topic, state, &self.replicas.context().log_defaults).log;
-            let due = Due {
+                TopicSettings::from_image(&image, topic, state, &self.replicas.context().log_defaults).log;
+            let candidate = Candidate {
                 handle,
                 settings,
                 config,
             };
-            Some((due, plan))
+            Some((candidate, plan))
         });
-        let due: Vec<_> = due.collect();
-        self.stats.dirtiest(ratio_max);
-        let (due, plan) = filthiest(due)?;
-        // Another thread may have been faster; then this one looks again after a while.
-        self.queue.lock().begin(&due.handle).then_some((due, plan))
+        let candidates: Vec<_> = candidates.collect();
+        self.stats.set_max_dirty_ratio(ratio_max);
+        let (candidate, plan) = filthiest(candidates)?;
+        // If another thread won the race, this one scans again after the backoff.
+        self.queue.lock().try_acquire(&candidate.handle).then_some((candidate, plan))
     }
 
-    /// Cleans one log, or leaves it alone for some time.
-    fn clean(&self, cleaner: &mut Cleaner, due: &Due, plan: CleanPlan) {
-        let _busy = Busy {
+    /// Compacts one log, and marks it as skipped if that fails.
+    fn clean(&self, cleaner: &mut Cleaner, candidate: &Candidate, plan: CleanPlan) {
+        let _busy = BusyGuard {
             shared: self,
-            handle: &due.handle,
+            handle: &candidate.handle,
         };
         let start = Instant::now();
-        let partition = due.handle.topic();
-        let cleaned = catch_unwind(AssertUnwindSafe(|| self.pass(cleaner, due, plan)));
-        let (failures, id) = (&self.replicas.context().failures, due.handle.id());
+        let partition = candidate.handle.topic();
+        let cleaned = catch_unwind(AssertUnwindSafe(|| self.run_pass(cleaner, candidate, plan)));
+        let (failures, id) = (&self.replicas.context().failures, candidate.handle.id());
         let reason = match cleaned {
             Ok(Ok(report)) => {
-                self.stats.cleaned(&report);
+                self.stats.record_pass(&report);
                 let elapsed = start.elapsed();
                 tracing::info!(%partition, ?report, ?elapsed, "log compacted");
                 if report.records_without_key > 0 {
@@ -125,35 +124,35 @@ impl Shared {
                          have to send keys"
                     );
                 }
-                self.queue.lock().cleaned(&due.handle);
+                self.queue.lock().mark_cleaned(&candidate.handle);
                 failures.resolve(FailureKind::CompactionFailing, id);
                 return;
             }
-            Ok(Err(error)) if !error.is_lasting() => {
+            Ok(Err(error)) if !error.is_permanent() => {
                 if !matches!(error, CleanError::Stopped | CleanError::Changed) {
                     failures.record(FailureKind::CompactionFailing, id, &error);
-                    self.stats.failed();
+                    self.stats.record_failure();
                     tracing::warn!(
                         %partition,
                         %error,
                         "cannot compact a log now; trying again later"
                     );
                 }
-                self.queue.lock().leave_until(&due.handle, self.later());
+                self.queue.lock().skip_until(&candidate.handle, self.retry_at());
                 return;
             }
-            Ok(Err(error)) if error.is_damage() => return self.damaged(&due.handle, &error),
+            Ok(Err(error)) if error.is_damage() => return self.on_corruption(&candidate.handle, &error),
             Ok(Err(error)) => error.to_string(),
             Err(_) => "the pass panicked".to_owned(),
         };
-        self.stats.failed();
+        self.stats.record_failure();
         tracing::error!(
             %partition,
             reason,
-            "cannot compact a log; trying again when its replica was copied again, or after a \
-             restart"
+            "cannot compact a log; trying again after its replica is rebuilt or the broker \
+             restarts"
         );
-        self.queue.lock().leave(&due.handle);
+        self.queue.lock().mark_uncleanable(&candidate.handle);
         failures.record(FailureKind::CompactionAbandoned, id, &reason);
     }
 
@@ -168,15 +167,16 @@ impl Shared {
         cleaner_overrides(&context.current_image(), context.broker_id)
     }
 
-    fn later(&self) -> Instant {
+    fn retry_at(&self) -> Instant {
         Instant::now() + self.backoff()
     }
 
-    /// Only what is damaged twice is damaged. Then the replica is taken out of service, as if a reader had met it.
-    fn damaged(&self, handle: &PartitionHandle, error: &CleanError) {
+    /// Handles corruption found by a pass. The first occurrence schedules a retry, and the second
+    /// takes the replica out of service, as a failed read would.
+    fn on_corruption(&self, handle: &PartitionHandle, error: &CleanError) {
         let partition = handle.topic();
-        self.stats.failed();
-        if self.queue.lock().doubt(handle, self.later()) {
+        self.stats.record_failure();
+        if self.queue.lock().mark_suspected(handle, self.retry_at()) {
             tracing::warn!(
                 %partition,
                 %error,
@@ -184,83 +184,84 @@ impl Shared {
             );
             return;
         }
-        let suspected = self.replicas.suspect(handle);
+        let suspected = self.replicas.report_suspect(handle);
         tracing::error!(
             %partition,
             %error,
             ?suspected,
             "compaction has found a damaged log: check the disk"
         );
-        if suspected == Suspected::LastInSync {
+        if suspected == CorruptionOutcome::LastInSync {
             let failures = &self.replicas.context().failures;
             failures.record(FailureKind::CompactionAbandoned, handle.id(), error);
         }
-        self.leave_suspected(handle, suspected);
+        self.skip_corrupt_log(handle, suspected);
     }
 
-    fn leave_suspected(&self, handle: &PartitionHandle, suspected: Suspected) {
+    fn skip_corrupt_log(&self, handle: &PartitionHandle, suspected: CorruptionOutcome) {
         match suspected {
-            Suspected::LastInSync => self.queue.lock().keep_last_in_sync(handle),
-            // Until it is gone from the table.
-            Suspected::TakenOut | Suspected::Gone => self.queue.lock().leave(handle),
+            CorruptionOutcome::LastInSync => self.queue.lock().mark_last_in_sync(handle),
+            // Skip the log until it is removed from the replica table.
+            CorruptionOutcome::TakenOffline | CorruptionOutcome::AlreadyOffline => self.queue.lock().mark_uncleanable(handle),
         }
     }
 
-    /// Looks whether others are in sync now with the damaged logs that were kept for the lack of them.
-    fn recheck_kept(&self) {
-        let kept = self.queue.lock().last_in_sync();
-        for handle in kept {
-            self.leave_suspected(&handle, self.replicas.suspect(&handle));
+    /// Reports corrupt logs again that stayed in service as the last in-sync replica, in case
+    /// another replica has caught up.
+    fn recheck_last_in_sync(&self) {
+        let handles = self.queue.lock().last_in_sync();
+        for handle in handles {
+            self.skip_corrupt_log(&handle, self.replicas.report_suspect(&handle));
         }
     }
 
-    fn pass(
+    fn run_pass(
         &self,
         cleaner: &mut Cleaner,
-        due: &Due,
+        candidate: &Candidate,
         plan: CleanPlan,
     ) -> Result<CleanReport, CleanError> {
-        let producer_ends = due.handle.producer_ends_blocking();
+        let producer_ends = candidate.handle.producer_ends_blocking();
         let producer_ends = producer_ends.ok_or(CleanError::Stopped)?;
         let job = CleanJob {
-            log: due.handle.reader(),
-            config: &due.config,
+            log: candidate.handle.reader(),
+            config: &candidate.config,
             plan,
-            settings: &due.settings,
+            settings: &candidate.settings,
             producer_ends: &producer_ends,
             now: Clock::wall(),
         };
         let mut control = OwnerControl {
             shared: self,
-            handle: &due.handle,
+            handle: &candidate.handle,
         };
         cleaner.clean(&job, &mut control)
     }
 }
 
-/// Slows a pass down and reaches the log's owner.
+/// Throttles a pass and forwards its cleaned segments to the log's owner.
 struct OwnerControl<'a> {
     shared: &'a Shared,
     handle: &'a PartitionHandle,
 }
 
 impl CleanControl for OwnerControl<'_> {
-    fn go_on_after(&mut self, bytes: u64) -> Option<Duration> {
-        self.shared.stats.moved(bytes);
-        let set = self.shared.cleaner_overrides().bytes_per_second_max;
-        let rate = set.or(self.shared.config.io_bytes_per_second_max);
+    fn throttle(&mut self, bytes: u64) -> Option<Duration> {
+        self.shared.stats.record_io(bytes);
+        let dynamic_rate = self.shared.cleaner_overrides().bytes_per_second_max;
+        let rate = dynamic_rate.or(self.shared.config.io_bytes_per_second_max);
         let mut rate_limit = self.shared.rate_limit.lock();
         let pause = rate_limit.pause_after(bytes, rate, Instant::now());
         drop(rate_limit);
-        let goes_on = self.handle.is_in_service() && !self.shared.queue.lock().is_stopping;
-        goes_on.then_some(pause)
+        let should_continue = self.handle.is_in_service() && !self.shared.queue.lock().is_stopping;
+        should_continue.then_some(pause)
     }
 
     fn purge_limit(&mut self) -> Option<Offset> {
         self.handle.purge_limit_blocking()
     }
 
-    fn replace(&mut self, cleaned: CleanedSegment) -> Result<Replaced, ReplaceError> {
+    fn replace(&mut self, cleaned: CleanedSegment) -> Result<ReplacedFiles, ReplaceError> {
         self.handle.replace_segments_blocking(cleaned)
     }
 }

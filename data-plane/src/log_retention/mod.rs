@@ -1,16 +1,15 @@
-//! [`LogRetention`]: the task that lets old records go, and removes their files.
+//! [`LogRetention`]: the task that deletes expired segments.
 //!
-//! A round asks every replica what its topic's settings let go, makes the new log starts durable
-//! with one write for the directory, and only then takes the segments out. Their files are
-//! removed when their delay is over, away from the replicas' owners. What a stop leaves behind is
-//! removed when the log is opened next.
+//! Each round gets the new log start offset from every replica, persists the offsets with one write
+//! per directory, and only then detaches the segments. Their files are removed after a delay,
+//! outside the owners' tasks. Files left by a shutdown are removed when the log is next opened.
 //!
-//! Between the rounds the replicas call for what cannot wait: segments that a client's deletion left
-//! without a record go at once, and on a full disk no file waits for its delay. The delay is for people
-//! who want a file back; readers go on with those that they have open.
+//! Replicas can also trigger work between rounds: segments emptied by DeleteRecords are deleted
+//! immediately, and on a full disk files are removed without the delay. The delay exists only so
+//! that operators can recover a file. Readers keep their open handles.
 //!
-//! Each directory keeps reserved space for the day on which its disk is full, or a round could not
-//! write the log starts then. It is made at the start and, where it is short, whenever files went.
+//! Each directory has reserved space so that log start offsets can be written on a full disk. It is
+//! allocated at start-up and refilled after files are removed.
 
 mod removals;
 
@@ -19,47 +18,48 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use tokio::time::Instant;
-use trimaran_commit_log::{RESERVE_BYTES_DEFAULT, Retained};
+use trimaran_commit_log::{RESERVE_BYTES_DEFAULT, RetentionOutcome};
 use trimaran_types::DirectoryId;
 
-use crate::partition::{Called, PartitionHandle, RetentionCalls};
+use crate::partition::{RetentionRequests, PartitionHandle, RetentionTrigger};
 use crate::replicas::{DataDir, Replicas};
 
 use removals::Removals;
 
-/// Replicas that are asked at once.
-const ASKED_AT_ONCE: usize = 32;
+/// The maximum number of replicas that are checked concurrently.
+const CONCURRENT_CHECKS_MAX: usize = 32;
 
-/// Lets old records go.
+/// Enforces retention in all log directories.
 #[derive(Debug)]
 pub struct LogRetention {
     replicas: Arc<Replicas>,
-    first_after: Duration,
-    every: Duration,
+    initial_delay: Duration,
+    interval: Duration,
 }
 
-/// The same in one directory. A disk that hangs holds up no other.
+/// Enforces retention in one directory, so that a hung disk does not delay the others.
 #[derive(Debug)]
 struct DirRetention {
     replicas: Arc<Replicas>,
     dir: DirectoryId,
-    calls: RetentionCalls,
+    triggers: RetentionTrigger,
     removals: Removals,
 }
 
-/// A replica of which segments may be taken out.
-struct Found {
+/// A replica that has segments to delete.
+struct Deletable {
     handle: PartitionHandle,
-    retained: Retained,
+    retained: RetentionOutcome,
 }
 
 impl LogRetention {
-    /// The first round comes after `first_after`, the others `every` so often.
-    pub fn new(replicas: Arc<Replicas>, first_after: Duration, every: Duration) -> Self {
+    /// Creates a task that runs its first round after `initial_delay`, and then one every
+    /// `interval`.
+    pub fn new(replicas: Arc<Replicas>, initial_delay: Duration, interval: Duration) -> Self {
         Self {
             replicas,
-            first_after,
-            every,
+            initial_delay,
+            interval,
         }
     }
 
@@ -70,57 +70,57 @@ impl LogRetention {
             .map(|dir| DirRetention {
                 replicas: Arc::clone(&self.replicas),
                 dir: dir.id(),
-                calls: dir.retention().clone(),
+                triggers: dir.retention().clone(),
                 removals: Removals::new(Arc::clone(&dir.dir().context().remover)),
             })
-            .map(|retention| retention.run(self.first_after, self.every))
+            .map(|retention| retention.run(self.initial_delay, self.interval))
             .collect();
         futures_util::future::join_all(retentions).await;
     }
 }
 
 impl DirRetention {
-    async fn run(mut self, first_after: Duration, every: Duration) {
-        let mut next_round = Instant::now() + first_after;
+    async fn run(mut self, initial_delay: Duration, interval: Duration) {
+        let mut next_round = Instant::now() + initial_delay;
         loop {
             self.fill_reserve().await;
-            let next = self
+            let wake_at = self
                 .removals
-                .next()
+                .next_due()
                 .map_or(next_round, |at| at.min(next_round));
-            let called = tokio::select! {
-                called = self.calls.next() => called,
-                () = self.removals.done() => Called::default(),
-                () = tokio::time::sleep_until(next) => Called::default(),
+            let triggered = tokio::select! {
+                triggered = self.triggers.next() => triggered,
+                () = self.removals.wait_for_removal() => RetentionRequests::default(),
+                () = tokio::time::sleep_until(wake_at) => RetentionRequests::default(),
             };
             self.removals.remove_due(Instant::now());
             let mut handles = self.replicas.table().all();
             handles.retain(|handle| handle.directory_id() == self.dir);
             if Instant::now() >= next_round {
-                self.look_at(handles).await;
-                next_round = Instant::now() + every;
-            } else if !called.records_deleted.is_empty() {
-                handles.retain(|handle| called.records_deleted.contains(&handle.id()));
-                self.look_at(handles).await;
+                self.apply_retention(handles).await;
+                next_round = Instant::now() + interval;
+            } else if !triggered.records_deleted.is_empty() {
+                handles.retain(|handle| triggered.records_deleted.contains(&handle.id()));
+                self.apply_retention(handles).await;
             }
-            self.clear_full_disk().await;
+            self.remove_pending_if_disk_full().await;
         }
     }
 
-    /// Removes what waits for its removal if the disk has no free space meanwhile.
-    async fn clear_full_disk(&mut self) {
+    /// Removes all pending files without their delay if the disk is full.
+    async fn remove_pending_if_disk_full(&mut self) {
         if self.removals.is_empty() {
             return;
         }
         let (replicas, dir) = (Arc::clone(&self.replicas), self.dir);
-        let looked = tokio::task::spawn_blocking(move || replicas.has_free_space(dir));
-        match looked.await {
+        let has_space = tokio::task::spawn_blocking(move || replicas.has_free_space(dir));
+        match has_space.await {
             Ok(true) => {}
             Ok(false) => self.removals.remove_all(),
             Err(error) => {
                 tracing::error!(
                     %error,
-                    "cannot look for free space: a task has panicked, please report it"
+                    "cannot check free space: a task has panicked, please report it"
                 )
             }
         }
@@ -130,59 +130,59 @@ impl DirRetention {
     async fn fill_reserve(&self) {
         let (replicas, dir) = (Arc::clone(&self.replicas), self.dir);
         let filled = tokio::task::spawn_blocking(move || {
-            let place = replicas.dirs().get(dir);
-            place.filter(|place| !place.has_failed()).map(fill_reserve)
+            let log_dir = replicas.dirs().get(dir);
+            log_dir.filter(|log_dir| !log_dir.has_failed()).map(fill_reserve)
         });
         if let Err(error) = filled.await {
             tracing::error!(%error, "cannot reserve space: a task has panicked, please report it");
         }
     }
 
-    /// Lets go of what these replicas of the directory need not keep.
-    async fn look_at(&mut self, handles: Vec<PartitionHandle>) {
-        let found: Vec<Found> = futures_util::stream::iter(handles)
+    /// Deletes the expired segments of these replicas.
+    async fn apply_retention(&mut self, handles: Vec<PartitionHandle>) {
+        let deletable: Vec<Deletable> = futures_util::stream::iter(handles)
             .map(|handle| async move {
                 let retained = handle.retain().await?;
-                Some(Found { handle, retained })
+                Some(Deletable { handle, retained })
             })
-            .buffer_unordered(ASKED_AT_ONCE)
+            .buffer_unordered(CONCURRENT_CHECKS_MAX)
             .filter_map(std::future::ready)
             .collect()
             .await;
-        if found.is_empty() {
+        if deletable.is_empty() {
             return;
         }
         let (replicas, dir) = (Arc::clone(&self.replicas), self.dir);
         let written = tokio::task::spawn_blocking(move || {
-            let place = replicas.dirs().get(dir);
-            place.map_or_else(Vec::new, |place| keep_durable(place, found))
+            let log_dir = replicas.dirs().get(dir);
+            log_dir.map_or_else(Vec::new, |log_dir| persist_log_starts(log_dir, deletable))
         });
         match written.await {
-            Ok(found) => {
-                for found in found {
-                    self.delete(found).await;
+            Ok(replica) => {
+                for replica in replica {
+                    self.delete(replica).await;
                 }
             }
             Err(error) => {
                 tracing::error!(
                     %error,
-                    "cannot look for old segments: a task has panicked, please report it"
+                    "cannot check for old segments: a task has panicked, please report it"
                 )
             }
         }
     }
 
-    /// Takes a replica's segments out, some at a time.
-    async fn delete(&mut self, found: Found) {
-        let Found { handle, retained } = found;
+    /// Deletes a replica's expired segments in batches.
+    async fn delete(&mut self, replica: Deletable) {
+        let Deletable { handle, retained } = replica;
         while let Some(deleted) = handle.delete_segments(retained.log_start).await {
             tracing::info!(
                 partition = %handle.topic(), log_start = %retained.log_start,
                 segments = deleted.segments(), bytes = deleted.bytes(), "segments deleted"
             );
-            let is_all = deleted.is_all();
+            let is_all = deleted.is_last_round();
             let synced = tokio::task::spawn_blocking(move || {
-                // A failure has taken the directory offline, which is watched.
+                // A failed sync takes the directory offline, which is reported elsewhere.
                 let synced = deleted.sync().is_ok();
                 synced.then_some(deleted)
             });
@@ -203,9 +203,9 @@ impl DirRetention {
     }
 }
 
-fn fill_reserve(place: &DataDir) {
-    let path = place.dir().data_dir().display();
-    match place.dir().fill_reserve(RESERVE_BYTES_DEFAULT) {
+fn fill_reserve(log_dir: &DataDir) {
+    let path = log_dir.dir().data_dir().display();
+    match log_dir.dir().fill_reserve(RESERVE_BYTES_DEFAULT) {
         Ok(reserved) if reserved < RESERVE_BYTES_DEFAULT => tracing::warn!(
             %path,
             reserved,
@@ -221,18 +221,18 @@ fn fill_reserve(place: &DataDir) {
     }
 }
 
-/// Makes durable what must be on the disk before a file of an old segment gets another name, and
-/// tells of which replicas it is; blocks.
-fn keep_durable(place: &DataDir, mut found: Vec<Found>) -> Vec<Found> {
-    if place.has_failed() {
+/// Persists the state that must be on disk before an expired segment's files are renamed, and
+/// returns the replicas for which that succeeded. Blocks.
+fn persist_log_starts(log_dir: &DataDir, mut replica: Vec<Deletable>) -> Vec<Deletable> {
+    if log_dir.has_failed() {
         return Vec::new();
     }
-    let path = place.dir().data_dir().display();
-    // What one log refuses is no reason for another.
-    found.retain(|found| {
-        let partition = found.handle.topic();
-        let synced = match found.retained.rolled {
-            true => place.dir().sync_log(partition),
+    let path = log_dir.dir().data_dir().display();
+    // A failure in one log must not affect the others.
+    replica.retain(|replica| {
+        let partition = replica.handle.topic();
+        let synced = match replica.retained.rolled {
+            true => log_dir.dir().sync_log(partition),
             false => Ok(()),
         };
         if let Err(error) = &synced {
@@ -245,13 +245,13 @@ fn keep_durable(place: &DataDir, mut found: Vec<Found>) -> Vec<Found> {
         }
         synced.is_ok()
     });
-    if let Err(error) = place.dir().write_log_starts() {
+    if let Err(error) = log_dir.dir().write_log_starts() {
         tracing::error!(
             %path,
             %error,
             "cannot delete old segments now; trying again at the next check"
         );
-        found.clear();
+        replica.clear();
     }
-    found
+    replica
 }

@@ -1,6 +1,7 @@
-//! [`Removals`]: deleted segments whose files wait for their removal.
+//! [`Removals`]: schedules the removal of deleted segments' files.
 //!
-//! Large files go bit by bit, which takes seconds; retention looks on meanwhile.
+//! Large files are removed incrementally, which takes seconds, so removal runs concurrently with
+//! retention checks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,81 +11,81 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use trimaran_commit_log::{DeletedSegments, Remover};
 
-/// Most deletions that wait; over it, the one that has least to wait goes at once.
-const WAITING_MAX: usize = 4_096;
+/// The maximum number of delayed removals. Beyond it, the earliest one runs immediately.
+const PENDING_MAX: usize = 4_096;
 
-/// Longest delay, whatever a topic says: moments beyond are not told apart.
+/// The cap on a topic's removal delay.
 const DELAY_MAX: Duration = Duration::from_secs(365 * 24 * 3_600);
 
-/// Deleted segments of one directory, by when their files go.
+/// The deleted segments of one directory, ordered by removal time.
 #[derive(Debug)]
 pub(super) struct Removals {
     remover: Arc<Remover>,
-    waiting: BTreeMap<(Instant, u64), DeletedSegments>,
-    added: u64,
-    /// Those whose time has come.
+    pending: BTreeMap<(Instant, u64), DeletedSegments>,
+    sequence: u64,
+    /// Segments whose delay has expired.
     due: Vec<DeletedSegments>,
-    /// The removal of some.
+    /// The removal task in progress.
     running: Option<JoinHandle<()>>,
 }
 
 impl Removals {
-    /// None, in the directory of `remover`.
+    /// Creates an empty schedule for the directory of `remover`.
     pub(super) const fn new(remover: Arc<Remover>) -> Self {
         Self {
             remover,
-            waiting: BTreeMap::new(),
-            added: 0,
+            pending: BTreeMap::new(),
+            sequence: 0,
             due: Vec::new(),
             running: None,
         }
     }
 
-    /// Whether no files wait for their time.
+    /// Returns whether no removal is waiting for its delay.
     pub(super) fn is_empty(&self) -> bool {
-        self.waiting.is_empty()
+        self.pending.is_empty()
     }
 
-    /// When the next files go.
-    pub(super) fn next(&self) -> Option<Instant> {
-        self.waiting.first_key_value().map(|((due, _), _)| *due)
+    /// Returns when the next removal is due.
+    pub(super) fn next_due(&self) -> Option<Instant> {
+        self.pending.first_key_value().map(|((due, _), _)| *due)
     }
 
-    /// Takes files that carry their other name already.
+    /// Schedules the removal of segments whose files are already renamed.
     pub(super) async fn add(&mut self, deleted: DeletedSegments) {
         let delay = Duration::from_millis(deleted.delay_ms()).min(DELAY_MAX);
-        self.added += 1;
-        self.waiting
-            .insert((Instant::now() + delay, self.added), deleted);
-        if self.waiting.len() > WAITING_MAX
-            && let Some((_, first)) = self.waiting.pop_first()
+        self.sequence += 1;
+        self.pending
+            .insert((Instant::now() + delay, self.sequence), deleted);
+        if self.pending.len() > PENDING_MAX
+            && let Some((_, first)) = self.pending.pop_first()
         {
             self.due.push(first);
         }
-        while self.due.len() > WAITING_MAX {
-            self.begin();
-            self.done().await;
+        while self.due.len() > PENDING_MAX {
+            self.start_removal();
+            self.wait_for_removal().await;
         }
     }
 
-    /// Begins to remove the files whose time has come, and what logs have left to be removed, unless
-    /// some are being removed.
+    /// Starts removing the files that are due and any leftover files of logs, unless a removal is
+    /// in progress.
     pub(super) fn remove_due(&mut self, now: Instant) {
-        let later = self.waiting.split_off(&(now, u64::MAX));
-        let due = std::mem::replace(&mut self.waiting, later);
+        let later = self.pending.split_off(&(now, u64::MAX));
+        let due = std::mem::replace(&mut self.pending, later);
         self.due.extend(due.into_values());
-        self.begin();
+        self.start_removal();
     }
 
-    /// Begins to remove all files that wait.
+    /// Starts removing all pending files, ignoring their delay.
     pub(super) fn remove_all(&mut self) {
-        let all = std::mem::take(&mut self.waiting);
+        let all = std::mem::take(&mut self.pending);
         self.due.extend(all.into_values());
-        self.begin();
+        self.start_removal();
     }
 
-    /// Resolves when files have gone; never, while none are being removed.
-    pub(super) async fn done(&mut self) {
+    /// Waits for the removal in progress. Never completes if there is none.
+    pub(super) async fn wait_for_removal(&mut self) {
         let Some(running) = &mut self.running else {
             return std::future::pending().await;
         };
@@ -94,8 +95,8 @@ impl Removals {
         self.running = None;
     }
 
-    fn begin(&mut self) {
-        if self.running.is_some() || (self.due.is_empty() && !self.remover.has_left()) {
+    fn start_removal(&mut self) {
+        if self.running.is_some() || (self.due.is_empty() && !self.remover.has_pending()) {
             return;
         }
         let (due, remover) = (std::mem::take(&mut self.due), Arc::clone(&self.remover));
@@ -109,7 +110,7 @@ impl Removals {
                     );
                 }
             }
-            remover.remove_left();
+            remover.remove_pending();
         }));
     }
 }

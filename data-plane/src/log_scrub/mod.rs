@@ -1,12 +1,12 @@
-//! [`LogScrub`]: the thread that looks for bit rot in this broker's logs.
+//! [`LogScrub`]: the thread that checks this broker's logs for bit rot.
 //!
-//! Most damage sits in records that nobody reads, and is met when it is needed. So every finished
-//! segment is read again once in an interval, slowly, and damage is found while the other replicas are
-//! still well: the replica is taken out of service as if a reader had met the damage (promise P-CORRUPT).
+//! Corruption in rarely read records would otherwise go unnoticed until they are needed. The scrub
+//! slowly rereads every closed segment once per interval, to find it while the other replicas are
+//! still intact. A corrupt replica is taken out of service, as after a failed read (P-CORRUPT).
 //!
-//! It starts when the logs are open, so it never runs beside a recovery. A broker's only way to lose by
-//! it is a false alarm; what speaks against one is said in `commit-log/log/reader/scrub` and at
-//! `Replicas::suspect`.
+//! The scrub starts after the logs are open, so it never overlaps recovery. Its only risk is a
+//! false positive; `commit-log/log/reader/scrub` and `Replicas::report_suspect` describe the
+//! safeguards.
 
 mod order;
 mod read_rate;
@@ -29,7 +29,7 @@ use crate::config::LogScrubConfig;
 use crate::partition::PartitionHandle;
 use crate::replicas::Replicas;
 
-/// The thread that looks through the logs.
+/// A handle to the scrub thread.
 #[derive(Debug)]
 pub struct LogScrub {
     shared: Arc<Shared>,
@@ -40,48 +40,48 @@ pub struct LogScrub {
 struct Shared {
     replicas: Arc<Replicas>,
     config: LogScrubConfig,
-    first_after: Duration,
-    /// What chance decides follows from it.
+    initial_delay: Duration,
+    /// Seeds the random order of logs and segments.
     seed: u64,
     is_stopping: Mutex<bool>,
     stopped: Condvar,
-    /// Damaged, and the last in sync; each a replica of this broker.
-    kept: Mutex<HashMap<TopicIdPartition, PartitionHandle>>,
+    /// Corrupt local replicas that stay in service as the last in-sync replica.
+    corrupt_last_in_sync: Mutex<HashMap<TopicIdPartition, PartitionHandle>>,
     stats: ScrubStats,
 }
 
 impl LogScrub {
-    /// Starts the thread, unless `config` switches it off. The first look comes after `first_after`.
+    /// Starts the thread, unless `config` disables it. Scrubbing begins after `initial_delay`.
     pub fn start(
         replicas: Arc<Replicas>,
         config: LogScrubConfig,
-        first_after: Duration,
+        initial_delay: Duration,
         seed: u64,
     ) -> io::Result<Arc<Self>> {
-        let is_on = config.bytes_per_second_max > 0;
+        let is_enabled = config.bytes_per_second_max > 0;
         let shared = Arc::new(Shared {
             replicas,
             config,
-            first_after,
+            initial_delay,
             seed,
             is_stopping: Mutex::new(false),
             stopped: Condvar::new(),
-            kept: Mutex::default(),
+            corrupt_last_in_sync: Mutex::default(),
             stats: ScrubStats::new(Instant::now()),
         });
         let spawn = || {
             let shared = Arc::clone(&shared);
             let thread = std::thread::Builder::new().name("log-scrub".to_owned());
-            thread.spawn(move || shared.work())
+            thread.spawn(move || shared.run_worker())
         };
-        let thread = is_on.then(spawn).transpose()?;
+        let thread = is_enabled.then(spawn).transpose()?;
         Ok(Arc::new(Self {
             shared,
             thread: Mutex::new(thread),
         }))
     }
 
-    /// Ends the thread, within one read. Blocks until it has ended.
+    /// Stops the thread after its current read, and blocks until it has exited.
     pub fn stop(&self) {
         *self.shared.is_stopping.lock() = true;
         self.shared.stopped.notify_all();
@@ -93,18 +93,18 @@ impl LogScrub {
         }
     }
 
-    /// What has been done so far.
+    /// Returns the scrub's counters.
     pub fn stats(&self) -> &ScrubStats {
         &self.shared.stats
     }
 }
 
 impl Shared {
-    /// Waits; `false` when it is time to stop.
+    /// Sleeps for `time`. Returns `false` if the scrub is stopping.
     fn wait(&self, time: Duration) -> bool {
         let mut is_stopping = self.is_stopping.lock();
-        let goes_on = |is_stopping: &mut bool| !*is_stopping;
-        self.stopped.wait_while_for(&mut is_stopping, goes_on, time);
+        let is_running = |is_stopping: &mut bool| !*is_stopping;
+        self.stopped.wait_while_for(&mut is_stopping, is_running, time);
         !*is_stopping
     }
 }

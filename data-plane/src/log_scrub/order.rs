@@ -1,9 +1,9 @@
-//! [`Order`]: which log is next, the one that was not looked through for longest.
+//! [`ScrubOrder`]: selects the least recently scrubbed log.
 //!
-//! Kept in memory: a file would have to be written as often as a log is done, to save reading. After a
-//! restart every log counts as waiting since then, and they come in an order that each process draws
-//! anew, each from a segment that is drawn, too ([`ScrubRound`](super::round::ScrubRound)). So even a broker that
-//! never runs through a whole interval comes by every segment before long, and none is always last.
+//! The order is not persisted, because that would cost a write per log only to save reads. After a
+//! restart, logs are visited in a new random order, each from a random segment
+//! ([`ScrubRound`](super::round::ScrubRound)). Every segment is therefore checked eventually, even
+//! on a broker that never runs for a whole interval.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -11,48 +11,49 @@ use std::time::Instant;
 
 use trimaran_types::TopicIdPartition;
 
-/// When each log was last done. Holds replicas of this broker only.
+/// The time at which each local replica was last scrubbed.
 #[derive(Debug)]
-pub(super) struct Order {
+pub(super) struct ScrubOrder {
     seed: u64,
-    began: Instant,
-    done: HashMap<TopicIdPartition, Instant>,
+    started_at: Instant,
+    last_scrubbed: HashMap<TopicIdPartition, Instant>,
 }
 
-impl Order {
+impl ScrubOrder {
     pub(super) fn new(seed: u64, now: Instant) -> Self {
         Self {
             seed,
-            began: now,
-            done: HashMap::new(),
+            started_at: now,
+            last_scrubbed: HashMap::new(),
         }
     }
 
-    /// The one that waits longest, and since when: since the start if it was never done.
-    pub(super) fn next(
+    /// Returns the least recently scrubbed log and when it was scrubbed, or the start time if it
+    /// never was.
+    pub(super) fn next_log(
         &self,
         logs: impl Iterator<Item = TopicIdPartition>,
     ) -> Option<(TopicIdPartition, Instant)> {
-        let next = logs.min_by_key(|id| (self.done.get(id).copied(), self.draw(*id)))?;
-        let since = self.done.get(&next).copied().unwrap_or(self.began);
+        let next = logs.min_by_key(|id| (self.last_scrubbed.get(id).copied(), self.random_key(*id)))?;
+        let since = self.last_scrubbed.get(&next).copied().unwrap_or(self.started_at);
         Some((next, since))
     }
 
-    /// A number for the log, another one in each process.
-    pub(super) fn draw(&self, id: TopicIdPartition) -> u64 {
+    /// Returns a pseudo-random number for the log that differs between processes.
+    pub(super) fn random_key(&self, id: TopicIdPartition) -> u64 {
         let mut hasher = DefaultHasher::new();
         (self.seed, id).hash(&mut hasher);
         hasher.finish()
     }
 
-    /// A log was looked through.
-    pub(super) fn done(&mut self, id: TopicIdPartition, now: Instant) {
-        self.done.insert(id, now);
+    /// Records that the log was scrubbed at `now`.
+    pub(super) fn mark_scrubbed(&mut self, id: TopicIdPartition, now: Instant) {
+        self.last_scrubbed.insert(id, now);
     }
 
-    /// Forgets logs that are no more.
+    /// Drops the entries of logs that are not in `hosted`.
     pub(super) fn retain(&mut self, hosted: &HashSet<TopicIdPartition>) {
-        self.done.retain(|id, _| hosted.contains(id));
+        self.last_scrubbed.retain(|id, _| hosted.contains(id));
     }
 }
 
@@ -74,23 +75,23 @@ mod tests {
         (0..count).map(log).collect()
     }
 
-    /// One round, with a second for each log.
-    fn round(order: &mut Order, logs: &[TopicIdPartition], now: &mut Instant) -> Vec<u32> {
-        let mut came = Vec::new();
+    /// Visits every log once, a second apart, and returns the order.
+    fn round(order: &mut ScrubOrder, logs: &[TopicIdPartition], now: &mut Instant) -> Vec<u32> {
+        let mut visited = Vec::new();
         for _ in logs {
-            let (next, _) = order.next(logs.iter().copied()).unwrap();
+            let (next, _) = order.next_log(logs.iter().copied()).unwrap();
             *now += Duration::from_secs(1);
-            order.done(next, *now);
-            came.push(next.partition.0);
+            order.mark_scrubbed(next, *now);
+            visited.push(next.partition.0);
         }
-        came
+        visited
     }
 
     #[test]
-    fn all_come_by_in_turn_and_those_never_seen_first() {
+    fn least_recently_scrubbed_log_comes_first() {
         let (start, mut now) = (Instant::now(), Instant::now());
-        let mut order = Order::new(1, start);
-        assert_eq!(order.next(std::iter::empty()), None);
+        let mut order = ScrubOrder::new(1, start);
+        assert_eq!(order.next_log(std::iter::empty()), None);
         let mut all = logs(10);
         let first = round(&mut order, &all, &mut now);
         let mut sorted = first.clone();
@@ -98,22 +99,22 @@ mod tests {
         assert_eq!(sorted, (0..10).collect::<Vec<_>>());
         assert_eq!(round(&mut order, &all, &mut now), first, "the same again");
         all = logs(11);
-        let (next, since) = order.next(all.iter().copied()).unwrap();
+        let (next, since) = order.next_log(all.iter().copied()).unwrap();
         assert_eq!((next.partition.0, since), (10, start));
-        order.done(next, now);
-        let (next, since) = order.next(all.iter().copied()).unwrap();
+        order.mark_scrubbed(next, now);
+        let (next, since) = order.next_log(all.iter().copied()).unwrap();
         assert_eq!(next.partition.0, first[0]);
         assert!(since > start && since < now);
         order.retain(&all[..2].iter().copied().collect());
-        assert_eq!(order.done.len(), 2);
+        assert_eq!(order.last_scrubbed.len(), 2);
     }
 
     #[test]
-    fn each_process_begins_elsewhere() {
+    fn first_log_depends_on_the_seed() {
         let all = logs(10);
         let mut now = Instant::now();
         let firsts: HashSet<u32> = (0..20)
-            .map(|seed| round(&mut Order::new(seed, now), &all, &mut now)[0])
+            .map(|seed| round(&mut ScrubOrder::new(seed, now), &all, &mut now)[0])
             .collect();
         assert!(firsts.len() > 3, "{firsts:?}");
     }

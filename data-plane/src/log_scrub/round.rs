@@ -1,31 +1,31 @@
-//! [`ScrubRound`]: once through all finished segments of one log, from a drawn one to the end and on from
-//! the log's start.
+//! [`ScrubRound`]: one pass over a log's closed segments, which starts at a random segment and wraps around.
 
-use trimaran_commit_log::{LogReader, ScrubPlace};
+use trimaran_commit_log::{LogReader, ScrubCursor};
 use trimaran_types::{Offset, TopicIdPartition};
 
-/// Where a look through one log stands. Holds no file and no replica, since it may wait for hours.
+/// The progress of one pass. It holds no file or replica handle, because it may be idle for hours.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ScrubRound {
     id: TopicIdPartition,
-    /// Base of the segment that was first.
-    began_at: Offset,
-    /// It has begun again at the log's start.
-    is_second_part: bool,
-    place: ScrubPlace,
+    /// The base offset of the segment where the pass started.
+    first_segment: Offset,
+    /// Whether the pass has wrapped around to the log start.
+    has_wrapped: bool,
+    position: ScrubCursor,
 }
 
 impl ScrubRound {
-    /// Begins at the segment that `draw` picks; `None` when none is finished.
-    pub(super) fn begin(id: TopicIdPartition, reader: &LogReader, draw: u64) -> Option<Self> {
-        let segments = reader.finished_segments();
-        let number = draw.checked_rem(segments.len() as u64)?;
-        let began_at = segments.get(usize::try_from(number).ok()?)?.base;
+    /// Starts at the segment that `random` selects. Returns `None` if the log has no closed
+    /// segment.
+    pub(super) fn start(id: TopicIdPartition, reader: &LogReader, random: u64) -> Option<Self> {
+        let segments = reader.sealed_segments();
+        let number = random.checked_rem(segments.len() as u64)?;
+        let first_segment = segments.get(usize::try_from(number).ok()?)?.base;
         Some(Self {
             id,
-            began_at,
-            is_second_part: false,
-            place: reader.scrub_place(began_at)?,
+            first_segment,
+            has_wrapped: false,
+            position: reader.scrub_cursor(first_segment)?,
         })
     }
 
@@ -33,22 +33,22 @@ impl ScrubRound {
         self.id
     }
 
-    pub(super) const fn place(&self) -> ScrubPlace {
-        self.place
+    pub(super) const fn position(&self) -> ScrubCursor {
+        self.position
     }
 
-    /// The round after a step that ended at `next`; `None` when it is complete.
-    pub(super) fn after(self, next: Option<ScrubPlace>, reader: &LogReader) -> Option<Self> {
+    /// Moves to `next`, where the last step ended. Returns `None` when the pass is complete.
+    pub(super) fn advance(self, next: Option<ScrubCursor>, reader: &LogReader) -> Option<Self> {
         let mut round = self;
         let next = match next {
             Some(next) => next,
-            None if round.is_second_part => return None,
+            None if round.has_wrapped => return None,
             None => {
-                round.is_second_part = true;
-                reader.scrub_place(reader.log_start())?
+                round.has_wrapped = true;
+                reader.scrub_cursor(reader.log_start())?
             }
         };
-        round.place = next;
-        (!round.is_second_part || next.base() < round.began_at).then_some(round)
+        round.position = next;
+        (!round.has_wrapped || next.base() < round.first_segment).then_some(round)
     }
 }

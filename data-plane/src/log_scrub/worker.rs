@@ -1,69 +1,69 @@
-//! The work of the scrub's thread.
+//! The main loop of the scrub thread.
 
 use std::collections::HashSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
-use trimaran_commit_log::{ReadError, Scrubbed};
+use trimaran_commit_log::{ReadError, ScrubProgress};
 
 use super::Shared;
-use super::order::Order;
+use super::order::ScrubOrder;
 use super::read_rate::ReadRate;
 use super::round::ScrubRound;
 use crate::partition::PartitionHandle;
-use crate::replicas::Suspected;
+use crate::replicas::CorruptionOutcome;
 
-/// Read at once, a batch that is larger excepted.
+/// The size of one read, unless a single batch is larger.
 const STEP_BYTES: usize = 1024 * 1024;
 
-/// How long the thread sleeps before it looks whether there is more or other work; less when the
-/// interval is shorter.
-const LOOK_EVERY: Duration = Duration::from_secs(60);
+/// The longest sleep before the thread checks for new work. A shorter scrub interval takes
+/// precedence.
+const POLL_INTERVAL: Duration = Duration::from_secs(60);
 
-/// How long it leaves things alone after a look that came to nothing.
-const PAUSE: Duration = Duration::from_secs(1);
+/// The delay after an aborted round.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// How a round ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Ended {
+enum RoundOutcome {
     Complete,
-    /// The replica is gone, damaged, or cannot be read now.
-    BrokenOff,
+    /// The replica was removed, is corrupt or is temporarily unreadable.
+    Aborted,
     Stopping,
 }
 
 impl Shared {
-    /// Looks through one log after the other until it is told to stop.
-    pub(super) fn work(&self) {
-        if !self.wait(self.first_after) {
+    /// Scrubs one log after another until the scrub stops.
+    pub(super) fn run_worker(&self) {
+        if !self.wait(self.initial_delay) {
             return;
         }
-        let mut order = Order::new(self.seed, Instant::now());
+        let mut order = ScrubOrder::new(self.seed, Instant::now());
         let mut read_rate = ReadRate::new(self.config.bytes_per_second_max, self.config.interval);
         loop {
-            self.recheck_kept();
-            let round = self.next(&mut order);
+            self.recheck_last_in_sync();
+            let round = self.next_round(&mut order);
             let pause = match round {
-                None => self.look_every(),
+                None => self.poll_interval(),
                 Some(round) => {
-                    // A panic must not end the search for damage; the log's turn comes again.
-                    let toured =
-                        catch_unwind(AssertUnwindSafe(|| self.go_through(round, &mut read_rate)));
-                    let ended = toured.unwrap_or_else(|_| {
+                    // A panic must not stop the scrub. The log is retried in the next cycle.
+                    let result =
+                        catch_unwind(AssertUnwindSafe(|| self.run_round(round, &mut read_rate)));
+                    let outcome = result.unwrap_or_else(|_| {
                         tracing::error!(
                             partition = ?round.id(),
                             "the scrub has panicked at a log, please report it"
                         );
-                        Ended::BrokenOff
+                        RoundOutcome::Aborted
                     });
-                    order.done(round.id(), Instant::now());
-                    match ended {
-                        Ended::Complete => {
-                            self.stats.done();
+                    order.mark_scrubbed(round.id(), Instant::now());
+                    match outcome {
+                        RoundOutcome::Complete => {
+                            self.stats.record_log_scrubbed();
                             Duration::ZERO
                         }
-                        Ended::BrokenOff => PAUSE,
-                        Ended::Stopping => return,
+                        RoundOutcome::Aborted => RETRY_DELAY,
+                        RoundOutcome::Stopping => return,
                     }
                 }
             };
@@ -73,12 +73,12 @@ impl Shared {
         }
     }
 
-    fn look_every(&self) -> Duration {
-        LOOK_EVERY.min(self.config.interval)
+    fn poll_interval(&self) -> Duration {
+        POLL_INTERVAL.min(self.config.interval)
     }
 
-    /// A round of the log that waits longest.
-    fn next(&self, order: &mut Order) -> Option<ScrubRound> {
+    /// Starts a round on the least recently scrubbed log.
+    fn next_round(&self, order: &mut ScrubOrder) -> Option<ScrubRound> {
         let handles = self.handles();
         order.retain(
             &handles
@@ -86,16 +86,16 @@ impl Shared {
                 .map(PartitionHandle::id)
                 .collect::<HashSet<_>>(),
         );
-        let waiting = handles
+        let candidates = handles
             .iter()
-            .filter(|handle| handle.reader().finished_bytes() > 0);
-        let (id, since) = order.next(waiting.map(PartitionHandle::id))?;
-        self.stats.waiting_since(since);
+            .filter(|handle| handle.reader().sealed_bytes() > 0);
+        let (id, since) = order.next_log(candidates.map(PartitionHandle::id))?;
+        self.stats.set_oldest_scrub(since);
         let handle = handles.iter().find(|handle| handle.id() == id)?;
-        ScrubRound::begin(id, handle.reader(), order.draw(id))
+        ScrubRound::start(id, handle.reader(), order.random_key(id))
     }
 
-    /// The replicas in service.
+    /// Returns the replicas that are in service.
     fn handles(&self) -> Vec<PartitionHandle> {
         let mut handles = self.replicas.table().all();
         handles.retain(PartitionHandle::is_in_service);
@@ -106,58 +106,59 @@ impl Shared {
         let handles = self.handles();
         handles
             .iter()
-            .map(|handle| handle.reader().finished_bytes())
+            .map(|handle| handle.reader().sealed_bytes())
             .fold(0, u64::saturating_add)
     }
 
-    fn go_through(&self, mut round: ScrubRound, read_rate: &mut ReadRate) -> Ended {
+    fn run_round(&self, mut round: ScrubRound, read_rate: &mut ReadRate) -> RoundOutcome {
         loop {
-            // Not held while waiting.
+            // Look the handle up for each step, so that it is not held while sleeping.
             let handle = self.replicas.table().get(round.id());
             let Some(handle) = handle.filter(PartitionHandle::is_in_service) else {
-                return Ended::BrokenOff;
+                return RoundOutcome::Aborted;
             };
             let Some(step) = self.step(&handle, &round) else {
-                return Ended::BrokenOff;
+                return RoundOutcome::Aborted;
             };
-            self.stats.read(step.bytes, step.is_end_of_segment);
-            let next = round.after(step.next, handle.reader());
+            self.stats.record_read(step.bytes, step.is_end_of_segment);
+            let next = round.advance(step.next, handle.reader());
             drop(handle);
-            if !self.pay(step.bytes, read_rate) {
-                return Ended::Stopping;
+            if !self.throttle(step.bytes, read_rate) {
+                return RoundOutcome::Stopping;
             }
             match next {
                 Some(next) => round = next,
-                None => return Ended::Complete,
+                None => return RoundOutcome::Complete,
             }
         }
     }
 
-    /// Reads on; `None` when there is no going on in this log.
-    fn step(&self, handle: &PartitionHandle, round: &ScrubRound) -> Option<Scrubbed> {
+    /// Verifies the next chunk. Returns `None` if the round must be aborted.
+    fn step(&self, handle: &PartitionHandle, round: &ScrubRound) -> Option<ScrubProgress> {
         let rate = usize::try_from(self.config.bytes_per_second_max).unwrap_or(usize::MAX);
         let bytes_max = STEP_BYTES.min(rate);
-        let look = || handle.reader().scrub(round.place(), bytes_max);
-        let error = match look() {
+        let read_step = || handle.reader().scrub(round.position(), bytes_max);
+        let error = match read_step() {
             Ok(step) => return Some(step),
             Err(error) => error,
         };
-        // Only what is damaged twice is damaged.
-        let error = match look() {
+        // Read again, so that a transient error is not treated as corruption.
+        let error = match read_step() {
             Ok(step) => {
                 tracing::warn!(
                     partition = %handle.topic(),
                     %error,
-                    "bytes were damaged at the first read and good at the second: check the disk"
+                    "data failed verification on the first read but passed on the second: check \
+                     the disk"
                 );
                 return Some(step);
             }
             Err(error) => error,
         };
         if error.is_damage() {
-            self.found(handle, &error);
+            self.report_corruption(handle, &error);
         } else {
-            self.stats.unreadable();
+            self.stats.record_unreadable();
             tracing::warn!(
                 partition = %handle.topic(),
                 ?error,
@@ -167,14 +168,14 @@ impl Shared {
         None
     }
 
-    fn found(&self, handle: &PartitionHandle, error: &ReadError) {
-        let is_known = self
-            .kept
+    fn report_corruption(&self, handle: &PartitionHandle, error: &ReadError) {
+        let is_already_reported = self
+            .corrupt_last_in_sync
             .lock()
             .get(&handle.id())
-            .is_some_and(|kept| kept.is_same(handle));
-        let suspected = self.replicas.suspect(handle);
-        if suspected == Suspected::Gone || is_known {
+            .is_some_and(|entry| entry.is_same(handle));
+        let suspected = self.replicas.report_suspect(handle);
+        if suspected == CorruptionOutcome::AlreadyOffline || is_already_reported {
             return;
         }
         tracing::error!(
@@ -183,31 +184,33 @@ impl Shared {
             ?suspected,
             "the scrub has found a damaged log: check the disk"
         );
-        self.stats.damaged();
-        if suspected == Suspected::LastInSync {
-            let mut kept = self.kept.lock();
-            kept.insert(handle.id(), handle.clone());
-            self.stats.last_in_sync(kept.len());
+        self.stats.record_corruption();
+        if suspected == CorruptionOutcome::LastInSync {
+            let mut corrupt = self.corrupt_last_in_sync.lock();
+            corrupt.insert(handle.id(), handle.clone());
+            self.stats.set_last_in_sync(corrupt.len());
         }
     }
 
-    /// Looks whether others are in sync now with the damaged logs that were kept for the lack of them.
-    fn recheck_kept(&self) {
-        let mut kept = self.kept.lock();
-        kept.retain(|_, handle| self.replicas.suspect(handle) == Suspected::LastInSync);
-        self.stats.last_in_sync(kept.len());
+    /// Reports corrupt logs again that stayed in service as the last in-sync replica, in case
+    /// another replica has caught up.
+    fn recheck_last_in_sync(&self) {
+        let mut corrupt = self.corrupt_last_in_sync.lock();
+        corrupt.retain(|_, handle| self.replicas.report_suspect(handle) == CorruptionOutcome::LastInSync);
+        self.stats.set_last_in_sync(corrupt.len());
     }
 
-    /// Waits for as long as `bytes` cost; `false` when it is time to stop.
-    fn pay(&self, bytes: u64, read_rate: &mut ReadRate) -> bool {
-        read_rate.read(bytes);
-        while let Some(wait) = read_rate.wait(self.finished_bytes()) {
-            let began = Instant::now();
-            if !self.wait(wait.min(self.look_every())) {
+    /// Sleeps for as long as the rate requires after reading `bytes`. Returns `false` if the scrub
+    /// is stopping.
+    fn throttle(&self, bytes: u64, read_rate: &mut ReadRate) -> bool {
+        read_rate.record_read(bytes);
+        while let Some(wait) = read_rate.required_delay(self.finished_bytes()) {
+            let started = Instant::now();
+            if !self.wait(wait.min(self.poll_interval())) {
                 return false;
             }
-            read_rate.waited(began.elapsed(), self.finished_bytes());
-            self.recheck_kept();
+            read_rate.record_wait(started.elapsed(), self.finished_bytes());
+            self.recheck_last_in_sync();
         }
         self.wait(Duration::ZERO)
     }

@@ -1,21 +1,20 @@
-//! [`Alarms`]: whether some replica of the broker may be in trouble, so that nobody has to look at ten thousand
-//! that are not.
+//! [`Alarms`]: flags that signal a problem in some replica, so that the broker need not poll thousands of healthy ones.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// One kind of trouble. It is raised after the replica's status shows the trouble, and taken before the
-/// statuses are looked at, so none is missed.
+/// A flag for one kind of problem. A replica raises it after updating its status, and the monitor
+/// clears it before scanning the statuses, so no problem is missed.
 #[derive(Debug, Default)]
 pub(crate) struct Alarm(AtomicBool);
 
 impl Alarm {
-    /// There is trouble, or there still is.
+    /// Signals a new or continuing problem.
     pub(crate) fn raise(&self) {
         self.0.store(true, Ordering::Release);
     }
 
-    /// Whether it was raised since the last call.
+    /// Clears the flag and returns whether it was raised.
     pub(crate) fn take(&self) -> bool {
         self.0.swap(false, Ordering::AcqRel)
     }
@@ -24,17 +23,17 @@ impl Alarm {
 /// The alarms that all replicas of a broker share.
 #[derive(Debug, Default)]
 pub struct Alarms {
-    /// A replica has failed, or its owner has ended.
+    /// A replica has failed, or its owner has exited.
     pub(crate) failed: Alarm,
-    /// A replica lacks free space.
-    pub(crate) lacks_space: Alarm,
+    /// A replica is out of disk space.
+    pub(crate) out_of_space: Alarm,
 }
 
-/// Raises the alarm when its owner ends, a panic included.
+/// Raises the `failed` alarm when the owner exits, including by a panic.
 #[derive(Debug)]
-pub(super) struct AlarmAtEnd(pub(super) Arc<Alarms>);
+pub(super) struct AlarmOnDrop(pub(super) Arc<Alarms>);
 
-impl Drop for AlarmAtEnd {
+impl Drop for AlarmOnDrop {
     fn drop(&mut self) {
         self.0.failed.raise();
     }
@@ -45,11 +44,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_alarm_is_heard_once_and_an_end_raises_it() {
+    fn dropping_the_guard_raises_the_alarm_once() {
         let alarms = Arc::new(Alarms::default());
         assert!(!alarms.failed.take());
-        drop(AlarmAtEnd(Arc::clone(&alarms)));
+        drop(AlarmOnDrop(Arc::clone(&alarms)));
         assert_eq!([alarms.failed.take(), alarms.failed.take()], [true, false]);
-        assert!(!alarms.lacks_space.take());
+        assert!(!alarms.out_of_space.take());
     }
 }

@@ -1,27 +1,28 @@
-//! Clients' appends: all that wait in one write, and their acknowledgement when the core says so.
+//! The leader's append path: writes all queued requests in one call, and acknowledges them when the
+//! state machine allows.
 
 use tokio::time::Instant;
-use trimaran_commit_log::{AppendError, Appended as Written};
+use trimaran_commit_log::{AppendError, AppendInfo as Written};
 use trimaran_records::{BatchProducer, RecordBatch, TimestampType};
 use trimaran_replication::leader::{Action, Appended, Outcome, WaiterId};
 use trimaran_types::replica::{AppendResponse, RequiredAcks};
 use trimaran_types::{KafkaError, LeaderEpoch, MonotonicTime, Timestamp};
 
-use super::error::{PartitionError, append_refused};
-use super::event::{AppendRequest, IsrAnswered};
-use super::owner::{Owner, Waiting};
+use super::error::{PartitionError, append_rejected};
+use super::event::{AppendRequest, IsrResponded};
+use super::owner::{Owner, PendingAck};
 use super::role::Role;
-use super::{Author, Clock, ProducerMark};
+use super::{AppendOrigin, Clock, VerificationGuard};
 
-/// What a request brings.
+/// The number of batches and bytes in a request.
 #[derive(Debug, Clone, Copy)]
-struct Size {
+struct RequestSize {
     batches: usize,
     bytes: u64,
 }
 
-impl Size {
-    fn of(request: &AppendRequest) -> Self {
+impl RequestSize {
+    fn from_request(request: &AppendRequest) -> Self {
         let (batches, bytes) = (request.batches.len(), request.bytes());
         Self { batches, bytes }
     }
@@ -35,10 +36,10 @@ fn transactional_producer(request: &AppendRequest) -> Option<BatchProducer> {
 }
 
 impl Owner {
-    /// Writes what need not be held back; see [`Owner::append_now`].
+    /// Writes the requests that are not throttled; see [`Owner::append_now`].
     pub(super) fn append(&mut self, requests: Vec<AppendRequest>) {
         self.record_first_sequences(&requests);
-        let requests = self.hold_back(requests);
+        let requests = self.delay_appends(requests);
         self.append_now(requests);
     }
 
@@ -55,7 +56,7 @@ impl Owner {
         }
     }
 
-    /// Writes the requests' batches behind each other and begins to wait for what they asked for.
+    /// Writes the requests' batches in order, and registers each request for acknowledgement.
     pub(super) fn append_now(&mut self, requests: Vec<AppendRequest>) {
         if requests.is_empty() {
             return;
@@ -64,24 +65,25 @@ impl Owner {
         for request in requests {
             match self.admit(&request) {
                 Ok(epoch) => admitted.push((request, epoch)),
-                Err(error) => self.refuse(request, error, Outcome::NothingWritten),
+                Err(error) => self.reject(request, error, Outcome::NothingWritten),
             }
         }
         let Some((_, epoch)) = admitted.first() else {
             return;
         };
         let epoch = *epoch;
-        let mut of_clients = Vec::with_capacity(admitted.len());
+        let mut client_requests = Vec::with_capacity(admitted.len());
         for (request, _) in admitted {
-            if request.author.is_coordinator() {
-                // Judged by other rules, and alone: a marker that comes late must not refuse its neighbours.
-                self.write(std::mem::take(&mut of_clients), epoch);
+            if request.origin.is_coordinator() {
+                // Coordinator writes are validated differently and written separately, so that a
+                // stale marker does not fail other requests.
+                self.write(std::mem::take(&mut client_requests), epoch);
                 self.write(vec![request], epoch);
             } else {
-                of_clients.push(request);
+                client_requests.push(request);
             }
         }
-        self.write(of_clients, epoch);
+        self.write(client_requests, epoch);
     }
 
     fn admit(&self, request: &AppendRequest) -> Result<LeaderEpoch, KafkaError> {
@@ -93,12 +95,12 @@ impl Owner {
         if Instant::now() >= request.deadline {
             return Err(KafkaError::RequestTimedOut);
         }
-        if let Author::Coordinator(Some(epoch)) = request.author
+        if let AppendOrigin::Coordinator(Some(epoch)) = request.origin
             && epoch != leader.leader_epoch()
         {
             return Err(KafkaError::NotLeaderOrFollower);
         }
-        // Each request by itself: one batch that is too large must not refuse its neighbours.
+        // Check each request separately, so that one oversized batch does not fail the others.
         let bytes_max = self.settings.batch_bytes_max();
         if request
             .batches
@@ -111,14 +113,14 @@ impl Owner {
         Ok(leader.leader_epoch())
     }
 
-    /// Writes requests of clients, or one of a coordinator.
+    /// Writes a group of client requests, or a single coordinator request.
     fn write(&mut self, requests: Vec<AppendRequest>, epoch: LeaderEpoch) {
         let Some(first) = requests.first() else {
             return;
         };
-        let is_coordinator = first.author.is_coordinator();
-        if !self.begin_epoch(epoch) {
-            self.refuse_all(
+        let is_coordinator = first.origin.is_coordinator();
+        if !self.ensure_epoch(epoch) {
+            self.reject_all(
                 requests,
                 KafkaError::KafkaStorageError,
                 Outcome::NothingWritten,
@@ -128,18 +130,19 @@ impl Owner {
         let wall = Clock::wall();
         let mut requests = match is_coordinator {
             true => requests,
-            false => self.refuse_for_producers(requests, wall),
+            false => self.reject_invalid_producers(requests, wall),
         };
         if requests.is_empty() {
             return;
         }
-        // What each request adds is remembered before the log takes the batches.
-        let sizes: Vec<Size> = requests.iter().map(Size::of).collect();
-        // What a producer repeats needs no free space, and must not hear that it was not written.
+        // Record the sizes before the batches are moved into the log.
+        let sizes: Vec<RequestSize> = requests.iter().map(RequestSize::from_request).collect();
+        // A duplicate needs no disk space and must not be reported as unwritten, so skip the check
+        // if there may be one.
         let mut batches = requests.iter().flat_map(|request| &request.batches);
-        let may_repeat = batches.any(|batch| batch.header().producer.is_some());
-        if !may_repeat && !self.may_have_space(sizes.iter().map(|size| size.bytes).sum()) {
-            self.refuse_for_space(requests);
+        let may_be_duplicate = batches.any(|batch| batch.header().producer.is_some());
+        if !may_be_duplicate && !self.may_have_space(sizes.iter().map(|size| size.bytes).sum()) {
+            self.reject_out_of_space(requests);
             return;
         }
         let batches: Vec<RecordBatch> = requests
@@ -157,18 +160,18 @@ impl Owner {
                 return;
             }
         };
-        self.found_space();
-        self.note_write();
+        self.clear_out_of_space();
+        self.record_write();
         self.await_acknowledgements(requests.into_iter().zip(sizes), &appended, epoch);
         self.publish();
         self.parked_fetches.wake_all();
         self.flush_if_due();
     }
 
-    /// Lets each request, with the size that it had, wait for what it asked for.
+    /// Registers each written request with the state machine, which decides when to acknowledge it.
     fn await_acknowledgements(
         &mut self,
-        requests: impl Iterator<Item = (AppendRequest, Size)>,
+        requests: impl Iterator<Item = (AppendRequest, RequestSize)>,
         written: &Written,
         epoch: LeaderEpoch,
     ) {
@@ -177,10 +180,10 @@ impl Owner {
         let mut actions = Vec::new();
         let mut batches = written.batches.iter();
         for (request, size) in requests {
-            let own: Vec<_> = batches.by_ref().take(size.batches).collect();
-            let Some(first) = own.first() else { continue };
-            // The last batch may be a repetition of one that lies before the others.
-            let last = own
+            let request_batches: Vec<_> = batches.by_ref().take(size.batches).collect();
+            let Some(first) = request_batches.first() else { continue };
+            // The last batch may be a duplicate with a lower offset than the others.
+            let last = request_batches
                 .iter()
                 .map(|batch| batch.last)
                 .max()
@@ -192,9 +195,9 @@ impl Owner {
                     TimestampType::LogAppendTime => Some(first.max_timestamp),
                 },
                 leader_epoch: epoch,
-                is_repetition: own.iter().all(|batch| batch.is_duplicate),
+                is_duplicate: request_batches.iter().all(|batch| batch.is_duplicate),
             };
-            let (waiter, deadline) = self.begin_to_wait(request, response, now);
+            let (waiter, deadline) = self.register_waiter(request, response, now);
             if let Role::Leader(leader) = &mut self.role {
                 let appended = Appended {
                     waiter,
@@ -203,14 +206,15 @@ impl Owner {
                     end: last.next(),
                     bytes: size.bytes,
                 };
-                leader.appended(now, appended, &mut actions);
+                leader.on_append(now, appended, &mut actions);
             }
         }
-        self.carry_out(actions);
+        self.execute_actions(actions);
     }
 
-    /// Keeps who asked until the records are acknowledged; until when, if that is to be waited for.
-    fn begin_to_wait(
+    /// Stores the request's reply until it is acknowledged. Returns its waiter id and, for
+    /// `acks=all`, its deadline.
+    fn register_waiter(
         &mut self,
         request: AppendRequest,
         response: AppendResponse,
@@ -222,64 +226,64 @@ impl Owner {
         let remaining_ms = u64::try_from(remaining.as_millis()).unwrap_or(u64::MAX);
         let deadline = (request.acks == RequiredAcks::All).then(|| now.plus_ms(remaining_ms));
         let AppendRequest { reply, permits, .. } = request;
-        let waiting = Waiting {
+        let pending = PendingAck {
             reply,
             response,
             permits,
         };
-        self.waiting.insert(waiter, waiting);
+        self.waiting.insert(waiter, pending);
         (waiter, deadline)
     }
 
-    /// Whether the log is in the leader's epoch now.
-    fn begin_epoch(&mut self, epoch: LeaderEpoch) -> bool {
+    /// Starts `epoch` in the log if necessary, and returns whether the log is now in that epoch.
+    fn ensure_epoch(&mut self, epoch: LeaderEpoch) -> bool {
         if self.log.latest_epoch() == Some(epoch) {
             return true;
         }
         let log_end = self.log.log_end();
-        let begun = self.log.assign_epoch(epoch, log_end);
-        if let Err(error) = &begun {
+        let result = self.log.assign_epoch(epoch, log_end);
+        if let Err(error) = &result {
             tracing::error!(
                 partition = %self.name,
                 %error,
-                "cannot begin to lead: the log refuses the leader epoch"
+                "cannot start leading: the log rejects the leader epoch"
             );
         }
-        begun.is_ok()
+        result.is_ok()
     }
 
-    /// Refuses the requests whose producers may not write them, each by itself, and tells the rest.
-    fn refuse_for_producers(
+    /// Rejects each request that fails the producer state checks, and returns the others.
+    fn reject_invalid_producers(
         &mut self,
         requests: Vec<AppendRequest>,
         now: Timestamp,
     ) -> Vec<AppendRequest> {
         let requests = self.reject_unverified(requests);
-        let groups: Vec<&[RecordBatch]> = requests.iter().map(|it| &*it.batches).collect();
-        let refusals = self.log.producer_refusals(&groups, now);
-        let mut rest = Vec::with_capacity(requests.len());
-        for (request, refusal) in requests.into_iter().zip(refusals) {
-            match refusal {
-                None => rest.push(request),
+        let groups: Vec<&[RecordBatch]> = requests.iter().map(|request| &*request.batches).collect();
+        let errors = self.log.validate_producer_batches(&groups, now);
+        let mut accepted = Vec::with_capacity(requests.len());
+        for (request, rejection) in requests.into_iter().zip(errors) {
+            match rejection {
+                None => accepted.push(request),
                 Some(cause) => {
-                    tracing::debug!(partition = %self.name, %cause, "append refused for its producer");
-                    self.refuse(request, cause.kafka_error(), Outcome::NothingWritten);
+                    tracing::debug!(partition = %self.name, %cause, "append rejected by the producer state check");
+                    self.reject(request, cause.kafka_error(), Outcome::NothingWritten);
                 }
             }
         }
-        rest
+        accepted
     }
 
     /// Rejects the requests that may not begin a transaction in this partition, and returns the others.
     fn reject_unverified(&self, requests: Vec<AppendRequest>) -> Vec<AppendRequest> {
-        let mut rest = Vec::with_capacity(requests.len());
+        let mut accepted = Vec::with_capacity(requests.len());
         for request in requests {
             match self.check_transaction_start(&request) {
-                Ok(()) => rest.push(request),
+                Ok(()) => accepted.push(request),
                 Err(error) => drop(request.reply.send(Err(error))),
             }
         }
-        rest
+        accepted
     }
 
     /// The first batch of a transaction needs its coordinator's verification: the transaction may have ended, and no
@@ -288,45 +292,45 @@ impl Owner {
         let Some(producer) = transactional_producer(request) else {
             return Ok(());
         };
-        let known = self.log.producer(producer.id);
-        if let Some(known) = &known {
-            let is_open = known.transaction_first.is_some() && known.epoch == producer.epoch;
+        let producer_state = self.log.producer(producer.id);
+        if let Some(producer_state) = &producer_state {
+            let is_open = producer_state.transaction_start.is_some() && producer_state.epoch == producer.epoch;
             // The log itself rejects an old epoch.
-            if is_open || producer.epoch < known.epoch {
+            if is_open || producer.epoch < producer_state.epoch {
                 return Ok(());
             }
         }
-        let mark = ProducerMark::of(known.as_ref());
-        if request.author != Author::CheckedClient(mark) {
+        let mark = VerificationGuard::from_producer(producer_state.as_ref());
+        if request.origin != AppendOrigin::VerifiedClient(mark) {
             let partition = self.name.clone();
-            return Err(PartitionError::UncheckedTransaction { partition, mark });
+            return Err(PartitionError::UnverifiedTransaction { partition, mark });
         }
-        if known.is_none() && self.first_sequences.overtakes(producer) {
+        if producer_state.is_none() && self.first_sequences.overtakes(producer) {
             let error = KafkaError::OutOfOrderSequenceNumber;
-            return Err(append_refused(&self.name, error, Outcome::NothingWritten));
+            return Err(append_rejected(&self.name, error, Outcome::NothingWritten));
         }
         Ok(())
     }
 
-    /// The log wrote nothing of it.
+    /// Rejects the requests of a failed write.
     fn append_failed(&mut self, requests: Vec<AppendRequest>, error: &AppendError) {
         let kafka_error = match error {
             AppendError::DirFailed(_) => {
-                // Some of it may have reached the file, and the next start may find it there.
+                // Part of the write may have reached the file, where recovery may find it.
                 self.fail(&error.to_string());
-                self.refuse_all(requests, KafkaError::KafkaStorageError, Outcome::Unknown);
+                self.reject_all(requests, KafkaError::KafkaStorageError, Outcome::Unknown);
                 return;
             }
             AppendError::NoSpace { .. } => {
-                self.found_no_space(error);
-                self.refuse_for_space(requests);
+                self.on_no_space(error);
+                self.reject_out_of_space(requests);
                 return;
             }
             AppendError::WrongEpoch { .. } => {
                 tracing::error!(
                     partition = %self.name,
                     %error,
-                    "the log refuses an append of this leader epoch"
+                    "the log rejects an append in this leader epoch"
                 );
                 KafkaError::KafkaStorageError
             }
@@ -334,10 +338,10 @@ impl Owner {
             AppendError::Invalid { .. } => KafkaError::CorruptMessage,
             AppendError::Producer { cause, .. } => cause.kafka_error(),
         };
-        self.refuse_all(requests, kafka_error, Outcome::NothingWritten);
+        self.reject_all(requests, kafka_error, Outcome::NothingWritten);
     }
 
-    fn refuse_for_space(&self, requests: Vec<AppendRequest>) {
+    fn reject_out_of_space(&self, requests: Vec<AppendRequest>) {
         for request in requests {
             let partition = self.name.clone();
             let _ = request
@@ -346,39 +350,39 @@ impl Owner {
         }
     }
 
-    fn refuse_all(&self, requests: Vec<AppendRequest>, error: KafkaError, outcome: Outcome) {
+    fn reject_all(&self, requests: Vec<AppendRequest>, error: KafkaError, outcome: Outcome) {
         for request in requests {
-            self.refuse(request, error, outcome);
+            self.reject(request, error, outcome);
         }
     }
 
-    pub(super) fn refuse(&self, request: AppendRequest, error: KafkaError, outcome: Outcome) {
+    pub(super) fn reject(&self, request: AppendRequest, error: KafkaError, outcome: Outcome) {
         let _ = request
             .reply
-            .send(Err(append_refused(&self.name, error, outcome)));
+            .send(Err(append_rejected(&self.name, error, outcome)));
     }
 
-    /// Carries out what the leader's core has decided.
-    pub(super) fn carry_out(&mut self, actions: Vec<Action>) {
+    /// Executes the actions of the leader state machine.
+    pub(super) fn execute_actions(&mut self, actions: Vec<Action>) {
         for action in actions {
             match action {
                 Action::AdvanceHighWatermark { .. } => self.publish(),
                 Action::Acknowledge { waiter, .. } => {
-                    if let Some(waiting) = self.waiting.remove(&waiter) {
-                        // A caller that is gone does not mind.
-                        let _ = waiting.reply.send(Ok(waiting.response));
-                        drop(waiting.permits);
+                    if let Some(pending) = self.waiting.remove(&waiter) {
+                        // The send fails only if the caller has stopped waiting.
+                        let _ = pending.reply.send(Ok(pending.response));
+                        drop(pending.permits);
                     }
                 }
-                Action::Refuse {
+                Action::Reject {
                     waiter,
                     error,
                     outcome,
                 } => {
-                    if let Some(waiting) = self.waiting.remove(&waiter) {
-                        let refusal = append_refused(&self.name, error, outcome);
-                        let _ = waiting.reply.send(Err(refusal));
-                        drop(waiting.permits);
+                    if let Some(pending) = self.waiting.remove(&waiter) {
+                        let rejection = append_rejected(&self.name, error, outcome);
+                        let _ = pending.reply.send(Err(rejection));
+                        drop(pending.permits);
                     }
                 }
                 Action::ProposeIsr(proposal) => {
@@ -394,23 +398,24 @@ impl Owner {
         }
     }
 
-    /// The controllers have answered; an answer to an earlier leadership is dropped.
-    pub(super) fn isr_answered(&mut self, answered: IsrAnswered) {
-        let IsrAnswered {
+    /// Handles the controllers' response to an ISR proposal. A response for an earlier leader epoch
+    /// is ignored.
+    pub(super) fn on_isr_response(&mut self, event: IsrResponded) {
+        let IsrResponded {
             leader_epoch,
-            proposed_on,
-            answer,
-        } = answered;
+            base_epoch,
+            response,
+        } = event;
         let now = self.now();
         let mut actions = Vec::new();
         if let Role::Leader(leader) = &mut self.role
             && leader.leader_epoch() == leader_epoch
         {
-            tracing::info!(partition = %self.name, ?answer, "ISR change answered");
-            leader.isr_answered(now, proposed_on, answer, &mut actions);
+            tracing::info!(partition = %self.name, ?response, "ISR change response received");
+            leader.on_isr_response(now, base_epoch, response, &mut actions);
         }
-        self.carry_out(actions);
-        self.answer_deletions();
+        self.execute_actions(actions);
+        self.complete_deletions();
         self.parked_fetches.unsettle();
     }
 }

@@ -1,4 +1,4 @@
-//! The metadata has changed: lead, follow, or wait.
+//! Applies a new assignment: the replica becomes leader, follower or idle.
 
 use std::sync::Arc;
 
@@ -12,18 +12,20 @@ use super::owner::Owner;
 use super::role::Role;
 use super::{AssignedRole, Assignment, TopicSettings};
 
-/// How long the replicas of a new partition may take to be made before they leave the ISR: a topic may
-/// have thousands. One whose broker is gone leaves it at once, by the controllers.
-const MAKING_MS: u64 = 120_000;
+/// How long the followers of a new partition may take to create their logs before they leave the
+/// ISR. A topic may have thousands of partitions. The controllers still remove a dead broker
+/// immediately.
+const REPLICA_CREATION_GRACE_MS: u64 = 120_000;
 
-/// Whether too few are in sync, and would be even with every replica made: that takes an operator, not a moment.
-fn lacks_brokers(state: &CommittedState, peers: &Peers, min_isr: usize) -> bool {
+/// Returns whether too few brokers are active to reach the minimum ISR, so that waiting for replica
+/// creation cannot help.
+fn has_too_few_brokers(state: &CommittedState, peers: &Peers, min_isr: usize) -> bool {
     let active = peers.values().filter(|peer| peer.active);
     state.isr.len() < min_isr && active.count() < min_isr
 }
 
 impl Owner {
-    /// Takes on what a newer state asks for. An older state never replaces a newer one.
+    /// Applies an assignment. An older partition state never replaces a newer one.
     pub(super) fn assign(&mut self, assignment: Assignment) {
         let Assignment {
             role,
@@ -38,63 +40,65 @@ impl Owner {
         }
         let settings_before = Arc::clone(&self.settings);
         self.apply_settings(settings);
-        let has_settings = settings_before == self.settings;
+        let settings_unchanged = settings_before == self.settings;
         let same_epoch = self.role.leader_epoch() == Some(state.leader_epoch);
-        let is_old = Some(state.partition_epoch) < self.partition_epoch;
-        if !same_epoch && !is_old {
+        let is_stale = Some(state.partition_epoch) < self.partition_epoch;
+        if !same_epoch && !is_stale {
             let is_empty = self.log.log_end() == Offset::ZERO;
             self.awaits_replicas = is_new && is_empty && role == AssignedRole::Leader;
         }
-        if !is_old && lacks_brokers(&state, &peers, self.settings.min_isr) {
+        if !is_stale && has_too_few_brokers(&state, &peers, self.settings.min_isr) {
             self.awaits_replicas = false;
         }
         let leader_settings = self.leader_settings();
         let now = self.now();
         let mut actions = Vec::new();
         match (role, &mut self.role) {
-            (AssignedRole::Leader, Role::Leader(leader)) if same_epoch || is_old => {
-                leader.settings_changed(now, leader_settings, &mut actions);
-                leader.peers_changed(now, peers, &mut actions);
-                leader.state_committed(now, state.clone(), &mut actions);
+            (AssignedRole::Leader, Role::Leader(leader)) if same_epoch || is_stale => {
+                leader.on_settings_changed(now, leader_settings, &mut actions);
+                leader.on_peers_changed(now, peers, &mut actions);
+                leader.on_state_committed(now, state.clone(), &mut actions);
             }
-            (_, _) if is_old => return,
+            (_, _) if is_stale => return,
             (AssignedRole::Follower { .. }, Role::Follower(_)) if same_epoch => {}
             (AssignedRole::Leader, _) => {
                 if may_lack_records {
-                    self.warn_of_loss();
+                    self.warn_of_data_loss();
                 }
                 let start = LeaderStart {
-                    own: self.broker.broker_id,
+                    local_id: self.broker.broker_id,
                     committed: state.clone(),
                     settings: leader_settings,
                     peers,
                     positions: self.positions(),
                     high_watermark: self.known_high_watermark(),
                 };
-                actions = self.begin_to_lead(start);
+                actions = self.become_leader(start);
             }
             (AssignedRole::Follower { leader }, _) => {
                 self.end_role(KafkaError::NotLeaderOrFollower);
-                self.begin_to_follow(state.leader_epoch, leader);
+                self.become_follower(state.leader_epoch, leader);
             }
             (AssignedRole::Idle, Role::Idle(_)) => {}
-            (AssignedRole::Idle, _) => self.begin_to_wait_for_a_leader(state.leader_epoch),
+            (AssignedRole::Idle, _) => self.become_idle(state.leader_epoch),
         }
         self.partition_epoch = self.partition_epoch.max(Some(state.partition_epoch));
-        self.carry_out(actions);
-        self.answer_deletions();
+        self.execute_actions(actions);
+        self.complete_deletions();
         self.publish();
-        // Followers that wait may be answered differently now, or join. Those for whom nothing changes are let wait:
-        // when a broker dies, the ISRs of thousands of partitions do.
+        // Wake the parked fetches whose result may change or whose follower may now join the ISR.
+        // The others stay parked, because a broker failure changes the ISRs of thousands of
+        // partitions.
         self.parked_fetches.wake_unless(|fetch| match &self.role {
-            Role::Leader(leader) => has_settings && leader.is_settled(fetch),
+            Role::Leader(leader) => settings_unchanged && leader.is_follower_in_sync(fetch),
             _ => false,
         });
         self.flush_if_due();
     }
 
-    /// The controllers know who was elected, and this replica how far it goes.
-    fn warn_of_loss(&self) {
+    /// Logs an unclean election here, because only this replica knows the offset from which records
+    /// may be lost.
+    fn warn_of_data_loss(&self) {
         tracing::warn!(
             partition = %self.name, from_offset = %self.log.log_end(),
             "elected though this replica may lack acknowledged records: those from this offset on are \
@@ -102,22 +106,23 @@ impl Owner {
         );
     }
 
-    /// What the leader's core goes by. Followers that are still being made do not lag yet.
+    /// Returns the settings for the leader state machine. The lag time is extended while followers
+    /// are still being created.
     pub(super) fn leader_settings(&self) -> LeaderSettings {
-        let making_ms = if self.awaits_replicas { MAKING_MS } else { 0 };
+        let creation_grace_ms = if self.awaits_replicas { REPLICA_CREATION_GRACE_MS } else { 0 };
         LeaderSettings {
             min_isr: self.settings.min_isr,
             durability: self.settings.durability(),
-            lag_time_max_ms: self.broker.lag_time_max_ms.max(making_ms),
+            lag_time_max_ms: self.broker.lag_time_max_ms.max(creation_grace_ms),
             lag_bytes_max: self.broker.lag_bytes_max,
         }
     }
 
-    /// Leads; where this replica led before, the appends that wait go on waiting.
-    fn begin_to_lead(&mut self, start: LeaderStart) -> Vec<Action> {
+    /// Becomes the leader. Pending appends from this replica's previous leader epoch carry over.
+    fn become_leader(&mut self, start: LeaderStart) -> Vec<Action> {
         let now = self.now();
-        let (mut leader, first) = match self.suspend_role() {
-            Some(before) => before.resume(now, start),
+        let (mut leader, actions) = match self.suspend_role() {
+            Some(suspended) => suspended.resume(now, start),
             None => Leader::start(now, start),
         };
         leader.purged(self.log.purged_end());
@@ -125,23 +130,23 @@ impl Owner {
         tracing::info!(
             partition = %self.name, leader_epoch = %leader.leader_epoch(), ?isr,
             log_end = %self.log.log_end(), high_watermark = %leader.high_watermark(),
-            waiting = leader.waiting(),
+            waiting = leader.waiter_count(),
             "leading"
         );
         self.role = Role::Leader(Box::new(leader));
-        first
+        actions
     }
 
-    /// Nobody leads. What this replica led may yet be acknowledged, by itself, if it is elected
-    /// again: its log stays as it is until then.
-    fn begin_to_wait_for_a_leader(&mut self, leader_epoch: LeaderEpoch) {
+    /// Waits for a leader to be elected. The log is left unchanged, so pending appends can still be
+    /// acknowledged if this replica is re-elected.
+    fn become_idle(&mut self, leader_epoch: LeaderEpoch) {
         let suspended = self.suspend_role();
-        let waiting = suspended.as_ref().map_or(0, Suspended::waiting);
+        let waiting = suspended.as_ref().map_or(0, Suspended::waiter_count);
         tracing::info!(partition = %self.name, %leader_epoch, waiting, "no leader");
         self.role = Role::Idle(suspended);
     }
 
-    fn begin_to_follow(&mut self, leader_epoch: LeaderEpoch, leader: BrokerId) {
+    fn become_follower(&mut self, leader_epoch: LeaderEpoch, leader: BrokerId) {
         let follower = Follower::start(
             leader_epoch,
             self.positions(),
@@ -154,12 +159,12 @@ impl Owner {
             "following"
         );
         self.role = Role::Follower(Box::new(follower));
-        self.keep_start_durable();
+        self.persist_log_start();
     }
 
-    /// What the log cannot take on stays as it was, until the next assignment. How many replicas
-    /// must hold a record, and on what, is taken on in any case: the controllers go by it when they
-    /// elect (P-ACKED).
+    /// Applies new topic settings. Settings that the log rejects keep their old values until the
+    /// next assignment. The minimum ISR and the durability always apply, because the controllers
+    /// rely on them in elections (P-ACKED).
     fn apply_settings(&mut self, mut settings: Arc<TopicSettings>) {
         if settings == self.settings {
             self.settings = settings;
@@ -171,7 +176,7 @@ impl Owner {
             tracing::error!(
                 partition = %self.name,
                 %error,
-                "cannot prepare a log for compaction; its other settings count"
+                "cannot prepare a log for compaction; its other settings still apply"
             );
             Arc::make_mut(&mut settings).log.compacted = self.settings.log.compacted;
         }
@@ -186,7 +191,7 @@ impl Owner {
                 ..self.settings.log.clone()
             };
         }
-        if settings.bounded != self.settings.bounded {
+        if settings.clamped != self.settings.clamped {
             settings.warn_about_clamped_settings(&self.name);
         }
         self.settings = settings;

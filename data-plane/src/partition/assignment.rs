@@ -1,4 +1,4 @@
-//! [`Assignment`]: what the metadata wants of a replica.
+//! [`Assignment`]: the role and state that the metadata assigns to a replica.
 
 use std::sync::Arc;
 
@@ -8,47 +8,47 @@ use trimaran_types::BrokerId;
 
 use super::TopicSettings;
 
-/// What a replica is to do.
+/// The role that the metadata assigns to a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AssignedRole {
-    /// Lead.
+    /// Lead the partition.
     Leader,
-    /// Copy this broker.
+    /// Replicate from the leader.
     Follower {
         /// The leader.
         leader: BrokerId,
     },
-    /// Wait: there is no leader.
+    /// Wait, because the partition has no leader.
     Idle,
 }
 
-/// A replica's part in one committed state of its partition.
+/// One committed state of a partition, as it applies to the local replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Assignment {
-    /// What it is to do.
+    /// The replica's role.
     pub role: AssignedRole,
-    /// The state.
+    /// The committed partition state.
     pub state: CommittedState,
     /// The brokers that host the partition.
     pub peers: Peers,
     /// The topic's settings.
     pub settings: Arc<TopicSettings>,
-    /// The partition was created, and nothing has changed since: its replicas may still be in the making.
+    /// Whether the partition is unchanged since its creation, so its replicas may not exist yet.
     pub is_new: bool,
-    /// The leader was elected though it may lack acknowledged records.
+    /// Whether the leader was elected uncleanly and may be missing acknowledged records.
     pub may_lack_records: bool,
 }
 
 impl Assignment {
-    /// The part of broker `own` in the `state` that `image` shows, of a topic with these `settings`.
-    pub fn of(
+    /// Builds the assignment of the broker `local_id` from a partition's `state` in `image`.
+    pub fn from_image(
         image: &MetadataImage,
         state: &PartitionState,
-        own: BrokerId,
+        local_id: BrokerId,
         settings: Arc<TopicSettings>,
     ) -> Self {
         let role = match state.leader {
-            Some(leader) if leader == own => AssignedRole::Leader,
+            Some(leader) if leader == local_id => AssignedRole::Leader,
             Some(leader) => AssignedRole::Follower { leader },
             None => AssignedRole::Idle,
         };
@@ -67,7 +67,7 @@ impl Assignment {
             role,
             state: CommittedState {
                 replicas: state.replicas.clone(),
-                leaving: state.removing_replicas.clone(),
+                removing_replicas: state.removing_replicas.clone(),
                 isr: state.isr.clone(),
                 eligible: state.eligible_leader_replicas.clone(),
                 leader_epoch: state.leader_epoch,

@@ -1,9 +1,9 @@
-//! A client deletes the oldest records of a partition (KIP-107).
+//! Handles DeleteRecords, which deletes the oldest records of a partition (KIP-107).
 //!
-//! The leader's log start rises, at most to the high watermark; followers learn of it with their
-//! fetches. Answered when no in-sync replica keeps anything below, so that the records do not come
-//! back with the next leader. Whole segments below it go soon after, without waiting for
-//! the next look of retention: somebody may need the space.
+//! The leader raises its log start offset, at most to the high watermark, and followers learn it
+//! from their fetches. The request completes when all in-sync replicas have reached that offset, so
+//! the records cannot reappear under a new leader. Segments below it are deleted promptly rather
+//! than at the next retention check, because the client may be freeing space.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,47 +18,48 @@ use super::event::{DeleteRecordsRequest, Event};
 use super::owner::Owner;
 use super::role::Role;
 
-/// Deletions of one partition that may wait at once.
+/// The maximum number of pending deletions per partition.
 const DELETIONS_MAX: usize = 64;
 
-/// How much longer than asked an answer is waited for before the owner counts as stuck.
+/// How long the caller waits beyond its timeout before it treats the owner as stuck.
 const GRACE: Duration = Duration::from_secs(5);
 
 /// A deletion that waits for the in-sync replicas.
 #[derive(Debug)]
-pub(super) struct Deletion {
+pub(super) struct PendingDeletion {
     before: Offset,
     deadline: MonotonicTime,
     reply: oneshot::Sender<Result<Offset, PartitionError>>,
 }
 
 impl PartitionHandle {
-    /// Deletes the records before `before`; answers with the first offset that is left. It is not
-    /// on this broker's disk yet.
+    /// Deletes the records below `before` and returns the new log start offset, which is not yet
+    /// persisted on this broker.
     ///
     /// # Errors
-    /// Not the leader; `OFFSET_OUT_OF_RANGE` beyond the high watermark; `POLICY_VIOLATION` where
-    /// the topic deletes nothing; `REQUEST_TIMED_OUT` when an in-sync replica did not follow in
-    /// time, and then the records are deleted here all the same.
+    /// Fails if this replica is not the leader, with `OFFSET_OUT_OF_RANGE` above the high
+    /// watermark, and with `POLICY_VIOLATION` if the cleanup policy forbids deletion.
+    /// `REQUEST_TIMED_OUT` means that an in-sync replica did not follow in time; the records are
+    /// still deleted locally.
     pub async fn delete_records(
         &self,
         before: Offset,
         timeout: Duration,
     ) -> Result<Offset, PartitionError> {
-        let _ = self.leading()?;
+        let _ = self.ensure_leader()?;
         let deadline = Instant::now() + timeout;
-        let (reply, answer) = oneshot::channel();
+        let (reply, receiver) = oneshot::channel();
         let request = DeleteRecordsRequest {
             before,
             deadline,
             reply,
         };
-        let gone = || not_serving(self.name(), KafkaError::NotLeaderOrFollower);
+        let owner_stopped = || not_serving(self.name(), KafkaError::NotLeaderOrFollower);
         if !self.send(Event::DeleteRecords(Box::new(request))).await {
-            return Err(gone());
+            return Err(owner_stopped());
         }
-        match tokio::time::timeout_at(deadline + GRACE, answer).await {
-            Ok(answered) => answered.unwrap_or_else(|_| {
+        match tokio::time::timeout_at(deadline + GRACE, receiver).await {
+            Ok(result) => result.unwrap_or_else(|_| {
                 Err(PartitionError::DeletionUnsettled {
                     partition: Arc::clone(self.name()),
                     error: KafkaError::NotLeaderOrFollower,
@@ -78,24 +79,24 @@ impl Owner {
             deadline,
             reply,
         } = request;
-        match self.begin_deletion(before) {
-            Err(refusal) => {
-                let _ = reply.send(Err(refusal));
+        match self.start_deletion(before) {
+            Err(rejection) => {
+                let _ = reply.send(Err(rejection));
             }
             Ok(()) => {
                 let remaining = deadline.saturating_duration_since(Instant::now());
                 let remaining_ms = u64::try_from(remaining.as_millis()).unwrap_or(u64::MAX);
-                self.deletions.push(Deletion {
+                self.deletions.push(PendingDeletion {
                     before,
                     deadline: self.now().plus_ms(remaining_ms),
                     reply,
                 });
-                self.answer_deletions();
+                self.complete_deletions();
             }
         }
     }
 
-    fn begin_deletion(&mut self, before: Offset) -> Result<(), PartitionError> {
+    fn start_deletion(&mut self, before: Offset) -> Result<(), PartitionError> {
         let partition = Arc::clone(&self.name);
         let high_watermark = match &self.role {
             Role::Leader(leader) if leader.high_watermark() < leader.epoch_start() => {
@@ -132,30 +133,31 @@ impl Owner {
         Ok(())
     }
 
-    /// Answers the deletions that every in-sync replica has followed, and those that are late.
-    pub(super) fn answer_deletions(&mut self) {
+    /// Completes the deletions that all in-sync replicas have applied, and fails those that timed
+    /// out.
+    pub(super) fn complete_deletions(&mut self) {
         if self.deletions.is_empty() {
             return;
         }
-        let least = match &self.role {
-            Role::Leader(leader) => leader.least_log_start(),
+        let low_watermark = match &self.role {
+            Role::Leader(leader) => leader.low_watermark(),
             _ => None,
         };
         let (now, log_start) = (self.now(), self.log.log_start());
         for deletion in std::mem::take(&mut self.deletions) {
-            if least >= Some(deletion.before) {
+            if low_watermark >= Some(deletion.before) {
                 let _ = deletion.reply.send(Ok(log_start));
             } else if deletion.deadline <= now {
                 let partition = Arc::clone(&self.name);
-                let refusal = PartitionError::DeletionTimedOut { partition };
-                let _ = deletion.reply.send(Err(refusal));
+                let rejection = PartitionError::DeletionTimedOut { partition };
+                let _ = deletion.reply.send(Err(rejection));
             } else {
                 self.deletions.push(deletion);
             }
         }
     }
 
-    /// When the first deletion has waited long enough.
+    /// Returns the earliest deadline of a pending deletion.
     pub(super) fn deletion_deadline(&self) -> Option<MonotonicTime> {
         self.deletions
             .iter()
@@ -163,12 +165,13 @@ impl Owner {
             .min()
     }
 
-    /// The leadership ends: whether the next leader follows is for the caller to find out.
-    pub(super) fn refuse_deletions(&mut self, error: KafkaError) {
+    /// Fails all pending deletions when leadership ends. The caller must check whether the next
+    /// leader has applied them.
+    pub(super) fn reject_deletions(&mut self, error: KafkaError) {
         for deletion in self.deletions.drain(..) {
             let partition = Arc::clone(&self.name);
-            let refusal = PartitionError::DeletionUnsettled { partition, error };
-            let _ = deletion.reply.send(Err(refusal));
+            let rejection = PartitionError::DeletionUnsettled { partition, error };
+            let _ = deletion.reply.send(Err(rejection));
         }
     }
 }

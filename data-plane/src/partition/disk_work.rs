@@ -1,36 +1,38 @@
-//! Events that make a log wait for the disk. With one thread for all requests, everybody would wait with it.
+//! Moves events that block on disk I/O off the runtime's threads, where they would stall other
+//! requests.
 
 use trimaran_types::KafkaError;
 
 use super::event::Event;
-use super::owner::{EndAsked, Owner};
+use super::owner::{CloseRequest, Owner};
 
 impl Owner {
-    /// Acts on events. What waits for the disk does so on a thread that serves no requests. `None` when the owner
-    /// has ended with that thread.
-    pub(super) async fn act(
+    /// Processes `events`, on a blocking thread if any of them may wait for the disk. Returns
+    /// `None` if the owner was lost with that thread.
+    pub(super) async fn process_events(
         mut self: Box<Self>,
         events: &mut Vec<Event>,
-    ) -> Option<(Box<Self>, Option<EndAsked>)> {
-        if !events.iter().any(|event| self.waits_for_disk_in(event)) {
-            let closing = self.take(events);
+    ) -> Option<(Box<Self>, Option<CloseRequest>)> {
+        if !events.iter().any(|event| self.blocks_on_disk(event)) {
+            let closing = self.handle_events(events);
             return Some((self, closing));
         }
         let mut events = std::mem::take(events);
-        let acting = tokio::task::spawn_blocking(move || {
-            let closing = self.take(&mut events);
+        let task = tokio::task::spawn_blocking(move || {
+            let closing = self.handle_events(&mut events);
             (self, closing)
         });
-        acting.await.ok()
+        task.await.ok()
     }
 
-    /// Whether an event makes the log sync something itself, or read what is in no memory.
-    fn waits_for_disk_in(&self, event: &Event) -> bool {
+    /// Returns whether the event makes the log sync inline or read data that is unlikely to be
+    /// cached.
+    fn blocks_on_disk(&self, event: &Event) -> bool {
         match event {
             Event::Checkpoint(_) | Event::ReplaceSegments(_) => true,
-            // Segments that nobody has read for days are looked into, and files get other names.
+            // These read cold segments and rename files.
             Event::Retain(_) | Event::DeleteSegments(_) => true,
-            Event::Assign(to) => to.settings.log.compacted && !self.settings.log.compacted,
+            Event::Assign(assignment) => assignment.settings.log.compacted && !self.settings.log.compacted,
             // The log is going to be truncated, or to record its purged end.
             Event::Fetched(fetched) => {
                 let result = &fetched.result;

@@ -1,12 +1,14 @@
-//! [`DurableStart`]: the log start that a follower tells its leader, which is the one on its disk.
+//! [`DurableStart`]: ensures that a follower reports only a persisted log start offset to its leader.
 //!
-//! A deletion of records is answered when every in-sync replica has told the leader the new start. One
-//! that told it before its disk has it could lose power, come back with the old start, and be elected:
-//! the records would be there again. So a start that rises is written at once, and the old one is told
-//! until that is done. Whether the next fetch waits for it is a matter of time alone: a fetcher that got
-//! records goes on, since the leader will answer soon again and hears of the new start then; one that got
-//! none waits, since the leader may hold its next fetch for long, and a deletion with it. A write that is
-//! refused holds up nobody, and is tried again later.
+//! DeleteRecords completes when every in-sync replica has reported the new offset. A replica that
+//! reported it too early could lose power, restart with the old offset and be elected, which would
+//! restore the records. A raised offset is therefore written immediately, and the old one is
+//! reported until the write completes.
+//!
+//! Whether the next fetch waits for the write affects only latency. After a response with records
+//! it does not wait, because another fetch will follow soon. After an empty one it does, because
+//! the leader may park the next fetch and so delay the deletion. A failed write blocks nothing and
+//! is retried later.
 
 use std::sync::Arc;
 
@@ -18,27 +20,27 @@ use trimaran_types::{MonotonicTime, Offset};
 use super::owner::Owner;
 use super::role::Role;
 
-/// How long after a write that was refused it is not tried again, in milliseconds.
+/// The delay before a failed write is retried.
 const RETRY_AFTER_MS: u64 = 5_000;
 
-/// What is known of the log start on the disk.
+/// Tracks the persisted log start offset.
 #[derive(Debug)]
 pub(super) struct DurableStart {
     writer: LogStartWriter,
-    /// The start on the disk is this one or a later one.
-    at: Offset,
-    writing: Option<Writing>,
-    not_before: Option<MonotonicTime>,
+    /// A lower bound on the log start offset on disk.
+    persisted: Offset,
+    pending_write: Option<PendingWrite>,
+    retry_at: Option<MonotonicTime>,
 }
 
 /// A write in flight.
 #[derive(Debug)]
-struct Writing {
+struct PendingWrite {
     up_to: Offset,
     done: oneshot::Receiver<bool>,
 }
 
-/// A write that has ended.
+/// The result of a finished write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct StartWritten {
     up_to: Offset,
@@ -46,82 +48,83 @@ pub(super) struct StartWritten {
 }
 
 impl DurableStart {
-    /// Of a log that was opened with the start `at`.
-    pub(super) const fn new(writer: LogStartWriter, at: Offset) -> Self {
+    /// Creates the tracker for a log that was opened with the log start offset `persisted`.
+    pub(super) const fn new(writer: LogStartWriter, persisted: Offset) -> Self {
         Self {
             writer,
-            at,
-            writing: None,
-            not_before: None,
+            persisted,
+            pending_write: None,
+            retry_at: None,
         }
     }
 
-    /// Resolves when the write in flight has ended; never, when there is none.
-    pub(super) async fn written(&mut self) -> StartWritten {
-        let Some(current) = &mut self.writing else {
+    /// Waits for the write in flight. Never completes if there is none.
+    pub(super) async fn wait_for_write(&mut self) -> StartWritten {
+        let Some(current) = &mut self.pending_write else {
             return std::future::pending().await;
         };
         let is_written = (&mut current.done).await.unwrap_or(false);
         let up_to = current.up_to;
-        self.writing = None;
+        self.pending_write = None;
         StartWritten { up_to, is_written }
     }
 
     pub(super) const fn is_being_written(&self) -> bool {
-        self.writing.is_some()
+        self.pending_write.is_some()
     }
 
-    /// What may be told of a log that starts at `log_start`.
-    pub(super) fn bound(&self, log_start: Offset) -> Offset {
-        self.at.min(log_start)
+    /// Returns the offset that may be reported for a log that starts at `log_start`.
+    pub(super) fn reportable_start(&self, log_start: Offset) -> Offset {
+        self.persisted.min(log_start)
     }
 
-    /// The log was truncated, and starts at `log_start` now; what is being written was said before.
-    pub(super) fn truncated(&mut self, log_start: Offset) {
-        self.writing = None;
-        self.at = self.at.min(log_start);
+    /// Records that the log starts at `log_start` after a truncation, which makes any write in
+    /// flight obsolete.
+    pub(super) fn on_truncate(&mut self, log_start: Offset) {
+        self.pending_write = None;
+        self.persisted = self.persisted.min(log_start);
     }
 
-    /// Nothing is known any more.
-    pub(super) fn forget(&mut self) {
-        self.truncated(Offset::ZERO);
+    /// Discards all knowledge of the persisted offset.
+    pub(super) fn reset(&mut self) {
+        self.on_truncate(Offset::ZERO);
     }
 }
 
 impl Owner {
-    /// Has a follower's start written, if the disk has an earlier one.
-    pub(super) fn keep_start_durable(&mut self) {
+    /// Starts writing a follower's log start offset if it exceeds the persisted one.
+    pub(super) fn persist_log_start(&mut self) {
         let (log_start, now) = (self.log.log_start(), self.broker.clock.now());
         let durable = &mut self.durable_start;
-        let is_due = log_start > durable.at
-            && durable.writing.is_none()
+        let is_due = log_start > durable.persisted
+            && durable.pending_write.is_none()
             && durable
-                .not_before
-                .is_none_or(|not_before| not_before <= now);
+                .retry_at
+                .is_none_or(|retry_at| retry_at <= now);
         if is_due && matches!(self.role, Role::Follower(_)) {
-            durable.writing = Some(Writing {
+            durable.pending_write = Some(PendingWrite {
                 up_to: log_start,
                 done: durable.writer.write(),
             });
         }
     }
 
-    pub(super) fn start_written(&mut self, written: StartWritten) {
+    pub(super) fn on_log_start_written(&mut self, written: StartWritten) {
         let now = self.broker.clock.now();
         let durable = &mut self.durable_start;
         if written.is_written {
-            durable.at = durable.at.max(written.up_to);
-            durable.not_before = None;
+            durable.persisted = durable.persisted.max(written.up_to);
+            durable.retry_at = None;
         } else {
-            durable.not_before = Some(now.plus_ms(RETRY_AFTER_MS));
+            durable.retry_at = Some(now.plus_ms(RETRY_AFTER_MS));
         }
-        self.keep_start_durable();
-        self.reply_to_synced();
+        self.persist_log_start();
+        self.send_ready_replies();
     }
 }
 
-/// Has the log starts of a directory written as soon as a replica asks, on a thread that serves nobody; whoever
-/// asks while one write is under way shares the next. Cheap to clone.
+/// Writes a directory's log start offsets on a blocking thread. Requests that arrive during a write
+/// share the next one. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct LogStartWriter(Arc<Inner>);
 
@@ -133,22 +136,22 @@ struct Inner {
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// One for each replica of the directory at most, which has one write in flight.
+    /// At most one entry per replica, because each has at most one write in flight.
     waiting: Vec<oneshot::Sender<bool>>,
     is_writing: bool,
 }
 
-/// Held while somebody writes: a panic must leave nobody waiting.
-struct Turn<'a>(&'a Inner);
+/// Fails all queued requests if the writer panics, so that none waits indefinitely.
+struct PanicGuard<'a>(&'a Inner);
 
 impl LogStartWriter {
-    /// Of the directory whose logs share `context`.
+    /// Creates the writer for the directory whose logs share `context`.
     pub fn new(context: LogContext) -> Self {
         let queue = Mutex::default();
         Self(Arc::new(Inner { context, queue }))
     }
 
-    /// Has the starts written that the logs have noted so far; the answer says whether they are on
+    /// Requests a write of the current log start offsets. The receiver yields whether they reached
     /// the disk.
     pub(super) fn write(&self) -> oneshot::Receiver<bool> {
         let (reply, written) = oneshot::channel();
@@ -156,15 +159,15 @@ impl LogStartWriter {
         queue.waiting.push(reply);
         if !std::mem::replace(&mut queue.is_writing, true) {
             let inner = Arc::clone(&self.0);
-            tokio::task::spawn_blocking(move || inner.write_until_nobody_waits());
+            tokio::task::spawn_blocking(move || inner.drain_queue());
         }
         written
     }
 }
 
 impl Inner {
-    fn write_until_nobody_waits(&self) {
-        let _turn = Turn(self);
+    fn drain_queue(&self) {
+        let _guard = PanicGuard(self);
         loop {
             let mut queue = self.queue.lock();
             if queue.waiting.is_empty() {
@@ -184,7 +187,7 @@ impl Inner {
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for PanicGuard<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let mut queue = self.0.queue.lock();

@@ -1,9 +1,9 @@
-//! Where a leader epoch ends, for a consumer that may have read from a leader which has lost its last
-//! records since (KIP-320), and for a follower.
+//! Looks up the end offset of a leader epoch, so that followers and consumers can detect truncation
+//! (KIP-320).
 //!
-//! The log learns a leader's epoch at its first record, not before: an epoch without records would
-//! stand in the way of older records that a later leader may send. So until then the epoch that has
-//! begun at the log's end is added here.
+//! The log records a leader epoch only with its first record, because an empty epoch would block
+//! records of older epochs that a later leader may send. Until then, this module treats the current
+//! epoch as starting at the log end offset.
 
 use tokio::sync::oneshot;
 use trimaran_commit_log::EpochCache;
@@ -15,49 +15,50 @@ use super::event::Event;
 use super::owner::Owner;
 use super::role::Role;
 
-/// An epoch with the first offset after its records; `None` where the leader's history has none.
+/// An epoch and its end offset, or `None` if the leader's log has no such epoch.
 pub type EpochEnd = Option<(LeaderEpoch, Offset)>;
 
 impl PartitionHandle {
-    /// The largest epoch not above `epoch` in the leader's history, and where it ends.
+    /// Returns the largest epoch in the leader's log that is not above `epoch`, with its end
+    /// offset.
     ///
     /// # Errors
-    /// Not the leader.
+    /// Fails if this replica is not the leader.
     pub async fn end_of_epoch(&self, epoch: LeaderEpoch) -> Result<EpochEnd, PartitionError> {
-        let _ = self.leading()?;
-        let (reply, answer) = oneshot::channel();
-        let gone = || not_serving(self.name(), KafkaError::NotLeaderOrFollower);
+        let _ = self.ensure_leader()?;
+        let (reply, receiver) = oneshot::channel();
+        let owner_stopped = || not_serving(self.name(), KafkaError::NotLeaderOrFollower);
         if !self.send(Event::EndOfEpoch(epoch, reply)).await {
-            return Err(gone());
+            return Err(owner_stopped());
         }
-        answer.await.unwrap_or_else(|_| Err(gone()))
+        receiver.await.unwrap_or_else(|_| Err(owner_stopped()))
     }
 }
 
 impl Owner {
-    pub(super) fn tell_end_of_epoch(
+    pub(super) fn reply_end_of_epoch(
         &self,
         epoch: LeaderEpoch,
         reply: oneshot::Sender<Result<EpochEnd, PartitionError>>,
     ) {
-        let refused = |error| Err(not_serving(&self.name, error));
-        let told = match &self.role {
+        let reject = |error| Err(not_serving(&self.name, error));
+        let result = match &self.role {
             Role::Leader(leader) => {
-                let (known, log_end) = (self.log.epochs(), self.log.log_end());
-                Ok(end_of(known, log_end, leader.leader_epoch(), epoch))
+                let (epochs, log_end) = (self.log.epochs(), self.log.log_end());
+                Ok(end_offset_for_epoch(epochs, log_end, leader.leader_epoch(), epoch))
             }
-            Role::Failed => refused(KafkaError::KafkaStorageError),
-            Role::Idle(_) | Role::Follower(_) => refused(KafkaError::NotLeaderOrFollower),
+            Role::Failed => reject(KafkaError::KafkaStorageError),
+            Role::Idle(_) | Role::Follower(_) => reject(KafkaError::NotLeaderOrFollower),
         };
-        // Who does not wait any more needs no answer.
-        let _ = reply.send(told);
+        // The send fails only if the caller has stopped waiting.
+        let _ = reply.send(result);
     }
 }
 
-/// The largest epoch not above `epoch` in the leader's history, and where it ends; `None` when
-/// `epoch` is above the leader's own (KIP-101, KIP-279, `endOffsetFor`).
-pub(super) fn end_of(
-    known: &EpochCache,
+/// Returns the largest epoch in the leader's log that is not above `epoch`, with its end offset, or
+/// `None` if `epoch` is above `leader_epoch`. Mirrors Kafka's `endOffsetFor` (KIP-101, KIP-279).
+pub(super) fn end_offset_for_epoch(
+    epochs: &EpochCache,
     log_end: Offset,
     leader_epoch: LeaderEpoch,
     epoch: LeaderEpoch,
@@ -65,9 +66,10 @@ pub(super) fn end_of(
     if epoch > leader_epoch {
         return None;
     }
-    match known.latest() {
-        Some(latest) if epoch <= latest => known.end_offset_for(epoch, log_end),
-        // Between the last record's epoch and the leader's own, which begins at the end.
+    match epochs.latest() {
+        Some(latest) if epoch <= latest => epochs.end_offset_for(epoch, log_end),
+        // `epoch` lies between the last record's epoch and the current one, which starts at the log
+        // end offset.
         Some(latest) if epoch < leader_epoch => Some((latest, log_end)),
         _ => Some((epoch, log_end)),
     }
@@ -79,32 +81,32 @@ mod tests {
 
     #[test]
     fn the_leaders_own_epoch_counts_before_its_first_record() {
-        let mut known = EpochCache::default();
+        let mut epochs = EpochCache::default();
         for (epoch, start) in [(2, 0), (4, 20)] {
-            known.assign(LeaderEpoch(epoch), Offset(start)).unwrap();
+            epochs.assign(LeaderEpoch(epoch), Offset(start)).unwrap();
         }
-        let mut assigned = known.clone();
+        let mut assigned = epochs.clone();
         assigned.assign(LeaderEpoch(7), Offset(35)).unwrap();
         for epoch in 0..10 {
-            let lazily = end_of(&known, Offset(35), LeaderEpoch(7), LeaderEpoch(epoch));
+            let actual = end_offset_for_epoch(&epochs, Offset(35), LeaderEpoch(7), LeaderEpoch(epoch));
             let expected = assigned.end_offset_for(LeaderEpoch(epoch), Offset(35));
-            assert_eq!(lazily, expected, "epoch {epoch}");
+            assert_eq!(actual, expected, "epoch {epoch}");
         }
     }
 
     #[test]
-    fn a_leader_without_any_record_shares_nothing() {
+    fn empty_log_matches_an_eagerly_assigned_epoch() {
         let mut assigned = EpochCache::default();
         assigned.assign(LeaderEpoch(3), Offset(0)).unwrap();
         for epoch in 0..5 {
-            let lazily = end_of(
+            let actual = end_offset_for_epoch(
                 &EpochCache::default(),
                 Offset(0),
                 LeaderEpoch(3),
                 LeaderEpoch(epoch),
             );
             assert_eq!(
-                lazily,
+                actual,
                 assigned.end_offset_for(LeaderEpoch(epoch), Offset(0))
             );
         }

@@ -1,22 +1,22 @@
-//! [`PartitionError`]: what went wrong with a partition, by Kafka's names and with the facts.
+//! [`PartitionError`]: the errors of partition operations, with their Kafka error codes.
 //!
-//! Whoever forwards an append may try again elsewhere only when surely nothing was written, so each
-//! error tells that too. How a client reads it is up to the listener that it came by.
+//! Each error also states whether anything may have been written, because an append can be retried
+//! elsewhere only if nothing was. The front ends format errors for clients.
 
 use std::sync::Arc;
 
 use trimaran_replication::leader::Outcome;
 use trimaran_types::{KafkaError, Offset, TopicIdPartition};
 
-use super::ProducerMark;
-use crate::blocking::WorkFailed;
+use super::VerificationGuard;
+use crate::blocking::BlockingTaskError;
 
-/// Why a replica did not do what it was asked.
+/// Why a replica failed a request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PartitionError {
-    /// No more to be said than Kafka's name does.
-    #[error("{partition}: {}; {}", cause_of(*error), fate_of(*outcome))]
-    Refused {
+    /// An error that its Kafka error code describes fully.
+    #[error("{partition}: {}; {}", describe_error(*error), describe_outcome(*outcome))]
+    Rejected {
         /// The partition.
         partition: Arc<str>,
         /// What went wrong.
@@ -24,8 +24,7 @@ pub enum PartitionError {
         /// What it means for the records.
         outcome: Outcome,
     },
-    /// The disk takes no more now; the log is as it was. No other broker can do better, and this one
-    /// only when somebody has made space.
+    /// The disk is full and the log is unchanged. Retries fail until space is freed.
     #[error(
         "{partition}: the leader's disk is full, or the process has no file descriptor left; nothing was written: shorten retention, delete records or raise `ulimit -n`"
     )]
@@ -33,7 +32,7 @@ pub enum PartitionError {
         /// The partition.
         partition: Arc<str>,
     },
-    /// More waits than the bounds allow.
+    /// Pending appends exceed the memory limit.
     #[error(
         "{partition}: {used_bytes} bytes of appends are not acknowledged yet, and the limit is \
          queued.append.max.bytes; nothing was written: try again in a moment"
@@ -41,20 +40,20 @@ pub enum PartitionError {
     Overloaded {
         /// The partition.
         partition: Arc<str>,
-        /// What waits.
+        /// The bytes of pending appends.
         used_bytes: usize,
     },
-    /// The records would leave a follower too far behind, and it did not come closer in time.
+    /// The append timed out while throttled by a lagging ISR member.
     #[error(
         "{partition}: an in-sync replica is replica.lag.bytes.max behind the leader and did not \
          come closer in time; nothing was written: try again in a moment, or look at that replica's \
          broker"
     )]
-    HeldBack {
+    Throttled {
         /// The partition.
         partition: Arc<str>,
     },
-    /// The disk is far behind what was acknowledged in memory, and did not catch up in time.
+    /// The append timed out while waiting for unflushed data to reach the disk.
     #[error(
         "{partition}: the leader's disk is far behind what was acknowledged in memory \
          (flush.messages); nothing was written: try again in a moment"
@@ -63,24 +62,24 @@ pub enum PartitionError {
         /// The partition.
         partition: Arc<str>,
     },
-    /// The partition was created a moment ago, and not every replica in sync was made in time.
+    /// The append timed out while the replicas of a new partition were being created.
     #[error(
-        "{partition}: the partition is new and its replicas are still being made; nothing was \
+        "{partition}: the partition is new and its replicas are still being created; nothing was \
          written: try again in a moment"
     )]
-    ReplicasInTheMaking {
+    ReplicasBeingCreated {
         /// The partition.
         partition: Arc<str>,
     },
-    /// The first records of a transaction in this partition: its coordinator is to be asked first.
+    /// The append would open a transaction that its coordinator must verify first.
     #[error(
         "{partition}: the partition is not known to be part of the transaction; nothing was written"
     )]
-    UncheckedTransaction {
+    UnverifiedTransaction {
         /// The partition.
         partition: Arc<str>,
-        /// To be brought along when it was asked.
-        mark: ProducerMark,
+        /// The guard to pass with the retry after verification.
+        mark: VerificationGuard,
     },
     /// An append without batches.
     #[error("{partition}: no record batch to append")]
@@ -88,12 +87,12 @@ pub enum PartitionError {
         /// The partition.
         partition: Arc<str>,
     },
-    /// A record that the topic does not take.
+    /// A record is invalid for this topic.
     #[error("{partition}: {cause}; nothing was written")]
     InvalidRecord {
         /// The partition.
         partition: Arc<str>,
-        /// Its place among the records of the append.
+        /// The record's index within the append.
         record: usize,
         /// What is wrong with it.
         cause: String,
@@ -106,14 +105,14 @@ pub enum PartitionError {
     OffsetOutOfRange {
         /// The partition.
         partition: Arc<str>,
-        /// What was asked for.
+        /// The requested offset.
         offset: Offset,
-        /// First offset kept.
+        /// The log start offset.
         log_start: Offset,
         /// First offset that may not be read yet.
         high_watermark: Offset,
     },
-    /// A new leader that has not heard from enough followers yet.
+    /// A new leader's high watermark has not reached the start of its epoch yet.
     #[error("{partition}: the new leader does not know yet how far the records are committed")]
     CommittedEndUnknown {
         /// The partition.
@@ -125,16 +124,16 @@ pub enum PartitionError {
         /// The partition.
         partition: TopicIdPartition,
     },
-    /// The controllers say that another broker leads.
+    /// The controllers report that another broker is the leader.
     #[error("this broker does not lead {partition} any more")]
     Deposed {
         /// The partition.
         partition: TopicIdPartition,
     },
-    /// Whether this broker still leads is not known, and the answer depends on it.
-    #[error("no controller confirms that this broker still leads, ask again")]
+    /// The request needs confirmed leadership, and no controller confirmed it.
+    #[error("no controller confirms that this broker still leads, try again")]
     Unconfirmed,
-    /// The topic keeps its records for good.
+    /// The topic's cleanup policy does not allow deletion.
     #[error(
         "{partition}: the topic's cleanup.policy does not name 'delete', so its records cannot be \
          deleted"
@@ -143,7 +142,7 @@ pub enum PartitionError {
         /// The partition.
         partition: Arc<str>,
     },
-    /// More deletions wait than may.
+    /// Too many deletions are pending.
     #[error("{partition}: {waiting_max} deletions of records wait already; try again in a moment")]
     TooManyDeletions {
         /// The partition.
@@ -151,10 +150,10 @@ pub enum PartitionError {
         /// The bound.
         waiting_max: usize,
     },
-    /// The leadership ended during a deletion. Doing it again does no more than doing it once.
+    /// Leadership ended during a deletion, which is safe to retry.
     #[error(
-        "{partition}: this broker does not lead any more; the records may not be deleted on every \
-         replica: ask again"
+        "{partition}: this broker does not lead any more; the records may not be deleted on \
+         every replica: try again"
     )]
     DeletionUnsettled {
         /// The partition.
@@ -162,22 +161,22 @@ pub enum PartitionError {
         /// How it ended.
         error: KafkaError,
     },
-    /// An in-sync replica keeps the deleted records still.
+    /// An in-sync replica has not applied the deletion in time.
     #[error(
         "{partition}: the records are deleted at the leader, but not every in-sync replica has \
-         followed in time: ask again"
+         followed in time: try again"
     )]
     DeletionTimedOut {
         /// The partition.
         partition: Arc<str>,
     },
-    /// The records are deleted, but a restart might not know.
+    /// The new log start offset was not persisted, so a restart may undo the deletion.
     #[error("the new log start offset cannot be written to the disk: {cause}")]
     LogStartNotWritten {
-        /// The system's word.
+        /// The operating system's error message.
         cause: String,
     },
-    /// A search by time met records that nobody can read.
+    /// A timestamp lookup reached an unreadable batch.
     #[error(
         "{partition}: the batch at offset {offset} cannot be read, so its timestamps are not known: \
          {cause}"
@@ -190,7 +189,7 @@ pub enum PartitionError {
         /// What is wrong with it.
         cause: String,
     },
-    /// More searches by time than may run at once.
+    /// Too many timestamp lookups are running.
     #[error(
         "{running_max} searches by time run in this log directory, the most that may; try again in a moment"
     )]
@@ -198,24 +197,24 @@ pub enum PartitionError {
         /// The bound.
         running_max: usize,
     },
-    /// Work on a thread of its own came to nothing.
+    /// A blocking task failed.
     #[error(transparent)]
-    WorkFailed(#[from] WorkFailed),
+    WorkFailed(#[from] BlockingTaskError),
 }
 
 impl PartitionError {
-    /// Kafka's name for it.
+    /// Returns the Kafka error code.
     pub const fn kafka_error(&self) -> KafkaError {
         match self {
-            Self::Refused { error, .. } | Self::DeletionUnsettled { error, .. } => *error,
+            Self::Rejected { error, .. } | Self::DeletionUnsettled { error, .. } => *error,
             Self::NoSpace { .. } | Self::LogStartNotWritten { .. } => KafkaError::KafkaStorageError,
             Self::Overloaded { .. }
-            | Self::HeldBack { .. }
+            | Self::Throttled { .. }
             | Self::DiskIsBehind { .. }
             | Self::TooManyDeletions { .. }
             | Self::TooManySearches { .. } => KafkaError::ThrottlingQuotaExceeded,
-            Self::ReplicasInTheMaking { .. } => KafkaError::NotEnoughReplicas,
-            Self::UncheckedTransaction { .. } => KafkaError::InvalidTxnState,
+            Self::ReplicasBeingCreated { .. } => KafkaError::NotEnoughReplicas,
+            Self::UnverifiedTransaction { .. } => KafkaError::InvalidTxnState,
             Self::NoBatches { .. } => KafkaError::InvalidRequest,
             Self::InvalidRecord { .. } => KafkaError::InvalidRecord,
             Self::OffsetOutOfRange { .. } => KafkaError::OffsetOutOfRange,
@@ -228,10 +227,10 @@ impl PartitionError {
         }
     }
 
-    /// Whether the request may have taken effect all the same.
+    /// Returns whether the request may have taken effect despite the error.
     pub const fn outcome(&self) -> Outcome {
         match self {
-            Self::Refused { outcome, .. } => *outcome,
+            Self::Rejected { outcome, .. } => *outcome,
             Self::DeletionUnsettled { .. }
             | Self::DeletionTimedOut { .. }
             | Self::LogStartNotWritten { .. } => Outcome::Unknown,
@@ -240,25 +239,25 @@ impl PartitionError {
     }
 }
 
-/// A refused append.
-pub(super) fn append_refused(
+/// Returns the error for a rejected append.
+pub(super) fn append_rejected(
     partition: &str,
     error: KafkaError,
     outcome: Outcome,
 ) -> PartitionError {
-    PartitionError::Refused {
+    PartitionError::Rejected {
         partition: Arc::from(partition),
         error,
         outcome,
     }
 }
 
-/// The replica is not one that serves clients.
+/// Returns the error for a replica that cannot serve clients.
 pub fn not_serving(partition: &str, error: KafkaError) -> PartitionError {
-    append_refused(partition, error, Outcome::NothingWritten)
+    append_rejected(partition, error, Outcome::NothingWritten)
 }
 
-fn cause_of(error: KafkaError) -> &'static str {
+fn describe_error(error: KafkaError) -> &'static str {
     match error {
         KafkaError::NotEnoughReplicas => {
             "fewer replicas are in sync than min.insync.replicas asks for: start the others' brokers"
@@ -271,12 +270,12 @@ fn cause_of(error: KafkaError) -> &'static str {
         KafkaError::KafkaStorageError => "the log of this broker is out of service",
         KafkaError::MessageTooLarge => "a record batch is larger than max.message.bytes",
         KafkaError::CorruptMessage => "a record batch is damaged",
-        _ => "the append was refused",
+        _ => "the append was rejected",
     }
 }
 
-/// Whatever the cause, the caller must know whether a second try may write a second copy.
-fn fate_of(outcome: Outcome) -> &'static str {
+/// Describes the outcome, so that the client knows whether a retry may create duplicates.
+fn describe_outcome(outcome: Outcome) -> &'static str {
     match outcome {
         Outcome::NothingWritten => "nothing was written",
         Outcome::Unknown => "the records may have been written",

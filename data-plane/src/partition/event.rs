@@ -1,25 +1,25 @@
-//! [`Event`]: what reaches the owner of a replica.
+//! [`Event`]: the messages that a replica's owner receives.
 //!
-//! Large ones are boxed: they go from list to list.
+//! Large variants are boxed, because events are moved between queues.
 
 use std::sync::Arc;
 
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use trimaran_commit_log::{
-    CleanedSegment, DeletedSegments, ProducerEnd, ReplaceError, Replaced, Retained,
+    CleanedSegment, DeletedSegments, ProducerPosition, ReplaceError, ReplacedFiles, RetentionOutcome,
     SnapshotProducer,
 };
 use trimaran_records::RecordBatch;
 use trimaran_replication::follower::FetchPosition;
-use trimaran_replication::leader::{FetchAnswer, FollowerFetch, IsrAnswer};
+use trimaran_replication::leader::{FetchDecision, FollowerFetch, IsrResponse};
 use trimaran_types::replica::{AppendResponse, FetchPartitionResult};
 use trimaran_types::{LeaderEpoch, Offset, PartitionEpoch};
 
 use super::epoch_end::EpochEnd;
 use super::error::PartitionError;
 use super::parked_fetches::FetchWaiter;
-use super::{Assignment, Author};
+use super::{Assignment, AppendOrigin};
 use crate::byte_budget::ByteShare;
 
 /// Something that the owner must act on.
@@ -27,34 +27,34 @@ use crate::byte_budget::ByteShare;
 pub(crate) enum Event {
     /// A client's batches.
     Append(Box<AppendRequest>),
-    /// A follower asks for records.
+    /// A fetch request from a follower.
     FollowerFetch(Box<FollowerRequest>),
-    /// The leader has answered this follower's fetch.
+    /// The leader's response to this follower's fetch.
     Fetched(Box<Fetched>),
-    /// The fetcher wants to know where to begin.
-    Where(oneshot::Sender<FollowerNext>),
+    /// The fetcher requests the initial fetch position.
+    GetFetchPosition(oneshot::Sender<NextFetch>),
     /// The metadata has changed.
     Assign(Box<Assignment>),
-    /// The controllers have answered an ISR change.
-    IsrAnswered(Box<IsrAnswered>),
-    /// A client wants to know where a leader epoch ends.
+    /// The controllers' response to an ISR proposal.
+    IsrResponded(Box<IsrResponded>),
+    /// A client requests the end offset of a leader epoch.
     EndOfEpoch(
         LeaderEpoch,
         oneshot::Sender<Result<EpochEnd, PartitionError>>,
     ),
-    /// Time to make a restart cheap; the sender is dropped when that is done.
+    /// Writes a recovery point. The sender completes or is dropped when that is done.
     Checkpoint(oneshot::Sender<()>),
     /// A client deletes the records before an offset.
     DeleteRecords(Box<DeleteRecordsRequest>),
-    /// Time to let old records go; answers with what may be deleted now.
-    Retain(oneshot::Sender<Option<Retained>>),
-    /// The log start is on the disk up to here: the segments below may go.
+    /// Applies retention and replies with what may be deleted.
+    Retain(oneshot::Sender<Option<RetentionOutcome>>),
+    /// Deletes the segments below this persisted log start offset.
     DeleteSegments(Box<(Offset, oneshot::Sender<Option<DeletedSegments>>)>),
-    /// The cleaner wants to know where producers stand.
-    ProducerEnds(oneshot::Sender<Vec<ProducerEnd>>),
+    /// The cleaner requests each producer's last position.
+    ProducerEnds(oneshot::Sender<Vec<ProducerPosition>>),
     /// The cleaner requests the offset from which tombstones and markers must stay.
     PurgeLimit(oneshot::Sender<Option<Offset>>),
-    /// Somebody looks at the producers.
+    /// Requests the state of all producers.
     AllProducers(oneshot::Sender<Vec<SnapshotProducer>>),
     /// The leadership check needs the followers in the maximal ISR.
     MaximalIsr(oneshot::Sender<Vec<trimaran_types::BrokerId>>),
@@ -62,35 +62,35 @@ pub(crate) enum Event {
     ReplaceSegments(
         Box<(
             CleanedSegment,
-            oneshot::Sender<Result<Replaced, ReplaceError>>,
+            oneshot::Sender<Result<ReplacedFiles, ReplaceError>>,
         )>,
     ),
-    /// The log directory has free space again, as far as somebody else could find out.
-    SpaceFound,
+    /// The log directory has free space again.
+    SpaceAvailable,
     /// The log directory has failed.
     DirFailed,
-    /// End.
-    Close(Closing, oneshot::Sender<Result<(), String>>),
+    /// Closes the replica.
+    Close(CloseMode, oneshot::Sender<Result<(), String>>),
 }
 
-/// How a replica ends.
+/// How a replica is closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Closing {
+pub enum CloseMode {
     /// Everything is made durable first.
     Clean,
-    /// The log is about to go.
+    /// The log is about to be deleted, so it is not flushed.
     Discard,
 }
 
 /// A client's batches, to be appended together.
 #[derive(Debug)]
 pub(crate) struct AppendRequest {
-    pub(super) author: Author,
+    pub(super) origin: AppendOrigin,
     pub(super) batches: Vec<RecordBatch>,
     pub(super) acks: trimaran_types::replica::RequiredAcks,
     pub(super) deadline: Instant,
     pub(super) reply: oneshot::Sender<Result<AppendResponse, PartitionError>>,
-    /// Held until the answer.
+    /// The memory reservations, held until the append completes.
     pub(super) permits: [ByteShare; 2],
 }
 
@@ -102,7 +102,7 @@ impl AppendRequest {
     }
 }
 
-/// A client's wish to delete the oldest records.
+/// A client's request to delete the oldest records.
 #[derive(Debug)]
 pub(crate) struct DeleteRecordsRequest {
     /// The first record to keep.
@@ -119,45 +119,45 @@ pub(crate) struct FollowerRequest {
     pub(crate) reply: oneshot::Sender<FetchReply>,
 }
 
-/// What the owner answers to a follower's fetch; the records are read by the asker.
+/// The owner's reply to a follower's fetch. The caller reads the records itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct FetchReply {
-    pub(crate) answer: FetchAnswer,
+    pub(crate) decision: FetchDecision,
     pub(crate) high_watermark: Offset,
     pub(crate) log_start: Offset,
     /// The log's purge count when the owner checked the follower's position.
     pub(crate) purge_count: u64,
 }
 
-/// An answer of the leader, with the fetch that it belongs to.
+/// The leader's response, with the position that was fetched.
 #[derive(Debug)]
 pub(crate) struct Fetched {
-    pub(crate) asked: FetchPosition,
+    pub(crate) position: FetchPosition,
     pub(crate) result: FetchPartitionResult,
-    pub(crate) reply: oneshot::Sender<FollowerNext>,
+    pub(crate) reply: oneshot::Sender<NextFetch>,
 }
 
-/// How a follower's fetcher goes on with the partition.
+/// Instructs the fetcher how to continue with a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FollowerNext {
-    /// What to ask next; `None` when nothing is to be asked in this leader epoch.
+pub struct NextFetch {
+    /// The next position to fetch, or `None` to stop for this leader epoch.
     pub position: Option<FetchPosition>,
-    /// Not at once.
+    /// Whether to back off before the next fetch.
     pub pause: bool,
 }
 
-impl FollowerNext {
-    /// Ask no more.
-    pub(super) const NOTHING: Self = Self {
+impl NextFetch {
+    /// Stops fetching.
+    pub(super) const STOP: Self = Self {
         position: None,
         pause: false,
     };
 }
 
-/// The answer to an ISR change.
+/// The response to an ISR proposal, with the epochs that identify the proposal.
 #[derive(Debug)]
-pub(crate) struct IsrAnswered {
+pub(crate) struct IsrResponded {
     pub(crate) leader_epoch: LeaderEpoch,
-    pub(crate) proposed_on: PartitionEpoch,
-    pub(crate) answer: IsrAnswer,
+    pub(crate) base_epoch: PartitionEpoch,
+    pub(crate) response: IsrResponse,
 }

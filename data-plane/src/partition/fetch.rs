@@ -1,16 +1,16 @@
 //! A follower's fetch, at the leader.
 
-use trimaran_replication::leader::FetchAnswer;
+use trimaran_replication::leader::FetchDecision;
 use trimaran_types::KafkaError;
 
-use super::epoch_end::end_of;
+use super::epoch_end::end_offset_for_epoch;
 use super::event::{FetchReply, FollowerRequest};
 use super::owner::Owner;
 use super::role::Role;
 
 impl Owner {
-    /// Counts the follower's position and says what it may read; when there is nothing, its fetch
-    /// is parked until there is.
+    /// Records the follower's position and replies with the range that it may read. An empty fetch
+    /// is parked until there are new records.
     pub(super) fn follower_fetch(&mut self, request: FollowerRequest) {
         let FollowerRequest {
             fetch,
@@ -20,35 +20,35 @@ impl Owner {
         let now = self.now();
         let mut actions = Vec::new();
         let own_epoch = self.role.leader_epoch();
-        let answer = match &mut self.role {
+        let decision = match &mut self.role {
             Role::Leader(leader) => {
                 let (epochs, log_end) = (self.log.epochs(), self.log.log_end());
                 let epoch = leader.leader_epoch();
-                let lookup = |asked| end_of(epochs, log_end, epoch, asked);
-                let answer = leader.fetched(now, &fetch, lookup, &mut actions);
-                if let FetchAnswer::Read { from, before } = answer
+                let lookup = |requested| end_offset_for_epoch(epochs, log_end, epoch, requested);
+                let decision = leader.on_fetch(now, &fetch, lookup, &mut actions);
+                if let FetchDecision::Read { from, before } = decision
                     && from == before
                 {
-                    // A replica outside the ISR may be let in by nothing but the passing of time.
+                    // A replica outside the ISR may become able to join merely because time passes.
                     let settled = leader.isr().contains(&fetch.replica);
                     self.parked_fetches.park(fetch, settled, waiter);
                 }
-                answer
+                decision
             }
-            Role::Failed => FetchAnswer::Refused(KafkaError::KafkaStorageError),
-            // The follower has heard of a leader epoch that this broker has not.
+            Role::Failed => FetchDecision::Rejected(KafkaError::KafkaStorageError),
+            // The follower knows a newer leader epoch than this broker.
             Role::Idle(_) | Role::Follower(_) if Some(fetch.leader_epoch) > own_epoch => {
-                FetchAnswer::Refused(KafkaError::UnknownLeaderEpoch)
+                FetchDecision::Rejected(KafkaError::UnknownLeaderEpoch)
             }
             Role::Idle(_) | Role::Follower(_) => {
-                FetchAnswer::Refused(KafkaError::NotLeaderOrFollower)
+                FetchDecision::Rejected(KafkaError::NotLeaderOrFollower)
             }
         };
-        self.carry_out(actions);
-        self.answer_deletions();
+        self.execute_actions(actions);
+        self.complete_deletions();
         let (high_watermark, log_start) = (self.known_high_watermark(), self.log.log_start());
         let _ = reply.send(FetchReply {
-            answer,
+            decision,
             high_watermark,
             log_start,
             purge_count: self.log.purge_count(),

@@ -1,13 +1,12 @@
-//! Flushes: asked for here, done by the directory's flusher, answered as an event.
+//! Requests flushes from the directory's flusher and handles their completion.
 //!
-//! One is in flight at most; what is written meanwhile goes into the next one, so a busy partition
-//! syncs many appends at once.
+//! At most one flush is in flight. Writes made in the meantime share the next one.
 
 use tokio::sync::oneshot;
 use trimaran_commit_log::{DirFailed, FlushRequest, FlushToken};
 use trimaran_types::{MonotonicTime, Offset};
 
-use super::event::FollowerNext;
+use super::event::NextFetch;
 use super::owner::{Owner, SyncedReply};
 use super::role::Role;
 use trimaran_replication::Durability;
@@ -17,7 +16,7 @@ use trimaran_replication::Durability;
 pub(super) struct Flushing {
     token: FlushToken,
     done: oneshot::Receiver<Result<(), DirFailed>>,
-    /// Dropped when it has ended, for whoever asked for a checkpoint.
+    /// Dropped on completion, which notifies the caller of a checkpoint.
     _checkpoint: Option<oneshot::Sender<()>>,
 }
 
@@ -38,7 +37,7 @@ impl Flushing {
 }
 
 impl Owner {
-    /// Begins a flush if the topic's settings ask for one and none is in flight.
+    /// Starts a flush if the topic's settings require one and none is in flight.
     pub(super) fn flush_if_due(&mut self) {
         if self.log.unflushed_records() == 0 {
             self.unflushed_since = None;
@@ -61,7 +60,7 @@ impl Owner {
         }
     }
 
-    /// When `flush.ms` asks for the next flush.
+    /// Returns when `flush.ms` requires the next flush.
     pub(super) fn flush_deadline(&self) -> Option<MonotonicTime> {
         if self.flushing.is_some() {
             return None;
@@ -69,13 +68,14 @@ impl Owner {
         Some(self.unflushed_since?.plus_ms(self.settings.log.flush_ms?))
     }
 
-    /// Prepares a recovery point, so that a restart need not look at what lies below. `done` is told when there
-    /// was nothing left to do, and dropped when there was.
+    /// Writes a recovery point, below which a restart need not scan. `done` receives a value if
+    /// there was nothing to write, and is dropped otherwise.
     pub(super) fn checkpoint(&mut self, done: oneshot::Sender<()>) {
         if matches!(self.role, Role::Failed) {
             return;
         }
-        // A busy partition is nearly always flushing: its turn comes after the flush in flight.
+        // A busy partition is nearly always flushing, so queue the checkpoint after the current
+        // flush.
         if self.flushing.is_some() {
             self.checkpoint_due = Some(done);
             return;
@@ -86,7 +86,7 @@ impl Owner {
             Ok(None) => {
                 self.log.close_idle_file();
                 self.waiting.shrink_to_fit();
-                // Who asked need not ask again.
+                // Signal that no further checkpoint is needed.
                 let _ = done.send(());
             }
             Err(error) => {
@@ -99,14 +99,14 @@ impl Owner {
         }
     }
 
-    /// Whether nothing more is to be written before the flush in flight has ended: too much is in memory
-    /// alone, and soon the system would hold up everybody.
+    /// Returns whether writes must wait for the current flush, because so much is unflushed that
+    /// the kernel would soon throttle all writers.
     pub(super) fn waits_for_disk(&self) -> bool {
-        self.flushing.is_some() && self.log.is_ahead_of_disk()
+        self.flushing.is_some() && self.log.must_throttle_appends()
     }
 
     fn submit(&mut self, request: FlushRequest, checkpoint: Option<oneshot::Sender<()>>) {
-        let (tell, done) = oneshot::channel();
+        let (sender, done) = oneshot::channel();
         let token = request.token();
         self.flushing = Some(Flushing {
             token,
@@ -114,18 +114,18 @@ impl Owner {
             _checkpoint: checkpoint,
         });
         let on_done = move |result: Result<(), DirFailed>| {
-            let _ = tell.send(result);
+            let _ = sender.send(result);
         };
-        self.dir.flusher.gather(request, Box::new(on_done));
-        self.flush_gathers = true;
+        self.dir.flusher.enqueue(request, Box::new(on_done));
+        self.has_queued_flush = true;
     }
 
-    /// Has the flusher begin with what this owner and others have asked for, once all owners that are
-    /// ready have had their turn. Nobody is waited for: with nothing else to do, this returns at once.
-    pub(super) async fn begin_gathered(&mut self) {
-        if std::mem::take(&mut self.flush_gathers) {
+    /// Yields so that other ready owners can queue their flushes, and then starts the flusher on
+    /// all of them.
+    pub(super) async fn start_queued_flushes(&mut self) {
+        if std::mem::take(&mut self.has_queued_flush) {
             tokio::task::yield_now().await;
-            self.dir.flusher.begin();
+            self.dir.flusher.dispatch();
         }
     }
 
@@ -146,42 +146,43 @@ impl Owner {
         let (now, flushed_end) = (self.now(), self.log.flushed_end());
         let mut actions = Vec::new();
         match &mut self.role {
-            Role::Leader(leader) => leader.flushed(now, flushed_end, &mut actions),
-            Role::Follower(follower) => follower.flushed(flushed_end),
+            Role::Leader(leader) => leader.on_flush(now, flushed_end, &mut actions),
+            Role::Follower(follower) => follower.on_flush(flushed_end),
             Role::Idle(_) | Role::Failed => {}
         }
-        self.carry_out(actions);
+        self.execute_actions(actions);
         self.publish();
-        self.reply_to_synced();
+        self.send_ready_replies();
         if self.checkpoint_due.is_none() {
             self.flush_if_due();
         }
     }
 
-    /// Tells the fetcher to go on: at once, or when what the log has now is synced and, if it is to wait
-    /// for that, its start on the disk, so that the next fetch reports both. Also not before the disk has
-    /// caught up, where it has to.
+    /// Replies to the fetcher once the current log end is synced and, if `waits_for_start`, the log
+    /// start offset is persisted, so that the next fetch reports both. The reply also waits while
+    /// too much is unflushed.
     pub(super) fn reply_when_synced(
         &mut self,
-        reply: oneshot::Sender<FollowerNext>,
+        reply: oneshot::Sender<NextFetch>,
         pause: bool,
         waits_for_start: bool,
     ) {
-        self.copy_window.forget();
+        self.catch_up_window.reset();
         let end = Some(self.log.log_end());
         self.reply_when(end, reply, pause, waits_for_start);
     }
 
-    /// The same of a replica that lacks committed records, which may go on some answers ahead of the disk.
-    pub(super) fn reply_to_copying(&mut self, reply: oneshot::Sender<FollowerNext>, pause: bool) {
-        let end = self.copy_window.appended(self.log.log_end());
+    /// Replies to the fetcher of a replica below the high watermark, which may run several
+    /// responses ahead of its disk.
+    pub(super) fn reply_while_catching_up(&mut self, reply: oneshot::Sender<NextFetch>, pause: bool) {
+        let end = self.catch_up_window.on_append(self.log.log_end());
         self.reply_when(end, reply, pause, false);
     }
 
     fn reply_when(
         &mut self,
         end: Option<Offset>,
-        reply: oneshot::Sender<FollowerNext>,
+        reply: oneshot::Sender<NextFetch>,
         pause: bool,
         waits_for_start: bool,
     ) {
@@ -191,23 +192,23 @@ impl Owner {
             reply,
             pause,
         });
-        self.reply_to_synced();
+        self.send_ready_replies();
     }
 
-    pub(super) fn reply_to_synced(&mut self) {
+    pub(super) fn send_ready_replies(&mut self) {
         let flushed_end = self.log.flushed_end();
         let follows = matches!(self.role, Role::Follower(_));
         let waits = follows && self.settings.durability() == Durability::Synced;
         let is_ahead = follows && self.waits_for_disk();
         let is_writing_start = follows && self.durable_start.is_being_written();
-        let is_early = |waiting: &SyncedReply| {
+        let must_wait = |waiting: &SyncedReply| {
             is_ahead
                 || (waiting.waits_for_start && is_writing_start)
                 || (waits && waiting.end.is_some_and(|end| end > flushed_end))
         };
         let (later, now): (Vec<_>, Vec<_>) = std::mem::take(&mut self.synced_replies)
             .into_iter()
-            .partition(is_early);
+            .partition(must_wait);
         self.synced_replies = later;
         for SyncedReply { reply, pause, .. } in now {
             let _ = reply.send(self.follower_next(pause));

@@ -1,32 +1,32 @@
-//! The leader's answers, at the follower: append, truncate, go on.
+//! The follower's handling of fetch responses: appending and truncating.
 
 use bytes::Bytes;
 use trimaran_commit_log::{AppendError, ReadError, TruncateError, is_exhausted};
 use trimaran_records::BatchHeader;
 use trimaran_replication::follower::{
-    Action, FetchPosition, FetchedRecords, Follower, LeaderAnswer, LeaderBounds,
+    Action, FetchPosition, FetchedRecords, Follower, LeaderResponse, LeaderBounds,
 };
 use trimaran_types::replica::FetchPartitionResult;
 use trimaran_types::{KafkaError, LeaderEpoch, Offset};
 
 use super::Clock;
-use super::event::{Fetched, FollowerNext};
+use super::event::{Fetched, NextFetch};
 use super::owner::Owner;
 use super::role::Role;
 use crate::failures::FailureKind;
 
 impl Owner {
-    /// Takes in an answer, and tells the fetcher how to go on once the records are synced.
-    pub(super) fn fetched(&mut self, fetched: Fetched) {
+    /// Applies a fetch response, and replies with the next position once the records are synced.
+    pub(super) fn on_fetch_response(&mut self, on_fetch_response: Fetched) {
         let Fetched {
-            asked,
+            position,
             result,
             reply,
-        } = fetched;
-        let actions = match (&mut self.role, leader_answer(&result)) {
-            (Role::Follower(follower), Some(answer)) => {
+        } = on_fetch_response;
+        let actions = match (&mut self.role, parse_response(&result)) {
+            (Role::Follower(follower), Some(response)) => {
                 let log = &self.log;
-                follower.fetched(&asked, &answer, |epoch| log.end_offset_for_epoch(epoch))
+                follower.on_fetch_response(&position, &response, |epoch| log.end_offset_for_epoch(epoch))
             }
             (Role::Follower(_), None) => {
                 self.warn_about_stall("the leader sent bytes that are not record batches");
@@ -34,13 +34,13 @@ impl Owner {
                 return;
             }
             _ => {
-                let _ = reply.send(FollowerNext::NOTHING);
+                let _ = reply.send(NextFetch::STOP);
                 return;
             }
         };
         let mut pause = false;
         for action in actions {
-            match self.follow(action, &result) {
+            match self.execute_follower_action(action, &result) {
                 Ok(pauses) => pause |= pauses,
                 Err(Halt::Pause(cause)) => {
                     self.warn_about_stall(&cause);
@@ -55,27 +55,27 @@ impl Owner {
         }
         self.publish();
         self.flush_if_due();
-        self.keep_start_durable();
+        self.persist_log_start();
         if !result.records.is_empty() && self.log.log_end() < result.high_watermark {
-            self.reply_to_copying(reply, pause);
+            self.reply_while_catching_up(reply, pause);
             return;
         }
-        // With records the next answer comes soon, and what is written meanwhile is told with the fetch
-        // behind it. Without, the leader may hold the next fetch for long.
+        // Wait for the log start offset only after an empty response, because the leader may park
+        // the next fetch. Otherwise a later fetch reports it soon enough.
         self.reply_when_synced(reply, pause, result.records.is_empty());
     }
 
-    /// What the fetcher asks next.
-    pub(super) fn follower_next(&self, pause: bool) -> FollowerNext {
+    /// Returns the instructions for the next fetch.
+    pub(super) fn follower_next(&self, pause: bool) -> NextFetch {
         match &self.role {
-            Role::Follower(follower) => FollowerNext {
+            Role::Follower(follower) => NextFetch {
                 position: follower.next_fetch().map(|next| FetchPosition {
-                    log_start: self.durable_start.bound(next.log_start),
+                    log_start: self.durable_start.reportable_start(next.log_start),
                     ..next
                 }),
                 pause,
             },
-            _ => FollowerNext::NOTHING,
+            _ => NextFetch::STOP,
         }
     }
 
@@ -90,29 +90,30 @@ impl Owner {
                 .map_err(TruncateError::from)?;
         }
         if self.log.log_start() == self.log.log_end() {
-            // The first batch may hold the start, and then the log is begun anew for it.
-            self.durable_start.forget();
+            // The first batch may straddle the log start offset, in which case the log restarts at
+            // that batch.
+            self.durable_start.reset();
         }
         let appended = self.log.append_as_follower(records.clone(), Clock::wall());
         if let Err(error @ AppendError::NoSpace { .. }) = &appended {
-            self.found_no_space(error);
+            self.on_no_space(error);
         }
         appended?;
-        self.found_space();
+        self.clear_out_of_space();
         let (log_end, last) = (self.log.log_end(), self.last_epoch());
         if let Some(follower) = self.follower() {
-            drop(follower.appended(log_end, last));
+            drop(follower.on_append(log_end, last));
         }
         Ok(())
     }
 
-    fn follow(&mut self, action: Action, fetched: &FetchPartitionResult) -> Result<bool, Halt> {
+    fn execute_follower_action(&mut self, action: Action, fetched: &FetchPartitionResult) -> Result<bool, Halt> {
         match action {
             Action::Append => self.append_fetched(fetched)?,
             Action::CopyAgain => {
                 let discarded = self.discard_log();
                 // A failure may leave the log partly truncated.
-                self.was_truncated();
+                self.on_truncated();
                 discarded?;
             }
             Action::TruncateTo {
@@ -133,30 +134,30 @@ impl Owner {
                     );
                 }
                 self.log.truncate_to(to)?;
-                self.was_truncated();
+                self.on_truncated();
             }
-            Action::StartAt { at } => {
+            Action::TruncateFullyAndStartAt { at } => {
                 let log_end = self.log.log_end();
                 tracing::warn!(
                     partition = %self.name, %at, %log_end,
-                    "the leader has deleted what this replica lacks: copying from the leader's log \
-                     start offset"
+                    "the leader has deleted records that this replica is missing: replicating \
+                     from the leader's log start offset"
                 );
                 self.log.truncate_fully_and_start_at(at)?;
-                self.was_truncated();
+                self.on_truncated();
             }
             Action::RaiseLogStart { to } => {
                 self.raise_log_start(to);
             }
             Action::AdvanceHighWatermark { .. } => {}
-            Action::Pause { error } => {
+            Action::BackOff { error } => {
                 match error {
-                    // Nothing that time alone would change.
+                    // These errors are not transient.
                     KafkaError::CorruptMessage | KafkaError::OffsetOutOfRange => {
                         self.warn_about_stall(error.name());
                     }
                     _ => {
-                        tracing::debug!(partition = %self.name, %error, "the leader refuses the fetch for now");
+                        tracing::debug!(partition = %self.name, %error, "the leader rejected the fetch; retrying");
                     }
                 }
                 return Ok(true);
@@ -168,11 +169,11 @@ impl Owner {
         Ok(false)
     }
 
-    /// Says why the replica cannot follow: once, until it has moved.
+    /// Logs why replication is stalled, once per position and cause.
     fn warn_about_stall(&mut self, cause: &str) {
         let (leader_epoch, log_end) = (self.role.leader_epoch(), self.log.log_end());
         let (failures, kind) = (&self.broker.failures, FailureKind::FollowerStalled);
-        let is_new = self.reported_stall.is_news(leader_epoch, log_end, cause);
+        let is_new = self.reported_stall.should_log(leader_epoch, log_end, cause);
         if is_new {
             // The replica has made progress since the previous stall, or the cause has changed.
             failures.resolve(kind, self.id);
@@ -193,11 +194,11 @@ impl Owner {
         }
     }
 
-    fn was_truncated(&mut self) {
-        self.durable_start.truncated(self.log.log_start());
+    fn on_truncated(&mut self) {
+        self.durable_start.on_truncate(self.log.log_start());
         let (positions, last) = (self.positions(), self.last_epoch());
         if let Some(follower) = self.follower() {
-            follower.truncated(positions, last);
+            follower.on_truncate(positions, last);
         }
     }
 
@@ -215,9 +216,9 @@ impl Owner {
     }
 }
 
-/// Why the rest of an answer is not acted on.
+/// Why the remaining actions for a response are skipped.
 enum Halt {
-    /// Ask again, later.
+    /// Retry the fetch after a delay.
     Pause(String),
     /// The replica is out of service.
     Failed(String),
@@ -235,7 +236,7 @@ impl From<AppendError> for Halt {
 impl From<TruncateError> for Halt {
     fn from(error: TruncateError) -> Self {
         match &error {
-            // The place of the truncation cannot be looked at for now.
+            // The truncation point is temporarily unreadable.
             TruncateError::Read(ReadError::Io { source, .. }) if is_exhausted(source) => {
                 Self::Pause(error.to_string())
             }
@@ -245,17 +246,17 @@ impl From<TruncateError> for Halt {
     }
 }
 
-/// The answer without its bytes; `None` when these are no batches.
-fn leader_answer(result: &FetchPartitionResult) -> Option<LeaderAnswer> {
+/// Extracts the response's metadata. Returns `None` if its bytes are not valid batches.
+fn parse_response(result: &FetchPartitionResult) -> Option<LeaderResponse> {
     let bounds = LeaderBounds {
         log_start: result.log_start,
         high_watermark: result.high_watermark,
     };
     if let Some(error) = result.error {
-        return Some(LeaderAnswer::Refused { error, bounds });
+        return Some(LeaderResponse::Rejected { error, bounds });
     }
     if let Some(diverging) = result.diverging {
-        return Some(LeaderAnswer::Diverging {
+        return Some(LeaderResponse::Diverging {
             epoch: diverging.epoch,
             end: diverging.end_offset,
         });
@@ -264,7 +265,7 @@ fn leader_answer(result: &FetchPartitionResult) -> Option<LeaderAnswer> {
         true => None,
         false => Some(fetched_records(&result.records)?),
     };
-    Some(LeaderAnswer::Records { bounds, records })
+    Some(LeaderResponse::Records { bounds, records })
 }
 
 /// Walks the headers; the log checks the rest.
@@ -291,7 +292,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cut_that_cannot_be_placed_for_now_condemns_nobody() {
+    fn truncation_backs_off_on_emfile_and_fails_on_eio() {
         const EMFILE: i32 = 24;
         const EIO: i32 = 5;
         let halt = |errno| {

@@ -1,14 +1,13 @@
-//! Whether the disk has free space for what is to be appended, as the last append found it.
+//! Tracks whether appends fail for lack of disk space.
 //!
-//! What it found outlives the role: a leader that has handed over for want of free space must not be
-//! taken for one that has some, only because nobody asks it to append.
+//! The state survives role changes, so that a leader that resigned because of a full disk does not
+//! appear healthy merely because it receives no appends.
 //!
-//! An append that finds no free space has to be taken back: a truncation and a sync, on a thread that serves
-//! everybody and sends the heartbeats. Producers ask again as soon as they are refused, hundreds of times
-//! a second. So for a moment after a refusal nothing as large is tried anywhere in the directory, and is
-//! refused without touching it. What has at most half the bytes may still fit and is tried, so that one
-//! producer of large batches shuts out no others; a row of tries is then at most as long as a number of
-//! bytes has bits.
+//! Undoing a failed append costs a truncation and a sync on a thread that also serves requests and
+//! heartbeats, and producers retry hundreds of times a second. After a failure, the directory
+//! therefore briefly rejects large appends without touching the disk. Appends of at most half the
+//! failed size are still attempted, so that large batches do not block small ones and the number of
+//! attempts is logarithmic.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -19,41 +18,40 @@ use trimaran_types::MonotonicTime;
 
 use super::owner::Owner;
 
-/// How long a refusal stands, in milliseconds. Ten tries a second, of some milliseconds each on a busy
-/// disk, are a twentieth of a thread's time; a producer that hears of space a tenth of a second late has
-/// lost nothing.
-pub(super) const REFUSED_FOR_MS: u64 = 100;
+/// How long the gate stays closed. Ten attempts a second, of a few milliseconds each, cost about 5%
+/// of a thread and delay recovery by at most 100 ms.
+pub(super) const REJECTION_PERIOD_MS: u64 = 100;
 
 /// The gate of one log directory. Cheap to clone; all of the broker's clones share one clock.
 #[derive(Debug, Clone, Default)]
-pub struct FullDiskGate(Arc<Mutex<Option<Refused>>>);
+pub struct FullDiskGate(Arc<Mutex<Option<FailedWrite>>>);
 
-/// The last refusal.
+/// The most recent write that failed for lack of space.
 #[derive(Debug, Clone, Copy)]
-struct Refused {
+struct FailedWrite {
     bytes: u64,
     until: MonotonicTime,
 }
 
 impl FullDiskGate {
-    /// Whether an append of so many bytes is worth a try.
+    /// Returns whether an append of `bytes` should be attempted.
     pub(super) fn admits(&self, bytes: u64, now: MonotonicTime) -> bool {
-        let refused = *self.0.lock();
-        refused.is_none_or(|refused| refused.until <= now || bytes <= refused.bytes / 2)
+        let failure = *self.0.lock();
+        failure.is_none_or(|failure| failure.until <= now || bytes <= failure.bytes / 2)
     }
 
-    /// The disk had no free space for so many bytes.
-    pub(super) fn refused(&self, bytes: u64, now: MonotonicTime) {
-        let until = now.plus_ms(REFUSED_FOR_MS);
+    /// Records that a write of `bytes` failed for lack of space.
+    pub(super) fn record_failure(&self, bytes: u64, now: MonotonicTime) {
+        let until = now.plus_ms(REJECTION_PERIOD_MS);
         let mut last = self.0.lock();
-        *last = Some(Refused { bytes, until });
+        *last = Some(FailedWrite { bytes, until });
     }
 }
 
 impl Owner {
-    /// The log took nothing of an append, for want of free space.
-    pub(super) fn found_no_space(&mut self, error: &AppendError) {
-        let refused = match error {
+    /// Handles an append that failed for lack of space.
+    pub(super) fn on_no_space(&mut self, error: &AppendError) {
+        let failed_bytes = match error {
             AppendError::NoSpace {
                 bytes,
                 disk_is_full: true,
@@ -61,37 +59,38 @@ impl Owner {
             } => Some(*bytes as u64),
             _ => None,
         };
-        if let Some(bytes) = refused {
-            self.dir.full_disk_gate.refused(bytes, self.now());
+        if let Some(bytes) = failed_bytes {
+            self.dir.full_disk_gate.record_failure(bytes, self.now());
         }
-        self.lack_space(error, refused.is_some());
+        self.mark_out_of_space(error, failed_bytes.is_some());
     }
 
-    /// Whether an append of so many bytes is worth a try. If not, the replica lacks free space as others of
-    /// its directory do.
+    /// Returns whether an append of `bytes` should be attempted. If not, marks the replica as out
+    /// of space.
     pub(super) fn may_have_space(&mut self, bytes: u64) -> bool {
         let admits = self.dir.full_disk_gate.admits(bytes, self.now());
         if !admits {
-            self.lack_space(&"an append of this size has just found no free space", true);
+            self.mark_out_of_space(&"an append of this size has just found no free space", true);
         }
         admits
     }
 
-    /// Told once, not with every try of every producer, or of the fetcher.
-    fn lack_space(&mut self, cause: &dyn Display, disk_is_full: bool) {
+    /// Marks the replica as out of space, and logs only the first failure.
+    fn mark_out_of_space(&mut self, cause: &dyn Display, disk_is_full: bool) {
         if !std::mem::replace(&mut self.lacks_space, true) {
             if disk_is_full {
                 tracing::error!(partition = %self.name, %cause, "the disk is full: no append is taken until there is free space; shorten retention or delete records");
             } else {
-                tracing::error!(partition = %self.name, %cause, "no append is taken while the system refuses this; against too many open files, raise their limit (ulimit -n)");
+                tracing::error!(partition = %self.name, %cause, "appends fail because a system resource is exhausted; if there are too many \
+                     open files, raise the limit (ulimit -n)");
             }
             self.publish();
             self.dir.retention.found_no_space();
         }
     }
 
-    /// The log took an append.
-    pub(super) fn found_space(&mut self) {
+    /// Clears the out-of-space state after a successful append.
+    pub(super) fn clear_out_of_space(&mut self) {
         if std::mem::take(&mut self.lacks_space) {
             tracing::info!(partition = %self.name, "there is free space for appends again");
         }
@@ -103,11 +102,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_as_large_is_not_tried_for_a_moment() {
+    fn gate_briefly_rejects_appends_above_half_the_failed_size() {
         let gate = FullDiskGate::default();
         let at = MonotonicTime;
         assert!(gate.admits(u64::MAX, at(0)));
-        gate.refused(1_000, at(50));
+        gate.record_failure(1_000, at(50));
         for bytes in [501, 1_000, u64::MAX] {
             assert!(!gate.admits(bytes, at(50)));
             assert!(!gate.clone().admits(bytes, at(149)), "another partition");
@@ -117,13 +116,13 @@ mod tests {
     }
 
     #[test]
-    fn a_row_of_refusals_is_short_whatever_is_tried() {
+    fn consecutive_attempts_are_logarithmically_bounded() {
         let gate = FullDiskGate::default();
         let mut tries = 0;
         for bytes in (0..=100_000_u64).rev() {
             if gate.admits(bytes, MonotonicTime(1)) {
                 tries += 1;
-                gate.refused(bytes, MonotonicTime(1));
+                gate.record_failure(bytes, MonotonicTime(1));
             }
         }
         assert!((10..=20).contains(&tries), "{tries}");

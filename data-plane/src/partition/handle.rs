@@ -1,4 +1,4 @@
-//! [`PartitionHandle`]: how everybody else deals with a replica.
+//! [`PartitionHandle`]: the interface to a replica for all code outside its owner.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,28 +17,28 @@ use trimaran_types::{
     DirectoryId, KafkaError, LeaderEpoch, Offset, TopicIdPartition, TopicPartition,
 };
 
-use super::alarms::AlarmAtEnd;
+use super::alarms::AlarmOnDrop;
 use super::durable_start::DurableStart;
-use super::error::{PartitionError, append_refused, not_serving};
+use super::error::{PartitionError, append_rejected, not_serving};
 use super::event::{AppendRequest, Event};
-use super::held::Held;
+use super::delayed_appends::DelayedAppends;
 use super::keys::check_keys;
 use super::mailbox::{Inbox, Mailbox};
 use super::owner::Owner;
 use super::parked_fetches::ParkedFetches;
 use super::role::Role;
 use super::status::{PartitionRole, PartitionStatus};
-use super::{Assignment, Author, BrokerParts, Closing, DirParts, DiskReads, TopicSettings, Turn};
+use super::{Assignment, AppendOrigin, BrokerShared, CloseMode, DirShared, DiskReads, TopicSettings, AppendOrder};
 use crate::byte_budget::{ByteBudget, ByteShare};
 use crate::codec_work::CodecWork;
 
 /// What one waiting append costs beside its bytes, so that many small ones are bounded, too.
 const WAITER_BYTES: usize = 1024;
 
-/// How much longer than asked an answer is waited for before the owner counts as stuck.
+/// How long the caller waits beyond its timeout before it treats the owner as stuck.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// A replica, to everybody but its owner. Cheap to clone.
+/// A handle to a replica. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct PartitionHandle(Arc<Inner>);
 
@@ -52,8 +52,8 @@ struct Inner {
     status: watch::Receiver<PartitionStatus>,
     /// With the bound on reads that wait for its directory.
     reader: (LogReader, DiskReads),
-    /// When the owner began, and with how many bytes.
-    began: (Instant, u64),
+    /// When the owner started, and the log's size at that time.
+    opened: (Instant, u64),
     parked_fetches: Arc<ParkedFetches>,
     /// The broker's bound on waiting appends, and the partition's own.
     budgets: [Arc<ByteBudget>; 2],
@@ -71,7 +71,7 @@ impl Drop for Inner {
 pub struct PartitionStart {
     /// The partition.
     pub id: TopicIdPartition,
-    /// The partition, for people.
+    /// The topic name and partition index.
     pub topic: TopicPartition,
     /// The log, recovered.
     pub log: Log,
@@ -79,10 +79,10 @@ pub struct PartitionStart {
     pub high_watermark: Offset,
     /// The topic's settings.
     pub settings: TopicSettings,
-    /// What it shares with the others of its log directory.
-    pub dir: Arc<DirParts>,
-    /// What it shares with the others of its broker.
-    pub broker: Arc<BrokerParts>,
+    /// State shared within the log directory.
+    pub dir: Arc<DirShared>,
+    /// State shared within the broker.
+    pub broker: Arc<BrokerShared>,
 }
 
 impl PartitionHandle {
@@ -94,7 +94,7 @@ impl PartitionHandle {
         start.settings.warn_about_clamped_settings(&name);
         let (log_start, log_end) = (start.log.log_start(), start.log.log_end());
         let high_watermark = start.high_watermark.min(log_end).max(log_start);
-        let (status, shown) = watch::channel(PartitionStatus {
+        let (status, status_receiver) = watch::channel(PartitionStatus {
             role: PartitionRole::Idle,
             leader_epoch: None,
             log_start,
@@ -105,7 +105,7 @@ impl PartitionHandle {
             log_end,
             epoch_start: None,
             batch_bytes_max: start.settings.batch_bytes_max(),
-            counts_synced: start.settings.durability() == Durability::Synced,
+            acks_require_sync: start.settings.durability() == Durability::Synced,
             needs_keys: start.settings.log.compacted,
             lacks_space: false,
         });
@@ -115,9 +115,9 @@ impl PartitionHandle {
             topic: start.topic,
             name: Arc::clone(&name),
             mailbox: Arc::clone(&mailbox),
-            status: shown,
+            status: status_receiver,
             reader: (start.log.reader(), start.dir.disk_reads.clone()),
-            began: (Instant::now(), start.log.bytes()),
+            opened: (Instant::now(), start.log.bytes()),
             parked_fetches: Arc::clone(&parked_fetches),
             budgets: [
                 Arc::clone(&start.broker.append_budget),
@@ -137,25 +137,25 @@ impl PartitionHandle {
             status,
             parked_fetches,
             waiting: std::collections::HashMap::new(),
-            held: Held::default(),
-            held_for_replicas: Held::default(),
-            held_for_disk: Held::default(),
+            throttled: DelayedAppends::default(),
+            delayed_for_replicas: DelayedAppends::default(),
+            delayed_for_disk: DelayedAppends::default(),
             awaits_replicas: false,
             next_waiter: 0,
             flushing: None,
-            flush_gathers: false,
+            has_queued_flush: false,
             durable_start: DurableStart::new(start.dir.log_starts.clone(), log_start),
             checkpoint_due: None,
             unflushed_since: None,
             synced_replies: Vec::new(),
-            copy_window: super::copy_window::CopyWindow::default(),
+            catch_up_window: super::catch_up_window::CatchUpWindow::default(),
             lacks_space: false,
             deletions: Vec::new(),
             reported_stall: super::reported_stall::ReportedStall::default(),
-            write_noted: None,
+            write_recorded_at: None,
             first_sequences: super::first_sequences::FirstSequences::default(),
             dir: start.dir,
-            _end: AlarmAtEnd(Arc::clone(&start.broker.alarms)),
+            _end: AlarmOnDrop(Arc::clone(&start.broker.alarms)),
             broker: start.broker,
         });
         tokio::spawn(owner.run());
@@ -168,13 +168,13 @@ impl PartitionHandle {
         self.0.id
     }
 
-    /// The log directory that it lies in.
+    /// Returns the replica's log directory.
     #[must_use]
     pub fn directory_id(&self) -> DirectoryId {
         self.0.directory_id
     }
 
-    /// The partition, for people.
+    /// Returns the topic name and partition index.
     #[must_use]
     pub fn topic(&self) -> &TopicPartition {
         &self.0.topic
@@ -183,10 +183,10 @@ impl PartitionHandle {
     /// How large the log is, and how fast it has grown since it was opened.
     #[must_use]
     pub fn size(&self) -> ReplicaSize {
-        let (since, before) = self.0.began;
+        let (since, before) = self.0.opened;
         let bytes = self.0.reader.0.bytes();
-        let came = u128::from(bytes.saturating_sub(before));
-        let rate = came * 1_000 / since.elapsed().as_millis().max(1);
+        let growth = u128::from(bytes.saturating_sub(before));
+        let rate = growth * 1_000 / since.elapsed().as_millis().max(1);
         ReplicaSize {
             partition: self.0.id,
             bytes,
@@ -194,8 +194,7 @@ impl PartitionHandle {
         }
     }
 
-    /// The replica as it is now. One whose owner ended without saying so, in a panic, has failed:
-    /// nobody acts for it any more.
+    /// Returns the current status. A replica whose owner panicked is reported as failed.
     #[must_use]
     pub fn status(&self) -> PartitionStatus {
         let mut status = *self.0.status.borrow();
@@ -205,77 +204,78 @@ impl PartitionHandle {
         status
     }
 
-    /// Whether the owner ended without a word.
+    /// Returns whether the owner exited without publishing `Stopped`.
     pub(crate) fn is_abandoned(&self) -> bool {
         let is_over = self.0.status.has_changed().is_err();
         is_over && self.0.status.borrow().role != PartitionRole::Stopped
     }
 
-    /// Appends whole batches, one behind the other, and waits as `acks` says, at most `timeout`.
+    /// Appends a client's batches in order, and waits up to `timeout` for the requested `acks`.
     ///
     /// # Errors
-    /// Each tells by its outcome whether something may have been written.
+    /// The error's outcome states whether anything may have been written.
     pub async fn append(
         &self,
         batches: Vec<RecordBatch>,
         acks: RequiredAcks,
         timeout: Duration,
     ) -> Result<AppendResponse, PartitionError> {
-        let (turn, author) = (Turn::default(), Author::Client);
-        self.append_in_turn(turn, author, batches, acks, timeout)
+        let (order, origin) = (AppendOrder::default(), AppendOrigin::Client);
+        self.append_ordered(order, origin, batches, acks, timeout)
             .await
     }
 
-    /// The same for anybody, and for who appends more before this is acknowledged.
+    /// Appends batches from any origin. `order` is released once the append is queued, so that
+    /// pipelined appends stay ordered.
     ///
     /// # Errors
-    /// As there.
-    pub async fn append_in_turn(
+    /// The error's outcome states whether anything may have been written.
+    pub async fn append_ordered(
         &self,
-        turn: Turn,
-        author: Author,
+        order: AppendOrder,
+        origin: AppendOrigin,
         batches: Vec<RecordBatch>,
         acks: RequiredAcks,
         timeout: Duration,
     ) -> Result<AppendResponse, PartitionError> {
-        let leader_epoch = self.leading()?;
+        let leader_epoch = self.ensure_leader()?;
         if batches.is_empty() {
             let partition = Arc::clone(&self.0.name);
             return Err(PartitionError::NoBatches { partition });
         }
-        if self.status().needs_keys && !author.is_coordinator() {
+        if self.status().needs_keys && !origin.is_coordinator() {
             check_keys(&self.0.codecs, &self.0.name, &batches).await?;
         }
         let bytes: usize = batches.iter().map(|batch| batch.bytes().len()).sum();
         let deadline = Instant::now() + timeout;
         let permits = self.reserve_queue_space(bytes, deadline).await?;
-        let (reply, answer) = oneshot::channel();
+        let (reply, receiver) = oneshot::channel();
         let request = Box::new(AppendRequest {
-            author,
+            origin,
             batches,
             acks,
             deadline,
             reply,
             permits,
         });
-        let refused = |error, outcome| append_refused(&self.0.name, error, outcome);
+        let rejected = |error, outcome| append_rejected(&self.0.name, error, outcome);
         if !self.0.mailbox.send(Event::Append(request)) {
             let error = KafkaError::NotLeaderOrFollower;
-            return Err(refused(error, Outcome::NothingWritten));
+            return Err(rejected(error, Outcome::NothingWritten));
         }
-        drop(turn);
+        drop(order);
         if acks == RequiredAcks::None {
             return Ok(AppendResponse {
                 base_offset: None,
                 log_append_time: None,
                 leader_epoch,
-                is_repetition: false,
+                is_duplicate: false,
             });
         }
-        match tokio::time::timeout_at(deadline + GRACE, answer).await {
-            Ok(Ok(answer)) => answer,
-            Ok(Err(_)) => Err(refused(KafkaError::NotLeaderOrFollower, Outcome::Unknown)),
-            Err(_) => Err(refused(KafkaError::RequestTimedOut, Outcome::Unknown)),
+        match tokio::time::timeout_at(deadline + GRACE, receiver).await {
+            Ok(Ok(result)) => result,
+            Ok(Err(_)) => Err(rejected(KafkaError::NotLeaderOrFollower, Outcome::Unknown)),
+            Err(_) => Err(rejected(KafkaError::RequestTimedOut, Outcome::Unknown)),
         }
     }
 
@@ -311,7 +311,7 @@ impl PartitionHandle {
     /// This broker does not lead; or it has begun to and does not know yet how far its
     /// predecessors' records are committed (`OFFSET_NOT_AVAILABLE`, retriable).
     pub fn offsets(&self) -> Result<PartitionOffsets, PartitionError> {
-        let leader_epoch = self.leading()?;
+        let leader_epoch = self.ensure_leader()?;
         let status = self.status();
         if Some(status.high_watermark) < status.epoch_start {
             let partition = Arc::clone(&self.0.name);
@@ -336,7 +336,7 @@ impl PartitionHandle {
     ///
     /// # Errors
     /// The log could not be made durable; the directory was not closed cleanly.
-    pub async fn close(&self, how: Closing) -> Result<(), String> {
+    pub async fn close(&self, how: CloseMode) -> Result<(), String> {
         let (reply, closed) = oneshot::channel();
         if !self.send(Event::Close(how, reply)).await {
             return Err("its task had ended before".to_owned());
@@ -346,7 +346,8 @@ impl PartitionHandle {
             .unwrap_or_else(|_| Err("its task ended without closing the log".to_owned()))
     }
 
-    /// Whoever has something for thousands of replicas lets others run in between.
+    /// Sends an event and returns `false` if the owner has stopped. Yields cooperatively, because
+    /// callers may loop over thousands of replicas.
     pub(crate) async fn send(&self, event: Event) -> bool {
         tokio::task::coop::consume_budget().await;
         self.0.mailbox.send(event)
@@ -356,8 +357,8 @@ impl PartitionHandle {
         self.0.mailbox.send(event)
     }
 
-    /// Whether both are the same replica in the same life: of one that was set aside and begun anew
-    /// there are two.
+    /// Returns whether both handles refer to the same instance. A recreated replica is a new
+    /// instance.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
@@ -382,8 +383,8 @@ impl PartitionHandle {
         self.0.status.clone()
     }
 
-    /// The epoch that this broker leads in.
-    pub(super) fn leading(&self) -> Result<LeaderEpoch, PartitionError> {
+    /// Returns the leader epoch, or an error if this replica is not the leader.
+    pub(super) fn ensure_leader(&self) -> Result<LeaderEpoch, PartitionError> {
         let status = self.status();
         match (status.role, status.leader_epoch) {
             (PartitionRole::Leader, Some(epoch)) => Ok(epoch),

@@ -58,8 +58,8 @@ mod tests {
 
     use super::*;
 
-    /// The place of the record that is refused, and what is said of it.
-    fn refused(batches: &[RecordBatch]) -> (usize, String) {
+    /// Returns the index of the rejected record and the cause.
+    fn first_invalid(batches: &[RecordBatch]) -> (usize, String) {
         match check(&Arc::from("t-0"), batches) {
             Err(PartitionError::InvalidRecord { record, cause, .. }) => (record, cause),
             other => panic!("{other:?}"),
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn records_that_make_no_sense_are_refused() {
+    fn malformed_records_are_rejected() {
         let good = batch(&[Some(b"a"), Some(b"b")]);
         let mut raw = good.bytes().to_vec();
         // The length of the first record's key.
@@ -85,7 +85,7 @@ mod tests {
         let bad = RecordBatch::parse(raw.into()).unwrap();
         let packed = compress(&bad, Codec::Lz4, &DecompressLimits::default()).unwrap();
         for bad in [bad, packed] {
-            assert_eq!(refused(&[good.clone(), bad]).0, 2);
+            assert_eq!(first_invalid(&[good.clone(), bad]).0, 2);
         }
     }
 
@@ -96,8 +96,8 @@ mod tests {
         let packed = compress(&bad, Codec::Lz4, &DecompressLimits::default()).unwrap();
         assert!(check(&Arc::from("t-0"), &[good.clone(), good.clone()]).is_ok());
         for bad in [bad, packed] {
-            let (place, cause) = refused(&[good.clone(), bad]);
-            assert_eq!(place, 3);
+            let (index, cause) = first_invalid(&[good.clone(), bad]);
+            assert_eq!(index, 3);
             assert!(cause.contains("record 3 has no key"), "{cause}");
         }
     }

@@ -9,13 +9,13 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-use trimaran_commit_log::{LogReader, without_waiting};
+use trimaran_commit_log::{LogReader, without_blocking};
 
 use super::PartitionHandle;
-use crate::blocking::{self, WorkFailed};
+use crate::blocking::{self, BlockingTaskError};
 
-/// Reads that wait for one log directory at a time: more than a disk needs to be busy, and a small part of the
-/// runtime's 512 threads for such work, so that a disk that hangs leaves enough to the others.
+/// The maximum concurrent disk reads per directory. It saturates a disk, yet a hung disk occupies
+/// few of the runtime's 512 blocking threads.
 const WAITING_MAX: usize = 32;
 
 /// A log directory counts as stalled while one of its reads has been running for this long.
@@ -50,11 +50,11 @@ impl DiskReads {
     async fn run<T: Send + 'static>(
         &self,
         read: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, WorkFailed> {
+    ) -> Result<T, BlockingTaskError> {
         let permit = Arc::clone(&self.permits).acquire_owned().await;
-        let permit = permit.map_err(blocking::failed)?;
+        let permit = permit.map_err(blocking::task_error)?;
         let running = RunningRead::start(&self.running);
-        blocking::run_with(permit, move || {
+        blocking::run_with_permit(permit, move || {
             let _running = running;
             read()
         })
@@ -103,21 +103,21 @@ impl Drop for RunningRead {
 }
 
 impl PartitionHandle {
-    /// What `read` gives when memory has all that it needs.
+    /// Returns the result of `read` if it needs no disk I/O.
     pub(crate) fn read_cached<T>(&self, read: impl Fn(&LogReader) -> T) -> Option<T> {
-        without_waiting(|| read(self.reader()))
+        without_blocking(|| read(self.reader()))
     }
 
-    /// Does `read`, and does it again from its start if it would have to wait for the disk.
+    /// Runs `read` inline, or reruns it on a blocking thread if it needs disk I/O.
     ///
     /// # Errors
-    /// The process stops, or `read` broke.
+    /// Fails if the runtime is shutting down or `read` panics.
     pub(crate) async fn read_log<T: Send + 'static>(
         &self,
         read: impl Fn(&LogReader) -> T + Send + 'static,
-    ) -> Result<T, WorkFailed> {
-        if let Some(found) = self.read_cached(&read) {
-            return Ok(found);
+    ) -> Result<T, BlockingTaskError> {
+        if let Some(cached) = self.read_cached(&read) {
+            return Ok(cached);
         }
         let reader = self.reader().clone();
         self.disk_reads().run(move || read(&reader)).await

@@ -1,10 +1,9 @@
-//! [`Mailbox`]: what waits for the owner of a replica, and the owner itself while it has nothing to do.
+//! [`Mailbox`]: the event queue of a replica's owner, which also stores the owner while it is idle.
 //!
-//! A broker has thousands of replicas that lie idle. Their owners have no task: the next event starts one. A channel
-//! of tokio's would keep room for 32 events in each.
+//! A broker has thousands of idle replicas. Their owners have no task until the next event spawns
+//! one, and a Tokio channel would reserve space for 32 events each.
 //!
-//! It has no bound of its own: appends keep to the budgets of their bytes, and whoever sends anything else waits for
-//! the answer.
+//! The queue is unbounded: byte budgets limit appends, and other senders wait for a reply.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,86 +15,89 @@ use tokio::sync::Notify;
 use super::Event;
 use super::owner::Owner;
 
-/// Shared by the owner and by those who have something for it.
+/// Shared by the owner and its handles.
 #[derive(Debug)]
 pub(super) struct Mailbox {
-    inside: Mutex<Inside>,
-    /// Rung for the first event that waits.
-    bell: Notify,
+    state: Mutex<MailboxState>,
+    /// Notified when the queue becomes non-empty.
+    notify: Notify,
     runtime: Handle,
 }
 
 #[derive(Debug, Default)]
-struct Inside {
+struct MailboxState {
     events: VecDeque<Event>,
-    resting: Option<Box<Owner>>,
+    idle_owner: Option<Box<Owner>>,
     is_closed: bool,
 }
 
 impl Mailbox {
-    /// An empty one, for an owner that runs in this runtime.
+    /// Creates an empty mailbox for an owner on the current runtime.
     pub(super) fn new() -> Arc<Self> {
         Arc::new(Self {
-            inside: Mutex::default(),
-            bell: Notify::new(),
+            state: Mutex::default(),
+            notify: Notify::new(),
             runtime: Handle::current(),
         })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inside> {
-        self.inside.lock()
+    fn lock(&self) -> MutexGuard<'_, MailboxState> {
+        self.state.lock()
     }
 
-    /// Puts an event behind the others; `false` when nobody takes it any more.
+    /// Queues an event. Returns `false` if the mailbox is closed.
     pub(super) fn send(&self, event: Event) -> bool {
-        let mut inside = self.lock();
-        if inside.is_closed {
+        let mut state = self.lock();
+        if state.is_closed {
             return false;
         }
-        inside.events.push_back(event);
-        let (resting, is_first) = (inside.resting.take(), inside.events.len() == 1);
-        drop(inside);
-        if let Some(owner) = resting {
+        state.events.push_back(event);
+        let (idle_owner, is_first) = (state.idle_owner.take(), state.events.len() == 1);
+        drop(state);
+        if let Some(owner) = idle_owner {
             self.runtime.spawn(owner.run());
         } else if is_first {
-            self.bell.notify_one();
+            self.notify.notify_one();
         }
         true
     }
 
-    /// Lets nothing more in. An owner that rests is dropped; one that works takes what there is, and ends.
+    /// Closes the mailbox. An idle owner is dropped, and a running one drains the queue and exits.
     pub(super) fn close(&self) {
-        let mut inside = self.lock();
-        inside.is_closed = true;
-        let resting = inside.resting.take();
-        drop(inside);
-        self.bell.notify_one();
-        drop(resting);
+        let mut state = self.lock();
+        state.is_closed = true;
+        let idle_owner = state.idle_owner.take();
+        drop(state);
+        self.notify.notify_one();
+        drop(idle_owner);
     }
 }
 
-/// The owner's end of its mailbox. When it goes, in a panic too, whoever waits for an answer hears that none comes.
+/// The receiving end of a mailbox. Dropping it, also in a panic, drops all queued events so that
+/// their senders stop waiting.
 #[derive(Debug)]
 pub(super) struct Inbox(pub(super) Arc<Mailbox>);
 
 impl Inbox {
-    /// Takes what waits, until there are `count_max` events; whether more may come.
+    /// Moves queued events into `events`, up to `count_max` in total. Returns whether the mailbox
+    /// is open.
     pub(super) fn take(&self, events: &mut Vec<Event>, count_max: usize) -> bool {
-        let mut inside = self.0.lock();
+        let mut state = self.0.lock();
         let more = count_max.saturating_sub(events.len());
-        let more = more.min(inside.events.len());
-        events.extend(inside.events.drain(..more));
-        !inside.is_closed
+        let more = more.min(state.events.len());
+        events.extend(state.events.drain(..more));
+        !state.is_closed
     }
 
-    /// The same, after waiting for the first; there is none when no more can come. Nothing is lost when it is dropped.
+    /// Waits for an event or for the mailbox to close, then moves queued events into `events`.
+    /// Cancel safe.
     pub(super) async fn next(&self, events: &mut Vec<Event>, count_max: usize) {
         while self.take(events, count_max) && events.is_empty() {
-            self.0.bell.notified().await;
+            self.0.notify.notified().await;
         }
     }
 
-    /// Takes all that is left, and lets nothing more in.
+    /// Closes the mailbox and returns the remaining events.
     pub(super) fn close(&self) -> Vec<Event> {
         let mut left = Vec::new();
         self.0.close();
@@ -103,15 +105,16 @@ impl Inbox {
         left
     }
 
-    /// Leaves the owner in its mailbox until the next event comes; gives it back when there is one already.
-    pub(super) fn rest(owner: Box<Owner>) -> Option<Box<Owner>> {
+    /// Stores the owner until the next event. Returns it instead if an event is queued or the
+    /// mailbox is closed.
+    pub(super) fn park(owner: Box<Owner>) -> Option<Box<Owner>> {
         let mailbox = Arc::clone(&owner.inbox.0);
-        let mut inside = mailbox.lock();
-        if inside.is_closed || !inside.events.is_empty() {
+        let mut state = mailbox.lock();
+        if state.is_closed || !state.events.is_empty() {
             return Some(owner);
         }
-        inside.events = VecDeque::new();
-        inside.resting = Some(owner);
+        state.events = VecDeque::new();
+        state.idle_owner = Some(owner);
         None
     }
 }

@@ -1,20 +1,20 @@
-//! One partition replica: an owner of the log and the role, which has a task while there is something to do, and a
-//! handle to it.
+//! One partition replica: the `Owner` of its log and role, which runs as a task while it has work,
+//! and the [`PartitionHandle`] to it.
 //!
-//! The owner takes what waits in its mailbox, writes all appends among it in one write call, asks
-//! the pure core what follows, and carries that out. It never waits for a flush: that comes back
-//! as an event, while the next writes gather. Reads do not pass through it.
+//! The owner drains its mailbox, writes all queued appends in one call, passes the events to the
+//! replication state machine and executes the resulting actions. It never blocks on a flush:
+//! completion arrives as an event while further writes accumulate. Reads bypass the owner.
 //!
-//! Bounds: the bytes of appends that wait (per partition and per broker), one flush and one write of the log start in
-//! flight, one parked fetch for each follower.
+//! Pending append bytes are limited per partition and per broker. At most one flush and one write
+//! of the log start offset are in flight, and each follower has at most one parked fetch.
 
 mod alarms;
 mod append;
 mod assign;
 mod assignment;
-mod author;
+mod append_origin;
 mod clock;
-mod copy_window;
+mod catch_up_window;
 mod delete_records;
 mod disk_work;
 mod durable_start;
@@ -27,14 +27,14 @@ mod flush;
 mod follow;
 mod free_space;
 mod handle;
-mod held;
+mod delayed_appends;
 mod keys;
 mod log_reads;
 mod mailbox;
 mod maximal_isr;
 mod owner;
 mod parked_fetches;
-mod parts;
+mod shared;
 mod producers;
 mod read;
 mod replace_segments;
@@ -43,31 +43,31 @@ mod retain;
 mod role;
 mod status;
 mod topic_settings;
-mod turn;
-mod written;
+mod append_order;
+mod recent_writes;
 
 pub use alarms::Alarms;
 pub use assignment::{AssignedRole, Assignment};
-pub use author::{Author, ProducerMark};
+pub use append_origin::{AppendOrigin, VerificationGuard};
 pub use clock::Clock;
 pub use durable_start::LogStartWriter;
 pub use epoch_end::EpochEnd;
 pub use error::{PartitionError, not_serving};
-pub use event::{Closing, FollowerNext};
+pub use event::{CloseMode, NextFetch};
 pub use free_space::FullDiskGate;
 pub use handle::{PartitionHandle, PartitionStart};
 pub use log_reads::DiskReads;
-pub use parts::{BrokerParts, DirParts};
+pub use shared::{BrokerShared, DirShared};
 pub use read::{Records, last_batch};
-pub use retain::RetentionCalls;
+pub use retain::RetentionTrigger;
 pub use status::{PartitionRole, PartitionStatus};
 pub use topic_settings::{LogDefaults, TopicSettings, batch_bytes_max, honoured_value};
-pub use turn::{Turn, TurnEnd};
-pub use written::Written;
+pub use append_order::{AppendOrder, AppendsQueued};
+pub use recent_writes::RecentWrites;
 
-pub(crate) use event::{Event, FetchReply, Fetched, FollowerRequest, IsrAnswered};
-pub(crate) use parked_fetches::{FetchWaiter, TELL_AGAIN_AFTER};
-pub(crate) use retain::Called;
+pub(crate) use event::{Event, FetchReply, Fetched, FollowerRequest, IsrResponded};
+pub(crate) use parked_fetches::{FetchWaiter, RESEND_BOUNDS_AFTER};
+pub(crate) use retain::RetentionRequests;
 
 #[cfg(test)]
 mod partition_test;

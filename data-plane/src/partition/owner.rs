@@ -1,6 +1,6 @@
 //! [`Owner`]: the task that owns one replica.
 //!
-//! Fields and the `match` over events live here; what each event does stands in a file of its own.
+//! This file has its state and event loop. The event handlers are in the sibling modules.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,21 +13,21 @@ use trimaran_replication::{Durability, LogPositions};
 use trimaran_types::replica::AppendResponse;
 use trimaran_types::{KafkaError, MonotonicTime, Offset, PartitionEpoch, TopicIdPartition};
 
-use super::alarms::AlarmAtEnd;
-use super::copy_window::CopyWindow;
-use super::delete_records::Deletion;
+use super::alarms::AlarmOnDrop;
+use super::catch_up_window::CatchUpWindow;
+use super::delete_records::PendingDeletion;
 use super::durable_start::DurableStart;
-use super::error::{PartitionError, append_refused};
-use super::event::{AppendRequest, Closing, Event, FollowerNext};
+use super::error::{PartitionError, append_rejected};
+use super::event::{AppendRequest, CloseMode, Event, NextFetch};
 use super::first_sequences::FirstSequences;
 use super::flush::Flushing;
-use super::held::Held;
+use super::delayed_appends::DelayedAppends;
 use super::mailbox::Inbox;
 use super::parked_fetches::ParkedFetches;
 use super::reported_stall::ReportedStall;
 use super::role::Role;
 use super::status::{PartitionRole, PartitionStatus};
-use super::{BrokerParts, DirParts, TopicSettings};
+use super::{BrokerShared, DirShared, TopicSettings};
 use crate::byte_budget::ByteShare;
 
 /// Most events that are taken from the mailbox at once; their appends become one write.
@@ -35,77 +35,77 @@ const EVENTS_MAX: usize = 256;
 
 /// An append that is in the log and waits for its acknowledgement.
 #[derive(Debug)]
-pub(super) struct Waiting {
+pub(super) struct PendingAck {
     pub(super) reply: oneshot::Sender<Result<AppendResponse, PartitionError>>,
     pub(super) response: AppendResponse,
     pub(super) permits: [ByteShare; 2],
 }
 
-/// A fetcher that waits to hear how to go on.
+/// A reply to the fetcher that waits for a sync.
 #[derive(Debug)]
 pub(super) struct SyncedReply {
-    /// Everything below it is to be synced first; absent where nothing is.
+    /// The offset that must be flushed first, if any.
     pub(super) end: Option<Offset>,
-    /// So is the log start to be on the disk, while that is being written.
+    /// Whether the reply also waits for a pending write of the log start offset.
     pub(super) waits_for_start: bool,
-    pub(super) reply: oneshot::Sender<FollowerNext>,
+    pub(super) reply: oneshot::Sender<NextFetch>,
     pub(super) pause: bool,
 }
 
-/// How the replica is to end, and who hears of it.
-pub(super) type EndAsked = (Closing, oneshot::Sender<Result<(), String>>);
+/// The close mode and the sender for the result.
+pub(super) type CloseRequest = (CloseMode, oneshot::Sender<Result<(), String>>);
 
 /// The owner of one replica.
 #[derive(Debug)]
 pub(super) struct Owner {
     pub(super) inbox: Inbox,
     pub(super) id: TopicIdPartition,
-    /// `topic-n`, for people.
+    /// The name `topic-n`, for messages.
     pub(super) name: Arc<str>,
     pub(super) log: Log,
     pub(super) role: Role,
     pub(super) partition_epoch: Option<PartitionEpoch>,
     /// Shared by the topic's replicas.
     pub(super) settings: Arc<TopicSettings>,
-    /// As known while no core keeps it.
+    /// The last known high watermark, used while the replica is neither leader nor follower.
     pub(super) high_watermark: Offset,
     pub(super) status: watch::Sender<PartitionStatus>,
     pub(super) parked_fetches: Arc<ParkedFetches>,
-    pub(super) waiting: HashMap<WaiterId, Waiting>,
-    /// Appends of which nothing is written yet.
-    pub(super) held: Held,
-    /// The same of appends with `acks=all` to a partition that is in the making.
-    pub(super) held_for_replicas: Held,
-    /// The same while the disk has to catch up.
-    pub(super) held_for_disk: Held,
+    pub(super) waiting: HashMap<WaiterId, PendingAck>,
+    /// Appends that are throttled by a lagging ISR member.
+    pub(super) throttled: DelayedAppends,
+    /// `acks=all` appends that wait for a new partition's replicas.
+    pub(super) delayed_for_replicas: DelayedAppends,
+    /// Appends that wait for a flush.
+    pub(super) delayed_for_disk: DelayedAppends,
     /// The partition is new, and not every replica is known to be there yet.
     pub(super) awaits_replicas: bool,
     pub(super) next_waiter: u64,
     pub(super) flushing: Option<Flushing>,
-    /// The flusher was not told to begin with it yet.
-    pub(super) flush_gathers: bool,
+    /// Whether a flush is queued that the flusher has not been signalled to start.
+    pub(super) has_queued_flush: bool,
     pub(super) durable_start: DurableStart,
-    /// The next flush is to be a checkpoint; who waits for it.
+    /// The caller of a checkpoint that runs after the current flush.
     pub(super) checkpoint_due: Option<oneshot::Sender<()>>,
     /// When the oldest record that no flush covers was written.
     pub(super) unflushed_since: Option<MonotonicTime>,
-    /// Fetchers that wait until what they got is on the disk.
+    /// Replies to the fetcher that wait for a sync.
     pub(super) synced_replies: Vec<SyncedReply>,
-    pub(super) copy_window: CopyWindow,
+    pub(super) catch_up_window: CatchUpWindow,
     /// The last append found no free space on the disk, in whatever role.
     pub(super) lacks_space: bool,
     /// Deletions of records that wait for the in-sync replicas.
-    pub(super) deletions: Vec<Deletion>,
+    pub(super) deletions: Vec<PendingDeletion>,
     pub(super) reported_stall: ReportedStall,
-    /// When it was last said that clients write here.
-    pub(super) write_noted: Option<MonotonicTime>,
+    /// When client writes were last recorded in `Written`.
+    pub(super) write_recorded_at: Option<MonotonicTime>,
     pub(super) first_sequences: FirstSequences,
     /// Shared by all replicas of the log's directory.
-    pub(super) dir: Arc<DirParts>,
+    pub(super) dir: Arc<DirShared>,
     /// Shared by all replicas of the broker.
-    pub(super) broker: Arc<BrokerParts>,
-    /// Last, so that the status is seen to have ended by then.
-    pub(super) _end: AlarmAtEnd,
+    pub(super) broker: Arc<BrokerShared>,
+    /// Declared last, so that the status channel is closed before the alarm is raised.
+    pub(super) _end: AlarmOnDrop,
 }
 
 impl Owner {
@@ -115,9 +115,9 @@ impl Owner {
         let mut events = Vec::new();
         let closing = loop {
             let deadline = self.next_deadline().map(|at| self.broker.clock.instant(at));
-            let deadline = deadline.into_iter().chain(self.held_deadline()).min();
+            let deadline = deadline.into_iter().chain(self.delayed_deadline()).min();
             if deadline.is_none() && !self.waits_for_disk_work() {
-                let Some(owner) = Inbox::rest(self) else {
+                let Some(owner) = Inbox::park(self) else {
                     return;
                 };
                 self = owner;
@@ -125,38 +125,38 @@ impl Owner {
             tokio::select! {
                 biased;
                 done = Flushing::done(&mut self.flushing) => self.flush_done(done),
-                written = self.durable_start.written() => self.start_written(written),
+                written = self.durable_start.wait_for_write() => self.on_log_start_written(written),
                 () = self.inbox.next(&mut events, EVENTS_MAX) => {
                     if events.is_empty() {
                         break None;
                     }
-                    gather(&self.inbox, &mut events).await;
+                    collect_ready_events(&self.inbox, &mut events).await;
                 }
                 () = sleep_until(deadline) => {}
             }
             if self.flushing.is_none() {
                 events.extend(self.checkpoint_due.take().map(Event::Checkpoint));
             }
-            let Some((owner, closing)) = self.act(&mut events).await else {
+            let Some((owner, closing)) = self.process_events(&mut events).await else {
                 return;
             };
             self = owner;
             if closing.is_some() {
                 break closing;
             }
-            // Here, so that a mailbox that is never empty holds up no deadline.
+            // Checked on every iteration, so that a busy mailbox cannot delay a deadline.
             if deadline.is_some_and(|at| at <= Instant::now()) {
                 self.tick();
             }
-            self.release_held();
-            self.begin_gathered().await;
+            self.release_delayed();
+            self.start_queued_flushes().await;
         };
-        self.begin_gathered().await;
-        refuse_the_rest(&self.name, self.inbox.close());
+        self.start_queued_flushes().await;
+        reject_remaining(&self.name, self.inbox.close());
         self.end_role(KafkaError::NotLeaderOrFollower);
-        self.release_held();
+        self.release_delayed();
         self.publish_as(PartitionRole::Stopped);
-        // The directory may be renamed next, and the flusher still knows it by this name.
+        // Wait for the flush: the directory may be renamed next, and the flusher uses the old path.
         if self.flushing.is_some()
             && let Ok(token) = Flushing::done(&mut self.flushing).await
         {
@@ -167,8 +167,8 @@ impl Owner {
         }
     }
 
-    /// Acts on events in order; neighbouring appends go into one write.
-    pub(super) fn take(&mut self, events: &mut Vec<Event>) -> Option<EndAsked> {
+    /// Handles events in order, and combines adjacent appends into one write.
+    pub(super) fn handle_events(&mut self, events: &mut Vec<Event>) -> Option<CloseRequest> {
         let mut appends: Vec<AppendRequest> = Vec::new();
         let mut closing = None;
         for event in events.drain(..) {
@@ -180,28 +180,29 @@ impl Owner {
             match event {
                 Event::Append(_) => {}
                 Event::FollowerFetch(request) => self.follower_fetch(*request),
-                Event::Fetched(fetched) => self.fetched(*fetched),
-                // A position that is not synced yet would be parked at the leader as it is.
-                Event::Where(reply) => self.reply_when_synced(reply, false, true),
+                Event::Fetched(fetched) => self.on_fetch_response(*fetched),
+                // Wait for the sync, or the leader would park a fetch with a stale flushed end
+                // offset.
+                Event::GetFetchPosition(reply) => self.reply_when_synced(reply, false, true),
                 Event::Assign(assignment) => self.assign(*assignment),
-                Event::IsrAnswered(answered) => self.isr_answered(*answered),
+                Event::IsrResponded(response) => self.on_isr_response(*response),
                 Event::Checkpoint(done) => {
                     self.checkpoint(done);
                     self.flush_if_due();
                 }
-                Event::EndOfEpoch(epoch, reply) => self.tell_end_of_epoch(epoch, reply),
+                Event::EndOfEpoch(epoch, reply) => self.reply_end_of_epoch(epoch, reply),
                 Event::DeleteRecords(request) => self.delete_records(*request),
                 Event::Retain(reply) => self.retain(reply),
-                Event::DeleteSegments(asked) => self.delete_segments(asked.0, asked.1),
-                Event::ProducerEnds(reply) => self.tell_producer_ends(reply),
+                Event::DeleteSegments(request) => self.delete_segments(request.0, request.1),
+                Event::ProducerEnds(reply) => self.reply_producer_ends(reply),
                 Event::PurgeLimit(reply) => self.send_purge_limit(reply),
                 Event::AllProducers(reply) => {
                     let _ = reply.send(self.log.all_producers());
                 }
                 Event::MaximalIsr(reply) => self.report_maximal_isr(reply),
-                Event::ReplaceSegments(asked) => self.replace_segments(&asked.0, asked.1),
-                Event::SpaceFound => {
-                    self.found_space();
+                Event::ReplaceSegments(request) => self.replace_segments(&request.0, request.1),
+                Event::SpaceAvailable => {
+                    self.clear_out_of_space();
                     self.publish();
                 }
                 Event::DirFailed => self.fail("the log directory has failed"),
@@ -240,12 +241,12 @@ impl Owner {
             Role::Idle(Some(suspended)) => suspended.tick(now, &mut actions),
             Role::Idle(None) | Role::Follower(_) | Role::Failed => {}
         }
-        self.carry_out(actions);
-        self.answer_deletions();
+        self.execute_actions(actions);
+        self.complete_deletions();
         self.flush_if_due();
     }
 
-    /// The log's bounds, as the cores want them.
+    /// Returns the log's offsets for the state machines.
     pub(super) fn positions(&self) -> LogPositions {
         LogPositions {
             log_start: self.log.log_start(),
@@ -254,7 +255,7 @@ impl Owner {
         }
     }
 
-    /// The high watermark as the role knows it.
+    /// Returns the high watermark of the current role.
     pub(super) fn known_high_watermark(&self) -> Offset {
         match &self.role {
             Role::Leader(leader) => leader.high_watermark(),
@@ -263,9 +264,9 @@ impl Owner {
         }
     }
 
-    /// Shows the replica as it is now; whoever waits for a change is woken only by one.
+    /// Publishes the current status. Watchers are woken only if it changed.
     pub(super) fn publish(&mut self) {
-        self.log.high_watermark_passed(self.known_high_watermark());
+        self.log.on_high_watermark(self.known_high_watermark());
         self.publish_as(self.role.kind());
     }
 
@@ -274,7 +275,7 @@ impl Owner {
             Role::Leader(leader) => Some(leader.epoch_start()),
             _ => None,
         };
-        let now = PartitionStatus {
+        let latest = PartitionStatus {
             role,
             leader_epoch: self.role.leader_epoch(),
             log_start: self.log.log_start(),
@@ -285,16 +286,16 @@ impl Owner {
             log_end: self.log.log_end(),
             epoch_start,
             batch_bytes_max: self.settings.batch_bytes_max(),
-            counts_synced: self.settings.durability() == Durability::Synced,
+            acks_require_sync: self.settings.durability() == Durability::Synced,
             needs_keys: self.settings.log.compacted,
             lacks_space: self.lacks_space,
         };
         let bounds = |status: &PartitionStatus| (status.high_watermark, status.log_start);
         let mut have_moved = false;
-        self.status.send_if_modified(|shown| {
-            let differs = *shown != now;
-            have_moved = bounds(shown) != bounds(&now);
-            *shown = now;
+        self.status.send_if_modified(|published| {
+            let differs = *published != latest;
+            have_moved = bounds(published) != bounds(&latest);
+            *published = latest;
             differs
         });
         if have_moved {
@@ -304,31 +305,31 @@ impl Owner {
             self.broker.alarms.failed.raise();
         }
         if self.lacks_space {
-            self.broker.alarms.lacks_space.raise();
+            self.broker.alarms.out_of_space.raise();
         }
     }
 
-    /// Ends what the role has promised: every append that waits is refused with `error`.
+    /// Ends the current role and rejects every pending append with `error`.
     pub(super) fn end_role(&mut self, error: KafkaError) {
         if let Some(suspended) = self.suspend_role() {
-            self.carry_out(suspended.end_with(error));
+            self.execute_actions(suspended.reject_all(error));
         }
-        // None is left unless the core has lost it; nobody may wait for ever.
+        // A safeguard: the state machine should already have rejected all of these.
         for (_, waiting) in self.waiting.drain() {
-            let refusal = append_refused(&self.name, error, Outcome::Unknown);
-            let _ = waiting.reply.send(Err(refusal));
+            let rejection = append_rejected(&self.name, error, Outcome::Unknown);
+            let _ = waiting.reply.send(Err(rejection));
         }
     }
 
-    /// Lays the role down with its followers and fetchers; the appends that wait may go on waiting,
-    /// when this replica leads again before another one does.
+    /// Ends the current role but returns its pending appends, which survive if this replica is
+    /// re-elected before it follows another leader.
     pub(super) fn suspend_role(&mut self) -> Option<Suspended> {
         self.high_watermark = self.known_high_watermark();
         for SyncedReply { reply, .. } in self.synced_replies.drain(..) {
-            let _ = reply.send(FollowerNext::NOTHING);
+            let _ = reply.send(NextFetch::STOP);
         }
-        // Whether the next leader follows is found out by asking again.
-        self.refuse_deletions(KafkaError::NotLeaderOrFollower);
+        // Clients must retry to learn whether the next leader has applied the deletion.
+        self.reject_deletions(KafkaError::NotLeaderOrFollower);
         self.parked_fetches.clear();
         match std::mem::replace(&mut self.role, Role::IDLE) {
             Role::Leader(leader) => {
@@ -354,22 +355,22 @@ impl Owner {
     }
 }
 
-/// Takes in what the tasks that are ready now have to say, so that it goes into the same write and
-/// the same sync. Nobody is waited for: with nothing else to do, this returns at once.
-async fn gather(inbox: &Inbox, events: &mut Vec<Event>) {
+/// Yields once and collects the events that ready tasks send, so that more appends share one write
+/// and sync.
+async fn collect_ready_events(inbox: &Inbox, events: &mut Vec<Event>) {
     if events.iter().any(|event| matches!(event, Event::Append(_))) {
         tokio::task::yield_now().await;
         inbox.take(events, EVENTS_MAX);
     }
 }
 
-/// What came too late was surely not written, and its callers may go elsewhere.
-fn refuse_the_rest(name: &str, left: Vec<Event>) {
+/// Rejects the appends left in a closed mailbox as unwritten, so that callers can retry elsewhere.
+fn reject_remaining(name: &str, left: Vec<Event>) {
     for event in left {
         if let Event::Append(request) = event {
             let error = KafkaError::NotLeaderOrFollower;
-            let refusal = append_refused(name, error, Outcome::NothingWritten);
-            let _ = request.reply.send(Err(refusal));
+            let rejection = append_rejected(name, error, Outcome::NothingWritten);
+            let _ = request.reply.send(Err(rejection));
         }
     }
 }
@@ -382,10 +383,10 @@ async fn sleep_until(deadline: Option<tokio::time::Instant>) {
 }
 
 /// Ends the log; syncing may block, so it happens off the runtime.
-async fn close(log: Log, closing: Closing) -> Result<(), String> {
+async fn close(log: Log, closing: CloseMode) -> Result<(), String> {
     let ended = tokio::task::spawn_blocking(move || match closing {
-        Closing::Clean => log.close().map(drop).map_err(|error| error.to_string()),
-        Closing::Discard => {
+        CloseMode::Clean => log.close().map(drop).map_err(|error| error.to_string()),
+        CloseMode::Discard => {
             log.discard();
             Ok(())
         }

@@ -1,7 +1,8 @@
-//! [`ParkedFetches`]: what each follower last heard, and whether it waits.
+//! [`ParkedFetches`]: each follower's waiting fetch, and the offsets last sent to it.
 //!
-//! Shared by the owner and by those who serve fetches, so that the fetch of an idle partition need
-//! not wake its owner: a fetch that repeats one that the owner has settled is parked without it.
+//! The owner shares this with the fetch handlers, so that fetches of an idle partition need not
+//! wake it. A fetch is *settled* if repeating it would not change the leader's state, and a repeat
+//! of a settled fetch is parked without the owner.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,60 +14,60 @@ use tokio::time::Instant;
 use trimaran_replication::leader::FollowerFetch;
 use trimaran_types::{BrokerId, Offset, TopicIdPartition};
 
-/// How long a high watermark counts as known to a follower that was told it once.
-pub(crate) const TELL_AGAIN_AFTER: Duration = Duration::from_secs(10);
+/// How long before an unchanged high watermark is sent to a follower again.
+pub(crate) const RESEND_BOUNDS_AFTER: Duration = Duration::from_secs(10);
 
-/// Hears from the partitions that a follower asks for, and wakes its long poll. Nothing is lost: it is kept until
-/// the poll looks.
+/// Collects updates from the partitions that a follower fetches, and wakes its long poll. Updates
+/// are retained until the poll takes them.
 #[derive(Debug)]
 pub(crate) struct FetchWaiter {
-    /// That of a stream which began later is larger: the follower has given up those before.
-    number: u64,
-    noted: Mutex<Noted>,
+    /// Increases with each new stream. A follower has abandoned its streams with lower numbers.
+    sequence: u64,
+    updates: Mutex<WaiterUpdates>,
     woken: Notify,
 }
 
 impl Default for FetchWaiter {
     fn default() -> Self {
-        static BEGUN: AtomicU64 = AtomicU64::new(0);
+        static NEXT_SEQUENCE: AtomicU64 = AtomicU64::new(0);
         Self {
-            number: BEGUN.fetch_add(1, Ordering::Relaxed),
-            noted: Mutex::default(),
+            sequence: NEXT_SEQUENCE.fetch_add(1, Ordering::Relaxed),
+            updates: Mutex::default(),
             woken: Notify::default(),
         }
     }
 }
 
-/// What partitions have said since somebody looked.
+/// The updates since the long poll last checked.
 #[derive(Debug, Default)]
-pub(crate) struct Noted {
-    /// The follower's next fetch is for their owners.
-    pub(crate) news: Vec<TopicIdPartition>,
-    /// Their high watermark or log start has moved, for which nobody is woken.
+pub(crate) struct WaiterUpdates {
+    /// Partitions whose next fetch must go to the owner.
+    pub(crate) needs_owner: Vec<TopicIdPartition>,
+    /// Partitions whose high watermark or log start offset changed. These do not wake the poll.
     pub(crate) moved: Vec<TopicIdPartition>,
-    /// The follower has another question.
-    pub(crate) is_hurried: bool,
+    /// Whether the follower has another request waiting.
+    pub(crate) is_interrupted: bool,
 }
 
 impl FetchWaiter {
     fn wake(&self, partition: TopicIdPartition) {
-        self.noted.lock().news.push(partition);
+        self.updates.lock().needs_owner.push(partition);
         self.woken.notify_one();
     }
 
-    /// Has the long poll look again.
-    pub(crate) fn ring(&self) {
+    /// Wakes the long poll so that it checks again.
+    pub(crate) fn wake_poll(&self) {
         self.woken.notify_one();
     }
 
     /// Ends the long poll.
-    pub(crate) fn hurry(&self) {
-        self.noted.lock().is_hurried = true;
+    pub(crate) fn interrupt(&self) {
+        self.updates.lock().is_interrupted = true;
         self.woken.notify_one();
     }
 
-    pub(crate) fn take(&self) -> Noted {
-        std::mem::take(&mut self.noted.lock())
+    pub(crate) fn take(&self) -> WaiterUpdates {
+        std::mem::take(&mut self.updates.lock())
     }
 
     pub(crate) async fn woken(&self) {
@@ -74,14 +75,14 @@ impl FetchWaiter {
     }
 }
 
-/// A high watermark and a log start, and when they were told.
-type Told = ((Offset, Offset), Instant);
+/// A high watermark and log start offset, and when they were sent.
+type SentBounds = ((Offset, Offset), Instant);
 
 #[derive(Debug)]
 struct FollowerState {
     replica: BrokerId,
-    /// The high watermark and log start that it was last told, and when.
-    told: Option<Told>,
+    /// The offsets last sent to this follower.
+    sent: Option<SentBounds>,
     parked: Option<ParkedFetch>,
 }
 
@@ -91,7 +92,7 @@ struct ParkedFetch {
     fetch: FollowerFetch,
     /// The same fetch again would change nothing.
     settled: bool,
-    /// The waiter knows that the high watermark or log start has moved.
+    /// Whether the waiter was already notified of changed offsets.
     has_moved: bool,
     waiter: Arc<FetchWaiter>,
 }
@@ -100,7 +101,7 @@ impl ParkedFetch {
     /// The same fetch again must reach the owner.
     fn unsettle(&mut self, partition: TopicIdPartition) {
         if std::mem::take(&mut self.settled) {
-            self.waiter.noted.lock().news.push(partition);
+            self.waiter.updates.lock().needs_owner.push(partition);
         }
     }
 }
@@ -120,15 +121,16 @@ impl ParkedFetches {
         }
     }
 
-    /// Parks a fetch that the owner has found nothing for. Only the owner calls this, for only it
-    /// may say that nothing has come meanwhile.
+    /// Parks an empty fetch. Only the owner may call this, because only it knows that nothing was
+    /// appended in between.
     ///
-    /// A late question on an old stream takes no newer one's place, or nobody would be woken.
+    /// A late fetch from an old stream never replaces a newer one, which would then miss its
+    /// wake-up.
     pub(super) fn park(&self, fetch: FollowerFetch, settled: bool, waiter: Arc<FetchWaiter>) {
         if !settled {
-            waiter.noted.lock().news.push(self.partition);
+            waiter.updates.lock().needs_owner.push(self.partition);
         }
-        let number = waiter.number;
+        let sequence = waiter.sequence;
         let parked = Some(ParkedFetch {
             fetch,
             settled,
@@ -141,9 +143,9 @@ impl ParkedFetches {
             .find(|follower| follower.replica == fetch.replica)
         {
             Some(follower) => match &mut follower.parked {
-                // The owner has counted the old position, and must hear the newer one again.
-                Some(newer) if newer.waiter.number > number => newer.unsettle(self.partition),
-                place => *place = parked,
+                // The owner has just recorded the old position, so it must see the newer one again.
+                Some(newer) if newer.waiter.sequence > sequence => newer.unsettle(self.partition),
+                slot => *slot = parked,
             },
             None => add(&mut followers, (fetch.replica, None, parked)),
         }
@@ -157,7 +159,7 @@ impl ParkedFetches {
             .find(|follower| follower.replica == fetch.replica);
         match follower.and_then(|follower| follower.parked.as_mut()) {
             Some(parked) if parked.settled && parked.fetch == *fetch => {
-                if parked.waiter.number <= waiter.number {
+                if parked.waiter.sequence <= waiter.sequence {
                     parked.waiter = Arc::clone(waiter);
                     parked.has_moved = false;
                 }
@@ -167,12 +169,12 @@ impl ParkedFetches {
         }
     }
 
-    /// Wakes everyone who waits: there is something new, so nothing is settled any more.
+    /// Wakes all parked fetches.
     pub(super) fn wake_all(&self) {
         self.wake_unless(|_| false);
     }
 
-    /// The same, but for fetches that are settled all the same.
+    /// Wakes the parked fetches for which `is_settled` returns `false`.
     pub(super) fn wake_unless(&self, is_settled: impl Fn(&FollowerFetch) -> bool) {
         for follower in self.followers.lock().iter_mut() {
             let parked = follower.parked.take_if(|parked| !is_settled(&parked.fetch));
@@ -191,13 +193,14 @@ impl ParkedFetches {
         }
     }
 
-    /// The high watermark or the log start has moved: for the next answers, which come soon enough.
+    /// Marks the high watermark or log start offset as changed for the next responses, without
+    /// waking any fetch.
     pub(super) fn bounds_have_moved(&self) {
         for follower in self.followers.lock().iter_mut() {
             if let Some(parked) = &mut follower.parked
                 && !std::mem::replace(&mut parked.has_moved, true)
             {
-                parked.waiter.noted.lock().moved.push(self.partition);
+                parked.waiter.updates.lock().moved.push(self.partition);
             }
         }
     }
@@ -208,8 +211,8 @@ impl ParkedFetches {
         self.followers.lock().clear();
     }
 
-    /// Whether the follower's fetch from `offset` was found to continue the leader's history and
-    /// waits for more. Who asks is about to look how far the high watermark has moved.
+    /// Returns whether the follower has a validated fetch parked at `offset`. Clears `has_moved`,
+    /// because the caller reads the current offsets next.
     pub(crate) fn is_parked(&self, replica: BrokerId, offset: Offset) -> bool {
         let mut followers = self.followers.lock();
         let follower = followers
@@ -222,38 +225,38 @@ impl ParkedFetches {
         parked.fetch.fetch_offset == offset
     }
 
-    /// Whether the follower may not know this high watermark and log start; from now on they count
-    /// as told. An answer can be lost on its way, so what was told long ago is told again.
-    pub(crate) fn tell(&self, replica: BrokerId, bounds: (Offset, Offset)) -> bool {
+    /// Returns whether `bounds` must be sent to the follower, and records them as sent. Unchanged
+    /// bounds are resent periodically, because a response may be lost.
+    pub(crate) fn should_send(&self, replica: BrokerId, bounds: (Offset, Offset)) -> bool {
         let now = Instant::now();
         let mut followers = self.followers.lock();
         let Some(follower) = followers
             .iter_mut()
             .find(|follower| follower.replica == replica)
         else {
-            let told = Some((bounds, now));
-            add(&mut followers, (replica, told, None));
+            let last_sent = Some((bounds, now));
+            add(&mut followers, (replica, last_sent, None));
             return true;
         };
-        let is_known = follower.told.is_some_and(|(told, when)| {
-            told == bounds && now.duration_since(when) < TELL_AGAIN_AFTER
+        let is_known = follower.sent.is_some_and(|(sent, when)| {
+            sent == bounds && now.duration_since(when) < RESEND_BOUNDS_AFTER
         });
         if !is_known {
-            follower.told = Some((bounds, now));
+            follower.sent = Some((bounds, now));
         }
         !is_known
     }
 }
 
-/// Adds a follower, in no more memory than that takes: there are few of them, and thousands of partitions.
+/// Adds a follower without spare capacity, because a broker has thousands of these lists.
 fn add(
     followers: &mut Vec<FollowerState>,
-    (replica, told, parked): (BrokerId, Option<Told>, Option<ParkedFetch>),
+    (replica, last_sent, parked): (BrokerId, Option<SentBounds>, Option<ParkedFetch>),
 ) {
     followers.reserve_exact(1);
     followers.push(FollowerState {
         replica,
-        told,
+        sent: last_sent,
         parked,
     });
 }
@@ -291,7 +294,7 @@ mod tests {
         assert!(followers.park_again(&fetch(5, 5), &waiter));
         assert!(
             !followers.park_again(&fetch(5, 4), &waiter),
-            "another position is news"
+            "a different position must reach the owner"
         );
         followers.unsettle();
         assert!(!followers.park_again(&fetch(5, 5), &waiter));
@@ -299,7 +302,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn news_wake_the_newest_poll_even_before_it_waits() {
+    async fn wake_reaches_the_newest_poll_even_before_it_waits() {
         let followers = ParkedFetches::new(PARTITION);
         let (first, second) = (
             Arc::new(FetchWaiter::default()),
@@ -309,81 +312,81 @@ mod tests {
         assert!(followers.park_again(&fetch(5, 5), &second));
         followers.wake_all();
         second.woken().await;
-        assert_eq!(second.take().news, [PARTITION]);
+        assert_eq!(second.take().needs_owner, [PARTITION]);
         assert!(!followers.is_parked(BrokerId(2), Offset(5)));
     }
 
     #[test]
-    fn a_late_question_on_an_old_stream_takes_no_newer_ones_place() {
+    fn late_fetch_on_an_old_stream_does_not_replace_a_newer_one() {
         let followers = ParkedFetches::new(PARTITION);
         let old = Arc::new(FetchWaiter::default());
         let new = Arc::new(FetchWaiter::default());
         followers.park(fetch(5, 5), true, Arc::clone(&new));
         assert!(followers.park_again(&fetch(5, 5), &old));
         followers.wake_all();
-        assert_eq!(new.take().news, [PARTITION]);
+        assert_eq!(new.take().needs_owner, [PARTITION]);
 
         followers.park(fetch(5, 5), true, Arc::clone(&new));
         followers.park(fetch(5, 4), true, Arc::clone(&old));
-        assert_eq!(new.take().news, [PARTITION], "its position counts again");
+        assert_eq!(new.take().needs_owner, [PARTITION], "its position counts again");
         assert!(!followers.park_again(&fetch(5, 5), &new));
         followers.wake_all();
-        assert_eq!(new.take().news, [PARTITION]);
-        assert!(old.take().news.is_empty());
+        assert_eq!(new.take().needs_owner, [PARTITION]);
+        assert!(old.take().needs_owner.is_empty());
     }
 
     #[test]
-    fn who_is_settled_all_the_same_waits_on() {
+    fn wake_unless_leaves_settled_fetches_parked() {
         let followers = ParkedFetches::new(PARTITION);
         let waiter = Arc::new(FetchWaiter::default());
         followers.park(fetch(5, 5), true, Arc::clone(&waiter));
         followers.wake_unless(|parked| parked.fetch_offset == Offset(5));
-        assert!(waiter.take().news.is_empty());
+        assert!(waiter.take().needs_owner.is_empty());
         assert!(followers.is_parked(BrokerId(2), Offset(5)));
         followers.wake_unless(|parked| parked.fetch_offset == Offset(4));
-        assert_eq!(waiter.take().news, [PARTITION]);
+        assert_eq!(waiter.take().needs_owner, [PARTITION]);
         assert!(!followers.is_parked(BrokerId(2), Offset(5)));
     }
 
     #[test]
-    fn moves_and_what_is_not_settled_are_noted_once_until_somebody_looks() {
+    fn updates_are_recorded_once_until_checked() {
         let followers = ParkedFetches::new(PARTITION);
         let waiter = Arc::new(FetchWaiter::default());
-        let noted = || {
-            let Noted { news, moved, .. } = waiter.take();
-            (news.len(), moved.len())
+        let updates = || {
+            let WaiterUpdates { needs_owner, moved, .. } = waiter.take();
+            (needs_owner.len(), moved.len())
         };
         followers.park(fetch(5, 5), false, Arc::clone(&waiter));
-        assert_eq!(noted(), (1, 0));
+        assert_eq!(updates(), (1, 0));
         followers.park(fetch(5, 5), true, Arc::clone(&waiter));
         for _ in 0..2 {
             followers.bounds_have_moved();
             followers.unsettle();
         }
-        assert_eq!(noted(), (1, 1));
+        assert_eq!(updates(), (1, 1));
         followers.bounds_have_moved();
-        assert_eq!(noted(), (0, 0));
+        assert_eq!(updates(), (0, 0));
         assert!(followers.is_parked(BrokerId(2), Offset(5)));
         followers.bounds_have_moved();
-        assert_eq!(noted(), (0, 1));
+        assert_eq!(updates(), (0, 1));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_high_watermark_is_told_once_and_again_after_a_while() {
+    async fn high_watermark_is_sent_once_and_resent_after_the_interval() {
         let followers = ParkedFetches::new(PARTITION);
-        let tell = |at| followers.tell(BrokerId(2), (Offset(at), Offset(0)));
+        let should_send = |at| followers.should_send(BrokerId(2), (Offset(at), Offset(0)));
         assert_eq!(
-            [tell(1), tell(1), tell(2), tell(2)],
+            [should_send(1), should_send(1), should_send(2), should_send(2)],
             [true, false, true, false]
         );
-        tokio::time::advance(TELL_AGAIN_AFTER).await;
-        assert_eq!([tell(2), tell(2)], [true, false]);
+        tokio::time::advance(RESEND_BOUNDS_AFTER).await;
+        assert_eq!([should_send(2), should_send(2)], [true, false]);
         followers.clear();
-        assert!(tell(2));
+        assert!(should_send(2));
         let later_start = (Offset(2), Offset(1));
         assert!(
-            followers.tell(BrokerId(2), later_start),
-            "a log start is news"
+            followers.should_send(BrokerId(2), later_start),
+            "a new log start offset must be sent"
         );
     }
 }

@@ -17,9 +17,9 @@ impl PartitionHandle {
         if self.status().role == PartitionRole::Failed {
             return Err(not_serving(self.name(), KafkaError::KafkaStorageError));
         }
-        let (reply, answer) = oneshot::channel();
+        let (reply, receiver) = oneshot::channel();
         self.send(Event::AllProducers(reply)).await;
         let ended = |_| not_serving(self.name(), KafkaError::NotLeaderOrFollower);
-        answer.await.map_err(ended)
+        receiver.await.map_err(ended)
     }
 }

@@ -1,4 +1,4 @@
-//! Consumers' reads: long polls that never enter the owner.
+//! Consumer reads: long polls that bypass the owner.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,26 +8,25 @@ use tokio::time::Instant;
 use trimaran_commit_log::{LogReader, ReadError};
 use trimaran_records::BatchHeader;
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
-use trimaran_types::replica::{Aborted, Isolation, ReadQuery, ReplicaEnd};
+use trimaran_types::replica::{AbortedRange, Isolation, ReadQuery, ReplicaEnd};
 use trimaran_types::{KafkaError, LeaderEpoch, Offset};
 
 use super::PartitionHandle;
 use super::error::{PartitionError, not_serving};
 use super::status::{PartitionRole, PartitionStatus};
 
-/// What a read found.
+/// The result of a read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Records {
-    /// Whole batches; the first may begin before the offset asked for. Empty when nothing came in
-    /// time.
+    /// Whole batches, of which the first may start before the requested offset. Empty on timeout.
     pub bytes: Bytes,
     /// First offset that may not be read yet.
     pub high_watermark: Offset,
-    /// The same for readers of committed records.
+    /// The last stable offset, which bounds `read_committed` reads.
     pub last_stable: Offset,
-    /// The aborted transactions that touch the batches, where committed records were asked for.
-    pub aborted: Vec<Aborted>,
-    /// First offset kept.
+    /// The aborted transactions that overlap the batches, for `read_committed` reads.
+    pub aborted: Vec<AbortedRange>,
+    /// The log start offset.
     pub log_start: Offset,
     /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,
@@ -58,7 +57,7 @@ impl PartitionHandle {
             let leader_epoch = self.check_readable(role, &status, query.offset)?;
             let end = status.end_for(query.isolation);
             let bytes = self.read_below(query, end, &status).await?;
-            let bytes_end = end_of(&bytes);
+            let bytes_end = end_offset_of(&bytes);
             let enough =
                 bytes.len() >= query.bytes_min.min(query.bytes_max) || bytes_end < Some(end);
             if (enough && !bytes.is_empty()) || Instant::now() >= deadline {
@@ -71,11 +70,11 @@ impl PartitionHandle {
                     leader_epoch,
                 });
             }
-            let changed = watch.wait_for(|now| {
-                now.end_for(query.isolation) > end
-                    || now.role != status.role
-                    || now.log_end < query.offset
-                    || now.log_start > query.offset
+            let changed = watch.wait_for(|latest| {
+                latest.end_for(query.isolation) > end
+                    || latest.role != status.role
+                    || latest.log_end < query.offset
+                    || latest.log_start > query.offset
             });
             if matches!(tokio::time::timeout_at(deadline, changed).await, Ok(Err(_))) {
                 return Err(not_serving(self.name(), KafkaError::NotLeaderOrFollower));
@@ -83,7 +82,7 @@ impl PartitionHandle {
         }
     }
 
-    /// How far the log goes. Blocks: its last batch may have to come from the disk.
+    /// Returns the log end offset and details of the last batch. May block on the disk.
     #[must_use]
     pub fn end(&self) -> ReplicaEnd {
         let reader = self.reader();
@@ -112,7 +111,7 @@ impl PartitionHandle {
             }
             _ => return Err(not_serving(self.name(), KafkaError::NotLeaderOrFollower)),
         };
-        // Beyond the high watermark and in the log is a place that a reader may wait at.
+        // An offset between the high watermark and the log end is valid: the reader waits there.
         if offset < status.log_start || offset > status.log_end {
             let (log_start, high_watermark) = (status.log_start, status.high_watermark);
             return Err(PartitionError::OffsetOutOfRange {
@@ -140,24 +139,24 @@ impl PartitionHandle {
             .await
     }
 
-    /// The aborted transactions among what was read, for who wants to leave them out.
+    /// Returns the aborted transactions in the range that was read, for `read_committed` reads.
     async fn aborted(
         &self,
         query: &ReadQuery,
         bytes_end: Option<Offset>,
         status: &PartitionStatus,
-    ) -> Result<Vec<Aborted>, PartitionError> {
+    ) -> Result<Vec<AbortedRange>, PartitionError> {
         let Some(end) = bytes_end.filter(|_| query.isolation == Isolation::ReadCommitted) else {
             return Ok(Vec::new());
         };
         let from = query.offset;
-        let found = self
+        let result = self
             .read_in_epoch(status, move |log| log.aborted_transactions(from, end))
             .await?;
-        let aborted = found.into_iter().map(|it| Aborted {
-            producer: it.producer,
-            first: it.first,
-            last: it.last,
+        let aborted = result.into_iter().map(|transaction| AbortedRange {
+            producer: transaction.producer,
+            first: transaction.first,
+            last: transaction.last,
         });
         Ok(aborted.collect())
     }
@@ -168,23 +167,23 @@ impl PartitionHandle {
         status: &PartitionStatus,
         read: impl Fn(&LogReader) -> Result<T, ReadError> + Send + 'static,
     ) -> Result<T, PartitionError> {
-        let found = self.read_log(read).await?;
+        let result = self.read_log(read).await?;
         // A leader's log is truncated only after its new role is published. A follower truncates committed records
         // only after an unclean election, and publishes its lower high watermark before it appends again. In both
         // cases an unchanged status proves that the records belong to the history that `status` describes.
-        let now = self.status();
-        if now.role == PartitionRole::Failed {
+        let latest = self.status();
+        if latest.role == PartitionRole::Failed {
             return Err(not_serving(self.name(), KafkaError::KafkaStorageError));
         }
-        if (now.role, now.leader_epoch) != (status.role, status.leader_epoch)
-            || now.high_watermark < status.high_watermark
+        if (latest.role, latest.leader_epoch) != (status.role, status.leader_epoch)
+            || latest.high_watermark < status.high_watermark
         {
             return Err(not_serving(self.name(), KafkaError::NotLeaderOrFollower));
         }
-        found.map_err(|error| self.not_read(error, status))
+        result.map_err(|error| self.map_read_error(error, status))
     }
 
-    fn not_read(&self, error: ReadError, status: &PartitionStatus) -> PartitionError {
+    fn map_read_error(&self, error: ReadError, status: &PartitionStatus) -> PartitionError {
         match error {
             ReadError::OutOfRange {
                 offset, log_start, ..
@@ -202,9 +201,9 @@ impl PartitionHandle {
     }
 }
 
-/// Where the last of some batches ends. A read may stop before the high watermark, at the end of a
-/// segment for one; then waiting for more would be waiting for nothing.
-fn end_of(bytes: &Bytes) -> Option<Offset> {
+/// Returns the end offset of the last batch. A read may stop below the high watermark, for example
+/// at a segment boundary, and then must not wait for more data.
+fn end_offset_of(bytes: &Bytes) -> Option<Offset> {
     last_batch(bytes).map(|last| last.next_offset())
 }
 

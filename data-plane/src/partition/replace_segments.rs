@@ -1,7 +1,7 @@
 //! The owner's part in compaction: it swaps cleaned segments in, and keeps the log's purged end (ADR 0030).
 
 use tokio::sync::oneshot;
-use trimaran_commit_log::{CleanedSegment, ProducerEnd, ReplaceError, Replaced, TruncateError};
+use trimaran_commit_log::{CleanedSegment, ProducerPosition, ReplaceError, ReplacedFiles, TruncateError};
 use trimaran_records::BatchHeader;
 use trimaran_types::Offset;
 use trimaran_types::replica::FetchPartitionResult;
@@ -20,21 +20,21 @@ impl PartitionHandle {
     pub(crate) fn replace_segments_blocking(
         &self,
         cleaned: CleanedSegment,
-    ) -> Result<Replaced, ReplaceError> {
-        let (reply, answer) = oneshot::channel();
+    ) -> Result<ReplacedFiles, ReplaceError> {
+        let (reply, receiver) = oneshot::channel();
         let event = Event::ReplaceSegments(Box::new((cleaned, reply)));
         if !self.send_blocking(event) {
             return Err(ReplaceError::Changed);
         }
-        answer.blocking_recv().unwrap_or(Err(ReplaceError::Changed))
+        receiver.blocking_recv().unwrap_or(Err(ReplaceError::Changed))
     }
 
-    /// Where the log's producers stand; `None` when the owner has ended. Not for a thread of the
-    /// runtime.
-    pub(crate) fn producer_ends_blocking(&self) -> Option<Vec<ProducerEnd>> {
-        let (reply, answer) = oneshot::channel();
+    /// Returns each producer's last position, or `None` if the owner has stopped. Blocks, so do not
+    /// call it on a runtime thread.
+    pub(crate) fn producer_ends_blocking(&self) -> Option<Vec<ProducerPosition>> {
+        let (reply, receiver) = oneshot::channel();
         self.send_blocking(Event::ProducerEnds(reply))
-            .then(|| answer.blocking_recv().ok())
+            .then(|| receiver.blocking_recv().ok())
             .flatten()
     }
 
@@ -57,16 +57,16 @@ impl PartitionHandle {
 }
 
 impl Owner {
-    pub(super) fn tell_producer_ends(&self, reply: oneshot::Sender<Vec<ProducerEnd>>) {
-        let _ = reply.send(self.log.producer_ends());
+    pub(super) fn reply_producer_ends(&self, reply: oneshot::Sender<Vec<ProducerPosition>>) {
+        let _ = reply.send(self.log.producer_positions());
     }
 
-    /// Blocks for some syncs: a truncation of the log, the only other thing that touches its finished segments,
-    /// cannot come between.
+    /// Swaps in a cleaned segment, blocking for several syncs. Running in the owner excludes a
+    /// concurrent truncation.
     pub(super) fn replace_segments(
         &mut self,
         cleaned: &CleanedSegment,
-        reply: oneshot::Sender<Result<Replaced, ReplaceError>>,
+        reply: oneshot::Sender<Result<ReplacedFiles, ReplaceError>>,
     ) {
         let replaced = self.log.replace_segments(cleaned);
         if let Err(ReplaceError::DirFailed(failed)) = &replaced {

@@ -1,5 +1,5 @@
-//! Old records go: the log decides within what is committed, its files go when the new start is on
-//! the disk.
+//! Applies retention to committed records. Segment files are deleted only after the new log start
+//! offset is persisted.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
-use trimaran_commit_log::{DeleteError, DeletedSegments, Retained};
+use trimaran_commit_log::{DeleteError, DeletedSegments, RetentionOutcome};
 use trimaran_types::{Offset, TopicIdPartition};
 
 use super::event::Event;
@@ -19,7 +19,7 @@ impl PartitionHandle {
     /// Applies the retention settings, and returns what may be deleted once the log start offset is durable.
     ///
     /// The log may need a segment's record timestamps first. They are read here, outside the partition's task.
-    pub(crate) async fn retain(&self) -> Option<Retained> {
+    pub(crate) async fn retain(&self) -> Option<RetentionOutcome> {
         let mut retained = self.apply_retention().await;
         // Each existing segment is scanned once at most, so the loop ends even while records keep arriving.
         let mut unscanned = Offset::ZERO..self.status().log_end;
@@ -41,33 +41,33 @@ impl PartitionHandle {
         retained
     }
 
-    async fn apply_retention(&self) -> Option<Retained> {
-        let (reply, answer) = oneshot::channel();
+    async fn apply_retention(&self) -> Option<RetentionOutcome> {
+        let (reply, receiver) = oneshot::channel();
         if !self.send(Event::Retain(reply)).await {
             return None;
         }
-        answer.await.ok().flatten()
+        receiver.await.ok().flatten()
     }
 
     /// Takes segments out of the log that end at or below `durable_start`.
     pub(crate) async fn delete_segments(&self, durable_start: Offset) -> Option<DeletedSegments> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, receiver) = oneshot::channel();
         let event = Event::DeleteSegments(Box::new((durable_start, reply)));
         if !self.send(event).await {
             return None;
         }
-        answer.await.ok().flatten()
+        receiver.await.ok().flatten()
     }
 }
 
 impl Owner {
-    pub(super) fn retain(&mut self, reply: oneshot::Sender<Option<Retained>>) {
+    pub(super) fn retain(&mut self, reply: oneshot::Sender<Option<RetentionOutcome>>) {
         if matches!(self.role, Role::Failed) {
             return;
         }
         let high_watermark = self.known_high_watermark();
-        let retained = self.log.retain(high_watermark, Clock::wall());
-        let retained = self.checked(retained);
+        let retained = self.log.apply_retention(high_watermark, Clock::wall());
+        let retained = self.handle_delete_result(retained);
         if retained.is_some() {
             self.log_start_moved();
         }
@@ -83,10 +83,10 @@ impl Owner {
             return;
         }
         let deleted = self.log.delete_segments(durable_start);
-        let _ = reply.send(self.checked(deleted));
+        let _ = reply.send(self.handle_delete_result(deleted));
     }
 
-    fn checked<T>(&mut self, result: Result<Option<T>, DeleteError>) -> Option<T> {
+    fn handle_delete_result<T>(&mut self, result: Result<Option<T>, DeleteError>) -> Option<T> {
         result.unwrap_or_else(|error| {
             match &error {
                 DeleteError::DirFailed(failed) => self.fail(&failed.to_string()),
@@ -102,21 +102,21 @@ impl Owner {
         })
     }
 
-    /// Raises the log start by somebody's wish; segments that nobody can read any more go soon.
+    /// Raises the log start offset on request, and triggers deletion of the segments below it.
     pub(super) fn raise_log_start(&mut self, to: Offset) {
-        self.log.raise_log_start(to);
+        self.log.advance_log_start(to);
         self.log_start_moved();
         if self.log.has_segment_below_start() {
             self.dir.retention.records_deleted(self.id);
         }
     }
 
-    /// The log starts later: the core and everybody else hear of it.
+    /// Passes the new log start offset to the state machine and publishes it.
     fn log_start_moved(&mut self) {
         let log_start = self.log.log_start();
         match &mut self.role {
-            Role::Leader(leader) => leader.log_start_raised(log_start),
-            Role::Follower(follower) => follower.log_start_raised(log_start),
+            Role::Leader(leader) => leader.on_log_start_raised(log_start),
+            Role::Follower(follower) => follower.on_log_start_raised(log_start),
             Role::Idle(_) | Role::Failed => {
                 self.high_watermark = self.high_watermark.max(log_start);
             }
@@ -125,54 +125,54 @@ impl Owner {
     }
 }
 
-/// What the replicas of a log directory want done before retention looks again: whoever deletes records on a full
-/// disk does so for the space, and does not mean in five minutes. Cheap to clone.
+/// Lets replicas trigger retention before its next round, for example to free a full disk promptly.
+/// Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub struct RetentionCalls(Arc<Inner>);
+pub struct RetentionTrigger(Arc<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
-    called: Mutex<Called>,
-    bell: Notify,
+    requests: Mutex<RetentionRequests>,
+    notify: Notify,
 }
 
-/// What was called for since the last answer.
+/// The requests since retention last checked.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Called {
+pub(crate) struct RetentionRequests {
     /// Replicas of which whole segments lie below the log start.
     pub(crate) records_deleted: BTreeSet<TopicIdPartition>,
     /// An append found the disk full.
     pub(crate) found_no_space: bool,
 }
 
-impl RetentionCalls {
+impl RetentionTrigger {
     pub(super) fn records_deleted(&self, id: TopicIdPartition) {
-        self.call(|called| {
-            called.records_deleted.insert(id);
+        self.trigger(|requests| {
+            requests.records_deleted.insert(id);
         });
     }
 
     pub(super) fn found_no_space(&self) {
-        self.call(|called| called.found_no_space = true);
+        self.trigger(|requests| requests.found_no_space = true);
     }
 
-    fn call(&self, note: impl FnOnce(&mut Called)) {
-        note(&mut self.0.called.lock());
-        self.0.bell.notify_one();
+    fn trigger(&self, update: impl FnOnce(&mut RetentionRequests)) {
+        update(&mut self.0.requests.lock());
+        self.0.notify.notify_one();
     }
 
-    fn take(&self) -> Called {
-        std::mem::take(&mut *self.0.called.lock())
+    fn take(&self) -> RetentionRequests {
+        std::mem::take(&mut *self.0.requests.lock())
     }
 
-    /// Waits until there is something to do. Dropped while it waits, it has taken nothing.
-    pub(crate) async fn next(&self) -> Called {
+    /// Waits for the next requests. Cancel safe.
+    pub(crate) async fn next(&self) -> RetentionRequests {
         loop {
-            let called = self.take();
-            if called != Called::default() {
-                return called;
+            let requests = self.take();
+            if requests != RetentionRequests::default() {
+                return requests;
             }
-            self.0.bell.notified().await;
+            self.0.notify.notified().await;
         }
     }
 }

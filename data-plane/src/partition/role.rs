@@ -1,4 +1,4 @@
-//! [`Role`]: what the replica does now, with the core that decides for it.
+//! [`Role`]: the replica's current role and its state machine.
 
 use trimaran_replication::follower::Follower;
 use trimaran_replication::leader::{Leader, Suspended};
@@ -29,7 +29,7 @@ impl Role {
         }
     }
 
-    /// How many committed records the replica lacks, as far as it knows.
+    /// Returns how far a follower is behind the leader's last reported high watermark.
     pub(super) fn lag(&self) -> u64 {
         let Self::Follower(follower) = self else {
             return 0;

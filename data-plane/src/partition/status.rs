@@ -1,14 +1,14 @@
-//! [`PartitionStatus`]: what everybody may see of a replica without asking its owner.
+//! [`PartitionStatus`]: the state that a replica's owner publishes.
 
 use trimaran_types::replica::Isolation;
 use trimaran_types::{LeaderEpoch, Offset};
 
-/// What the replica does.
+/// The role of a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PartitionRole {
     /// It takes appends and serves reads.
     Leader,
-    /// It copies a leader.
+    /// It replicates from the leader.
     Follower,
     /// The partition has no leader, or the replica was not assigned yet.
     Idle,
@@ -18,18 +18,18 @@ pub enum PartitionRole {
     Stopped,
 }
 
-/// One moment of a replica.
+/// A snapshot of a replica's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PartitionStatus {
-    /// What it does.
+    /// The current role.
     pub role: PartitionRole,
     /// The leader epoch that it acts in.
     pub leader_epoch: Option<LeaderEpoch>,
-    /// First offset kept.
+    /// The log start offset.
     pub log_start: Offset,
     /// First offset that consumers may not read yet, as far as this replica knows.
     pub high_watermark: Offset,
-    /// How many committed records a follower lacks, as far as its leader has said.
+    /// How far a follower is behind the leader's last reported high watermark.
     pub lag: u64,
     /// The first offset of a transaction that is open, or whose end is not committed.
     pub first_unstable: Option<Offset>,
@@ -42,13 +42,12 @@ pub struct PartitionStatus {
     pub epoch_start: Option<Offset>,
     /// Largest batch that the topic takes.
     pub batch_bytes_max: usize,
-    /// A record counts for an acknowledgement when it is synced, not when it is written.
-    pub counts_synced: bool,
+    /// Whether records are acknowledged only after a sync.
+    pub acks_require_sync: bool,
     /// The topic is compacted, so every record must have a key.
     pub needs_keys: bool,
-    /// The last append found no free space on the disk, or no descriptor for its file. Ends with the first
-    /// append that finds some, or when a replica that does not lead hears that the directory has free space;
-    /// not with the role.
+    /// Whether the last append failed for lack of disk space or file descriptors. A successful
+    /// append clears it, as does free space detected while not leading. A role change does not.
     pub lacks_space: bool,
 }
 

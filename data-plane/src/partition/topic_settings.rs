@@ -1,8 +1,8 @@
 //! [`TopicSettings`]: a topic's configuration, as its replicas use it.
 //!
-//! The controllers have checked every value by Kafka's bounds. One that the log cannot work with counts
-//! as the nearest that it can, and is told of; one that is no number counts as not set. Either way no
-//! other setting changes: a topic that keeps its records keeps them whatever else is set.
+//! The controllers validate values against Kafka's bounds. A value that the log cannot support is
+//! clamped with a warning, and an unparsable one is ignored. Neither affects other settings, such
+//! as retention.
 
 use trimaran_commit_log::{InvalidLogConfig, LogConfig};
 use trimaran_metadata::{MetadataImage, PartitionState};
@@ -10,55 +10,55 @@ use trimaran_records::TimestampType;
 use trimaran_replication::Durability;
 use trimaran_types::{BrokerId, TopicName};
 
-/// What this broker's file says of its logs, and whose file it is: the cluster may have set other values
-/// for this one broker.
+/// The log settings from the broker's configuration file, and the broker id for looking up dynamic
+/// overrides.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogDefaults {
     /// This broker.
     pub broker_id: BrokerId,
-    /// From its file, and built in.
+    /// The configured and built-in defaults.
     pub log: LogConfig,
 }
 
 /// What a replica needs to know of its topic's configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicSettings {
-    /// How the log is kept.
+    /// The log's configuration.
     pub log: LogConfig,
     /// `min.insync.replicas`, limited by the number of replicas; at least 1.
     pub min_isr: usize,
-    /// Settings of the log that cannot work and were bounded.
-    pub bounded: Vec<InvalidLogConfig>,
+    /// The settings that were clamped to a supported value.
+    pub clamped: Vec<InvalidLogConfig>,
 }
 
 impl TopicSettings {
-    /// The settings in force for one partition. What the topic does not say, this broker is told by the
-    /// cluster, or has in `defaults`.
-    pub fn of(
+    /// Returns a partition's effective settings: topic settings override dynamic broker settings,
+    /// which override `defaults`.
+    pub fn from_image(
         image: &MetadataImage,
         topic: &TopicName,
         state: &PartitionState,
         defaults: &LogDefaults,
     ) -> Self {
-        let own = defaults.broker_id;
+        let local_id = defaults.broker_id;
         let mut log = log_config(&defaults.log, |key| {
-            image.effective_config_on(own, topic, key)
+            image.effective_config_on_broker(local_id, topic, key)
         });
-        let expiration = image.broker_config(own, "producer.id.expiration.ms");
+        let expiration = image.broker_config(local_id, "producer.id.expiration.ms");
         if let Some(ms) = expiration.and_then(|ms| ms.parse().ok()) {
             log.producer_id_expiration_ms = ms;
         }
-        let (log, bounded) = log.bounded();
+        let (log, clamped) = log.clamped();
         Self {
             log,
             min_isr: image.min_insync_replicas(topic, state).max(1),
-            bounded,
+            clamped,
         }
     }
 
-    /// Says which settings were bounded, once for each replica that takes them up.
+    /// Logs a warning for each clamped setting.
     pub(super) fn warn_about_clamped_settings(&self, partition: &str) {
-        for cause in &self.bounded {
+        for cause in &self.clamped {
             tracing::warn!(
                 partition, %cause,
                 "a topic setting is out of range and counts as the nearest possible value"
@@ -66,7 +66,8 @@ impl TopicSettings {
         }
     }
 
-    /// Largest batch that the topic takes: one never spans segments, so a segment is a bound, too.
+    /// Returns the maximum batch size. The segment size also limits it, because a batch never spans
+    /// segments.
     pub fn batch_bytes_max(&self) -> usize {
         largest_batch(&self.log)
     }
@@ -81,8 +82,7 @@ impl TopicSettings {
     }
 }
 
-/// Largest batch that a topic takes, for those who build its batches: what
-/// [`TopicSettings::batch_bytes_max`] tells its replicas.
+/// Returns the same limit as [`TopicSettings::batch_bytes_max`], for code that builds batches.
 pub fn batch_bytes_max(image: &MetadataImage, topic: &TopicName) -> usize {
     let defaults = LogConfig::default();
     let log = LogConfig {
@@ -92,23 +92,23 @@ pub fn batch_bytes_max(image: &MetadataImage, topic: &TopicName) -> usize {
             .unwrap_or(defaults.batch_bytes_max),
         ..defaults
     };
-    largest_batch(&log.bounded().0)
+    largest_batch(&log.clamped().0)
 }
 
-/// The nearest value that a log can work with, where the one that `set` gives for a topic's setting is
-/// legal and beyond that.
-pub fn honoured_value<'a>(set: impl Fn(&str) -> Option<&'a str>, key: &str) -> Option<u64> {
-    let wanted = set(key);
-    let (log, bounded) = log_config(&LogConfig::default(), set).bounded();
+/// Returns the value that the log actually uses for `key` if the configured one is clamped, and
+/// `None` otherwise.
+pub fn honoured_value<'a>(setting_value: impl Fn(&str) -> Option<&'a str>, key: &str) -> Option<u64> {
+    let configured = setting_value(key);
+    let (log, clamped) = log_config(&LogConfig::default(), setting_value).clamped();
     if key == "max.message.bytes" {
         let honoured = largest_batch(&log);
-        return (number::<usize>(wanted)? != honoured).then_some(honoured as u64);
+        return (number::<usize>(configured)? != honoured).then_some(honoured as u64);
     }
     if key == "internal.segment.bytes" {
-        wanted?;
-        return (number(wanted) != Some(log.segment_bytes)).then_some(log.segment_bytes);
+        configured?;
+        return (number(configured) != Some(log.segment_bytes)).then_some(log.segment_bytes);
     }
-    let bounds = bounded.iter().find(|bounds| bounds.name == key)?;
+    let bounds = clamped.iter().find(|bounds| bounds.name == key)?;
     Some(bounds.value.clamp(bounds.min, bounds.max))
 }
 
@@ -117,32 +117,32 @@ fn largest_batch(log: &LogConfig) -> usize {
     log.batch_bytes_max.min(segment_bytes)
 }
 
-/// How a log is kept by the values that `set` gives for a topic's settings.
-fn log_config<'a>(defaults: &LogConfig, set: impl Fn(&str) -> Option<&'a str>) -> LogConfig {
+/// Builds a log configuration from the topic's settings and `defaults`.
+fn log_config<'a>(defaults: &LogConfig, setting_value: impl Fn(&str) -> Option<&'a str>) -> LogConfig {
     LogConfig {
-        segment_bytes: segment_bytes(&set).unwrap_or(defaults.segment_bytes),
-        segment_ms: number(set("segment.ms")).unwrap_or(defaults.segment_ms),
-        index_interval_bytes: number(set("index.interval.bytes"))
+        segment_bytes: segment_bytes(&setting_value).unwrap_or(defaults.segment_bytes),
+        segment_ms: number(setting_value("segment.ms")).unwrap_or(defaults.segment_ms),
+        index_interval_bytes: number(setting_value("index.interval.bytes"))
             .unwrap_or(defaults.index_interval_bytes),
-        index_bytes_max: number(set("segment.index.bytes")).unwrap_or(defaults.index_bytes_max),
-        batch_bytes_max: number(set("max.message.bytes")).unwrap_or(defaults.batch_bytes_max),
-        flush_messages: number(set("flush.messages")).unwrap_or(defaults.flush_messages),
+        index_bytes_max: number(setting_value("segment.index.bytes")).unwrap_or(defaults.index_bytes_max),
+        batch_bytes_max: number(setting_value("max.message.bytes")).unwrap_or(defaults.batch_bytes_max),
+        flush_messages: number(setting_value("flush.messages")).unwrap_or(defaults.flush_messages),
         // Kafka's spelling of "never" needs no timer.
-        flush_ms: number(set("flush.ms")).filter(|ms| *ms < i64::MAX.unsigned_abs()),
-        timestamp_type: match set("message.timestamp.type") {
+        flush_ms: number(setting_value("flush.ms")).filter(|ms| *ms < i64::MAX.unsigned_abs()),
+        timestamp_type: match setting_value("message.timestamp.type") {
             Some("LogAppendTime") => TimestampType::LogAppendTime,
             _ => TimestampType::CreateTime,
         },
-        compacted: has_policy(set("cleanup.policy"), "compact").unwrap_or(defaults.compacted),
-        deletes: has_policy(set("cleanup.policy"), "delete").unwrap_or(defaults.deletes),
-        segment_jitter_ms: number(set("segment.jitter.ms")).unwrap_or(defaults.segment_jitter_ms),
-        retention_ms: limit(set("retention.ms")).unwrap_or(defaults.retention_ms),
-        retention_bytes: limit(set("retention.bytes")).unwrap_or(defaults.retention_bytes),
-        file_delete_delay_ms: number(set("file.delete.delay.ms"))
+        compacted: has_policy(setting_value("cleanup.policy"), "compact").unwrap_or(defaults.compacted),
+        deletes: has_policy(setting_value("cleanup.policy"), "delete").unwrap_or(defaults.deletes),
+        segment_jitter_ms: number(setting_value("segment.jitter.ms")).unwrap_or(defaults.segment_jitter_ms),
+        retention_ms: limit(setting_value("retention.ms")).unwrap_or(defaults.retention_ms),
+        retention_bytes: limit(setting_value("retention.bytes")).unwrap_or(defaults.retention_bytes),
+        file_delete_delay_ms: number(setting_value("file.delete.delay.ms"))
             .unwrap_or(defaults.file_delete_delay_ms),
-        compaction_lag_ms_max: number(set("max.compaction.lag.ms"))
+        compaction_lag_ms_max: number(setting_value("max.compaction.lag.ms"))
             .unwrap_or(defaults.compaction_lag_ms_max),
-        preallocate: number(set("preallocate")).unwrap_or(defaults.preallocate),
+        preallocate: number(setting_value("preallocate")).unwrap_or(defaults.preallocate),
         ..defaults.clone()
     }
 }
@@ -153,12 +153,12 @@ fn segment_bytes<'a>(set: impl Fn(&str) -> Option<&'a str>) -> Option<u64> {
     internal.or_else(|| number(set("segment.bytes")))
 }
 
-/// Whether a `cleanup.policy` names this one; `None` where it is not set.
-fn has_policy(policy: Option<&str>, wanted: &str) -> Option<bool> {
-    Some(policy?.split(',').any(|part| part.trim() == wanted))
+/// Returns whether `policy` includes `expected`, or `None` if it is unset.
+fn has_policy(policy: Option<&str>, expected: &str) -> Option<bool> {
+    Some(policy?.split(',').any(|part| part.trim() == expected))
 }
 
-/// A bound of which any negative number means that there is none.
+/// Parses a limit, where a negative number means unlimited.
 fn limit(value: Option<&str>) -> Option<Option<u64>> {
     number::<i64>(value).map(|value| u64::try_from(value).ok())
 }
@@ -233,7 +233,7 @@ mod tests {
         image.expect("records that fit")
     }
 
-    fn with(settings: &[(&str, &str)]) -> (MetadataImage, TopicName, TopicSettings) {
+    fn settings_with(settings: &[(&str, &str)]) -> (MetadataImage, TopicName, TopicSettings) {
         let name = TopicName::new("flights").expect("a legal name");
         let image = image_with(&name, settings);
         let topic = image.topics.by_name(&name).expect("there");
@@ -242,40 +242,40 @@ mod tests {
             broker_id: BrokerId(1),
             log: LogConfig::default(),
         };
-        let settings = TopicSettings::of(&image, &name, state, &defaults);
+        let settings = TopicSettings::from_image(&image, &name, state, &defaults);
         (image, name, settings)
     }
 
     #[test]
-    fn a_legal_setting_that_the_log_cannot_use_takes_no_other_with_it() {
+    fn clamping_one_setting_leaves_the_others_unchanged() {
         for (setting, value) in [
             ("segment.bytes", "100"),
             ("max.message.bytes", "0"),
             ("segment.index.bytes", "4"),
         ] {
-            let given = [
+            let configured = [
                 ("cleanup.policy", "compact"),
                 (setting, value),
                 ("flush.messages", "9"),
             ];
-            let (image, name, settings) = with(&given);
+            let (image, name, settings) = settings_with(&configured);
             assert!(settings.log.compacted && !settings.log.deletes, "{setting}");
             assert_eq!(settings.log.flush_messages, 9);
             assert_eq!(settings.log.check(), Ok(()));
-            let bounded: Vec<_> = settings.bounded.iter().map(|error| error.name).collect();
-            assert_eq!(bounded, [setting]);
+            let clamped: Vec<_> = settings.clamped.iter().map(|error| error.name).collect();
+            assert_eq!(clamped, [setting]);
             assert_eq!(settings.batch_bytes_max(), batch_bytes_max(&image, &name));
         }
     }
 
     #[test]
-    fn the_defaults_that_are_shown_are_those_that_hold() {
+    fn advertised_defaults_match_the_effective_defaults() {
         let set = |setting: &trimaran_metadata::settings::TopicSetting| {
             Some((setting.name, setting.default?))
         };
         let shown: Vec<_> = TOPIC_SETTINGS.iter().filter_map(set).collect();
-        let (_, _, nothing_set) = with(&[]);
-        let (_, _, mut all_set) = with(&shown);
+        let (_, _, nothing_set) = settings_with(&[]);
+        let (_, _, mut all_set) = settings_with(&shown);
         // Kafka's largest number of milliseconds is "never" as well.
         let never = i64::MAX.unsigned_abs();
         assert_eq!(all_set.log.compaction_lag_ms_max, never);
@@ -300,22 +300,22 @@ mod tests {
     }
 
     #[test]
-    fn a_value_beyond_what_a_log_can_do_is_shown_with_what_is_done() {
-        let of = |setting: &str, value: &str| {
-            let (image, name, _) = with(&[(setting, value)]);
+    fn honoured_value_reports_the_clamped_value() {
+        let honoured = |setting: &str, value: &str| {
+            let (image, name, _) = settings_with(&[(setting, value)]);
             honoured_value(|key| image.effective_config(&name, key), setting)
         };
-        assert_eq!(of("max.message.bytes", "20971520"), None);
-        assert_eq!(of("max.message.bytes", "200000000"), Some(134_217_728));
-        assert_eq!(of("max.message.bytes", "1048588"), None);
-        assert_eq!(of("segment.bytes", "14"), Some(1024));
-        assert_eq!(of("segment.bytes", "1048576"), None);
-        assert_eq!(of("retention.bytes", "-5"), None);
+        assert_eq!(honoured("max.message.bytes", "20971520"), None);
+        assert_eq!(honoured("max.message.bytes", "200000000"), Some(134_217_728));
+        assert_eq!(honoured("max.message.bytes", "1048588"), None);
+        assert_eq!(honoured("segment.bytes", "14"), Some(1024));
+        assert_eq!(honoured("segment.bytes", "1048576"), None);
+        assert_eq!(honoured("retention.bytes", "-5"), None);
     }
 
     #[test]
     fn an_empty_cleanup_policy_neither_deletes_nor_compacts() {
-        let (_, _, settings) = with(&[("cleanup.policy", "")]);
+        let (_, _, settings) = settings_with(&[("cleanup.policy", "")]);
         assert!(!settings.log.deletes && !settings.log.compacted);
     }
 
@@ -323,7 +323,7 @@ mod tests {
     fn internal_segment_bytes_overrides_segment_bytes() {
         for (value, expected, honoured) in [("4096", 4096, None), ("-1", 1024, Some(1024))] {
             let key = "internal.segment.bytes";
-            let (image, name, settings) = with(&[("segment.bytes", "2000000"), (key, value)]);
+            let (image, name, settings) = settings_with(&[("segment.bytes", "2000000"), (key, value)]);
             assert_eq!(settings.log.segment_bytes, expected);
             assert_eq!(batch_bytes_max(&image, &name) as u64, expected);
             let set = |key: &str| image.effective_config(&name, key);
@@ -333,7 +333,7 @@ mod tests {
 
     #[test]
     fn a_batch_fits_a_segment() {
-        let (image, name, settings) = with(&[("segment.bytes", "2000")]);
+        let (image, name, settings) = settings_with(&[("segment.bytes", "2000")]);
         assert_eq!(batch_bytes_max(&image, &name), 2000);
         assert_eq!(settings.batch_bytes_max(), 2000);
     }

@@ -1,7 +1,7 @@
-//! The directories' checkpoints: flushed ends every second, high watermarks every 5 s, recovery
-//! points every minute.
+//! Writes each directory's checkpoints: flushed end offsets every second, high watermarks every 5 s
+//! and recovery points every minute.
 //!
-//! They make a restart cheap; nothing that was promised rests on them.
+//! They speed up a restart. No durability guarantee depends on them.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use trimaran_types::{DirectoryId, Offset, TopicIdPartition, TopicPartition};
 use super::{DataDir, Replicas};
 use crate::partition::{Event, PartitionHandle, PartitionRole, PartitionStatus};
 
-/// How old the noted end of what was synced may be after a power cut (ADR 0011).
+/// How stale the recorded flushed end offsets may be after a power loss (ADR 0011).
 const FLUSHED_ENDS_EVERY: Duration = Duration::from_secs(1);
 
 /// `replica.high.watermark.checkpoint.interval.ms`.
@@ -25,38 +25,38 @@ const HIGH_WATERMARKS_EVERY: Duration = Duration::from_secs(5);
 /// `log.flush.offset.checkpoint.interval.ms`.
 const RECOVERY_POINTS_EVERY: Duration = Duration::from_secs(60);
 
-/// Logs that are asked for their recovery points at once. Each syncs small files.
-const ASKED_AT_ONCE: usize = 4;
+/// The maximum number of logs that write a recovery point concurrently. Each syncs small files.
+const CONCURRENT_CHECKPOINTS_MAX: usize = 4;
 
 /// How long a round waits for one log's recovery point. Then the disk is so slow that the other logs
 /// of the directory wait for the next round.
 const CHECKPOINT_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// The logs that had nothing left to write, sync or close when they were last asked, as they were then.
-pub(super) type AtRest = HashMap<TopicIdPartition, PartitionStatus>;
+/// The logs whose last checkpoint had nothing to do, with their status at that time.
+pub(super) type IdleLogs = HashMap<TopicIdPartition, PartitionStatus>;
 
 impl Replicas {
-    /// Writes checkpoints until it is dropped: each directory by itself, so that a disk that hangs
-    /// holds up no other.
+    /// Writes checkpoints until dropped. Directories are independent, so a hung disk does not delay
+    /// the others.
     pub async fn write_checkpoints(self: Arc<Self>) {
         let dirs = self.dirs.ids().into_iter();
-        let each = dirs.map(|id| Arc::clone(&self).write_checkpoints_in(id));
-        let each = futures_util::future::join_all(each);
-        tokio::join!(each, self.close_idle_files());
+        let tasks = dirs.map(|id| Arc::clone(&self).write_checkpoints_in(id));
+        let tasks = futures_util::future::join_all(tasks);
+        tokio::join!(tasks, self.close_idle_files());
     }
 
     async fn write_checkpoints_in(self: Arc<Self>, id: DirectoryId) {
         let mut interval = tokio::time::interval(HIGH_WATERMARKS_EVERY);
         interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
         interval.tick().await;
-        let mut at_rest = AtRest::default();
+        let mut idle_logs = IdleLogs::default();
         let mut recovery_points_due = Instant::now() + RECOVERY_POINTS_EVERY;
         loop {
             let now = interval.tick().await;
             let is_long_round = now >= recovery_points_due;
             if is_long_round {
                 recovery_points_due = now + RECOVERY_POINTS_EVERY;
-                self.ask_for_recovery_points(id, &mut at_rest).await;
+                self.advance_recovery_points(id, &mut idle_logs).await;
             }
             let replicas = Arc::clone(&self);
             let written = tokio::task::spawn_blocking(move || {
@@ -73,19 +73,19 @@ impl Replicas {
         }
     }
 
-    /// Has the logs of a directory reach their recovery points. Those that `at_rest` shows as they are now have
-    /// nothing left to do; of ten thousand idle ones none is woken.
-    pub(super) async fn ask_for_recovery_points(&self, id: DirectoryId, at_rest: &mut AtRest) {
-        let last = std::mem::take(at_rest);
+    /// Checkpoints the logs of a directory. Logs that are unchanged since they were added to
+    /// `idle_logs` are not woken.
+    pub(super) async fn advance_recovery_points(&self, id: DirectoryId, idle_logs: &mut IdleLogs) {
+        let last = std::mem::take(idle_logs);
         let is_here = |handle: &PartitionHandle| handle.directory_id() == id;
-        let (resting, others): (Vec<_>, Vec<_>) = self
+        let (unchanged, others): (Vec<_>, Vec<_>) = self
             .table
             .open_where(is_here)
             .into_iter()
             .map(|handle| (handle.status(), handle))
             .partition(|(status, handle)| last.get(&handle.id()) == Some(status));
-        at_rest.extend(resting.iter().map(|(status, it)| (it.id(), *status)));
-        let asked = others
+        idle_logs.extend(unchanged.iter().map(|(status, idle_handle)| (idle_handle.id(), *status)));
+        let checkpoints = others
             .into_iter()
             .filter(|(status, _)| {
                 !matches!(status.role, PartitionRole::Failed | PartitionRole::Stopped)
@@ -93,16 +93,16 @@ impl Replicas {
             .map(|(status, handle)| async move {
                 (status, reach_recovery_point(&handle).await, handle)
             });
-        let mut asked = futures_util::stream::iter(asked).buffer_unordered(ASKED_AT_ONCE);
-        while let Some((status, reached, handle)) = asked.next().await {
-            match reached {
-                Reached::AtRest => drop(at_rest.insert(handle.id(), status)),
-                Reached::Written => {}
-                Reached::TooSlow => {
+        let mut checkpoints = futures_util::stream::iter(checkpoints).buffer_unordered(CONCURRENT_CHECKPOINTS_MAX);
+        while let Some((status, outcome, handle)) = checkpoints.next().await {
+            match outcome {
+                CheckpointOutcome::Idle => drop(idle_logs.insert(handle.id(), status)),
+                CheckpointOutcome::Written => {}
+                CheckpointOutcome::TooSlow => {
                     tracing::warn!(
                         partition = %handle.topic(),
-                        "a log took too long to reach its recovery point; a crash now costs a longer \
-                         start"
+                        "a log took too long to reach its recovery point; recovery after a crash \
+                         will take longer"
                     );
                     return;
                 }
@@ -110,8 +110,7 @@ impl Replicas {
         }
     }
 
-    /// Closes the files that nobody reads, and frees memory for reads that nobody needs. All directories share
-    /// one set.
+    /// Periodically closes idle files and frees idle read buffers, which all directories share.
     async fn close_idle_files(&self) {
         let mut interval = tokio::time::interval(RECOVERY_POINTS_EVERY);
         interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -126,12 +125,11 @@ impl Replicas {
         }
     }
 
-    /// Syncs the flushed ends until it is dropped; no work while nothing is flushed. Each directory
-    /// by itself, as above.
+    /// Syncs each directory's flushed end offsets whenever they have changed, until dropped.
     pub async fn sync_flushed_ends(self: Arc<Self>) {
         let dirs = self.dirs.ids().into_iter();
-        let each = dirs.map(|id| Arc::clone(&self).sync_flushed_ends_in(id));
-        futures_util::future::join_all(each).await;
+        let tasks = dirs.map(|id| Arc::clone(&self).sync_flushed_ends_in(id));
+        futures_util::future::join_all(tasks).await;
     }
 
     async fn sync_flushed_ends_in(self: Arc<Self>, id: DirectoryId) {
@@ -159,16 +157,16 @@ impl Replicas {
         }
     }
 
-    /// Writes what has changed in a directory since the last time; blocks. A refusal is told and not tried again before
-    /// the next round; a failed directory is somebody else's to report.
+    /// Writes a directory's changed checkpoints. Blocks. Errors are logged and retried in the next
+    /// round, and failed directories are skipped.
     pub(super) fn checkpoint_dir_now(&self, dir: &DataDir, with_recovery_points: bool) {
         if dir.has_failed() {
             return;
         }
-        let own = self
+        let handles = self
             .table
             .open_where(|handle| handle.directory_id() == dir.id());
-        if let Err(error) = dir.write_offsets(&own) {
+        if let Err(error) = dir.write_offsets(&handles) {
             tracing::error!(%error, "cannot write the high watermarks");
         }
         if with_recovery_points && let Err(error) = dir.dir.write_recovery_points() {
@@ -177,42 +175,42 @@ impl Replicas {
     }
 }
 
-/// What came of the question for a recovery point.
-enum Reached {
+/// The result of checkpointing one log.
+enum CheckpointOutcome {
     /// There was something to write or to sync, or the log has ended.
     Written,
-    /// There was nothing.
-    AtRest,
+    /// The log had nothing to write.
+    Idle,
     /// The disk did not do it in time.
     TooSlow,
 }
 
-async fn reach_recovery_point(handle: &PartitionHandle) -> Reached {
+async fn reach_recovery_point(handle: &PartitionHandle) -> CheckpointOutcome {
     let (done, ended) = oneshot::channel();
-    let asked = async { handle.send(Event::Checkpoint(done)).await && ended.await.is_ok() };
-    match tokio::time::timeout(CHECKPOINT_WAIT_MAX, asked).await {
-        Ok(true) => Reached::AtRest,
-        Ok(false) => Reached::Written,
-        Err(_) => Reached::TooSlow,
+    let checkpoint = async { handle.send(Event::Checkpoint(done)).await && ended.await.is_ok() };
+    match tokio::time::timeout(CHECKPOINT_WAIT_MAX, checkpoint).await {
+        Ok(true) => CheckpointOutcome::Idle,
+        Ok(false) => CheckpointOutcome::Written,
+        Err(_) => CheckpointOutcome::TooSlow,
     }
 }
 
 impl DataDir {
     fn write_offsets(&self, handles: &[PartitionHandle]) -> Result<(), LogDirError> {
         self.dir.write_log_starts()?;
-        let mut known = self.checkpointed.lock();
-        let is_known = |handle: &PartitionHandle| {
-            known.get(handle.topic()) == Some(&handle.status().high_watermark)
+        let mut checkpointed = self.checkpointed.lock();
+        let is_unchanged = |handle: &PartitionHandle| {
+            checkpointed.get(handle.topic()) == Some(&handle.status().high_watermark)
         };
-        if known.len() == handles.len() && handles.iter().all(is_known) {
+        if checkpointed.len() == handles.len() && handles.iter().all(is_unchanged) {
             return Ok(());
         }
-        let now: BTreeMap<TopicPartition, Offset> = handles
+        let current: BTreeMap<TopicPartition, Offset> = handles
             .iter()
             .map(|handle| (handle.topic().clone(), handle.status().high_watermark))
             .collect();
-        self.dir.write_high_watermarks(&now)?;
-        *known = now;
+        self.dir.write_high_watermarks(&current)?;
+        *checkpointed = current;
         Ok(())
     }
 }

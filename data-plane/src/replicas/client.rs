@@ -1,4 +1,4 @@
-//! What clients ask of this broker's own replicas, by partition.
+//! The client operations on this broker's replicas.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,15 +9,16 @@ use trimaran_types::replica::{AppendResponse, PartitionOffsets, ReadQuery, Requi
 use trimaran_types::{KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
 use super::Replicas;
-use super::marker_keeper::marker_in;
-use crate::partition::{Author, EpochEnd, PartitionError, PartitionHandle, Records, Turn};
+use super::marker_writer::marker_in;
+use crate::partition::{AppendOrigin, EpochEnd, PartitionError, PartitionHandle, Records, AppendOrder};
 
 impl Replicas {
-    /// Appends to a partition that this broker leads; see [`PartitionHandle::append`]. The end of a
-    /// transaction is written as its coordinator's.
+    /// Appends to a partition that this broker leads. A transaction marker is written as a
+    /// coordinator append.
     ///
     /// # Errors
-    /// As there, and `NOT_LEADER_OR_FOLLOWER` when this broker has no replica, or resigns.
+    /// Fails like [`PartitionHandle::append`], and with `NOT_LEADER_OR_FOLLOWER` if this broker has
+    /// no replica or is resigning.
     pub async fn append(
         &self,
         partition: TopicIdPartition,
@@ -27,57 +28,57 @@ impl Replicas {
     ) -> Result<AppendResponse, PartitionError> {
         match marker_in(&batches) {
             None => {
-                self.append_from(Author::Client, partition, batches, acks, timeout)
+                self.append_from(AppendOrigin::Client, partition, batches, acks, timeout)
                     .await
             }
             Some((writer, marker)) => {
                 let keeper = self.marker_keeper.get();
-                if let Some(keeper) = keeper.filter(|keeper| keeper.keeps(partition)) {
+                if let Some(keeper) = keeper.filter(|keeper| keeper.handles(partition)) {
                     return keeper.write(partition, writer, marker).await;
                 }
-                let author = Author::Coordinator(None);
-                self.append_from(author, partition, batches, acks, timeout)
+                let origin = AppendOrigin::Coordinator(None);
+                self.append_from(origin, partition, batches, acks, timeout)
                     .await
             }
         }
     }
 
-    /// The same for anybody; see [`PartitionHandle::append_in_turn`].
+    /// Appends batches from the given origin.
     ///
     /// # Errors
-    /// As there, and `NOT_LEADER_OR_FOLLOWER` when this broker has no replica, or resigns.
+    /// Fails like [`Replicas::append`].
     pub async fn append_from(
         &self,
-        author: Author,
+        origin: AppendOrigin,
         partition: TopicIdPartition,
         batches: Vec<RecordBatch>,
         acks: RequiredAcks,
         timeout: Duration,
     ) -> Result<AppendResponse, PartitionError> {
-        let handle = self.hosted(partition)?;
-        let _counted = self.count_in(handle.topic())?;
-        let turn = Turn::default();
-        let appended = handle.append_in_turn(turn, author, batches, acks, timeout);
+        let handle = self.local_replica(partition)?;
+        let _counted = self.track_append(handle.topic())?;
+        let order = AppendOrder::default();
+        let appended = handle.append_ordered(order, origin, batches, acks, timeout);
         let result = appended.await;
         self.observe_append(partition, acks, timeout, &result);
         result
     }
 
-    /// Appends a client's batches, and ends the `turn` when nothing that comes later can overtake them.
+    /// Appends a client's batches, and releases `order` once no later append can overtake them.
     ///
     /// # Errors
-    /// As there.
-    pub async fn append_in_turn(
+    /// Fails like [`Replicas::append`].
+    pub async fn append_ordered(
         &self,
-        turn: Turn,
+        order: AppendOrder,
         partition: TopicIdPartition,
         batches: Vec<RecordBatch>,
         acks: RequiredAcks,
         timeout: Duration,
     ) -> Result<AppendResponse, PartitionError> {
-        let handle = self.hosted(partition)?;
-        let _counted = self.count_in(handle.topic())?;
-        let appended = handle.append_in_turn(turn, Author::Client, batches, acks, timeout);
+        let handle = self.local_replica(partition)?;
+        let _counted = self.track_append(handle.topic())?;
+        let appended = handle.append_ordered(order, AppendOrigin::Client, batches, acks, timeout);
         let result = appended.await;
         self.observe_append(partition, acks, timeout, &result);
         result
@@ -91,7 +92,7 @@ impl Replicas {
         &self,
         partition: TopicIdPartition,
     ) -> Result<Vec<SnapshotProducer>, PartitionError> {
-        self.hosted(partition)?.producers().await
+        self.local_replica(partition)?.producers().await
     }
 
     /// Reads from a partition that this broker leads; see [`PartitionHandle::read`].
@@ -105,30 +106,30 @@ impl Replicas {
         partition: TopicIdPartition,
         query: &ReadQuery,
     ) -> Result<Records, PartitionError> {
-        let handle = self.hosted(partition)?;
+        let handle = self.local_replica(partition)?;
         let status = handle.status();
         match handle.read(query).await {
-            Err(refusal @ PartitionError::OffsetOutOfRange { .. })
+            Err(error @ PartitionError::OffsetOutOfRange { .. })
                 if query.offset > status.log_start =>
             {
                 let epoch = status.leader_epoch;
                 self.leader_proof.confirm(&handle, epoch).await?;
-                Err(refusal)
+                Err(error)
             }
-            Err(refusal) if refusal.kafka_error() == KafkaError::KafkaStorageError => {
+            Err(error) if error.kafka_error() == KafkaError::KafkaStorageError => {
                 let before = handle.status().high_watermark;
-                self.check_again(&handle, query.offset, before).await;
-                Err(refusal)
+                self.verify_corruption(&handle, query.offset, before).await;
+                Err(error)
             }
-            answer => answer,
+            result => result,
         }
     }
 
-    /// Takes the replica out of service if what could not be read is damaged.
-    pub(super) async fn check_again(&self, handle: &PartitionHandle, from: Offset, before: Offset) {
-        // After the read: see `Replicas::suspect`.
+    /// Rereads a range after a failed read, and takes the replica out of service if it is corrupt.
+    pub(super) async fn verify_corruption(&self, handle: &PartitionHandle, from: Offset, before: Offset) {
+        // After the read: see `Replicas::report_suspect`.
         if is_damaged(handle, from, before).await {
-            self.suspect(handle);
+            self.report_suspect(handle);
         }
     }
 
@@ -144,10 +145,10 @@ impl Replicas {
         &self,
         partition: TopicIdPartition,
     ) -> Result<PartitionOffsets, PartitionError> {
-        self.offsets_of(&self.hosted(partition)?).await
+        self.offsets_of(&self.local_replica(partition)?).await
     }
 
-    /// The same of a replica that was found.
+    /// Implements [`Replicas::offsets`] for a given replica.
     pub(super) async fn offsets_of(
         &self,
         handle: &PartitionHandle,
@@ -164,31 +165,32 @@ impl Replicas {
         Ok(offsets)
     }
 
-    /// Where a leader epoch ends in a partition that this broker leads; see
-    /// [`PartitionHandle::end_of_epoch`].
+    /// Returns the end offset of a leader epoch in a partition that this broker leads.
     ///
     /// # Errors
-    /// As there, and `NOT_LEADER_OR_FOLLOWER` when this broker has no replica.
+    /// Fails like [`PartitionHandle::end_of_epoch`], and with `NOT_LEADER_OR_FOLLOWER` if this
+    /// broker has no replica.
     pub async fn end_of_epoch(
         &self,
         partition: TopicIdPartition,
         epoch: LeaderEpoch,
     ) -> Result<EpochEnd, PartitionError> {
-        self.hosted(partition)?.end_of_epoch(epoch).await
+        self.local_replica(partition)?.end_of_epoch(epoch).await
     }
 
-    /// Deletes the oldest records of a partition that this broker leads; see
-    /// [`PartitionHandle::delete_records`]. The new log start is on this broker's disk when it is answered.
+    /// Deletes the records below `before`, and returns the new log start offset once it is
+    /// persisted.
     ///
     /// # Errors
-    /// As there, and `KAFKA_STORAGE_ERROR` when the log start cannot be written.
+    /// Fails like [`PartitionHandle::delete_records`], and with `KAFKA_STORAGE_ERROR` if the offset
+    /// cannot be written.
     pub async fn delete_records(
         self: &Arc<Self>,
         partition: TopicIdPartition,
         before: Offset,
         timeout: Duration,
     ) -> Result<Offset, PartitionError> {
-        let handle = self.hosted(partition)?;
+        let handle = self.local_replica(partition)?;
         let log_start = handle.delete_records(before, timeout).await?;
         let replicas = Arc::clone(self);
         let id = handle.directory_id();
@@ -210,7 +212,7 @@ impl Replicas {
         self.table.get(partition)
     }
 
-    pub(super) fn hosted(
+    pub(super) fn local_replica(
         &self,
         partition: TopicIdPartition,
     ) -> Result<PartitionHandle, PartitionError> {
@@ -220,7 +222,7 @@ impl Replicas {
     }
 }
 
-/// A read that failed is tried once more: only bytes that are damaged twice are damaged.
+/// Retries a failed read, and returns whether it finds corruption again.
 pub(super) async fn is_damaged(handle: &PartitionHandle, from: Offset, before: Offset) -> bool {
     let again = handle.read_log(move |log| log.read(from, before, 1)).await;
     let error = again.ok().and_then(Result::err);

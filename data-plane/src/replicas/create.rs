@@ -6,16 +6,16 @@ use std::io;
 use std::sync::Arc;
 
 use trimaran_commit_log::{
-    Aside, Log, LogDir, LogDirError, OpenError, RecoveryReport, is_exhausted,
+    RetireReason, Log, LogDir, LogDirError, OpenError, RecoveryReport, is_exhausted,
 };
 use trimaran_metadata::{MetadataImage, PartitionState, directory_for};
 use trimaran_types::heartbeat::DamageCause;
 use trimaran_types::{DirectoryId, Offset, TopicIdPartition, TopicPartition};
 
 use super::damage::Damage;
-use super::found_logs::is_spare;
+use super::startup_scan::is_spare;
 use super::open_one::damage_of;
-use super::table::{Refusal, Replica};
+use super::table::{OpenFailure, Replica};
 use super::{DataDir, Replicas};
 use crate::error_chain::error_chain;
 use crate::partition::{PartitionHandle, PartitionStart, TopicSettings};
@@ -32,16 +32,16 @@ pub enum CreateError {
         #[source]
         cause: OpenError,
     },
-    /// Whether it was ever begun cannot be found out, or not be noted.
-    #[error("cannot read or write whether the log of {partition} was begun")]
-    Note {
+    /// The record of the log's creation cannot be read or written.
+    #[error("cannot read or write the creation record of the log of {partition}")]
+    CreationRecord {
         /// The partition.
         partition: TopicPartition,
         /// Why.
         #[source]
         cause: LogDirError,
     },
-    /// What lies in its place cannot be set aside.
+    /// An existing directory of the same name cannot be set aside.
     #[error("cannot set {partition} aside")]
     SetAside {
         /// The partition.
@@ -50,21 +50,21 @@ pub enum CreateError {
         #[source]
         cause: LogDirError,
     },
-    /// Its log is damaged or gone, and the metadata still counts on it. What changes that comes as
-    /// a change of the metadata.
+    /// The log is corrupt or missing, and the metadata still depends on it. Only a metadata change
+    /// resolves this.
     #[error("the log of {partition} is damaged and other replicas count on it")]
     Damaged {
         /// The partition.
         partition: TopicPartition,
     },
-    /// The directory that it belongs in is not in service here; the metadata will say where else it
-    /// goes, or the directory comes back with the next start.
+    /// The replica's log directory is offline until the metadata assigns another or the broker
+    /// restarts.
     #[error("the log directory of {partition} is out of service")]
-    DirectoryOut {
+    DirectoryOffline {
         /// The partition.
         partition: TopicPartition,
     },
-    /// Its log is damaged, and no more damaged logs are kept.
+    /// The log is corrupt, and the limit on quarantined logs is reached.
     #[error(
         "the log of {partition} is damaged, and {kept} damaged logs are kept already: delete folders \
          that end in -damaged when nobody needs them"
@@ -77,7 +77,7 @@ pub enum CreateError {
     },
     /// The thread that opened it panicked.
     #[error("a task panicked while it opened the log of {partition}, please report it")]
-    BrokeOff {
+    Panicked {
         /// The partition.
         partition: TopicPartition,
     },
@@ -85,40 +85,39 @@ pub enum CreateError {
 
 /// What is known about a log before it is opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Known {
+pub(super) enum LogOrigin {
     /// It was there when this process started.
     FromLastRun,
-    /// It begins now, as far as the directory tells. How the last run ended says nothing about it;
-    /// but where something of it was synced once, its absence is damage.
+    /// The log is being created, so the last shutdown is irrelevant. If it was ever synced, its
+    /// absence counts as corruption.
     New,
-    /// It was there when this process started, and the metadata has it as lost: it may be what was
-    /// given up, so all of it is checked. Nobody counts on it.
-    Doubtful,
+    /// The log existed at start-up but the metadata marks it as lost, so it is verified in full.
+    MarkedLost,
 }
 
 impl Replicas {
-    /// Makes sure that this broker's replica of a partition is open; `None` when it cannot be now. Then it is
-    /// listed among those out of service until it is.
-    pub async fn ensure(
+    /// Opens this broker's replica if necessary. Returns `None` and lists it as offline if it
+    /// cannot be opened now.
+    pub async fn ensure_open(
         self: &Arc<Self>,
         image: &MetadataImage,
         topic: TopicPartition,
         id: TopicIdPartition,
         state: &PartitionState,
     ) -> Option<PartitionHandle> {
-        let error = match self.find_or_make(image, topic.clone(), id, state).await {
+        let error = match self.get_or_open(image, topic.clone(), id, state).await {
             Ok(handle) => return Some(handle),
             Err(error) => error,
         };
-        // What makes it possible to go on is a change of the metadata.
+        // Retrying is useless until the metadata changes.
         if matches!(error, CreateError::Damaged { .. }) {
             tracing::warn!(%error, "replica is not in service");
-            self.table.await_others(id);
+            self.table.clear_open_failure(id);
             return None;
         }
-        let refusal = Refusal::of(&error, topic, self.place_of(image, id, state));
-        let reason = refusal.reason.clone();
-        if self.table.refuse(id, refusal) {
+        let failure = OpenFailure::from_error(&error, topic, self.assigned_directory(image, id, state));
+        let reason = failure.reason.clone();
+        if self.table.record_open_failure(id, failure) {
             tracing::error!(
                 error = reason,
                 "a replica cannot be opened; trying again every second"
@@ -127,67 +126,68 @@ impl Replicas {
         None
     }
 
-    /// The replicas to try again.
-    pub(crate) fn refused(&self) -> BTreeSet<TopicIdPartition> {
+    /// Returns the replicas whose open should be retried.
+    pub(crate) fn failed_to_open(&self) -> BTreeSet<TopicIdPartition> {
         self.table
-            .refusals()
+            .open_failures()
             .into_iter()
             .map(|(id, _)| id)
             .collect()
     }
 
-    async fn find_or_make(
+    async fn get_or_open(
         self: &Arc<Self>,
         image: &MetadataImage,
         topic: TopicPartition,
         id: TopicIdPartition,
         state: &PartitionState,
     ) -> Result<PartitionHandle, CreateError> {
-        let own = self.context.broker_id;
-        let (damage, found) = match self.table.state(id) {
+        let local_id = self.context.broker_id;
+        let (damage, on_disk) = match self.table.state(id) {
             Some(Replica::Open { handle, .. }) => return Ok(handle),
             Some(Replica::Damaged { damage, .. }) => (Some(damage), None),
-            Some(Replica::Opening { found, .. }) => (None, found),
+            Some(Replica::Opening { on_disk, .. }) => (None, on_disk),
             None => (None, None),
         };
         if damage
             .as_ref()
-            .is_some_and(|it| !it.may_begin_anew(state, own))
+            .is_some_and(|damaged| !damaged.may_recreate(state, local_id))
         {
             return Err(CreateError::Damaged { partition: topic });
         }
-        let (directory_id, known) = match found {
-            Some((place, known)) => (Some(place), known),
-            None => (self.place_of(image, id, state), Known::New),
+        let (directory_id, origin) = match on_disk {
+            Some((log_dir, origin)) => (Some(log_dir), origin),
+            None => (self.assigned_directory(image, id, state), LogOrigin::New),
         };
-        if directory_id.is_none_or(|place| self.dirs.get(place).is_none_or(DataDir::has_failed)) {
-            return Err(CreateError::DirectoryOut { partition: topic });
+        if directory_id.is_none_or(|log_dir| self.dirs.get(log_dir).is_none_or(DataDir::has_failed)) {
+            return Err(CreateError::DirectoryOffline { partition: topic });
         }
-        let is_spare = is_spare(state, own);
-        let settings = TopicSettings::of(image, &topic.topic, state, &self.context.log_defaults);
+        let is_spare = is_spare(state, local_id);
+        let settings = TopicSettings::from_image(image, &topic.topic, state, &self.context.log_defaults);
         let replicas = Arc::clone(self);
         let (name, is_damaged) = (topic.clone(), damage.is_some());
         let opened = tokio::task::spawn_blocking(move || {
-            let gone = || CreateError::DirectoryOut {
+            let offline = || CreateError::DirectoryOffline {
                 partition: name.clone(),
             };
-            let place = directory_id.and_then(|place| replicas.dirs.get(place));
-            let place = place.ok_or_else(gone)?;
+            let log_dir = directory_id.and_then(|log_dir| replicas.dirs.get(log_dir));
+            let log_dir = log_dir.ok_or_else(offline)?;
             if is_damaged {
-                // It may lie in another directory than the one where it begins anew.
+                // The corrupt log may be in a different directory from its replacement.
                 for dir in replicas.dirs.working() {
                     replicas.quarantine(dir, (id.topic_id, &name))?;
                 }
-                // Once: what a try that fails leaves in its place is no damaged log.
+                // Remove the entry now, so that a retry does not quarantine the remains of a failed
+                // attempt.
                 replicas.table.remove(id);
             }
-            if clear_place(&place.dir, &name, id)? {
+            if set_aside_stale_log(&log_dir.dir, &name, id)? {
                 replicas.dirs.count_strays();
             }
-            let log = replicas.open_anew(place, (&name, id), &settings, (known, is_spare))?;
+            let log = replicas.open_and_record(log_dir, (&name, id), &settings, (origin, is_spare))?;
             Ok((log, settings))
         });
-        let opened = opened.await.map_err(|_| CreateError::BrokeOff {
+        let opened = opened.await.map_err(|_| CreateError::Panicked {
             partition: topic.clone(),
         })?;
         let cause = match &opened {
@@ -196,71 +196,71 @@ impl Replicas {
             _ => None,
         };
         if let (Some(cause), None) = (cause, damage) {
-            // An empty log here would say that nothing was ever acknowledged.
+            // Do not create an empty log, which would imply that nothing was ever acknowledged.
             let damage = Damage::at_opening(topic.clone(), cause);
-            let refusal = None;
-            self.table.set(id, Replica::Damaged { damage, refusal });
+            let failure = None;
+            self.table.set(id, Replica::Damaged { damage, failure });
         }
         let (log, settings) = opened?;
-        let place = directory_id.and_then(|place| self.dirs.get(place));
-        let dir = place.ok_or_else(|| CreateError::DirectoryOut {
+        let log_dir = directory_id.and_then(|log_dir| self.dirs.get(log_dir));
+        let dir = log_dir.ok_or_else(|| CreateError::DirectoryOffline {
             partition: topic.clone(),
         })?;
-        Ok(self.start(dir, (topic, id), log, settings, false))
+        Ok(self.start_replica(dir, (topic, id), log, settings, false))
     }
 
-    /// The directory that the replica belongs in, as the controllers see it, too.
-    pub(crate) fn place_of(
+    /// Returns the replica's log directory, computed as the controllers do.
+    pub(crate) fn assigned_directory(
         &self,
         image: &MetadataImage,
         id: TopicIdPartition,
         state: &PartitionState,
     ) -> Option<DirectoryId> {
-        let own = self.context.broker_id;
-        let recorded = state.directory_of(own);
-        match image.brokers.get(own) {
+        let local_id = self.context.broker_id;
+        let recorded = state.directory_of(local_id);
+        match image.brokers.get(local_id) {
             Some(registration) => directory_for(&registration.directories, id, recorded),
             None => directory_for(&self.dirs.ids(), id, recorded),
         }
     }
 
-    /// Opens a log that was not open in this run, and notes that it was begun. What is left of a
-    /// damaged one is given up only if it `is_spare`: others have all that it had.
-    fn open_anew(
+    /// Opens a log and records its creation. A corrupt log is replaced only if `is_spare`, meaning
+    /// that other replicas have all its records.
+    fn open_and_record(
         &self,
-        place: &DataDir,
+        log_dir: &DataDir,
         (topic, id): (&TopicPartition, TopicIdPartition),
         settings: &TopicSettings,
-        (known, is_spare): (Known, bool),
+        (origin, is_spare): (LogOrigin, bool),
     ) -> Result<Log, CreateError> {
-        let dir = &place.dir;
-        let opened = match open_log(dir, topic, id, settings, known) {
+        let dir = &log_dir.dir;
+        let opened = match open_log(dir, topic, id, settings, origin) {
             Err(CreateError::Open { cause, .. }) if is_spare && damage_of(&cause).is_some() => {
                 tracing::warn!(partition = %topic, %cause, "a log is damaged");
-                self.quarantine(place, (id.topic_id, topic))?;
-                open_log(dir, topic, id, settings, Known::New)
+                self.quarantine(log_dir, (id.topic_id, topic))?;
+                open_log(dir, topic, id, settings, LogOrigin::New)
             }
             opened => opened,
         };
         let (log, _) = opened?;
-        // Before the first record can be acknowledged: from now on its absence is a loss.
-        let noted = dir.note_logs(std::slice::from_ref(topic));
-        noted.map_err(|cause| CreateError::Note {
+        // Record the log before any acknowledgement, so that its later absence is detected as data
+        // loss.
+        let recorded = dir.register_logs(std::slice::from_ref(topic));
+        recorded.map_err(|cause| CreateError::CreationRecord {
             partition: topic.clone(),
             cause,
         })?;
         Ok(log)
     }
 
-    /// Starts the owner of an open log and makes the replica known; whether it `is_found` in an earlier run's
-    /// log.
-    pub(super) fn start(
+    /// Starts the owner of an open log and adds the replica to the table.
+    pub(super) fn start_replica(
         &self,
         dir: &DataDir,
         (topic, id): (TopicPartition, TopicIdPartition),
         log: Log,
         settings: TopicSettings,
-        is_found: bool,
+        existed_at_startup: bool,
     ) -> PartitionHandle {
         let owner_threads = dir.enter_owner_threads();
         let handle = PartitionHandle::start(PartitionStart {
@@ -269,13 +269,13 @@ impl Replicas {
             topic,
             log,
             settings,
-            dir: Arc::clone(&dir.parts),
-            broker: Arc::clone(&self.parts),
+            dir: Arc::clone(&dir.shared),
+            broker: Arc::clone(&self.shared),
         });
         drop(owner_threads);
         let replica = Replica::Open {
             handle: handle.clone(),
-            is_found,
+            existed_at_startup,
             is_suspect: false,
         };
         self.table.set(id, replica);
@@ -283,22 +283,22 @@ impl Replicas {
     }
 }
 
-impl Refusal {
-    pub(super) fn of(
+impl OpenFailure {
+    pub(super) fn from_error(
         error: &CreateError,
         name: TopicPartition,
-        place: Option<DirectoryId>,
+        log_dir: Option<DirectoryId>,
     ) -> Self {
         Self {
             name,
-            place,
+            log_dir,
             reason: error_chain(error),
             lacks_space: lacks_space(error),
         }
     }
 }
 
-/// Whether the system refused for want of free space or file descriptors.
+/// Returns whether the error was caused by a lack of disk space or file descriptors.
 pub(super) fn lacks_space(error: &CreateError) -> bool {
     let mut cause: Option<&(dyn Error + 'static)> = Some(error);
     while let Some(error) = cause {
@@ -316,18 +316,18 @@ pub(super) fn open_log(
     topic: &TopicPartition,
     id: TopicIdPartition,
     settings: &TopicSettings,
-    known: Known,
+    origin: LogOrigin,
 ) -> Result<(Log, RecoveryReport), CreateError> {
     let failed = |cause| CreateError::Open {
         partition: topic.clone(),
         cause,
     };
     let log_dir = dir.partition_dir(topic);
-    let mut open_as = dir.open_as(topic, id.topic_id);
+    let mut open_as = dir.open_params(topic, id.topic_id);
     let is_lost = dir.is_lost(topic).map_err(|cause| match cause {
-        // It is this log's folder that cannot be looked into.
+        // The failure concerns this log's own directory.
         LogDirError::Io { path, source } => failed(OpenError::Io { path, source }),
-        cause => CreateError::Note {
+        cause => CreateError::CreationRecord {
             partition: topic.clone(),
             cause,
         },
@@ -339,13 +339,13 @@ pub(super) fn open_log(
             recovery_point,
         }));
     }
-    match known {
-        Known::FromLastRun => {}
-        Known::New => {
+    match origin {
+        LogOrigin::FromLastRun => {}
+        LogOrigin::New => {
             open_as.log_start = None;
             open_as.clean_shutdown = false;
         }
-        Known::Doubtful => {
+        LogOrigin::MarkedLost => {
             open_as.recovery_point = Offset::ZERO;
             open_as.clean_shutdown = false;
         }
@@ -353,9 +353,8 @@ pub(super) fn open_log(
     Log::open(dir.context(), &log_dir, settings.log.clone(), open_as).map_err(failed)
 }
 
-/// Sets a directory aside that has the partition's name and is of another topic; whether there was
-/// one.
-fn clear_place(
+/// Sets aside a log with this partition's name but another topic id. Returns whether there was one.
+fn set_aside_stale_log(
     dir: &LogDir,
     topic: &TopicPartition,
     id: TopicIdPartition,
@@ -368,9 +367,9 @@ fn clear_place(
     if dir.context().disk.list(&log_dir).is_err() {
         return Ok(false);
     }
-    let found = dir.partitions().map_err(failed)?;
-    let other = found.iter().any(|log| {
-        let is_other = log.topic_id.is_some_and(|found| found != id.topic_id);
+    let logs = dir.partitions().map_err(failed)?;
+    let other = logs.iter().any(|log| {
+        let is_other = log.topic_id.is_some_and(|topic_id| topic_id != id.topic_id);
         log.partition == *topic && is_other
     });
     if other {
@@ -378,7 +377,7 @@ fn clear_place(
             partition = %topic,
             "set aside a log that another topic of the same name has left"
         );
-        dir.set_aside(std::slice::from_ref(topic), Aside::Stray)
+        dir.retire_logs(std::slice::from_ref(topic), RetireReason::Stray)
             .map_err(failed)?;
     }
     Ok(other)

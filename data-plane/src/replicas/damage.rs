@@ -1,87 +1,87 @@
-//! [`Damage`]: a replica that cannot be served from, and what may be done about it.
+//! [`Damage`]: the state of a corrupt replica, and the rules for reporting and recreating it.
 
 use trimaran_metadata::PartitionState;
 use trimaran_types::heartbeat::DamageCause;
 use trimaran_types::{BrokerId, DirectoryId, LeaderEpoch, TopicPartition};
 
-use super::found_logs::{is_counted_on, is_spare};
+use super::startup_scan::{is_relied_on, is_spare};
 
-/// How far the broker has come with a damaged replica.
+/// When the corruption was detected, and whether the replica has stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Found {
-    /// Its log could not be opened: nobody has heard anything from it in this run.
+pub(super) enum DamageStage {
+    /// The log could not be opened, so the replica has not served since start-up.
     AtOpening,
-    /// It served, and its owner is being ended.
-    Serving,
-    /// It served, in this leader epoch at the latest, and its owner has ended. The leader of that
-    /// epoch may still believe in what it fetched.
-    Ended(LeaderEpoch),
+    /// The replica was in service, and its owner is stopping.
+    Stopping,
+    /// The owner has stopped after serving up to this leader epoch, whose leader may still rely on
+    /// its reported position.
+    Stopped(LeaderEpoch),
 }
 
 /// A damaged replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Damage {
-    /// The partition, for people and for its folder.
+    /// The topic name and partition index.
     pub(super) name: TopicPartition,
     pub(super) cause: DamageCause,
-    pub(super) found: Found,
+    pub(super) stage: DamageStage,
 }
 
 impl Damage {
     /// A log that could not be opened.
     pub(super) const fn at_opening(name: TopicPartition, cause: DamageCause) -> Self {
-        let found = Found::AtOpening;
-        Self { name, cause, found }
+        let stage = DamageStage::AtOpening;
+        Self { name, cause, stage }
     }
 
     /// The last leader epoch in which it may have served in this run.
     pub(super) const fn served_up_to(&self) -> Option<LeaderEpoch> {
-        match self.found {
-            Found::Ended(epoch) => Some(epoch),
-            Found::AtOpening | Found::Serving => None,
+        match self.stage {
+            DamageStage::Stopped(epoch) => Some(epoch),
+            DamageStage::AtOpening | DamageStage::Stopping => None,
         }
     }
 
-    /// Whether an empty log may take its place: nobody counts on the replica, and no leader can take
-    /// an old position of it for one of the new log. A new leader epoch knows nothing; and one that
-    /// has not fetched in this run is known to its leader under an older broker epoch only (KIP-903).
-    pub(super) fn may_begin_anew(&self, state: &PartitionState, own: BrokerId) -> bool {
-        self.is_forgotten(state) && is_spare(state, own)
+    /// Returns whether an empty log may replace the replica. The partition must not depend on it,
+    /// and no leader may attribute its old position to the new log. A new leader epoch ensures
+    /// that, as does a new broker epoch without a fetch (KIP-903).
+    pub(super) fn may_recreate(&self, state: &PartitionState, local_id: BrokerId) -> bool {
+        self.is_position_fenced(state) && is_spare(state, local_id)
     }
 
-    /// Whether the controllers must hear of it: they count on the replica, or its leader must
-    /// forget what it knows.
-    pub(super) fn must_be_reported(&self, state: &PartitionState, own: BrokerId) -> bool {
-        if !state.replicas.contains(&own) || self.found == Found::Serving {
+    /// Returns whether the controllers must be notified, because they still rely on the replica or
+    /// its leader must discard its position.
+    pub(super) fn must_be_reported(&self, state: &PartitionState, local_id: BrokerId) -> bool {
+        if !state.replicas.contains(&local_id) || self.stage == DamageStage::Stopping {
             return false;
         }
         let may_be_elected =
-            state.isr.contains(&own) || state.eligible_leader_replicas.contains(&own);
-        let is_shown = is_marked_lost(state, own) && !may_be_elected;
-        match self.found {
-            Found::AtOpening => is_counted_on(state, own) && !is_shown,
-            // Without a leader there is nobody to forget; the next one knows nothing.
-            _ => !is_shown || (!self.is_forgotten(state) && state.leader.is_some()),
+            state.isr.contains(&local_id) || state.eligible_leader_replicas.contains(&local_id);
+        let is_recorded = is_marked_lost(state, local_id) && !may_be_elected;
+        match self.stage {
+            DamageStage::AtOpening => is_relied_on(state, local_id) && !is_recorded,
+            // Without a leader no position needs discarding, because the next leader starts afresh.
+            _ => !is_recorded || (!self.is_position_fenced(state) && state.leader.is_some()),
         }
     }
 
-    /// Whether no leader believes in what the replica fetched.
-    fn is_forgotten(&self, state: &PartitionState) -> bool {
-        match self.found {
-            Found::AtOpening => true,
-            Found::Serving => false,
-            Found::Ended(epoch) => state.leader_epoch > epoch,
+    /// Returns whether no leader relies on the replica's old position.
+    fn is_position_fenced(&self, state: &PartitionState) -> bool {
+        match self.stage {
+            DamageStage::AtOpening => true,
+            DamageStage::Stopping => false,
+            DamageStage::Stopped(epoch) => state.leader_epoch > epoch,
         }
     }
 
-    /// What is wrong, and what happens next or a person has to do.
-    pub(super) fn reason(&self, state: Option<&PartitionState>, own: BrokerId) -> String {
-        let cause = self.cause.text();
-        let next = match state {
-            Some(state) if self.must_be_reported(state, own) || self.found == Found::Serving => {
+    /// Describes the cause and the next step, for operators.
+    pub(super) fn reason(&self, state: Option<&PartitionState>, local_id: BrokerId) -> String {
+        let cause = self.cause.description();
+        let remedy = match state {
+            Some(state) if self.must_be_reported(state, local_id) || self.stage == DamageStage::Stopping => {
                 "the controllers are being told"
             }
-            Some(state) if self.may_begin_anew(state, own) => {
+            Some(state) if self.may_recreate(state, local_id) => {
                 "it waits to be copied again; if this stays, delete folders that end in -damaged \
                  and that nobody needs"
             }
@@ -92,11 +92,11 @@ impl Damage {
             }
             None => "its partition is not known",
         };
-        format!("{}: {cause}; {next}", self.name)
+        format!("{}: {cause}; {remedy}", self.name)
     }
 }
 
 /// Whether the metadata has the replica as lost.
-pub(super) fn is_marked_lost(state: &PartitionState, own: BrokerId) -> bool {
-    state.directory_of(own) == Some(DirectoryId::LOST)
+pub(super) fn is_marked_lost(state: &PartitionState, local_id: BrokerId) -> bool {
+    state.directory_of(local_id) == Some(DirectoryId::LOST)
 }

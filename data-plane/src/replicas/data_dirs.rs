@@ -12,14 +12,14 @@ use tokio::sync::watch;
 use trimaran_commit_log::{FLUSH_THREADS_DEFAULT, Flusher, LogDir, LogDirError};
 use trimaran_types::{DirectoryId, Offset, TopicPartition};
 
-use crate::partition::{DirParts, DiskReads, FullDiskGate, LogStartWriter, RetentionCalls};
+use crate::partition::{DirShared, DiskReads, FullDiskGate, LogStartWriter, RetentionTrigger};
 
 /// One log directory, and what belongs to it alone.
 #[derive(Debug)]
 pub struct DataDir {
     pub(super) dir: LogDir,
     /// What its replicas share.
-    pub(super) parts: Arc<DirParts>,
+    pub(super) shared: Arc<DirShared>,
     /// What the high watermark checkpoint holds.
     pub(super) checkpointed: Mutex<BTreeMap<TopicPartition, Offset>>,
     owner_threads: OwnerThreads,
@@ -71,7 +71,7 @@ impl DataDir {
 
     /// What makes its logs durable.
     pub fn flusher(&self) -> &Arc<Flusher> {
-        &self.parts.flusher
+        &self.shared.flusher
     }
 
     /// Its identity.
@@ -79,9 +79,9 @@ impl DataDir {
         self.dir.directory_id()
     }
 
-    /// What its replicas want done soon.
-    pub(crate) fn retention(&self) -> &RetentionCalls {
-        &self.parts.retention
+    /// Returns the directory's retention trigger.
+    pub(crate) fn retention(&self) -> &RetentionTrigger {
+        &self.shared.retention
     }
 
     /// Whether it has failed, for good.
@@ -90,17 +90,17 @@ impl DataDir {
     }
 }
 
-/// The log directories that the broker has taken, in the order of its configuration; at least one.
+/// The log directories that the broker has locked, in configuration order. Never empty.
 #[derive(Debug)]
 pub struct DataDirs {
     all: Vec<DataDir>,
-    /// Directories that could not be taken at the start, and why.
+    /// Directories that could not be opened at start-up, with the reasons.
     unusable: Vec<(PathBuf, String)>,
     /// Those that have failed, for good.
     pub(super) failed: watch::Sender<Vec<DirectoryId>>,
-    /// Damaged logs that are kept, as this run has counted them.
+    /// The last count of quarantined logs.
     damaged_logs: AtomicU64,
-    /// Logs that are kept and that no committed record explains.
+    /// The last count of stray logs.
     strays: AtomicU64,
 }
 
@@ -111,20 +111,20 @@ impl DataDirs {
     /// The threads of a directory cannot be started.
     pub fn new(mut dirs: Vec<LogDir>, unusable: Vec<(PathBuf, String)>) -> std::io::Result<Self> {
         if let Some(first) = dirs.first().map(|first| first.context().clone()) {
-            dirs.iter_mut().for_each(|dir| dir.share_bounds_of(&first));
+            dirs.iter_mut().for_each(|dir| dir.share_limits_with(&first));
         }
         let has_siblings = dirs.len() > 1;
         let with_flusher = |dir: LogDir| {
             let health = Arc::clone(&dir.context().health);
             let flusher = Flusher::start(health, FLUSH_THREADS_DEFAULT)?;
             Ok(DataDir {
-                parts: Arc::new(DirParts {
+                shared: Arc::new(DirShared {
                     directory_id: dir.directory_id(),
                     flusher: Arc::new(flusher),
                     disk_reads: DiskReads::new(has_siblings),
                     log_starts: LogStartWriter::new(dir.context().clone()),
                     full_disk_gate: FullDiskGate::default(),
-                    retention: RetentionCalls::default(),
+                    retention: RetentionTrigger::default(),
                 }),
                 dir,
                 checkpointed: Mutex::new(BTreeMap::new()),
@@ -167,7 +167,7 @@ impl DataDirs {
         &self.unusable
     }
 
-    /// Those that work.
+    /// Returns the directories that have not failed.
     pub(super) fn working(&self) -> impl Iterator<Item = &DataDir> {
         self.all.iter().filter(|dir| !dir.has_failed())
     }
@@ -177,24 +177,23 @@ impl DataDirs {
         self.damaged_logs.load(Ordering::Relaxed)
     }
 
-    /// Logs that are kept in the directories although no committed record explains them: for a
-    /// person to look at, and to delete.
+    /// Returns the number of stray logs, which an operator should inspect and delete.
     pub fn strays_kept(&self) -> u64 {
         self.strays.load(Ordering::Relaxed)
     }
 
-    /// Counts the damaged logs anew.
+    /// Recounts the quarantined logs.
     pub(super) fn count_damaged(&self) -> usize {
         self.count(LogDir::damaged_logs, &self.damaged_logs)
     }
 
-    /// Counts the strays anew.
+    /// Recounts the stray logs.
     pub(super) fn count_strays(&self) -> usize {
         self.count(LogDir::strays, &self.strays)
     }
 
-    /// How many there are in all directories that work. One that cannot be listed now counts for
-    /// nothing: a count is no reason to give up what it is for, nor the directory.
+    /// Sums `count` over the working directories. One that cannot be listed counts as zero, because
+    /// a failed count must not fail the caller or the directory.
     fn count(&self, count: fn(&LogDir) -> Result<usize, LogDirError>, last: &AtomicU64) -> usize {
         let counted = self.working().map(|dir| {
             count(&dir.dir).unwrap_or_else(|error| {

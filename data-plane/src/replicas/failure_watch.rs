@@ -69,7 +69,7 @@ impl Replicas {
         status: &PartitionStatus,
     ) -> String {
         let offset = status.high_watermark;
-        if status.counts_synced && status.flushed_end <= offset {
+        if status.acks_require_sync && status.flushed_end <= offset {
             return format!("the leader's disk has not synced the records from offset {offset}");
         }
         let isr = image.partition(id).into_iter().flat_map(|state| &state.isr);
@@ -125,8 +125,8 @@ impl Replicas {
 fn is_timeout(error: &PartitionError) -> bool {
     matches!(
         error,
-        PartitionError::HeldBack { .. }
+        PartitionError::Throttled { .. }
             | PartitionError::DiskIsBehind { .. }
-            | PartitionError::ReplicasInTheMaking { .. }
+            | PartitionError::ReplicasBeingCreated { .. }
     ) || error.kafka_error() == KafkaError::RequestTimedOut
 }

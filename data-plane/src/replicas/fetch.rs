@@ -1,4 +1,4 @@
-//! One partition's part of the answer to a follower.
+//! Builds one partition's result in a fetch response.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use trimaran_commit_log::{LogReader, ReadError};
-use trimaran_replication::leader::{FetchAnswer, FollowerFetch};
+use trimaran_replication::leader::{FetchDecision, FollowerFetch};
 use trimaran_types::limits::{REPLICA_FETCH_BYTES_MAX, REPLICA_FETCH_PARTITION_BYTES_MAX};
 use trimaran_types::replica::{DivergingEpoch, FetchPartition, FetchPartitionResult};
 use trimaran_types::{BrokerEpoch, BrokerId, KafkaError, LeaderEpoch, Offset, TopicIdPartition};
@@ -15,14 +15,14 @@ use trimaran_types::{BrokerEpoch, BrokerId, KafkaError, LeaderEpoch, Offset, Top
 use super::client::is_damaged;
 use crate::partition::{FetchReply, FetchWaiter, PartitionHandle, PartitionRole};
 
-/// What is left of an answer's bytes. The first batch of the first partition always fits, so that
-/// there is progress however large it is.
-pub(super) struct AnswerBytes {
+/// The remaining bytes of a response. The first batch always fits, so that replication makes
+/// progress.
+pub(super) struct ResponseBudget {
     bytes_left: usize,
     is_first: bool,
 }
 
-impl AnswerBytes {
+impl ResponseBudget {
     pub(super) fn new(bytes_max: usize) -> Self {
         Self {
             bytes_left: bytes_max.min(REPLICA_FETCH_BYTES_MAX),
@@ -30,31 +30,31 @@ impl AnswerBytes {
         }
     }
 
-    /// How much the next partition may send; `None` when the answer is full.
-    pub(super) fn next(&self) -> Option<usize> {
+    /// Returns the byte limit for the next partition, or `None` if the response is full.
+    pub(super) fn next_limit(&self) -> Option<usize> {
         (self.is_first || self.bytes_left > 0)
             .then(|| self.bytes_left.min(REPLICA_FETCH_PARTITION_BYTES_MAX))
     }
 
-    pub(super) fn take(&mut self, bytes: usize) {
+    pub(super) fn consume(&mut self, bytes: usize) {
         self.bytes_left = self.bytes_left.saturating_sub(bytes);
         self.is_first &= bytes == 0;
     }
 }
 
 /// The result to send of a fetch, and whether it shows that the replica is damaged.
-pub(super) type Said = (FetchPartitionResult, bool);
+pub(super) type CheckedResult = (FetchPartitionResult, bool);
 
-/// What there is to say of a fetch in this epoch; `None` when that is nothing, or cannot be said now. The first poll
-/// ends it, unless the records have to come from the disk and that `may_wait`.
+/// Builds the result of a fetch in `epoch`, or returns `None` if there is nothing to send now.
+/// Completes on the first poll unless `may_wait` is set and the records are not cached.
 pub(super) async fn checked_result(
     (handle, epoch, reply): (PartitionHandle, LeaderEpoch, FetchReply),
     bytes_max: Option<usize>,
     may_wait: bool,
-) -> Option<Said> {
+) -> Option<CheckedResult> {
     let result = result_of((&handle, epoch, &reply), bytes_max, may_wait).await?;
-    let is_damaged = match reply.answer {
-        FetchAnswer::Read { from, before } => {
+    let is_damaged = match reply.decision {
+        FetchDecision::Read { from, before } => {
             result.error == Some(KafkaError::KafkaStorageError)
                 && is_damaged(&handle, from, before).await
         }
@@ -77,32 +77,31 @@ async fn result_of(
         diverging,
         records,
     };
-    match reply.answer {
-        FetchAnswer::Refused(error) => Some(refused(handle.id(), error, bounds)),
-        FetchAnswer::Diverging { epoch, end } => Some(success(
+    match reply.decision {
+        FetchDecision::Rejected(error) => Some(error_result(handle.id(), error, bounds)),
+        FetchDecision::Diverging { epoch, end } => Some(success(
             Some(DivergingEpoch {
                 epoch,
                 end_offset: end,
             }),
             Bytes::new(),
         )),
-        FetchAnswer::Read { from, before } if from == before => None,
-        FetchAnswer::Read { from, before } => {
+        FetchDecision::Read { from, before } if from == before => None,
+        FetchDecision::Read { from, before } => {
             let bytes_max = bytes_max?;
             let read = move |log: &LogReader| log.read(from, before, bytes_max);
             let read = match may_wait {
                 true => handle.read_log(read).await,
                 false => Ok(handle.read_cached(read)?),
             };
-            // The process stops, or a panic was told already.
+            // The runtime is shutting down, or a panic was already logged.
             let Ok(read) = read else {
-                return Some(refused(handle.id(), KafkaError::UnknownServerError, bounds));
+                return Some(error_result(handle.id(), KafkaError::UnknownServerError, bounds));
             };
             match read {
-                // The history that the follower's was compared with ended before or while it was
-                // read, so the bytes may be of another one. A log is truncated only after its role was
-                // shown to have changed.
-                Ok(_) if !leads_in(handle, epoch) => Some(refused(
+                // Leadership ended before or during the read, so the bytes may come from a
+                // truncated log. A role change is always published before a truncation.
+                Ok(_) if !leads_in(handle, epoch) => Some(error_result(
                     handle.id(),
                     KafkaError::NotLeaderOrFollower,
                     bounds,
@@ -110,15 +109,16 @@ async fn result_of(
                 // The owner must check the follower's position against the new purge first.
                 Ok(_) if is_overtaken_by_purge(handle.reader(), reply, from) => None,
                 Ok(records) => Some(success(None, records)),
-                // Cut meanwhile: the follower asks again and hears of it.
-                Err(ReadError::OutOfRange { .. } | ReadError::Truncating) => Some(refused(
+                // The log was truncated during the read. The follower learns of it from its next
+                // fetch.
+                Err(ReadError::OutOfRange { .. } | ReadError::Truncating) => Some(error_result(
                     handle.id(),
                     KafkaError::NotLeaderOrFollower,
                     bounds,
                 )),
                 Err(error) => {
                     tracing::error!(partition = %handle.topic(), %error, "cannot read for a follower");
-                    Some(refused(handle.id(), KafkaError::KafkaStorageError, bounds))
+                    Some(error_result(handle.id(), KafkaError::KafkaStorageError, bounds))
                 }
             }
         }
@@ -130,34 +130,34 @@ fn is_overtaken_by_purge(log: &LogReader, reply: &FetchReply, from: Offset) -> b
     log.purge_count() != reply.purge_count && from < log.purged_end()
 }
 
-/// What comes from a disk for a follower, beside everything else.
+/// A background disk read for a follower.
 #[derive(Debug)]
-pub(super) struct Reading {
+pub(super) struct PendingRead {
     pub(super) handle: PartitionHandle,
-    said: oneshot::Receiver<Option<Said>>,
+    receiver: oneshot::Receiver<Option<CheckedResult>>,
 }
 
-impl Reading {
-    /// Goes on with it. The `waiter` hears of the end.
-    pub(super) fn begin(
+impl PendingRead {
+    /// Runs `read` in a task, and wakes `waiter` when it completes.
+    pub(super) fn spawn(
         handle: PartitionHandle,
-        said: BoxFuture<'static, Option<Said>>,
+        read: BoxFuture<'static, Option<CheckedResult>>,
         waiter: Arc<FetchWaiter>,
     ) -> Self {
-        let (tell, told) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         tokio::spawn(async move {
-            // Nobody listens if the follower has asked for something else since.
-            let _ = tell.send(said.await);
-            waiter.ring();
+            // The send fails if the follower has moved to another position.
+            let _ = sender.send(read.await);
+            waiter.wake_poll();
         });
-        Self { handle, said: told }
+        Self { handle, receiver }
     }
 
-    /// What it has come to, if it has ended.
-    pub(super) fn ended(&mut self) -> Option<Option<Said>> {
-        match self.said.try_recv() {
+    /// Returns the result if the read has finished.
+    pub(super) fn try_result(&mut self) -> Option<Option<CheckedResult>> {
+        match self.receiver.try_recv() {
             Err(TryRecvError::Empty) => None,
-            said => Some(said.ok().flatten()),
+            received => Some(received.ok().flatten()),
         }
     }
 }
@@ -168,7 +168,7 @@ pub(super) fn leads_in(handle: &PartitionHandle, epoch: LeaderEpoch) -> bool {
     status.role == PartitionRole::Leader && status.leader_epoch == Some(epoch)
 }
 
-pub(super) fn refused(
+pub(super) fn error_result(
     partition: TopicIdPartition,
     error: KafkaError,
     bounds: Option<(Offset, Offset)>,
@@ -185,7 +185,7 @@ pub(super) fn refused(
 }
 
 /// The partitions from `first` on, then those before it.
-pub(super) fn in_turn(
+pub(super) fn rotate_from(
     due: &BTreeSet<TopicIdPartition>,
     first: Option<TopicIdPartition>,
 ) -> Vec<TopicIdPartition> {
@@ -198,15 +198,15 @@ pub(super) fn in_turn(
 
 pub(super) fn follower_fetch(
     (replica, broker_epoch): (BrokerId, BrokerEpoch),
-    wanted: &FetchPartition,
+    requested: &FetchPartition,
 ) -> FollowerFetch {
     FollowerFetch {
         replica,
         broker_epoch,
-        leader_epoch: wanted.current_leader_epoch,
-        fetch_offset: wanted.fetch_offset,
-        flushed_end: wanted.flushed_end,
-        last_fetched_epoch: wanted.last_fetched_epoch,
-        log_start: wanted.log_start,
+        leader_epoch: requested.current_leader_epoch,
+        fetch_offset: requested.fetch_offset,
+        flushed_end: requested.flushed_end,
+        last_fetched_epoch: requested.last_fetched_epoch,
+        log_start: requested.log_start,
     }
 }

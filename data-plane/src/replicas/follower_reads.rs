@@ -10,7 +10,7 @@ use trimaran_types::replica::{
 use trimaran_types::{KafkaError, TopicIdPartition};
 
 use super::Replicas;
-use super::by_time::search;
+use super::timestamp_search::search;
 use crate::partition::{PartitionError, PartitionHandle, PartitionRole, Records, not_serving};
 
 /// The role and offsets of a local replica that leads or follows.
@@ -32,7 +32,7 @@ impl Replicas {
         &self,
         partition: TopicIdPartition,
     ) -> Result<ReplicaState, PartitionError> {
-        state_of(&self.hosted(partition)?)
+        state_of(&self.local_replica(partition)?)
     }
 
     /// Returns the leader epochs of the local replica. A leader's own epoch is included before its first record.
@@ -40,7 +40,7 @@ impl Replicas {
     /// # Errors
     /// `NOT_LEADER_OR_FOLLOWER` if this broker has no replica.
     pub fn leader_epochs(&self, partition: TopicIdPartition) -> Result<EpochCache, PartitionError> {
-        let handle = self.hosted(partition)?;
+        let handle = self.local_replica(partition)?;
         let status = handle.status();
         let mut epochs = handle.reader().epochs();
         if let (Some(epoch), Some(start)) = (status.leader_epoch, status.epoch_start) {
@@ -63,13 +63,13 @@ impl Replicas {
             Err(error) if error.kafka_error() == KafkaError::NotLeaderOrFollower => {}
             result => return result,
         }
-        let handle = self.hosted(partition)?;
+        let handle = self.local_replica(partition)?;
         let result = handle.read_as(PartitionRole::Follower, query).await;
         if result.as_ref().err().map(PartitionError::kafka_error)
             == Some(KafkaError::KafkaStorageError)
         {
             let high_watermark = handle.status().high_watermark;
-            self.check_again(&handle, query.offset, high_watermark)
+            self.verify_corruption(&handle, query.offset, high_watermark)
                 .await;
         }
         result
@@ -84,7 +84,7 @@ impl Replicas {
         partition: TopicIdPartition,
         query: TimestampQuery,
     ) -> Result<Option<OffsetAndTimestamp>, PartitionError> {
-        let handle = self.hosted(partition)?;
+        let handle = self.local_replica(partition)?;
         let log_end = state_of(&handle)?.offsets.log_end;
         let reader = handle.reader().clone();
         let search = move || search(&reader, query, log_end);

@@ -1,10 +1,8 @@
-//! [`FollowerSession`]: the fetches of one follower on one stream (KIP-227).
+//! [`FollowerSession`]: the incremental fetch session of one follower on one stream (KIP-227).
 //!
-//! A fetch is answered at once when any partition has records, an error or a divergence; else it waits until one
-//! has, or until its time is up. Only news are looked at: positions that the follower has changed, partitions
-//! that have something since, and high watermarks that have moved. However many partitions lie idle, they cost
-//! nothing. An owner that is busy with its disk is heard later, and records that must be read from a disk come when
-//! they are: neither holds up other partitions.
+//! A fetch completes as soon as any partition has records, an error or a divergence, or when it
+//! times out. Only changed positions, updated partitions and moved high watermarks are visited, so
+//! idle partitions cost nothing. A busy owner or a disk read delays only its own partition.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
@@ -14,380 +12,381 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
-use trimaran_replication::leader::FetchAnswer;
+use trimaran_replication::leader::FetchDecision;
 use trimaran_types::limits::LONG_POLL_MS_MAX;
 use trimaran_types::replica::{
-    FetchPartition, FetchPartitionResult, FetchQuestion, ReplicaFetchRequest, ReplicaFetchResponse,
+    FetchPartition, FetchPartitionResult, IncrementalFetchRequest, ReplicaFetchRequest, ReplicaFetchResponse,
 };
 use trimaran_types::{BrokerEpoch, BrokerId, KafkaError, LeaderEpoch, TopicIdPartition};
 
 use super::Replicas;
-use super::fetch::{AnswerBytes, Reading, Said, checked_result, follower_fetch, in_turn, refused};
+use super::fetch::{ResponseBudget, PendingRead, CheckedResult, checked_result, follower_fetch, rotate_from, error_result};
 use crate::partition::{
-    Event, FetchReply, FetchWaiter, FollowerRequest, PartitionHandle, TELL_AGAIN_AFTER,
+    Event, FetchReply, FetchWaiter, FollowerRequest, PartitionHandle, RESEND_BOUNDS_AFTER,
 };
 
-/// How long the others wait for an owner that does not answer.
-const OWNER_LATE: Duration = Duration::from_millis(5);
+/// How long a response waits for one partition's owner.
+const OWNER_REPLY_TIMEOUT: Duration = Duration::from_millis(5);
 
 /// Partitions of one log directory that are read from its disk at once.
 const READS_MAX: usize = 5;
 
-/// What is known of a follower's questions.
+/// The leader's state for one follower's stream.
 #[derive(Debug)]
 pub struct FollowerSession {
     waiter: Arc<FetchWaiter>,
     follower: Option<(BrokerId, BrokerEpoch)>,
-    asked: BTreeMap<TopicIdPartition, FetchPartition>,
-    /// To be put to their owners. All others are parked there.
+    positions: BTreeMap<TopicIdPartition, FetchPartition>,
+    /// The partitions whose owners must be queried. The others are parked.
     due: BTreeSet<TopicIdPartition>,
-    /// Those of them whose owners have not answered yet.
-    late: BTreeMap<TopicIdPartition, Asked>,
-    /// What is being read from disks, of partitions that are not due meanwhile.
-    reads: BTreeMap<TopicIdPartition, Reading>,
+    /// The queries that missed their deadline and are still outstanding.
+    overdue: BTreeMap<TopicIdPartition, OwnerQuery>,
+    /// Disk reads in progress. Their partitions are not in `due`.
+    reads: BTreeMap<TopicIdPartition, PendingRead>,
     /// Parked ones that may have a new high watermark or log start.
     moved: BTreeSet<TopicIdPartition>,
-    /// Where the follower's disk was behind when it asked.
+    /// The partitions in which the follower reported unflushed records.
     unsynced: BTreeSet<TopicIdPartition>,
-    /// What was told on an earlier stream may not have arrived.
-    tell_all_at: Option<Instant>,
-    /// The follower waits for this answer only to ask something else.
-    is_hurried: bool,
+    /// When to resend all offsets once, in case responses on an earlier stream were lost.
+    resend_all_at: Option<Instant>,
+    /// Whether the follower has another request waiting.
+    is_interrupted: bool,
 }
 
-/// A question that an owner is to answer.
+/// An outstanding query to a partition's owner.
 #[derive(Debug)]
-struct Asked {
+struct OwnerQuery {
     handle: PartitionHandle,
     epoch: LeaderEpoch,
     reply: oneshot::Receiver<FetchReply>,
-    /// Until then the others wait for it.
-    late: Instant,
+    /// The response waits for this reply until then.
+    deadline: Instant,
 }
 
-/// Has the answer to a follower's question come at once, with what there is.
+/// Ends a follower's long poll early.
 #[derive(Debug, Clone)]
-pub struct Hurry(Arc<FetchWaiter>);
+pub struct FetchInterrupt(Arc<FetchWaiter>);
 
-impl Hurry {
-    /// The follower has another question.
-    pub fn now(&self) {
-        self.0.hurry();
+impl FetchInterrupt {
+    /// Makes the current fetch respond immediately.
+    pub fn trigger(&self) {
+        self.0.interrupt();
     }
 }
 
 impl Default for FollowerSession {
-    /// Nothing was asked yet.
+    /// Creates an empty session.
     fn default() -> Self {
         Self {
             waiter: Arc::default(),
             follower: None,
-            asked: BTreeMap::new(),
+            positions: BTreeMap::new(),
             due: BTreeSet::new(),
-            late: BTreeMap::new(),
+            overdue: BTreeMap::new(),
             reads: BTreeMap::new(),
             moved: BTreeSet::new(),
             unsynced: BTreeSet::new(),
-            tell_all_at: Some(Instant::now() + TELL_AGAIN_AFTER),
-            is_hurried: false,
+            resend_all_at: Some(Instant::now() + RESEND_BOUNDS_AFTER),
+            is_interrupted: false,
         }
     }
 }
 
 impl FollowerSession {
-    /// Partitions that the follower asks for.
+    /// Returns the number of partitions in the session.
     #[must_use]
     pub fn partitions(&self) -> usize {
-        self.asked.len()
+        self.positions.len()
     }
 
-    /// Ends the wait for news of the question that is being answered.
+    /// Returns a handle that interrupts the current long poll.
     #[must_use]
-    pub fn hurry(&self) -> Hurry {
-        Hurry(Arc::clone(&self.waiter))
+    pub fn interrupt_handle(&self) -> FetchInterrupt {
+        FetchInterrupt(Arc::clone(&self.waiter))
     }
 
-    /// How a question that names all partitions differs from the one before.
+    /// Converts a full fetch request into an incremental one relative to this session.
     #[must_use]
-    pub fn question(&self, request: ReplicaFetchRequest) -> FetchQuestion {
-        let wanted: HashSet<_> = request.partitions.iter().map(|it| it.partition).collect();
-        let gone = self.asked.keys().filter(|id| !wanted.contains(id));
-        let gone = gone.copied().collect();
+    pub fn to_incremental(&self, request: ReplicaFetchRequest) -> IncrementalFetchRequest {
+        let requested: HashSet<_> = request.partitions.iter().map(|entry| entry.partition).collect();
+        let removed = self.positions.keys().filter(|id| !requested.contains(id));
+        let removed = removed.copied().collect();
         let first = request.partitions.first().map(|first| first.partition);
         let mut changed = request.partitions;
-        changed.retain(|position| self.asked.get(&position.partition) != Some(position));
-        FetchQuestion {
+        changed.retain(|position| self.positions.get(&position.partition) != Some(position));
+        IncrementalFetchRequest {
             replica_id: request.replica_id,
             broker_epoch: request.broker_epoch,
             wait_ms: request.wait_ms,
             bytes_max: request.bytes_max,
-            first,
+            first_partition: first,
             changed,
-            gone,
+            removed,
         }
     }
 
-    fn hear(&mut self, question: FetchQuestion) {
-        for position in question.changed {
+    fn apply_request(&mut self, request: IncrementalFetchRequest) {
+        for position in request.changed {
             let id = position.partition;
             if position.flushed_end < position.fetch_offset {
                 self.unsynced.insert(id);
             } else {
                 self.unsynced.remove(&id);
             }
-            self.asked.insert(id, position);
-            self.ask_anew(id);
+            self.positions.insert(id, position);
+            self.mark_due(id);
         }
-        for id in question.gone {
-            self.asked.remove(&id);
-            self.late.remove(&id);
+        for id in request.removed {
+            self.positions.remove(&id);
+            self.overdue.remove(&id);
             self.reads.remove(&id);
             for ids in [&mut self.due, &mut self.moved, &mut self.unsynced] {
                 ids.remove(&id);
             }
         }
-        let follower = Some((question.replica_id, question.broker_epoch));
+        let follower = Some((request.replica_id, request.broker_epoch));
         if std::mem::replace(&mut self.follower, follower) != follower {
-            self.due.extend(self.asked.keys());
-            self.late.clear();
+            self.due.extend(self.positions.keys());
+            self.overdue.clear();
             self.reads.clear();
         }
     }
 
-    /// Takes in what the partitions have noted since.
-    fn heed_news(&mut self) {
-        let noted = self.waiter.take();
-        let is_asked = |id: &TopicIdPartition| self.asked.contains_key(id);
-        let news: Vec<_> = noted.news.into_iter().filter(is_asked).collect();
-        self.moved.extend(noted.moved.into_iter().filter(is_asked));
-        self.is_hurried |= noted.is_hurried;
-        news.into_iter().for_each(|id| self.ask_anew(id));
+    /// Applies the updates that partitions have posted since the last call.
+    fn apply_updates(&mut self) {
+        let updates = self.waiter.take();
+        let in_session = |id: &TopicIdPartition| self.positions.contains_key(id);
+        let updated: Vec<_> = updates.needs_owner.into_iter().filter(in_session).collect();
+        self.moved.extend(updates.moved.into_iter().filter(in_session));
+        self.is_interrupted |= updates.is_interrupted;
+        updated.into_iter().for_each(|id| self.mark_due(id));
     }
 
-    /// What its owner is late to say, or has said, may be older: that there is nothing.
-    fn ask_anew(&mut self, id: TopicIdPartition) {
+    /// Schedules a new query, and discards outstanding replies and reads, which may be stale.
+    fn mark_due(&mut self, id: TopicIdPartition) {
         self.due.insert(id);
-        self.late.remove(&id);
+        self.overdue.remove(&id);
         self.reads.remove(&id);
     }
 
-    /// Its owner has nothing for the follower, and will say when it has.
-    fn parked(&mut self, id: TopicIdPartition) {
+    /// Records that the owner has no records and will wake the session when it has.
+    fn mark_parked(&mut self, id: TopicIdPartition) {
         self.due.remove(&id);
         self.moved.insert(id);
     }
 }
 
 impl Replicas {
-    /// Answers a follower. When that is given up midway, the session must end with it.
+    /// Serves a follower's fetch. If the future is cancelled, the session must be dropped.
     pub async fn follower_fetch(
         &self,
         session: &mut FollowerSession,
-        question: FetchQuestion,
+        request: IncrementalFetchRequest,
     ) -> ReplicaFetchResponse {
-        let wait = Duration::from_millis(question.wait_ms.min(LONG_POLL_MS_MAX));
+        let wait = Duration::from_millis(request.wait_ms.min(LONG_POLL_MS_MAX));
         let deadline = Instant::now() + wait;
-        let follower = (question.replica_id, question.broker_epoch);
-        let (first, bytes_max) = (question.first, question.bytes_max);
-        session.hear(question);
+        let follower = (request.replica_id, request.broker_epoch);
+        let (first, bytes_max) = (request.first_partition, request.bytes_max);
+        session.apply_request(request);
         loop {
-            session.heed_news();
-            let results = self.ask_owners(session, follower, first, bytes_max).await;
-            if !results.is_empty() || session.is_hurried || Instant::now() >= deadline {
-                return self.answer(session, follower.0, results);
+            session.apply_updates();
+            let results = self.query_owners(session, follower, first, bytes_max).await;
+            if !results.is_empty() || session.is_interrupted || Instant::now() >= deadline {
+                return self.build_response(session, follower.0, results);
             }
-            // An owner that is late wakes nobody when it answers.
-            let until = match session.late.is_empty() {
+            // An overdue reply does not wake the waiter, so poll for it.
+            let until = match session.overdue.is_empty() {
                 true => deadline,
-                false => deadline.min(Instant::now() + OWNER_LATE),
+                false => deadline.min(Instant::now() + OWNER_REPLY_TIMEOUT),
             };
             let woken = tokio::time::timeout_at(until, session.waiter.woken()).await;
             if woken.is_err() && until == deadline {
-                return self.answer(session, follower.0, Vec::new());
+                return self.build_response(session, follower.0, Vec::new());
             }
-            // Other partitions that are about to write join the answer; nobody is waited for.
+            // Yield so that partitions that are about to append can join this response.
             tokio::task::yield_now().await;
         }
     }
 
-    /// Asks every partition that may have something to say. Whoever says something is asked again with the next
-    /// question, if that still has it.
-    async fn ask_owners(
+    /// Queries every due partition. One that returns a result stays due for the next request.
+    async fn query_owners(
         &self,
         session: &mut FollowerSession,
         follower: (BrokerId, BrokerEpoch),
         first: Option<TopicIdPartition>,
         bytes_max: usize,
     ) -> Vec<FetchPartitionResult> {
-        let (mut asked, mut results) = (Vec::new(), Vec::new());
-        for id in in_turn(&session.due, first) {
-            match self.ask_owner(session, follower, id).await {
-                Some(Ok(question)) => asked.push(question),
-                Some(Err(refusal)) => results.push(refusal),
+        let (mut queries, mut results) = (Vec::new(), Vec::new());
+        for id in rotate_from(&session.due, first) {
+            match self.query_owner(session, follower, id).await {
+                Some(Ok(query)) => queries.push(query),
+                Some(Err(rejection)) => results.push(rejection),
                 None => {}
             }
         }
-        // Producers wait for what is in memory, so there must be room for it.
-        self.take_reads(session, AnswerBytes::new(bytes_max / 2), &mut results);
+        // Give disk reads at most half the response, because producers are waiting for the cached
+        // records.
+        self.collect_reads(session, ResponseBudget::new(bytes_max / 2), &mut results);
         let from_disks: usize = results.iter().map(|result| result.records.len()).sum();
-        let mut left = AnswerBytes::new(bytes_max.saturating_sub(from_disks));
-        for mut question in asked {
-            let answered = tokio::time::timeout_at(question.late, &mut question.reply).await;
-            let (id, epoch) = (question.handle.id(), question.epoch);
-            let Ok(answered) = answered else {
-                session.late.insert(id, question);
+        let mut budget = ResponseBudget::new(bytes_max.saturating_sub(from_disks));
+        for mut query in queries {
+            let received = tokio::time::timeout_at(query.deadline, &mut query.reply).await;
+            let (id, epoch) = (query.handle.id(), query.epoch);
+            let Ok(received) = received else {
+                session.overdue.insert(id, query);
                 continue;
             };
-            let Ok(reply) = answered else {
-                results.push(refused(id, KafkaError::NotLeaderOrFollower, None));
+            let Ok(reply) = received else {
+                results.push(error_result(id, KafkaError::NotLeaderOrFollower, None));
                 continue;
             };
-            if matches!(reply.answer, FetchAnswer::Read { from, before } if from == before) {
-                session.parked(id);
+            if matches!(reply.decision, FetchDecision::Read { from, before } if from == before) {
+                session.mark_parked(id);
                 continue;
             }
-            let handle = question.handle;
-            let place = handle.directory_id();
+            let handle = query.handle;
+            let log_dir = handle.directory_id();
             let reads = session.reads.values();
-            let may_wait = reads.filter(|it| it.handle.directory_id() == place).count() < READS_MAX;
-            let answered = (handle.clone(), epoch, reply);
-            let mut said = checked_result(answered, left.next(), may_wait).boxed();
-            if let Some(said) = said.as_mut().now_or_never() {
-                results.extend(self.said(&handle, said, &mut left));
+            let may_wait = reads.filter(|entry| entry.handle.directory_id() == log_dir).count() < READS_MAX;
+            let fetch_reply = (handle.clone(), epoch, reply);
+            let mut checked = checked_result(fetch_reply, budget.next_limit(), may_wait).boxed();
+            if let Some(checked) = checked.as_mut().now_or_never() {
+                results.extend(self.finish_result(&handle, checked, &mut budget));
                 continue;
             }
             session.due.remove(&id);
-            let reading = Reading::begin(handle, said, Arc::clone(&session.waiter));
+            let reading = PendingRead::spawn(handle, checked, Arc::clone(&session.waiter));
             session.reads.insert(id, reading);
         }
         results
     }
 
-    /// Adds what has come from the disks since, as much as there is room for. Those partitions are due again.
-    fn take_reads(
+    /// Adds finished disk reads within the budget, and marks their partitions as due again.
+    fn collect_reads(
         &self,
         session: &mut FollowerSession,
-        mut left: AnswerBytes,
+        mut budget: ResponseBudget,
         results: &mut Vec<FetchPartitionResult>,
     ) {
         let due = &mut session.due;
         session.reads.retain(|id, reading| {
-            let Some(said) = left.next().and_then(|_| reading.ended()) else {
+            let Some(checked) = budget.next_limit().and_then(|_| reading.try_result()) else {
                 return true;
             };
-            results.extend(self.said(&reading.handle, said, &mut left));
+            results.extend(self.finish_result(&reading.handle, checked, &mut budget));
             due.insert(*id);
             false
         });
     }
 
-    /// A partition's part of the answer.
-    fn said(
+    /// Charges a result to the budget, and reports any corruption that it found.
+    fn finish_result(
         &self,
         handle: &PartitionHandle,
-        said: Option<Said>,
-        left: &mut AnswerBytes,
+        checked: Option<CheckedResult>,
+        budget: &mut ResponseBudget,
     ) -> Option<FetchPartitionResult> {
-        let (result, is_damaged) = said?;
+        let (result, is_damaged) = checked?;
         if is_damaged {
-            self.suspect(handle);
+            self.report_suspect(handle);
         }
-        left.take(result.records.len());
+        budget.consume(result.records.len());
         Some(result)
     }
 
-    /// The question to a partition's owner, or the refusal where there is none; nothing, where the owner need not
-    /// be asked.
-    async fn ask_owner(
+    /// Sends the fetch to the partition's owner. Returns an error result if there is no owner, or
+    /// `None` if no query is needed.
+    async fn query_owner(
         &self,
         session: &mut FollowerSession,
         follower: (BrokerId, BrokerEpoch),
         id: TopicIdPartition,
-    ) -> Option<Result<Asked, FetchPartitionResult>> {
-        if let Some(question) = session.late.remove(&id) {
-            return Some(Ok(question));
+    ) -> Option<Result<OwnerQuery, FetchPartitionResult>> {
+        if let Some(query) = session.overdue.remove(&id) {
+            return Some(Ok(query));
         }
-        let wanted = session.asked.get(&id)?;
-        let nobody = || Some(Err(refused(id, KafkaError::NotLeaderOrFollower, None)));
+        let requested = session.positions.get(&id)?;
+        let not_leader = || Some(Err(error_result(id, KafkaError::NotLeaderOrFollower, None)));
         let Some(handle) = self.table.get(id) else {
-            return nobody();
+            return not_leader();
         };
-        let fetch = follower_fetch(follower, wanted);
+        let fetch = follower_fetch(follower, requested);
         if handle.parked_fetches().park_again(&fetch, &session.waiter) {
-            session.parked(id);
+            session.mark_parked(id);
             return None;
         }
-        let (answer, reply) = oneshot::channel();
+        let (sender, reply) = oneshot::channel();
         let event = Event::FollowerFetch(Box::new(FollowerRequest {
             fetch,
             waiter: Arc::clone(&session.waiter),
-            reply: answer,
+            reply: sender,
         }));
         if !handle.send(event).await {
-            return nobody();
+            return not_leader();
         }
-        Some(Ok(Asked {
+        Some(Ok(OwnerQuery {
             handle,
             epoch: fetch.leader_epoch,
             reply,
-            late: Instant::now() + OWNER_LATE,
+            deadline: Instant::now() + OWNER_REPLY_TIMEOUT,
         }))
     }
 
-    /// Adds the partitions that have nothing but a new high watermark or log start, and notes what was told.
-    fn answer(
+    /// Builds the response, adding the partitions whose only change is the high watermark or log
+    /// start offset, and records the offsets sent.
+    fn build_response(
         &self,
         session: &mut FollowerSession,
         replica: BrokerId,
         mut partitions: Vec<FetchPartitionResult>,
     ) -> ReplicaFetchResponse {
-        session.heed_news();
-        session.is_hurried = false;
-        let answered: HashSet<TopicIdPartition> =
+        session.apply_updates();
+        session.is_interrupted = false;
+        let included: HashSet<TopicIdPartition> =
             partitions.iter().map(|result| result.partition).collect();
-        // What comes with a divergence is about another history, and the follower ignores it.
+        // The follower ignores offsets that come with an error or divergence.
         let agrees =
             |result: &&FetchPartitionResult| result.error.is_none() && result.diverging.is_none();
         for result in partitions.iter().filter(agrees) {
             if let Some(handle) = self.table.get(result.partition) {
                 let bounds = (result.high_watermark, result.log_start);
-                handle.parked_fetches().tell(replica, bounds);
+                handle.parked_fetches().should_send(replica, bounds);
             }
         }
         let mut moved = std::mem::take(&mut session.moved);
         moved.extend(&session.unsynced);
-        if session.tell_all_at.is_some_and(|at| at <= Instant::now()) {
-            session.tell_all_at = None;
-            moved.extend(session.asked.keys());
+        if session.resend_all_at.is_some_and(|at| at <= Instant::now()) {
+            session.resend_all_at = None;
+            moved.extend(session.positions.keys());
         }
-        let rest = moved.iter().filter(|id| !answered.contains(id));
-        let rest = rest.filter_map(|id| session.asked.get(id));
-        partitions.extend(rest.filter_map(|wanted| self.new_bounds(replica, wanted)));
+        let rest = moved.iter().filter(|id| !included.contains(id));
+        let rest = rest.filter_map(|id| session.positions.get(id));
+        partitions.extend(rest.filter_map(|requested| self.new_bounds(replica, requested)));
         ReplicaFetchResponse { partitions }
     }
 
-    /// The high watermark and log start of a partition, if the follower may not know them, or has to look at its
-    /// disk.
+    /// Returns a result without records if the follower needs new offsets or should report its sync
+    /// progress.
     fn new_bounds(
         &self,
         replica: BrokerId,
-        wanted: &FetchPartition,
+        requested: &FetchPartition,
     ) -> Option<FetchPartitionResult> {
-        let handle = self.table.get(wanted.partition)?;
+        let handle = self.table.get(requested.partition)?;
         let parked = handle.parked_fetches();
-        // From here on a move is noted again, so it is read behind this.
-        let is_parked = parked.is_parked(replica, wanted.fetch_offset);
+        // This re-arms the change notification, so read the status afterwards.
+        let is_parked = parked.is_parked(replica, requested.fetch_offset);
         let status = handle.status();
-        // Only of the leadership that the follower asked: another history's high watermark could lie beyond
-        // where the two part.
-        if !is_parked || status.leader_epoch != Some(wanted.current_leader_epoch) {
+        // The epochs must match, or the high watermark could lie beyond a divergence.
+        if !is_parked || status.leader_epoch != Some(requested.current_leader_epoch) {
             return None;
         }
-        // One that waits for nothing but its own disk looks there before it asks again.
-        let may_have_synced = status.counts_synced && wanted.flushed_end < wanted.fetch_offset;
+        // An empty result prompts a follower with unflushed records to report its new flushed end
+        // offset.
+        let may_have_synced = status.acks_require_sync && requested.flushed_end < requested.fetch_offset;
         let bounds = (status.high_watermark, status.log_start);
-        (parked.tell(replica, bounds) || may_have_synced).then(|| FetchPartitionResult {
-            partition: wanted.partition,
+        (parked.should_send(replica, bounds) || may_have_synced).then(|| FetchPartitionResult {
+            partition: requested.partition,
             error: None,
             high_watermark: status.high_watermark,
             log_start: status.log_start,

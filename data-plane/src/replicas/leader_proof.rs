@@ -29,7 +29,7 @@ const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct LeaderProof {
     context: BrokerContext,
-    questions: SingleFlight<Option<Leadership>>,
+    queries: SingleFlight<Option<Leadership>>,
     /// One request to each follower broker serves all partitions that wait for it.
     follower_requests: SingleFlight<Option<FollowerView>, BrokerId>,
     /// The controllers failed to respond and no lease has held since, so the followers are tried first.
@@ -40,27 +40,27 @@ impl LeaderProof {
     pub(super) fn new(context: BrokerContext) -> Self {
         Self {
             context,
-            questions: SingleFlight::default(),
+            queries: SingleFlight::default(),
             follower_requests: SingleFlight::default(),
             quorum_is_unavailable: AtomicBool::new(false),
         }
     }
 
-    /// Whether no later leader can have shown more than this broker, which leads in `epoch` in its own
-    /// eyes, had before this call.
+    /// Returns whether the lease proves that no leader after `epoch` has exposed more records than
+    /// this broker has.
     pub(super) fn by_lease(&self, partition: TopicIdPartition, epoch: LeaderEpoch) -> bool {
         let Some(lease) = *self.context.lease.borrow() else {
             return false;
         };
         let image = self.context.current_image();
-        let own = self.context.broker_id;
+        let local = self.context.broker_id;
         let leads = image.partition(partition).is_some_and(|state| {
             // The end of a reassignment may take it out of the ISR at once.
-            let goes = state.removing_replicas.contains(&own);
-            let may_go = goes || state.adding_replicas.contains(&own);
-            state.leader == Some(own) && state.leader_epoch == epoch && !may_go
+            let is_removing = state.removing_replicas.contains(&local);
+            let is_reassigning = is_removing || state.adding_replicas.contains(&local);
+            state.leader == Some(local) && state.leader_epoch == epoch && !is_reassigning
         });
-        let holds = lease.holds(Instant::now(), image.position.next_offset);
+        let holds = lease.is_valid(Instant::now(), image.position.next_offset);
         if holds {
             self.quorum_is_unavailable.store(false, Ordering::Relaxed);
         }
@@ -95,7 +95,7 @@ impl LeaderProof {
         handle: &PartitionHandle,
         epoch: Option<LeaderEpoch>,
     ) -> Result<(), PartitionError> {
-        let (own, partition) = (self.context.broker_id, handle.id());
+        let (local, partition) = (self.context.broker_id, handle.id());
         let deposed = || PartitionError::Deposed { partition };
         let in_isr =
             tokio::time::timeout(FOLLOWER_TIMEOUT, handle.followers_in_maximal_isr()).await;
@@ -104,12 +104,12 @@ impl LeaderProof {
         let image = self.context.current_image();
         let state = image.partition(partition).ok_or_else(deposed)?;
         electable.extend(state.isr.iter().chain(&state.eligible_leader_replicas));
-        electable.remove(&own);
+        electable.remove(&local);
         let views = join_all(electable.into_iter().map(|it| self.follower_view(it))).await;
         // The followers compared their metadata with an image that may be newer than the one above.
         let image = self.context.current_image();
         let state = image.partition(partition).ok_or_else(deposed)?;
-        if state.leader != Some(own) || Some(state.leader_epoch) != epoch {
+        if state.leader != Some(local) || Some(state.leader_epoch) != epoch {
             return Err(deposed());
         }
         judge_followers(&views, partition, state.leader_epoch)
@@ -125,26 +125,26 @@ impl LeaderProof {
         };
         let shared = self
             .follower_requests
-            .ask(follower, FOLLOWER_TIMEOUT, request);
+            .run(follower, FOLLOWER_TIMEOUT, request);
         shared.await.flatten()
     }
 
-    /// Asks the controllers whether this broker leads under `epoch`.
+    /// Confirms with the controllers that this broker leads in `epoch`.
     ///
     /// # Errors
-    /// It does not: the reader is sent to the true leader. Nobody can say: it may ask again.
+    /// Returns `Deposed` if it does not, and the retriable `Unconfirmed` if no controller responds.
     async fn by_controllers(
         &self,
         handle: &PartitionHandle,
         epoch: Option<LeaderEpoch>,
     ) -> Result<(), PartitionError> {
         let (network, partition) = (&self.context.network, handle.id());
-        let question = network.leadership(handle.topic(), CONFIRM_TIMEOUT);
-        let answer = self.questions.ask(partition, CONFIRM_TIMEOUT, question);
-        let answer = answer.await.flatten();
+        let query = network.leadership(handle.topic(), CONFIRM_TIMEOUT);
+        let response = self.queries.run(partition, CONFIRM_TIMEOUT, query);
+        let response = response.await.flatten();
         self.quorum_is_unavailable
-            .store(answer.is_none(), Ordering::Relaxed);
-        judge(answer, partition, (self.context.broker_id, epoch))
+            .store(response.is_none(), Ordering::Relaxed);
+        check_leadership(response, partition, (self.context.broker_id, epoch))
     }
 }
 
@@ -167,17 +167,17 @@ fn judge_followers(
     }
 }
 
-/// What the controllers' answer says of the leadership.
-fn judge(
-    answer: Option<Leadership>,
+/// Checks the controllers' response against this broker's id and leader epoch.
+fn check_leadership(
+    response: Option<Leadership>,
     partition: TopicIdPartition,
-    (own, epoch): (BrokerId, Option<LeaderEpoch>),
+    (local, epoch): (BrokerId, Option<LeaderEpoch>),
 ) -> Result<(), PartitionError> {
-    let Some(Leadership { topic_id, leader }) = answer else {
+    let Some(Leadership { topic_id, leader }) = response else {
         return Err(PartitionError::Unconfirmed);
     };
-    let own = epoch.map(|epoch| (own, epoch));
-    if topic_id == partition.topic_id && leader.is_some() && leader == own {
+    let local = epoch.map(|epoch| (local, epoch));
+    if topic_id == partition.topic_id && leader.is_some() && leader == local {
         return Ok(());
     }
     Err(PartitionError::Deposed { partition })
@@ -189,7 +189,7 @@ mod tests {
 
     use super::*;
 
-    const OWN: BrokerId = BrokerId(1);
+    const LOCAL: BrokerId = BrokerId(1);
     const EPOCH: LeaderEpoch = LeaderEpoch(4);
 
     #[test]
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_leader_of_this_epoch_may_say_where_the_log_ends() {
+    fn leadership_requires_matching_topic_id_broker_and_epoch() {
         let topic_id: TopicId = "AAAAAAAAAAAAAAAAAAAAAQ".parse().unwrap();
         let recreated: TopicId = "AAAAAAAAAAAAAAAAAAAAAg".parse().unwrap();
         let partition = TopicIdPartition {
@@ -226,19 +226,19 @@ mod tests {
         };
         let deposed = Some(KafkaError::NotLeaderOrFollower);
         let table = [
-            (Some((topic_id, Some((OWN, EPOCH)))), None),
-            (Some((topic_id, Some((OWN, EPOCH.next())))), deposed),
+            (Some((topic_id, Some((LOCAL, EPOCH)))), None),
+            (Some((topic_id, Some((LOCAL, EPOCH.next())))), deposed),
             (Some((topic_id, Some((BrokerId(2), EPOCH)))), deposed),
             (Some((topic_id, None)), deposed),
-            (Some((recreated, Some((OWN, EPOCH)))), deposed),
+            (Some((recreated, Some((LOCAL, EPOCH)))), deposed),
             (None, Some(KafkaError::OffsetNotAvailable)),
         ];
-        for (answer, expected) in table {
-            let answer = answer.map(|(topic_id, leader)| Leadership { topic_id, leader });
+        for (response, expected) in table {
+            let response = response.map(|(topic_id, leader)| Leadership { topic_id, leader });
             for (epoch, expected) in [(Some(EPOCH), expected), (None, expected.or(deposed))] {
-                let judged = judge(answer, partition, (OWN, epoch));
-                let error = judged.err().map(|refusal| refusal.kafka_error());
-                assert_eq!(error, expected, "{answer:?}");
+                let result = check_leadership(response, partition, (LOCAL, epoch));
+                let error = result.err().map(|failure| failure.kafka_error());
+                assert_eq!(error, expected, "{response:?}");
             }
         }
     }

@@ -1,28 +1,28 @@
 //! [`Replicas`]: the partition replicas of this broker.
 //!
-//! Opens them at the start, finds them for every request, serves followers, keeps the directory's
-//! checkpoints, and ends them in order. What to do with each is for the metadata to say; that is
-//! carried here by `assignments`.
+//! It opens them at start-up, looks them up for requests, serves follower fetches, writes the
+//! directory checkpoints and shuts the replicas down. `assignments` applies the metadata to them.
 //!
-//! A log that is damaged or gone is reported to the controllers and begun anew once nobody counts
-//! on it; what is left of it is kept (P-CORRUPT). A log that nobody asks for is set aside, never deleted (P-TOMBSTONE); one whose deletion is
-//! committed is renamed at once and removed in the background.
+//! A corrupt or missing log is reported to the controllers and recreated once the partition no
+//! longer depends on it. Its remains are preserved (P-CORRUPT). A log that the metadata does not
+//! explain is set aside, never deleted (P-TOMBSTONE). A log whose deletion is committed is renamed
+//! immediately and removed in the background.
 
-mod by_time;
+mod timestamp_search;
 mod checkpoints;
 mod client;
 mod create;
 mod damage;
-mod damaged;
+mod take_offline;
 mod data_dirs;
 mod delete;
 mod failure_watch;
 mod fetch;
 mod follower_reads;
 mod follower_session;
-mod found_logs;
+mod startup_scan;
 mod leader_proof;
-mod marker_keeper;
+mod marker_writer;
 mod open_all;
 mod open_one;
 mod overview;
@@ -42,14 +42,14 @@ use trimaran_types::DirectoryId;
 
 use crate::context::BrokerContext;
 use crate::isr_changes::IsrChanges;
-use crate::partition::BrokerParts;
+use crate::partition::BrokerShared;
 
 pub use create::CreateError;
-pub(crate) use damaged::Suspected;
+pub(crate) use take_offline::CorruptionOutcome;
 pub use data_dirs::{DataDir, DataDirs};
 pub use follower_reads::ReplicaState;
-pub use follower_session::{FollowerSession, Hurry};
-pub use marker_keeper::{MarkerKeeper, marker_in};
+pub use follower_session::{FollowerSession, FetchInterrupt};
+pub use marker_writer::{MarkerWriter, marker_in};
 pub use open_all::{OpenAllError, OpenProgress, OpenReport};
 pub use overview::{DataDirStatus, LogDirContent, ReplicaInDir};
 pub use report::DamageReport;
@@ -62,33 +62,33 @@ pub struct Replicas {
     dirs: DataDirs,
     table: Arc<ReplicaTable>,
     /// What the owners share.
-    parts: Arc<BrokerParts>,
-    /// One token for each append that is not answered yet; closed when this broker resigns.
+    shared: Arc<BrokerShared>,
+    /// Tracks the appends in flight. Closed when this broker resigns.
     appends: TaskTracker,
     leader_proof: leader_proof::LeaderProof,
-    searches: by_time::Searches,
+    searches: timestamp_search::SearchLimiter,
     reports: report::Reports,
-    /// Damaged replicas that were begun anew in this run.
-    begun_anew: AtomicU64,
-    marker_keeper: OnceLock<Arc<dyn MarkerKeeper>>,
+    /// The number of corrupt replicas recreated since start-up.
+    recreated_count: AtomicU64,
+    marker_keeper: OnceLock<Arc<dyn MarkerWriter>>,
 }
 
 impl Replicas {
-    /// Over the directories `dirs`; no replica is open yet.
+    /// Creates the replica set for `dirs`, with no replica open yet.
     #[must_use]
     pub fn new(context: BrokerContext, dirs: DataDirs) -> Arc<Self> {
         Arc::new(Self {
             dirs,
             table: Arc::default(),
-            parts: Arc::new(BrokerParts {
+            shared: Arc::new(BrokerShared {
                 failures: Arc::clone(&context.failures),
-                ..BrokerParts::new(context.broker_id, &context.replication)
+                ..BrokerShared::new(context.broker_id, &context.replication)
             }),
             appends: TaskTracker::new(),
             leader_proof: leader_proof::LeaderProof::new(context.clone()),
-            searches: by_time::Searches::default(),
+            searches: timestamp_search::SearchLimiter::default(),
             reports: report::Reports::default(),
-            begun_anew: AtomicU64::new(0),
+            recreated_count: AtomicU64::new(0),
             marker_keeper: OnceLock::new(),
             context,
         })
@@ -106,10 +106,10 @@ impl Replicas {
         &self.dirs
     }
 
-    /// Where the leaders' ISR changes gather.
+    /// Returns the queue of ISR proposals.
     #[must_use]
     pub fn isr_changes(&self) -> &IsrChanges {
-        &self.parts.isr_changes
+        &self.shared.isr_changes
     }
 
     /// What the replicas share with the rest of the broker.
@@ -118,8 +118,8 @@ impl Replicas {
         &self.context
     }
 
-    /// The log directories that have failed, for good: heartbeats report them. Those that failed before this call
-    /// are news, too.
+    /// Returns a receiver for the failed log directories, which heartbeats report. Earlier failures
+    /// are marked as changed too.
     #[must_use]
     pub fn failed_dirs(&self) -> watch::Receiver<Vec<DirectoryId>> {
         let mut failed = self.dirs.failed.subscribe();
@@ -132,7 +132,7 @@ impl Replicas {
     /// Bytes of appends that wait for their acknowledgement.
     #[must_use]
     pub fn waiting_append_bytes(&self) -> usize {
-        self.parts.append_budget.used_bytes()
+        self.shared.append_budget.used_bytes()
     }
 }
 

@@ -1,4 +1,4 @@
-//! One log of the last run: opened, set aside and begun anew, or kept out of service.
+//! Opens one existing log at start-up. A corrupt one is recreated or kept out of service.
 
 use std::sync::Arc;
 
@@ -6,36 +6,36 @@ use trimaran_commit_log::{Log, OpenError, RecoveryReport, is_unreadable};
 use trimaran_types::DirectoryId;
 use trimaran_types::heartbeat::DamageCause;
 
-use super::create::{Known, lacks_space, open_log};
+use super::create::{LogOrigin, lacks_space, open_log};
 use super::damage::Damage;
-use super::found_logs::Wanted;
-use super::table::{Refusal, Replica};
+use super::startup_scan::LogToOpen;
+use super::table::{OpenFailure, Replica};
 use super::{CreateError, DataDir, OpenReport, Replicas};
 use crate::error_chain::error_chain;
 use crate::partition::TopicSettings;
 
 impl Replicas {
-    /// Opens a log of the last run and starts its owner; a damaged one is no error.
+    /// Opens an existing log and starts its owner. Corruption is not an error.
     ///
     /// # Errors
-    /// What concerns the last directory that is left.
+    /// Fails if the last working directory fails.
     pub(super) async fn open_one(
         self: &Arc<Self>,
-        place: DirectoryId,
-        wanted: Wanted,
+        log_dir: DirectoryId,
+        to_open: LogToOpen,
     ) -> Result<Opened, CreateError> {
-        let (topic, id, known) = (wanted.topic.clone(), wanted.id, wanted.known);
+        let (topic, id, origin) = (to_open.topic.clone(), to_open.id, to_open.origin);
         let replicas = Arc::clone(self);
         let opening = tokio::task::spawn_blocking(move || {
-            Some(replicas.open_blocking(replicas.dirs.get(place)?, wanted))
+            Some(replicas.open_blocking(replicas.dirs.get(log_dir)?, to_open))
         });
-        let broke_off = |_| CreateError::BrokeOff {
+        let panicked = |_| CreateError::Panicked {
             partition: topic.clone(),
         };
-        let dir = self.dirs.get(place);
-        let outcome: Option<Result<Recovered, CreateError>> = opening.await.map_err(broke_off)?;
+        let dir = self.dirs.get(log_dir);
+        let outcome: Option<Result<Recovered, CreateError>> = opening.await.map_err(panicked)?;
         let (Some(dir), Some(outcome)) = (dir, outcome) else {
-            return Err(CreateError::DirectoryOut { partition: topic });
+            return Err(CreateError::DirectoryOffline { partition: topic });
         };
         let Recovered {
             log,
@@ -46,13 +46,13 @@ impl Replicas {
             Err(error) if lacks_space(&error) => {
                 // Nothing is wrong with the log or its disk.
                 tracing::error!(partition = %topic, %error, "cannot open a log; trying again");
-                let refusal = Refusal::of(&error, topic, Some(place));
-                let found = Some((place, known));
-                self.table.set(id, Replica::Opening { refusal, found });
-                return Ok(Opened::NOT_YET);
+                let failure = OpenFailure::from_error(&error, topic, Some(log_dir));
+                let on_disk = Some((log_dir, origin));
+                self.table.set(id, Replica::Opening { failure, on_disk });
+                return Ok(Opened::DEFERRED);
             }
             Err(error) => {
-                // What concerns the whole directory ends it, and no more than it.
+                // Any other error fails this directory only.
                 let cause = std::io::Error::other(error_chain(&error));
                 let health = &dir.dir.context().health;
                 health.fail("open a log in", dir.dir.logs_dir(), &cause);
@@ -70,32 +70,32 @@ impl Replicas {
         };
         match log {
             Ok((log, settings)) => {
-                self.start(dir, (topic, id), log, settings, !refetched);
+                self.start_replica(dir, (topic, id), log, settings, !refetched);
             }
             Err(cause) => {
                 let damage = Damage::at_opening(topic, cause);
-                let refusal = None;
-                self.table.set(id, Replica::Damaged { damage, refusal });
+                let failure = None;
+                self.table.set(id, Replica::Damaged { damage, failure });
             }
         }
         Ok(opened)
     }
 
-    /// Opens a log of the last run; what is damaged and spare is set aside and begun anew. Blocks.
-    fn open_blocking(&self, place: &DataDir, wanted: Wanted) -> Result<Recovered, CreateError> {
-        let Wanted {
+    /// Opens an existing log, and quarantines and recreates it if it is corrupt and spare. Blocks.
+    fn open_blocking(&self, log_dir: &DataDir, to_open: LogToOpen) -> Result<Recovered, CreateError> {
+        let LogToOpen {
             topic,
             id,
             settings,
             is_spare,
-            known,
-        } = wanted;
-        let opened = open_log(&place.dir, &topic, id, &settings, known);
+            origin,
+        } = to_open;
+        let opened = open_log(&log_dir.dir, &topic, id, &settings, origin);
         let damage = match &opened {
-            Err(CreateError::Open { cause, .. }) => damage_of(cause).map(|found| (found, cause)),
+            Err(CreateError::Open { cause, .. }) => damage_of(cause).map(|damage_cause| (damage_cause, cause)),
             _ => None,
         };
-        let Some((found, cause)) = damage else {
+        let Some((damage_cause, cause)) = damage else {
             let (log, report) = opened?;
             return Ok(Recovered {
                 log: Ok((log, settings)),
@@ -105,16 +105,16 @@ impl Replicas {
         };
         tracing::error!(partition = %topic, %cause, is_spare, "a log is damaged");
         if !is_spare {
-            return Ok(Recovered::out_of_service(found));
+            return Ok(Recovered::out_of_service(damage_cause));
         }
-        match self.quarantine(place, (id.topic_id, &topic)) {
+        match self.quarantine(log_dir, (id.topic_id, &topic)) {
             Err(error @ CreateError::TooManyDamaged { .. }) => {
                 tracing::error!(%error, "a damaged replica stays out of service");
-                return Ok(Recovered::out_of_service(found));
+                return Ok(Recovered::out_of_service(damage_cause));
             }
             moved => moved?,
         }
-        let (log, report) = open_log(&place.dir, &topic, id, &settings, Known::New)?;
+        let (log, report) = open_log(&log_dir.dir, &topic, id, &settings, LogOrigin::New)?;
         Ok(Recovered {
             log: Ok((log, settings)),
             report,
@@ -149,7 +149,7 @@ pub(super) struct Opened {
 }
 
 impl Opened {
-    const NOT_YET: Self = Self {
+    const DEFERRED: Self = Self {
         in_service: false,
         torn: false,
         refetched: false,
@@ -165,10 +165,10 @@ impl Opened {
     }
 }
 
-/// What is wrong with the log itself; `None` when it is its directory or the system.
+/// Returns how the log itself is corrupt, or `None` if the directory or the system failed.
 pub(super) fn damage_of(cause: &OpenError) -> Option<DamageCause> {
     match cause {
-        // Changes that fail have taken the directory offline and are told as its failure.
+        // Failed writes are reported as a directory failure instead.
         OpenError::Io { source, .. } if is_unreadable(source) => Some(DamageCause::Corrupt),
         OpenError::Corrupt { .. } | OpenError::TopicIdMissing { .. } => Some(DamageCause::Corrupt),
         OpenError::Missing { .. } | OpenError::NoDirectory { .. } => Some(DamageCause::Missing),

@@ -1,4 +1,4 @@
-//! What people and the metrics page may see of the replicas and their directories.
+//! The status of replicas and log directories, for operators and metrics.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
@@ -6,18 +6,18 @@ use std::sync::atomic::Ordering;
 use trimaran_types::{DirectoryId, TopicIdPartition};
 
 use super::Replicas;
-use super::table::Refusal;
+use super::table::OpenFailure;
 use crate::partition::{PartitionHandle, PartitionRole};
 
-/// Reasons that are told at once; the names are told of all.
+/// The maximum number of reasons returned per category.
 const REASONS_MAX: usize = 100;
 
-/// What people may see of a log directory.
+/// The status of a log directory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DataDirStatus {
     /// Where it is.
     pub path: PathBuf,
-    /// Its identity; `None` when it could not be taken at the start.
+    /// The directory id, or `None` if it could not be opened at start-up.
     pub id: Option<DirectoryId>,
     /// Why it is out of service; `None` while it works.
     pub failure: Option<String>,
@@ -25,10 +25,10 @@ pub struct DataDirStatus {
     pub replicas: usize,
     /// Of these, replicas whose last append found no free space on the disk.
     pub lacking_space: usize,
-    /// Replicas that belong in it and could not be opened or made; they are tried again.
-    pub not_made: usize,
-    /// Of these, replicas that could not for want of free space or file descriptors.
-    pub not_made_for_space: usize,
+    /// Replicas assigned to it that failed to open and are being retried.
+    pub unopened: usize,
+    /// Those of `unopened` that failed for lack of space or file descriptors.
+    pub unopened_for_space: usize,
 }
 
 impl DataDirStatus {
@@ -43,27 +43,27 @@ impl DataDirStatus {
         }
     }
 
-    /// Whether appends or new logs were refused in it for want of free space.
+    /// Returns whether appends or log creation failed for lack of space.
     pub const fn lacks_space(&self) -> bool {
-        self.lacking_space > 0 || self.not_made_for_space > 0
+        self.lacking_space > 0 || self.unopened_for_space > 0
     }
 
-    /// What a person has to look at while the directory works; `None` when all is well.
+    /// Returns a warning about a working directory, or `None` if it is healthy or has failed.
     pub fn warning(&self) -> Option<String> {
-        if self.failure.is_some() || (!self.lacks_space() && self.not_made == 0) {
+        if self.failure.is_some() || (!self.lacks_space() && self.unopened == 0) {
             return None;
         }
-        let refused = format!(
+        let summary = format!(
             "{} of {} replicas refuse appends, {} could not be created",
-            self.lacking_space, self.replicas, self.not_made
+            self.lacking_space, self.replicas, self.unopened
         );
         let path = self.path.display();
         Some(if self.lacks_space() {
             format!(
-                "{path} is full, or the process has no file descriptor left: {refused}; shorten retention, delete records or raise `ulimit -n`"
+                "{path} is full, or the process has no file descriptor left: {summary}; shorten retention, delete records or raise `ulimit -n`"
             )
         } else {
-            format!("{path}: {refused}")
+            format!("{path}: {summary}")
         })
     }
 }
@@ -75,7 +75,7 @@ pub struct LogDirContent {
     pub path: PathBuf,
     /// Whether it is out of service.
     pub has_failed: bool,
-    /// Bytes of its file system, all of them and those that are free; `None` where it does not say.
+    /// The total and free bytes of its file system, if available.
     pub space: Option<(u64, u64)>,
     /// The replicas in it that are in service.
     pub replicas: Vec<ReplicaInDir>,
@@ -88,15 +88,15 @@ pub struct ReplicaInDir {
     pub partition: TopicIdPartition,
     /// Bytes of its log.
     pub bytes: u64,
-    /// How many committed records it lacks, as far as it knows.
+    /// How far the replica is behind the leader's high watermark.
     pub lag: u64,
 }
 
 impl Replicas {
-    /// The partitions whose replica here is damaged, lost, failed, or could not be made, by name and
-    /// in order. Empty when every replica serves.
+    /// Returns the sorted names of the replicas that are corrupt, lost, failed or could not be
+    /// opened.
     pub fn out_of_service(&self) -> Vec<String> {
-        let (damaged, refusals) = (self.table.damaged(), self.table.refusals());
+        let (damaged, failures) = (self.table.damaged(), self.table.open_failures());
         let failed = self.table.all();
         let failed = failed
             .iter()
@@ -107,16 +107,15 @@ impl Replicas {
             .map(|(_, damage)| &damage.name)
             .chain(failed)
             .map(ToString::to_string)
-            .chain(refusals.iter().map(|(_, it)| it.name.to_string()))
+            .chain(failures.iter().map(|(_, entry)| entry.name.to_string()))
             .collect();
         names.sort_unstable();
-        // One that may not be begun anew is damaged, and cannot be made.
+        // A corrupt replica that cannot be recreated appears in two lists.
         names.dedup();
         names
     }
 
-    /// The partitions whose replica here serves reads, and takes no appends for want of free space on its
-    /// disk; by name and in order.
+    /// Returns the sorted names of the replicas that reject appends for lack of space.
     pub fn lacking_space(&self) -> Vec<String> {
         let mut names: Vec<String> = self
             .table
@@ -129,24 +128,24 @@ impl Replicas {
         names
     }
 
-    /// Why replicas are damaged or could not be made and what is to be done, of the first hundred
-    /// of each by name.
+    /// Returns the cause and remedy for the first hundred corrupt and the first hundred unopened
+    /// replicas.
     pub fn out_of_service_reasons(&self) -> Vec<String> {
-        let own = self.context.broker_id;
+        let local_id = self.context.broker_id;
         let image = self.context.current_image();
         let mut damaged = self.table.damaged();
         damaged.sort_by(|(_, a), (_, b)| a.name.cmp(&b.name));
         let reason =
-            |(id, damage): &(_, super::damage::Damage)| damage.reason(image.partition(*id), own);
+            |(id, damage): &(_, super::damage::Damage)| damage.reason(image.partition(*id), local_id);
         let damaged = damaged.iter().take(REASONS_MAX).map(reason);
-        let refusals = self.table.refusals().into_iter();
-        let mut not_made: Vec<Refusal> = refusals.map(|(_, refusal)| refusal).collect();
-        not_made.sort_by(|a, b| a.name.cmp(&b.name));
-        let not_made = not_made
+        let failures = self.table.open_failures().into_iter();
+        let mut unopened: Vec<OpenFailure> = failures.map(|(_, failure)| failure).collect();
+        unopened.sort_by(|a, b| a.name.cmp(&b.name));
+        let unopened = unopened
             .into_iter()
             .take(REASONS_MAX)
-            .map(|it| format!("{}: {}; it is tried again every second", it.name, it.reason));
-        damaged.chain(not_made).collect()
+            .map(|entry| format!("{}: {}; it is tried again every second", entry.name, entry.reason));
+        damaged.chain(unopened).collect()
     }
 
     /// Replicas that are out of service because their log is damaged or gone.
@@ -154,32 +153,32 @@ impl Replicas {
         self.table.damaged().len()
     }
 
-    /// Damaged replicas that this run has begun anew.
-    pub fn replicas_begun_anew(&self) -> u64 {
-        self.begun_anew.load(Ordering::Relaxed)
+    /// Returns the number of corrupt replicas recreated since start-up.
+    pub fn recreated_replicas(&self) -> u64 {
+        self.recreated_count.load(Ordering::Relaxed)
     }
 
-    /// Every log directory, for people.
+    /// Returns the status of every log directory.
     pub fn dir_statuses(&self) -> Vec<DataDirStatus> {
         let handles = self.table.all();
-        let refusals = self.table.refusals();
-        let of = |id: DirectoryId| {
-            let open = handles.iter().filter(|it| it.directory_id() == id);
-            let refused = refusals.iter().map(|(_, it)| it);
-            let refused = refused.filter(|it| it.place == Some(id));
+        let failures = self.table.open_failures();
+        let status_of = |id: DirectoryId| {
+            let open = handles.iter().filter(|entry| entry.directory_id() == id);
+            let failed_opens = failures.iter().map(|(_, entry)| entry);
+            let failed_opens = failed_opens.filter(|entry| entry.log_dir == Some(id));
             DataDirStatus {
                 id: Some(id),
                 replicas: open.clone().count(),
-                lacking_space: open.filter(|it| it.status().lacks_space).count(),
-                not_made: refused.clone().count(),
-                not_made_for_space: refused.filter(|it| it.lacks_space).count(),
+                lacking_space: open.filter(|entry| entry.status().lacks_space).count(),
+                unopened: failed_opens.clone().count(),
+                unopened_for_space: failed_opens.filter(|entry| entry.lacks_space).count(),
                 ..DataDirStatus::default()
             }
         };
-        let taken = self.dirs.iter().map(|dir| DataDirStatus {
+        let usable = self.dirs.iter().map(|dir| DataDirStatus {
             path: dir.dir.data_dir().to_owned(),
             failure: dir.dir.context().health.failure().map(ToString::to_string),
-            ..of(dir.id())
+            ..status_of(dir.id())
         });
         let unusable = self
             .dirs
@@ -190,20 +189,20 @@ impl Replicas {
                 failure: Some(cause.clone()),
                 ..DataDirStatus::default()
             });
-        taken.chain(unusable).collect()
+        usable.chain(unusable).collect()
     }
 
     /// Every log directory with its replicas.
     pub fn log_dirs(&self) -> Vec<LogDirContent> {
         let handles = self.table.all();
-        let taken = self.dirs.iter().map(|dir| {
-            let here = handles.iter().filter(|it| it.directory_id() == dir.id());
+        let usable = self.dirs.iter().map(|dir| {
+            let here = handles.iter().filter(|entry| entry.directory_id() == dir.id());
             let path = dir.dir.data_dir();
             LogDirContent {
                 path: path.to_owned(),
                 has_failed: dir.has_failed(),
                 space: space(path),
-                replicas: here.map(in_dir).collect(),
+                replicas: here.map(describe_replica).collect(),
             }
         });
         let unusable = self.dirs.unusable().iter().map(|(path, _)| LogDirContent {
@@ -211,11 +210,11 @@ impl Replicas {
             has_failed: true,
             ..LogDirContent::default()
         });
-        taken.chain(unusable).collect()
+        usable.chain(unusable).collect()
     }
 }
 
-fn in_dir(replica: &PartitionHandle) -> ReplicaInDir {
+fn describe_replica(replica: &PartitionHandle) -> ReplicaInDir {
     let (size, status) = (replica.size(), replica.status());
     ReplicaInDir {
         partition: size.partition,
@@ -225,7 +224,7 @@ fn in_dir(replica: &PartitionHandle) -> ReplicaInDir {
 }
 
 fn space(path: &Path) -> Option<(u64, u64)> {
-    let found = rustix::fs::statvfs(path).ok()?;
-    let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
-    Some((bytes(found.f_blocks), bytes(found.f_bavail)))
+    let stats = rustix::fs::statvfs(path).ok()?;
+    let bytes = |blocks: u64| blocks.saturating_mul(stats.f_frsize);
+    Some((bytes(stats.f_blocks), bytes(stats.f_bavail)))
 }

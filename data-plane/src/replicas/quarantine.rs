@@ -1,4 +1,4 @@
-//! Damaged logs out of the way: kept under a name of their own, so many and no more.
+//! Quarantines corrupt logs by renaming them, up to a limit.
 
 use std::sync::atomic::Ordering;
 
@@ -6,19 +6,19 @@ use trimaran_types::{TopicId, TopicPartition};
 
 use super::{CreateError, DataDir, Replicas};
 
-/// Damaged logs that are kept, in one directory. Beyond, a damaged replica waits for a person: a
-/// disk with so many is not to be trusted with more, and old copies take up its space.
+/// The maximum number of quarantined logs. Beyond it an operator must intervene, because the disk
+/// is unreliable and the copies use its space.
 pub(super) const DAMAGED_LOGS_MAX: usize = 100;
 
 impl Replicas {
-    /// Sets a damaged log aside, durably, so that an empty one may take its place. Of one that is
-    /// gone, only what the directory knew is forgotten. Blocks.
+    /// Durably renames a corrupt log so that an empty one can replace it. For a missing log, only
+    /// the directory's records of it are removed. Blocks.
     ///
     /// # Errors
-    /// As many are kept as may be; or the directory refused.
+    /// Fails if the quarantine limit is reached or the directory operation fails.
     pub(super) fn quarantine(
         &self,
-        place: &DataDir,
+        log_dir: &DataDir,
         (topic_id, topic): (TopicId, &TopicPartition),
     ) -> Result<(), CreateError> {
         let failed = |cause| CreateError::SetAside {
@@ -26,15 +26,15 @@ impl Replicas {
             cause,
         };
         let kept = self.dirs.count_damaged();
-        let dir = place.dir.partition_dir(topic);
-        let is_there = place.dir.context().disk.list(&dir).is_ok();
-        if is_there && kept >= DAMAGED_LOGS_MAX {
+        let dir = log_dir.dir.partition_dir(topic);
+        let exists = log_dir.dir.context().disk.list(&dir).is_ok();
+        if exists && kept >= DAMAGED_LOGS_MAX {
             let partition = topic.clone();
             return Err(CreateError::TooManyDamaged { partition, kept });
         }
-        let moved = place.dir.give_up_damaged(topic_id, topic).map_err(failed)?;
+        let moved = log_dir.dir.retire_damaged(topic_id, topic).map_err(failed)?;
         let kept = self.dirs.count_damaged();
-        self.begun_anew.fetch_add(1, Ordering::Relaxed);
+        self.recreated_count.fetch_add(1, Ordering::Relaxed);
         tracing::warn!(
             partition = %topic, kept_as = ?moved, kept, kept_max = DAMAGED_LOGS_MAX,
             "a damaged replica is copied again from its leader: check the disk, and delete the old folder when the partition is in sync"

@@ -1,5 +1,5 @@
-//! Two brokers' replicas and fetchers in one process, which reach each other by calls; the controllers are
-//! played by the test.
+//! Tests two brokers' replicas and fetchers in one process, with direct calls as the network and
+//! simulated controllers.
 
 mod bad_disk;
 mod by_time_test;
@@ -32,14 +32,14 @@ use crate::partition::PartitionRole;
 const LONG: Duration = Duration::from_secs(20);
 
 impl Replicas {
-    /// The answer to a follower's first question.
+    /// Serves one fetch in a new session.
     async fn fetch_once(&self, request: ReplicaFetchRequest) -> ReplicaFetchResponse {
         let mut follower = FollowerSession::default();
-        let question = follower.question(request);
-        self.follower_fetch(&mut follower, question).await
+        let incremental = follower.to_incremental(request);
+        self.follower_fetch(&mut follower, incremental).await
     }
 
-    /// Finds a replica damaged; whether it was in service.
+    /// Marks a replica as corrupt, and returns whether it was in service.
     async fn set_damaged(&self, partition: TopicIdPartition, cause: DamageCause) -> bool {
         match self.get(partition) {
             Some(handle) => self.take_out_of_service(&handle, cause).await,
@@ -66,7 +66,7 @@ async fn records_reach_the_follower_before_they_are_acknowledged() {
     let leader = pair.broker(ONE).replicas.get(id).unwrap();
     let follower = pair.broker(TWO).replicas.get(id).unwrap();
     assert_eq!(read_all(&leader), read_all(&follower));
-    // Without more records, the follower hears of the high watermark when the long poll ends.
+    // Without more records, the follower learns the high watermark when the long poll ends.
     pair.until(TWO, id, |status| status.high_watermark == Offset(20))
         .await;
     let query = ReadQuery {
@@ -76,13 +76,13 @@ async fn records_reach_the_follower_before_they_are_acknowledged() {
         wait_ms: 0,
         isolation: Isolation::ReadUncommitted,
     };
-    let refusal = pair
+    let error = pair
         .broker(TWO)
         .replicas
         .read(id, &query)
         .await
         .unwrap_err();
-    assert_eq!(refusal.kafka_error(), KafkaError::NotLeaderOrFollower);
+    assert_eq!(error.kafka_error(), KafkaError::NotLeaderOrFollower);
     assert_eq!(pair.broker(ONE).replicas.waiting_append_bytes(), 0);
 }
 
@@ -121,12 +121,12 @@ async fn the_leadership_moves_back_and_forth() {
 }
 
 #[tokio::test]
-async fn what_a_deposed_leader_wrote_alone_is_cut() {
+async fn unreplicated_records_of_a_deposed_leader_are_truncated() {
     let pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     pair.append(ONE, id, "kept").await.unwrap();
-    // Broker 2 hears nothing more of broker 1; it is elected meanwhile.
-    pair.broker(TWO).fetchers.forget(id);
+    // Broker 2 stops fetching from broker 1 and is then elected.
+    pair.broker(TWO).fetchers.unfollow(id);
     let alone =
         pair.broker(ONE)
             .replicas
@@ -155,11 +155,11 @@ async fn a_dead_follower_is_waited_for_until_the_controllers_shrink_the_isr() {
 }
 
 #[tokio::test]
-async fn a_follower_that_has_told_of_no_sync_is_made_to_look_at_its_disk() {
+async fn follower_with_unflushed_records_gets_an_empty_result() {
     let pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     pair.append(ONE, id, "a").await.unwrap();
-    pair.broker(TWO).fetchers.forget(id);
+    pair.broker(TWO).fetchers.unfollow(id);
     let leader = &pair.broker(ONE).replicas;
     let broker_epoch = pair.image().brokers.get(TWO).unwrap().broker_epoch;
     let fetch = |flushed_end| FetchPartition {
@@ -170,7 +170,7 @@ async fn a_follower_that_has_told_of_no_sync_is_made_to_look_at_its_disk() {
         last_fetched_epoch: Some(LeaderEpoch(0)),
         log_start: Offset(0),
     };
-    for (flushed_end, answers) in [(Offset(0), 1), (Offset(1), 0)] {
+    for (flushed_end, expected_results) in [(Offset(0), 1), (Offset(1), 0)] {
         let request = ReplicaFetchRequest {
             replica_id: TWO,
             broker_epoch,
@@ -180,21 +180,21 @@ async fn a_follower_that_has_told_of_no_sync_is_made_to_look_at_its_disk() {
         };
         leader.fetch_once(request.clone()).await;
         let again = leader.fetch_once(request).await;
-        assert_eq!(again.partitions.len(), answers, "{flushed_end}: {again:?}");
+        assert_eq!(again.partitions.len(), expected_results, "{flushed_end}: {again:?}");
     }
 }
 
 #[tokio::test]
-async fn a_dead_follower_stops_nobody_for_longer_than_it_takes_to_leave_the_isr() {
+async fn dead_follower_throttles_appends_only_for_the_lag_time() {
     let lag_time_max = Duration::from_millis(300);
     let pair = Pair::start_with(lag_time_max).await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     pair.set_config(id, "min.insync.replicas", "1");
-    // The follower was level with the leader at this append, so its time begins no earlier.
-    let began = Instant::now();
+    // The follower is caught up at this append, so its lag time starts no earlier.
+    let started = Instant::now();
     pair.append(ONE, id, "a").await.unwrap();
     pair.broker(TWO).fetchers.stop();
-    // Three times what it may be behind, by a producer that does not wait for it.
+    // Append three times the lag limit with `acks=1`.
     let text = "x".repeat(usize::try_from(LAG_BYTES_MAX / 4).unwrap());
     for number in 1..=12 {
         let replicas = &pair.broker(ONE).replicas;
@@ -202,8 +202,8 @@ async fn a_dead_follower_stops_nobody_for_longer_than_it_takes_to_leave_the_isr(
         assert_eq!(appended.await.unwrap().base_offset, Some(Offset(number)));
         let status = replicas.get(id).unwrap().status();
         let is_in_isr = pair.image().partition(id).unwrap().isr.contains(&TWO);
-        // Its time may be over a moment before the controllers have answered.
-        let is_timeout_over = began.elapsed() >= lag_time_max - Duration::from_millis(1);
+        // The lag time may expire just before the controllers respond.
+        let is_timeout_over = started.elapsed() >= lag_time_max - Duration::from_millis(1);
         assert!(
             !is_in_isr || status.log_end <= Offset(6) || is_timeout_over,
             "{status:?}"
@@ -213,7 +213,7 @@ async fn a_dead_follower_stops_nobody_for_longer_than_it_takes_to_leave_the_isr(
 }
 
 #[tokio::test]
-async fn a_deleted_topic_makes_room_for_one_of_the_same_name() {
+async fn deleted_topic_can_be_recreated_with_the_same_name() {
     let pair = Pair::start().await;
     let first = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     pair.append(ONE, first, "old").await.unwrap();
@@ -222,8 +222,8 @@ async fn a_deleted_topic_makes_room_for_one_of_the_same_name() {
     let appended = pair.append(ONE, second, "new").await.unwrap();
     assert_eq!(appended.base_offset, Some(Offset(0)));
     assert!(pair.broker(ONE).replicas.get(first).is_none());
-    let refusal = pair.append(ONE, first, "late").await.unwrap_err();
-    assert_eq!(refusal.kafka_error(), KafkaError::NotLeaderOrFollower);
+    let error = pair.append(ONE, first, "late").await.unwrap_err();
+    assert_eq!(error.kafka_error(), KafkaError::NotLeaderOrFollower);
 }
 
 #[tokio::test]
@@ -236,7 +236,7 @@ async fn a_restart_finds_its_logs_and_sets_strays_aside() {
     assert!(pair.stop(ONE).await, "marked as cleanly shut down");
     // While it is down, a topic goes, and another takes its name.
     pair.delete(gone);
-    let again = pair.create_unseen("gone", &[ONE, TWO]);
+    let again = pair.create_without_waiting("gone", &[ONE, TWO]);
     pair.elect(kept, TWO);
     pair.elect(kept, ONE);
     let report = pair.restart(ONE).await;
@@ -279,13 +279,13 @@ async fn idle_partitions_cost_a_fetch_for_each_long_poll() {
     pair.append(ONE, first, "a").await.unwrap();
     let before = pair.fetches();
     tokio::time::sleep(Duration::from_millis(1_200)).await;
-    // Broker 1 leads; broker 2 asks every 500 ms, and once more for the last high watermark.
+    // Broker 2 fetches every 500 ms, and once more for the last high watermark.
     let idle = pair.fetches() - before;
     assert!(idle <= 5, "{idle} fetches in 1.2 s");
 }
 
 #[tokio::test]
-async fn an_idle_time_longer_than_the_lag_limit_costs_nobody_its_place() {
+async fn idle_period_longer_than_the_lag_time_keeps_the_isr() {
     let pair = Pair::start_with(Duration::from_millis(1_500)).await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     pair.append(ONE, id, "a").await.unwrap();
@@ -297,7 +297,7 @@ async fn an_idle_time_longer_than_the_lag_limit_costs_nobody_its_place() {
 }
 
 #[tokio::test]
-async fn a_lost_log_is_not_made_anew_while_others_count_on_it() {
+async fn lost_log_is_not_recreated_while_it_is_in_the_isr() {
     let mut pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     pair.append(ONE, id, "a").await.unwrap();
@@ -307,7 +307,7 @@ async fn a_lost_log_is_not_made_anew_while_others_count_on_it() {
     pair.until_out_of_service(ONE, &["flights-0"]).await;
     assert!(!pair.log_dir(ONE, "flights-0").exists());
     assert!(pair.broker(ONE).replicas.get(id).is_none());
-    // The other one has all of it: this one may begin anew.
+    // Broker 2 has all records, so the lost replica may be recreated.
     pair.set_isr(id, TWO, &[TWO]);
     pair.until_isr(id, &[TWO, ONE]).await;
     pair.until_out_of_service(ONE, &[]).await;

@@ -1,4 +1,4 @@
-//! [`DamageReport`]: what the controllers are to hear of single replicas.
+//! [`DamageReport`]: the per-replica state that heartbeats report to the controllers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,73 +15,73 @@ use trimaran_types::{PartitionIndex, TopicId, TopicIdPartition};
 use super::Replicas;
 use super::damage::is_marked_lost;
 
-/// How often it is looked which partitions are written to.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// One that was not written to before is told sooner, with others that come in this time.
-const GATHER_WRITES: Duration = Duration::from_millis(50);
+/// The interval between updates of the recently written partitions.
+const WRITE_REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// A newly written partition is reported after this delay, which batches it with others.
+const NEW_WRITE_DELAY: Duration = Duration::from_millis(50);
 
-/// What the next heartbeats say of single replicas, until the metadata shows it.
+/// The per-replica part of a heartbeat. Each list is capped at what one heartbeat can carry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DamageReport {
-    /// Replicas that are damaged or gone; no more than one heartbeat takes.
+    /// Replicas that are corrupt or missing.
     pub damaged: Vec<DamagedReplica>,
-    /// Replicas that are there although the metadata has them as lost; likewise.
+    /// Replicas that exist although the metadata marks them as lost.
     pub restored: Vec<TopicIdPartition>,
-    /// Replicas that have lacked free space for some seconds, leaders first; likewise.
+    /// Replicas that have been out of space for several seconds, leaders first.
     pub lacking_space: Vec<TopicIdPartition>,
-    /// Partitions that are led here and that clients write to, by topic; likewise.
+    /// Local leaders with recent client writes, by topic.
     pub written: BTreeMap<TopicId, Vec<PartitionIndex>>,
     /// The other brokers that this one can and cannot reach.
     pub peers: PeerReachability,
-    /// There is more of the damaged or restored than fits: a broker that is not in service yet must not ask for it.
+    /// Whether `damaged` or `restored` was truncated. If so, a fenced broker must not request
+    /// unfencing.
     pub has_more: bool,
 }
 
-/// What was last told, and what goes into it that only time shows.
+/// The current report and its time-dependent input.
 #[derive(Debug, Default)]
 pub(super) struct Reports {
-    told: watch::Sender<Arc<DamageReport>>,
+    current: watch::Sender<Arc<DamageReport>>,
     /// Replicas that have lacked free space for long.
     lacking_space: Mutex<Vec<TopicIdPartition>>,
 }
 
 impl Replicas {
-    /// What the heartbeats are to say, as it was last made.
+    /// Returns a receiver for the current report.
     #[must_use]
     pub fn reports(&self) -> watch::Receiver<Arc<DamageReport>> {
-        self.reports.told.subscribe()
+        self.reports.current.subscribe()
     }
 
     /// Whether the report names replicas that are damaged or restored.
     pub(crate) fn has_reported(&self) -> bool {
-        let told = self.reports.told.borrow();
-        !(told.damaged.is_empty() && told.restored.is_empty())
+        let current = self.reports.current.borrow();
+        !(current.damaged.is_empty() && current.restored.is_empty())
     }
 
-    /// Makes the report anew against what the metadata shows. Nothing of a failed directory: that is
-    /// reported as a whole.
+    /// Rebuilds the report against `image`. Failed directories are reported separately.
     pub fn update_report(&self, image: &MetadataImage) {
-        // Made in here, so that of two that are made at once the later one stays.
-        self.reports.told.send_if_modified(|told| {
+        // Build it under the channel's lock, so that the later of two concurrent updates wins.
+        self.reports.current.send_if_modified(|current| {
             let report = if self.dirs.have_all_failed() {
                 DamageReport::default()
             } else {
-                self.report(image, told)
+                self.report(image, current)
             };
-            let differs = **told != report;
+            let differs = **current != report;
             if differs {
-                *told = Arc::new(report);
+                *current = Arc::new(report);
             }
             differs
         });
     }
 
     fn report(&self, image: &MetadataImage, previous: &DamageReport) -> DamageReport {
-        let own = self.context.broker_id;
+        let local_id = self.context.broker_id;
         let mut damaged = Vec::new();
         for (partition, damage) in self.table.damaged() {
             let state = image.partition(partition);
-            if state.is_some_and(|state| damage.must_be_reported(state, own)) {
+            if state.is_some_and(|state| damage.must_be_reported(state, local_id)) {
                 damaged.push(DamagedReplica {
                     partition,
                     cause: damage.cause,
@@ -90,12 +90,12 @@ impl Replicas {
             }
         }
         damaged.sort_by_key(|replica| replica.partition);
-        let mut restored = self.table.found_in_order();
+        let mut restored = self.table.existing_at_startup();
         restored.retain(|partition| {
             image.partition(*partition).is_some_and(|state| {
-                is_marked_lost(state, own)
+                is_marked_lost(state, local_id)
                     && state.leader.is_none()
-                    && state.last_known_eligible.contains(&own)
+                    && state.last_known_eligible.contains(&local_id)
             })
         });
         let has_more =
@@ -112,20 +112,20 @@ impl Replicas {
         }
     }
 
-    /// Has the heartbeats tell which partitions are written to, until it is dropped.
+    /// Keeps the report's recently written partitions up to date, until dropped.
     pub async fn watch_writes(self: Arc<Self>) {
-        let mut interval = tokio::time::interval(LOOK_EVERY);
+        let mut interval = tokio::time::interval(WRITE_REPORT_INTERVAL);
         interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 _ = interval.tick() => {}
-                () = self.parts.written.news() => tokio::time::sleep(GATHER_WRITES).await,
+                () = self.shared.written.wait_for_new_partition() => tokio::time::sleep(NEW_WRITE_DELAY).await,
             }
-            let written = self.parts.written.look(self.parts.clock.now());
-            self.reports.told.send_if_modified(|told| {
-                let differs = told.written != written;
+            let written = self.shared.written.snapshot(self.shared.clock.now());
+            self.reports.current.send_if_modified(|current| {
+                let differs = current.written != written;
                 if differs {
-                    Arc::make_mut(told).written = written;
+                    Arc::make_mut(current).written = written;
                 }
                 differs
             });
@@ -134,7 +134,7 @@ impl Replicas {
 
     /// Adds the result of a round of probes to the next heartbeats.
     pub(crate) fn report_peers(&self, peers: PeerReachability) {
-        self.reports.told.send_if_modified(|report| {
+        self.reports.current.send_if_modified(|report| {
             if report.peers == peers {
                 return false;
             }
@@ -152,12 +152,12 @@ impl Replicas {
         });
     }
 
-    /// These replicas have lacked free space for so long that heartbeats tell of them.
-    pub(super) fn tell_lacking(&self, lacking: Vec<TopicIdPartition>) {
-        let mut told = self.reports.lacking_space.lock();
-        let differs = *told != lacking;
-        *told = lacking;
-        drop(told);
+    /// Sets the replicas to report as persistently out of space.
+    pub(super) fn report_out_of_space(&self, lacking: Vec<TopicIdPartition>) {
+        let mut current = self.reports.lacking_space.lock();
+        let differs = *current != lacking;
+        *current = lacking;
+        drop(current);
         if differs {
             self.update_report(&self.context.current_image());
         }

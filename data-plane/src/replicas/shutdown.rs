@@ -1,9 +1,8 @@
-//! The end: leaderships, then logs and checkpoints, and the directories' marks last of all.
+//! Controlled shutdown: hands over leadership, closes the logs, writes checkpoints and finally the
+//! clean-shutdown markers.
 //!
-//! A leadership that moves while appends wait leaves their callers in doubt: the next leader may
-//! have the records, or not. So a broker that is about to stop takes no more appends first, lets
-//! those that it took be answered, and only then asks for its leaderships to be moved. What it
-//! refuses meanwhile was surely not written, and is tried again at the next leader.
+//! A leader change leaves pending appends with an unknown outcome. The broker therefore first
+//! rejects new appends, which clients can safely retry, and drains the pending ones.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,14 +12,14 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 use trimaran_types::{DirectoryId, KafkaError, TopicPartition};
 
 use super::Replicas;
-use crate::partition::{Closing, PartitionError, not_serving};
+use crate::partition::{CloseMode, PartitionError, not_serving};
 
 /// Logs that are closed at once; each may sync.
-const CLOSED_AT_ONCE: usize = 16;
+const CONCURRENT_CLOSES_MAX: usize = 16;
 
 impl Replicas {
-    /// Refuses every further append, and waits until those that were taken are answered, at most
-    /// `timeout`. Tells whether all of them were.
+    /// Rejects new appends and waits up to `timeout` for the pending ones. Returns whether all
+    /// completed.
     pub async fn resign(&self, timeout: Duration) -> bool {
         self.appends.close();
         tokio::time::timeout(timeout, self.appends.wait())
@@ -33,11 +32,12 @@ impl Replicas {
         self.appends.is_closed()
     }
 
-    /// Counts an append in, until the token is dropped.
+    /// Tracks an append until the token is dropped. The token is taken before the check, so that
+    /// `resign` misses no append.
     ///
     /// # Errors
-    /// This broker resigns. The count comes before the look, so that no append is overlooked.
-    pub(super) fn count_in(
+    /// Fails if this broker is resigning.
+    pub(super) fn track_append(
         &self,
         partition: &TopicPartition,
     ) -> Result<TaskTrackerToken, PartitionError> {
@@ -49,9 +49,9 @@ impl Replicas {
         Ok(token)
     }
 
-    /// Closes every replica and marks the directories as cleanly shut down whose logs are all
-    /// durable; each by itself, so that a disk that hangs leaves no other unmarked. Fetchers and assignments must
-    /// have been stopped. Tells whether all were marked.
+    /// Closes every replica and marks each fully durable directory as cleanly shut down,
+    /// independently of the others. Fetchers and assignments must be stopped first. Returns whether
+    /// all directories were marked.
     pub async fn shutdown(self: &Arc<Self>) -> bool {
         let each = self.dirs.ids().into_iter().map(|id| self.shutdown_in(id));
         let marked = futures_util::future::join_all(each).await;
@@ -59,10 +59,10 @@ impl Replicas {
     }
 
     async fn shutdown_in(self: &Arc<Self>, id: DirectoryId) -> bool {
-        let own = self.table.open_where(|handle| handle.directory_id() == id);
-        let mut closing = futures_util::stream::iter(own)
+        let handles = self.table.open_where(|handle| handle.directory_id() == id);
+        let mut closing = futures_util::stream::iter(handles)
             .map(|handle| async move {
-                let cause = handle.close(Closing::Clean).await.err()?;
+                let cause = handle.close(CloseMode::Clean).await.err()?;
                 tracing::error!(
                     partition = %handle.topic(),
                     cause,
@@ -70,7 +70,7 @@ impl Replicas {
                 );
                 Some(())
             })
-            .buffer_unordered(CLOSED_AT_ONCE);
+            .buffer_unordered(CONCURRENT_CLOSES_MAX);
         let mut are_closed = true;
         while let Some(failed) = closing.next().await {
             are_closed &= failed.is_none();
@@ -87,7 +87,7 @@ impl Replicas {
         };
         self.checkpoint_dir_now(dir, true);
         let path = dir.dir.data_dir().display();
-        // A damaged log is in one of them; which one is not remembered.
+        // A corrupt log's directory is not tracked, so any corrupt log counts.
         let is_whole = self.table.damaged().is_empty() && !self.table.has_unopened_in(id);
         if !is_whole || !are_closed {
             tracing::warn!(

@@ -1,12 +1,10 @@
-//! [`SpaceWatch`]: replicas that lack free space for so long that others should lead in their place.
+//! [`SpaceWatch`]: reports replicas that stay out of disk space, so that leadership moves away.
 //!
-//! A leader that finds no free space refuses appends at once; for some seconds that may be a neighbour's
-//! burst, or retention at work, and a new leader epoch would cost more. After [`TIMEOUT`] the
-//! heartbeats tell of it, and go on until the replica has free space, whatever its role is by then: who has
-//! handed over must not be given the leadership back by the next one who has none.
+//! A brief shortage is not worth an election, so reporting starts after [`TIMEOUT`]. It continues
+//! after resigning, so that leadership does not return to a full disk.
 //!
-//! A follower that has all records appends nothing, so it would never find out that there is free space
-//! again. Therefore its directory is tried now and then. A leader finds out by its producers.
+//! A caught-up follower appends nothing and would never notice free space, so its directory is
+//! probed periodically.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,15 +17,15 @@ use trimaran_types::{DirectoryId, TopicIdPartition};
 use super::Replicas;
 use crate::partition::{Event, PartitionHandle, PartitionRole};
 
-/// How often it is looked who lacks free space.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The interval between checks for full disks.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a replica lacks free space before the controllers hear of it: longer than a burst of another
-/// log takes to be cut short, shorter than producers give up (`delivery.timeout.ms`, two minutes).
+/// How long a replica is out of space before it is reported: longer than a burst, and shorter than
+/// `delivery.timeout.ms` (two minutes).
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Looks between two tries of a directory.
-const LOOKS_BETWEEN_TRIES: u32 = 5;
+/// The number of checks between probes of a directory.
+const CHECKS_PER_PROBE: u32 = 5;
 
 /// Space that a directory must have to count as having some: the largest batch that a topic takes by
 /// default.
@@ -43,9 +41,9 @@ struct SpaceWatch {
 type Lacking = (TopicIdPartition, bool);
 
 impl SpaceWatch {
-    /// Takes in who lacks free space, and tells who has for too long: leaders first, by partition, no more
-    /// than a heartbeat takes.
-    fn look(&mut self, now: Instant, lacking: &[Lacking]) -> Vec<TopicIdPartition> {
+    /// Records the replicas that are out of space, and returns those past the timeout: leaders
+    /// first, up to the heartbeat limit.
+    fn update(&mut self, now: Instant, lacking: &[Lacking]) -> Vec<TopicIdPartition> {
         let ids: BTreeSet<TopicIdPartition> = lacking.iter().map(|(id, _)| *id).collect();
         self.since.retain(|id, _| ids.contains(id));
         for id in ids {
@@ -55,14 +53,14 @@ impl SpaceWatch {
             let since = self.since.get(id);
             since.is_some_and(|since| now.saturating_duration_since(*since) >= TIMEOUT)
         };
-        let mut told: Vec<(bool, TopicIdPartition)> = lacking
+        let mut reported: Vec<(bool, TopicIdPartition)> = lacking
             .iter()
             .filter(|(id, _)| for_long(id))
             .map(|(id, leads)| (!leads, *id))
             .collect();
-        told.sort_unstable();
-        told.truncate(REPLICAS_REPORTED_MAX);
-        told.into_iter().map(|(_, id)| id).collect()
+        reported.sort_unstable();
+        reported.truncate(REPLICAS_REPORTED_MAX);
+        reported.into_iter().map(|(_, id)| id).collect()
     }
 }
 
@@ -71,14 +69,14 @@ fn leads(handle: &PartitionHandle) -> bool {
 }
 
 impl Replicas {
-    /// Watches who lacks free space until it is dropped.
+    /// Monitors replicas that are out of space, until dropped.
     pub async fn watch_free_space(self: Arc<Self>) {
         let mut watch = SpaceWatch::default();
-        let mut interval = tokio::time::interval(LOOK_EVERY);
+        let mut interval = tokio::time::interval(CHECK_INTERVAL);
         interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        for look in 1_u32.. {
+        for check in 1_u32.. {
             interval.tick().await;
-            let alarm = &self.parts.alarms.lacks_space;
+            let alarm = &self.shared.alarms.out_of_space;
             let mut lacking = match alarm.take() {
                 true => self.table.open_where(|handle| handle.status().lacks_space),
                 false => Vec::new(),
@@ -87,26 +85,26 @@ impl Replicas {
                 alarm.raise();
             }
             let now: Vec<Lacking> = lacking.iter().map(|it| (it.id(), leads(it))).collect();
-            self.tell_lacking(watch.look(Instant::now(), &now));
+            self.report_out_of_space(watch.update(Instant::now(), &now));
             lacking.retain(|handle| !leads(handle));
-            if look.is_multiple_of(LOOKS_BETWEEN_TRIES) && !lacking.is_empty() {
-                self.look_for_space(lacking).await;
+            if check.is_multiple_of(CHECKS_PER_PROBE) && !lacking.is_empty() {
+                self.probe_free_space(lacking).await;
             }
         }
     }
 
-    /// Tells the followers among these whose directory has free space.
-    async fn look_for_space(self: &Arc<Self>, lacking: Vec<PartitionHandle>) {
+    /// Notifies the given followers whose directory has free space again.
+    async fn probe_free_space(self: &Arc<Self>, lacking: Vec<PartitionHandle>) {
         let ids: BTreeSet<DirectoryId> =
             lacking.iter().map(PartitionHandle::directory_id).collect();
         let replicas = Arc::clone(self);
-        let looked = tokio::task::spawn_blocking(move || {
-            let mut found = ids;
-            found.retain(|id| replicas.has_free_space(*id));
-            found
+        let probe = tokio::task::spawn_blocking(move || {
+            let mut with_space = ids;
+            with_space.retain(|id| replicas.has_free_space(*id));
+            with_space
         });
-        let found = match looked.await {
-            Ok(found) => found,
+        let with_space = match probe.await {
+            Ok(with_space) => with_space,
             Err(error) => {
                 tracing::error!(
                     %error,
@@ -116,18 +114,18 @@ impl Replicas {
             }
         };
         for handle in lacking {
-            if found.contains(&handle.directory_id()) {
-                handle.send(Event::SpaceFound).await;
+            if with_space.contains(&handle.directory_id()) {
+                handle.send(Event::SpaceAvailable).await;
             }
         }
     }
 
     /// Whether the directory has free space for an append of a usual size; blocks.
     pub(crate) fn has_free_space(&self, id: DirectoryId) -> bool {
-        let Some(place) = self.dirs.get(id) else {
+        let Some(log_dir) = self.dirs.get(id) else {
             return false;
         };
-        place
+        log_dir
             .dir()
             .has_free_space(SPACE_BYTES_MIN)
             .unwrap_or_else(|error| {
@@ -154,19 +152,19 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_is_told_of_after_a_while_and_until_it_has_free_space() {
+    fn replica_is_reported_after_the_timeout_until_it_has_space() {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         let mut watch = SpaceWatch::default();
-        assert_eq!(watch.look(at(0), &[(id(1), true)]), []);
-        assert_eq!(watch.look(at(4_999), &[(id(1), true), (id(2), false)]), []);
-        assert_eq!(watch.look(at(5_000), &[(id(1), true)]), [id(1)]);
-        // It leads no more, which is no free space.
-        assert_eq!(watch.look(at(6_000), &[(id(1), false)]), [id(1)]);
-        assert_eq!(watch.look(at(7_000), &[]), []);
-        assert_eq!(watch.look(at(8_000), &[(id(1), true)]), []);
-        assert_eq!(watch.look(at(12_999), &[(id(1), true)]), []);
-        assert_eq!(watch.look(at(13_000), &[(id(1), true)]), [id(1)]);
+        assert_eq!(watch.update(at(0), &[(id(1), true)]), []);
+        assert_eq!(watch.update(at(4_999), &[(id(1), true), (id(2), false)]), []);
+        assert_eq!(watch.update(at(5_000), &[(id(1), true)]), [id(1)]);
+        // Losing leadership does not end the report.
+        assert_eq!(watch.update(at(6_000), &[(id(1), false)]), [id(1)]);
+        assert_eq!(watch.update(at(7_000), &[]), []);
+        assert_eq!(watch.update(at(8_000), &[(id(1), true)]), []);
+        assert_eq!(watch.update(at(12_999), &[(id(1), true)]), []);
+        assert_eq!(watch.update(at(13_000), &[(id(1), true)]), [id(1)]);
     }
 
     #[test]
@@ -174,13 +172,13 @@ mod tests {
         let start = Instant::now();
         let mut watch = SpaceWatch::default();
         let lacking: Vec<Lacking> = (0..1_500).map(|it| (id(it), it % 2 == 1)).collect();
-        assert_eq!(watch.look(start, &lacking), []);
-        let told = watch.look(start + TIMEOUT, &lacking);
-        assert_eq!(told.len(), REPLICAS_REPORTED_MAX);
+        assert_eq!(watch.update(start, &lacking), []);
+        let reported = watch.update(start + TIMEOUT, &lacking);
+        assert_eq!(reported.len(), REPLICAS_REPORTED_MAX);
         let leaders: Vec<_> = (0..750).map(|it| id(2 * it + 1)).collect();
-        assert_eq!(told[..750], leaders);
+        assert_eq!(reported[..750], leaders);
         assert_eq!(
-            told[750..],
+            reported[750..],
             (0..250).map(|it| id(2 * it)).collect::<Vec<_>>()
         );
     }

@@ -1,4 +1,4 @@
-//! [`Replica`]: where each replica of this broker stands; and the table of all of them.
+//! [`ReplicaTable`]: the lifecycle state of each local replica.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -7,25 +7,25 @@ use parking_lot::RwLock;
 use tokio::sync::Notify;
 use trimaran_types::{DirectoryId, LeaderEpoch, TopicIdPartition, TopicPartition};
 
-use super::create::Known;
-use super::damage::{Damage, Found};
+use super::create::LogOrigin;
+use super::damage::{Damage, DamageStage};
 use crate::partition::PartitionHandle;
 
-/// One replica, from the metadata's first word of it to the last.
+/// The lifecycle state of one replica.
 #[derive(Debug, Clone)]
 pub(super) enum Replica {
-    /// Its log could not be opened or made yet. That is tried until it can.
+    /// The log failed to open and is being retried.
     Opening {
-        refusal: Refusal,
-        /// For one of the last run: where it was found, and what it is measured by. As a log that begins
-        /// now it would be measured by less.
-        found: Option<(DirectoryId, Known)>,
+        failure: OpenFailure,
+        /// For a log that existed at start-up, its directory and origin, so that a retry validates
+        /// it just as strictly.
+        on_disk: Option<(DirectoryId, LogOrigin)>,
     },
-    /// It has an owner, whose status tells whether it leads, follows, waits for a leader or has failed.
+    /// The replica has an owner, which publishes its role.
     Open {
         handle: PartitionHandle,
-        /// It goes on with the log of an earlier run.
-        is_found: bool,
+        /// Whether the log existed at start-up.
+        existed_at_startup: bool,
         /// A reader met damaged bytes.
         is_suspect: bool,
     },
@@ -33,16 +33,16 @@ pub(super) enum Replica {
     Damaged {
         damage: Damage,
         /// Why no other log could be made in its place, where that was tried.
-        refusal: Option<Refusal>,
+        failure: Option<OpenFailure>,
     },
 }
 
 /// Why a log could not be opened or made.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Refusal {
+pub(super) struct OpenFailure {
     pub(super) name: TopicPartition,
     /// Where it belongs.
-    pub(super) place: Option<DirectoryId>,
+    pub(super) log_dir: Option<DirectoryId>,
     /// The cause, as the last try ended.
     pub(super) reason: String,
     /// There is no free space on the disk, or no descriptor left.
@@ -50,10 +50,10 @@ pub(super) struct Refusal {
 }
 
 impl Replica {
-    const fn refusal(&self) -> Option<&Refusal> {
+    const fn failure(&self) -> Option<&OpenFailure> {
         match self {
-            Self::Opening { refusal, .. } => Some(refusal),
-            Self::Damaged { refusal, .. } => refusal.as_ref(),
+            Self::Opening { failure, .. } => Some(failure),
+            Self::Damaged { failure, .. } => failure.as_ref(),
             Self::Open { .. } => None,
         }
     }
@@ -63,9 +63,9 @@ impl Replica {
 #[derive(Debug, Default)]
 pub struct ReplicaTable {
     replicas: RwLock<HashMap<TopicIdPartition, Replica>>,
-    /// Told when there is a suspect.
+    /// Notified when a replica is marked as suspect.
     pub(super) suspicion: Notify,
-    /// Told when a damaged replica has ended, for the assignments.
+    /// Notified when a corrupt replica has stopped.
     pub(super) damage_ended: Notify,
 }
 
@@ -82,7 +82,7 @@ impl ReplicaTable {
     pub(crate) fn directory_of(&self, partition: TopicIdPartition) -> Option<DirectoryId> {
         match self.replicas.read().get(&partition)? {
             Replica::Open { handle, .. } => Some(handle.directory_id()),
-            Replica::Opening { found, .. } => found.as_ref().map(|(place, _)| *place),
+            Replica::Opening { on_disk, .. } => on_disk.as_ref().map(|(log_dir, _)| *log_dir),
             Replica::Damaged { .. } => None,
         }
     }
@@ -95,13 +95,13 @@ impl ReplicaTable {
         })
     }
 
-    /// The open replicas that `is_meant` says yes to, in no order. Of thousands that lie idle none is touched.
+    /// Returns the open replicas that match `predicate`, without waking their owners.
     pub(super) fn open_where(
         &self,
-        is_meant: impl Fn(&PartitionHandle) -> bool,
+        predicate: impl Fn(&PartitionHandle) -> bool,
     ) -> Vec<PartitionHandle> {
         self.select(|_, replica| match replica {
-            Replica::Open { handle, .. } if is_meant(handle) => Some(handle.clone()),
+            Replica::Open { handle, .. } if predicate(handle) => Some(handle.clone()),
             _ => None,
         })
     }
@@ -127,46 +127,46 @@ impl ReplicaTable {
         self.replicas.write().remove(&partition)
     }
 
-    /// The log could not be opened or made; whether that is news.
-    pub(super) fn refuse(&self, partition: TopicIdPartition, refusal: Refusal) -> bool {
+    /// Records a failed open, and returns whether it is the first.
+    pub(super) fn record_open_failure(&self, partition: TopicIdPartition, failure: OpenFailure) -> bool {
         match self.replicas.write().entry(partition) {
-            Entry::Vacant(place) => {
-                let found = None;
-                place.insert(Replica::Opening { refusal, found });
+            Entry::Vacant(log_dir) => {
+                let on_disk = None;
+                log_dir.insert(Replica::Opening { failure, on_disk });
                 true
             }
             Entry::Occupied(mut known) => match known.get_mut() {
-                Replica::Opening { refusal: last, .. } => {
-                    *last = refusal;
+                Replica::Opening { failure: last, .. } => {
+                    *last = failure;
                     false
                 }
-                Replica::Damaged { refusal: last, .. } => last.replace(refusal).is_none(),
+                Replica::Damaged { failure: last, .. } => last.replace(failure).is_none(),
                 Replica::Open { .. } => false,
             },
         }
     }
 
-    /// The damaged replica waits for others: nothing is tried in its place.
-    pub(super) fn await_others(&self, partition: TopicIdPartition) {
-        if let Some(Replica::Damaged { refusal, .. }) = self.replicas.write().get_mut(&partition) {
-            *refusal = None;
+    /// Stops retrying a corrupt replica until the metadata changes.
+    pub(super) fn clear_open_failure(&self, partition: TopicIdPartition) {
+        if let Some(Replica::Damaged { failure, .. }) = self.replicas.write().get_mut(&partition) {
+            *failure = None;
         }
     }
 
     /// The replicas whose log could not be opened or made, in no order.
-    pub(super) fn refusals(&self) -> Vec<(TopicIdPartition, Refusal)> {
-        self.select(|id, replica| Some((id, replica.refusal()?.clone())))
+    pub(super) fn open_failures(&self) -> Vec<(TopicIdPartition, OpenFailure)> {
+        self.select(|id, replica| Some((id, replica.failure()?.clone())))
     }
 
     /// Whether a log of the last run that lies in the directory was not opened yet. What the last stop left
     /// of its tail was not looked at, so the directory cannot be called clean.
     pub(super) fn has_unopened_in(&self, directory: DirectoryId) -> bool {
-        let is_here = |replica: &Replica| matches!(replica, Replica::Opening { found: Some((place, _)), .. } if *place == directory);
+        let is_here = |replica: &Replica| matches!(replica, Replica::Opening { on_disk: Some((log_dir, _)), .. } if *log_dir == directory);
         self.replicas.read().values().any(is_here)
     }
 
-    /// A reader of this very replica met damaged bytes; `false` when another one was begun in its place.
-    pub(super) fn suspect(&self, suspected: &PartitionHandle) -> bool {
+    /// Marks this instance as suspected corrupt. Returns `false` if it is no longer open.
+    pub(super) fn mark_suspect(&self, suspected: &PartitionHandle) -> bool {
         match self.replicas.write().get_mut(&suspected.id()) {
             Some(Replica::Open {
                 handle, is_suspect, ..
@@ -179,7 +179,7 @@ impl ReplicaTable {
         }
     }
 
-    /// Whether this very replica is open, not one that was begun in its place.
+    /// Returns whether this instance of the replica is open.
     pub(super) fn has(&self, handle: &PartitionHandle) -> bool {
         self.get(handle.id()).is_some_and(|it| it.is_same(handle))
     }
@@ -203,8 +203,8 @@ impl ReplicaTable {
         };
         let is_open = matches!(replica, Replica::Open { handle: it, .. } if it.is_same(handle));
         if is_open {
-            let refusal = None;
-            *replica = Replica::Damaged { damage, refusal };
+            let failure = None;
+            *replica = Replica::Damaged { damage, failure };
         }
         is_open
     }
@@ -212,7 +212,7 @@ impl ReplicaTable {
     /// The owner of a damaged replica has ended; `leader_epoch` is the last that it may have served in.
     pub(super) fn damage_ended(&self, partition: TopicIdPartition, leader_epoch: LeaderEpoch) {
         if let Some(Replica::Damaged { damage, .. }) = self.replicas.write().get_mut(&partition) {
-            damage.found = Found::Ended(leader_epoch);
+            damage.stage = DamageStage::Stopped(leader_epoch);
         }
         self.damage_ended.notify_one();
     }
@@ -225,11 +225,11 @@ impl ReplicaTable {
         })
     }
 
-    /// The replicas that go on with the log of an earlier run, in order.
-    pub(super) fn found_in_order(&self) -> Vec<TopicIdPartition> {
-        let is_found = |replica: &Replica| matches!(replica, Replica::Open { is_found: true, .. });
-        let mut found = self.select(|id, replica| is_found(replica).then_some(id));
-        found.sort_unstable();
-        found
+    /// Returns the sorted open replicas whose logs existed at start-up.
+    pub(super) fn existing_at_startup(&self) -> Vec<TopicIdPartition> {
+        let existed_at_startup = |replica: &Replica| matches!(replica, Replica::Open { existed_at_startup: true, .. });
+        let mut existing = self.select(|id, replica| existed_at_startup(replica).then_some(id));
+        existing.sort_unstable();
+        existing
     }
 }

@@ -15,72 +15,73 @@ pub struct BrokersImage {
     by_id: OrdMap<BrokerId, Arc<BrokerRegistration>>,
 }
 
-/// One broker as registered.
+/// The registration of one broker.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct BrokerRegistration {
-    /// The broker.
+    /// The id of the broker.
     pub broker_id: BrokerId,
-    /// The run of its process.
+    /// Identifies one run of the broker's process.
     pub incarnation_id: IncarnationId,
-    /// The registration.
+    /// Identifies this registration.
     pub broker_epoch: BrokerEpoch,
-    /// Where clients reach it, as `host:port`.
+    /// The address for HTTP clients, as `host:port`.
     pub client_address: String,
-    /// Where the other nodes reach it, as `host:port`.
+    /// The address for other nodes, as `host:port`.
     pub inter_node_address: String,
-    /// Where Kafka's clients reach it; absent for a broker that does not speak their protocol.
+    /// The address for Kafka clients, or `None` if the broker does not serve the Kafka protocol.
     pub kafka_address: Option<String>,
-    /// The failure domain it stands in.
+    /// The broker's failure domain.
     pub rack: Option<String>,
-    /// Its log directories in working order.
+    /// The broker's log directories that have not failed.
     pub directories: Vec<DirectoryId>,
-    /// Whether it is out of service.
+    /// Whether the broker is fenced, and therefore out of service.
     pub fenced: bool,
-    /// Whether it is handing its leaderships over in order to stop.
+    /// Whether the broker is transferring its leaderships in order to stop.
     pub in_controlled_shutdown: bool,
-    /// Why it is in this state, and since when.
+    /// The reason and time of the last state change.
     pub last_change: RegistrationLastChange,
 }
 
-/// Why a registration is in its state, and since when.
+/// The reason and time of a registration's last state change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct RegistrationLastChange {
-    /// Why.
+    /// The reason for the change.
     pub reason: FenceReason,
-    /// When and where in the log.
+    /// The time and log position of the change.
     #[serde(flatten)]
     pub origin: ChangeOrigin,
 }
 
 impl BrokerRegistration {
-    /// Whether it may lead and be in an ISR: neither fenced nor shutting down (KIP-631).
+    /// Returns whether the broker may be a leader or ISR member: it is neither fenced nor shutting
+    /// down (KIP-631).
     pub const fn is_active(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
     }
 }
 
 impl BrokersImage {
-    /// The registration of a broker.
+    /// Returns the registration of a broker.
     pub fn get(&self, id: BrokerId) -> Option<&BrokerRegistration> {
         self.by_id.get(&id).map(Arc::as_ref)
     }
 
-    /// Whether the broker is registered and may lead and be in an ISR.
+    /// Returns whether the broker is registered and may be a leader or ISR member.
     pub fn is_active(&self, id: BrokerId) -> bool {
         self.get(id).is_some_and(BrokerRegistration::is_active)
     }
 
-    /// Every registration, by id.
+    /// Iterates over the registrations in order of broker id.
     pub fn iter(&self) -> impl Iterator<Item = &BrokerRegistration> {
         self.by_id.values().map(Arc::as_ref)
     }
 
-    /// How many are registered.
+    /// Returns the number of registered brokers.
     pub fn len(&self) -> usize {
         self.by_id.len()
     }
 
-    /// Whether none is registered.
+    /// Returns whether no broker is registered.
     pub fn is_empty(&self) -> bool {
         self.by_id.is_empty()
     }

@@ -1,6 +1,7 @@
-//! [`ConfigsImage`]: the configuration that is set, as text.
+//! [`ConfigsImage`]: the explicitly set settings of topics, brokers and the cluster, as text.
 //!
-//! Holds what was set and no defaults; checking keys and values was the decision's work.
+//! It contains no built-in defaults. The controller validated each key and value before it wrote
+//! the record.
 
 use imbl::OrdMap;
 use serde::Serialize;
@@ -8,13 +9,13 @@ use trimaran_types::{BrokerId, TopicName};
 
 use crate::settings::topic_setting;
 
-/// `min.insync.replicas` where nothing is set: one failed broker of three loses nothing and stops
-/// nothing.
+/// The default of `min.insync.replicas`. With three replicas, the failure of one broker neither
+/// loses records nor blocks writes.
 pub const MIN_INSYNC_REPLICAS_DEFAULT: usize = 2;
 
 type Values = OrdMap<String, String>;
 
-/// The configuration that is set.
+/// The explicitly set settings of topics, brokers and the cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct ConfigsImage {
     topics: OrdMap<TopicName, Values>,
@@ -22,7 +23,7 @@ pub struct ConfigsImage {
     cluster: Values,
 }
 
-/// What a value belongs to.
+/// The resource that a setting applies to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ConfigResource {
     Topic(TopicName),
@@ -30,52 +31,52 @@ pub(crate) enum ConfigResource {
     Cluster,
 }
 
-/// The name under which brokers have the default of a topic's setting.
+/// Returns the name of the broker setting that holds the default of a topic setting.
 fn cluster_key(topic_key: &str) -> &str {
     let cluster_name = topic_setting(topic_key).and_then(|setting| setting.cluster_name);
     cluster_name.unwrap_or(topic_key)
 }
 
 impl ConfigsImage {
-    /// The values set on a topic, by key.
+    /// Iterates over a topic's own settings in order of key.
     pub fn topic(&self, name: &TopicName) -> impl Iterator<Item = (&str, &str)> {
-        texts(self.topics.get(name))
+        key_value_pairs(self.topics.get(name))
     }
 
-    /// The values set on one broker, by key.
+    /// Iterates over one broker's own settings in order of key.
     pub fn broker(&self, id: BrokerId) -> impl Iterator<Item = (&str, &str)> {
-        texts(self.brokers.get(&id))
+        key_value_pairs(self.brokers.get(&id))
     }
 
-    /// The values set for all brokers, by key.
+    /// Iterates over the cluster-wide settings in order of key.
     pub fn cluster(&self) -> impl Iterator<Item = (&str, &str)> {
-        texts(Some(&self.cluster))
+        key_value_pairs(Some(&self.cluster))
     }
 
-    /// The topic's own value, else the cluster's.
-    pub(super) fn effective(&self, topic: &TopicName, key: &str) -> Option<&str> {
-        self.of_topic(topic, key)
+    /// Returns the topic's own value, or else the cluster-wide value.
+    pub(super) fn effective_topic_value(&self, topic: &TopicName, key: &str) -> Option<&str> {
+        self.topic_value(topic, key)
             .or_else(|| self.cluster.get(cluster_key(key)).map(String::as_str))
     }
 
-    /// The topic's own value, else the broker's, else the cluster's.
-    pub(super) fn effective_on(
+    /// Returns the topic's own value, or else the broker's, or else the cluster-wide value.
+    pub(super) fn effective_topic_value_on_broker(
         &self,
         broker: BrokerId,
         topic: &TopicName,
         key: &str,
     ) -> Option<&str> {
-        self.of_topic(topic, key)
-            .or_else(|| self.effective_of_broker(broker, cluster_key(key)))
+        self.topic_value(topic, key)
+            .or_else(|| self.effective_broker_value(broker, cluster_key(key)))
     }
 
-    /// The broker's own value, else the cluster's.
-    pub(super) fn effective_of_broker(&self, broker: BrokerId, key: &str) -> Option<&str> {
+    /// Returns the broker's own value, or else the cluster-wide value.
+    pub(super) fn effective_broker_value(&self, broker: BrokerId, key: &str) -> Option<&str> {
         let own = self.brokers.get(&broker).and_then(|values| values.get(key));
         own.or_else(|| self.cluster.get(key)).map(String::as_str)
     }
 
-    fn of_topic(&self, topic: &TopicName, key: &str) -> Option<&str> {
+    fn topic_value(&self, topic: &TopicName, key: &str) -> Option<&str> {
         let own = self.topics.get(topic)?.get(key);
         own.map(String::as_str)
     }
@@ -101,9 +102,9 @@ impl ConfigsImage {
         match resource {
             ConfigResource::Cluster => set_value(&mut self.cluster, key, value),
             ConfigResource::Topic(name) => {
-                set_nested(&mut self.topics, name.clone(), key, value);
+                set_resource_value(&mut self.topics, name.clone(), key, value);
             }
-            ConfigResource::Broker(id) => set_nested(&mut self.brokers, *id, key, value),
+            ConfigResource::Broker(id) => set_resource_value(&mut self.brokers, *id, key, value),
         }
     }
 
@@ -116,7 +117,7 @@ impl ConfigsImage {
     }
 }
 
-fn texts(values: Option<&Values>) -> impl Iterator<Item = (&str, &str)> {
+fn key_value_pairs(values: Option<&Values>) -> impl Iterator<Item = (&str, &str)> {
     values
         .into_iter()
         .flat_map(|values| values.iter().map(|(k, v)| (k.as_str(), v.as_str())))
@@ -129,18 +130,19 @@ fn set_value(values: &mut Values, key: &str, value: Option<&str>) {
     };
 }
 
-/// An owner without values has no map, so that two images with the same values are equal.
-fn set_nested<K: Ord + Clone>(
-    owners: &mut OrdMap<K, Values>,
-    owner: K,
+/// Sets or removes one value of a resource. A resource without values is removed from the map, so
+/// that images with the same values compare equal.
+fn set_resource_value<K: Ord + Clone>(
+    resources: &mut OrdMap<K, Values>,
+    resource: K,
     key: &str,
     value: Option<&str>,
 ) {
-    let mut values = owners.get(&owner).cloned().unwrap_or_default();
+    let mut values = resources.get(&resource).cloned().unwrap_or_default();
     set_value(&mut values, key, value);
     if values.is_empty() {
-        owners.remove(&owner);
+        resources.remove(&resource);
     } else {
-        owners.insert(owner, values);
+        resources.insert(resource, values);
     }
 }

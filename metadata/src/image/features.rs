@@ -1,9 +1,9 @@
-//! [`FeaturesImage`]: the feature levels in force.
+//! [`FeaturesImage`]: the cluster's current feature levels.
 
 use imbl::OrdMap;
 use serde::Serialize;
 
-/// The features that are switched on, with their levels.
+/// The enabled features and their levels.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(transparent)]
 pub struct FeaturesImage {
@@ -11,12 +11,12 @@ pub struct FeaturesImage {
 }
 
 impl FeaturesImage {
-    /// The level of a feature; 0 when it is off.
+    /// Returns the level of a feature, or 0 if it is disabled.
     pub fn level(&self, name: &str) -> u16 {
         self.levels.get(name).copied().unwrap_or(0)
     }
 
-    /// Every feature that is on, by name.
+    /// Iterates over the enabled features in order of name.
     pub fn iter(&self) -> impl Iterator<Item = (&str, u16)> {
         self.levels
             .iter()

@@ -1,8 +1,9 @@
-//! [`MetadataImage`]: what the cluster knows at one position of its log.
+//! [`MetadataImage`]: the cluster metadata at one position of the metadata log.
 //!
-//! A value: replay makes a new image and leaves the old one as it was. The maps share structure, so
-//! a copy costs a few pointers, and snapshots, the feed, reads and decisions each take their own.
-//! One file a part; each part keeps its own maps in agreement and refuses to be taken apart.
+//! Replay returns a new image and leaves the old one unchanged. The maps share structure, so a
+//! clone costs only a few pointers, and snapshots, the feed, reads and decisions each use their own
+//! clone. Each part of the image has its own module, which keeps its maps private and consistent
+//! with each other.
 
 mod brokers;
 mod configs;
@@ -31,30 +32,31 @@ pub use topic::TopicImage;
 pub use topics::TopicsImage;
 pub use validate::InvalidImage;
 
-/// Everything the cluster knows at one position of the metadata log.
+/// The cluster metadata at one position of the metadata log.
 ///
-/// Serializes to a tree that people can read and walk: topics by name, brokers by id.
+/// It serialises to a readable tree, with topics keyed by name and brokers keyed by id.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct MetadataImage {
     /// How far the log has been replayed.
     pub position: ImagePosition,
-    /// The feature levels in force.
+    /// The current feature levels.
     pub features: FeaturesImage,
     /// The registered brokers.
     pub brokers: BrokersImage,
     /// The topics and their partitions.
     pub topics: TopicsImage,
-    /// The configuration that is set.
+    /// The settings of topics, brokers and the cluster that were set explicitly.
     pub configs: ConfigsImage,
-    /// The producer ids that are handed out.
+    /// The state of producer id allocation.
     pub producer_ids: ProducerIdsImage,
 }
 
-/// How far an image has come in the replicated log.
+/// The position in the metadata log up to which an image has been replayed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, serde::Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ImagePosition {
-    /// The index of the last entry replayed, refused and blank ones included; 0 before the first.
+    /// The index of the last replayed entry, including rejected and blank entries; 0 before the
+    /// first entry.
     pub index: u64,
     /// The term of that entry.
     pub term: u64,
@@ -63,21 +65,21 @@ pub struct ImagePosition {
 }
 
 impl MetadataImage {
-    /// The level that the cluster stands at: newer records are not in its log.
+    /// Returns the cluster's `metadata.version`. The log contains no records of a higher level.
     pub fn metadata_version(&self) -> MetadataVersion {
         let level = self.features.level(MetadataVersion::FEATURE);
         MetadataVersion(level).max(MetadataVersion::V1)
     }
 
-    /// The partition's state, by id.
+    /// Returns the state of a partition.
     pub fn partition(&self, partition: TopicIdPartition) -> Option<&PartitionState> {
         self.topics
             .get(partition.topic_id)?
             .partition(partition.partition)
     }
 
-    /// The id of a partition that is known by its name.
-    pub fn id_of(&self, partition: &TopicPartition) -> Option<TopicIdPartition> {
+    /// Resolves a topic name and partition index to the partition's id, if the partition exists.
+    pub fn resolve_partition_id(&self, partition: &TopicPartition) -> Option<TopicIdPartition> {
         let topic = self.topics.by_name(&partition.topic)?;
         topic.partition(partition.partition)?;
         Some(TopicIdPartition {
@@ -86,49 +88,53 @@ impl MetadataImage {
         })
     }
 
-    /// The topic's own value of `key`, else the default that is set for the whole cluster.
+    /// Returns the topic's own value of `key`, or else the cluster-wide default. `None` means that
+    /// the built-in default applies.
     ///
-    /// `key` is the topic's name of the setting (`retention.ms`); the cluster's default of it may
-    /// have another name (`log.retention.ms`), as in Kafka. `None` means the built-in default.
+    /// `key` is the topic-level name of the setting (`retention.ms`). As in Kafka, the cluster-wide
+    /// default may have another name (`log.retention.ms`).
     pub fn effective_config(&self, topic: &TopicName, key: &str) -> Option<&str> {
-        self.configs.effective(topic, key)
+        self.configs.effective_topic_value(topic, key)
     }
 
-    /// The same as the replicas of one broker have it: a default that is set for this broker counts
-    /// before that of the whole cluster.
-    pub fn effective_config_on(
+    /// Returns the value of the topic setting `key` for the replicas on `broker`: the topic's own
+    /// value, or else the broker's default, or else the cluster-wide default.
+    pub fn effective_config_on_broker(
         &self,
         broker: BrokerId,
         topic: &TopicName,
         key: &str,
     ) -> Option<&str> {
-        self.configs.effective_on(broker, topic, key)
+        self.configs.effective_topic_value_on_broker(broker, topic, key)
     }
 
-    /// What is set of a broker's setting: for this one, else for all. `None` means that its own file
-    /// counts, or the built-in default.
+    /// Returns the dynamic value of a broker setting: the broker's own value, or else the
+    /// cluster-wide value. `None` means that the broker's configuration file or the built-in
+    /// default applies.
     pub fn broker_config(&self, broker: BrokerId, key: &str) -> Option<&str> {
-        self.configs.effective_of_broker(broker, key)
+        self.configs.effective_broker_value(broker, key)
     }
 
-    /// Whether the broker is to get no new replicas, as one that is to be drained.
+    /// Returns whether the broker must not receive new replicas, for example because it is being
+    /// drained.
     pub fn is_cordoned(&self, broker: BrokerId) -> bool {
         self.broker_config(broker, CORDONED.name) == Some(ALL_LOG_DIRS)
     }
 
-    /// The default of a topic's setting for the whole cluster: its name there, and its value where it
+    /// Returns the cluster-level name of the topic setting `key`, and its cluster-wide value if one
     /// is set.
     pub fn cluster_default<'a>(&'a self, key: &'a str) -> (&'a str, Option<&'a str>) {
         self.configs.cluster_default(key)
     }
 
-    /// How many replicas must be in sync before `acks=all` is answered and the high watermark moves.
+    /// Returns the number of replicas that must be in sync for `acks=all` writes to be acknowledged
+    /// and for the high watermark to advance.
     ///
-    /// `min.insync.replicas`, default [`MIN_INSYNC_REPLICAS_DEFAULT`], limited by the replicas that
-    /// the partition has (KIP-497). Controllers and brokers must use this one rule: eligible
-    /// leader replicas are safe only because both count alike (KIP-966). While replicas are being moved
-    /// the partition counts as many as it had or is to have, whichever is less: those that come hold
-    /// nothing yet.
+    /// This is `min.insync.replicas` (default [`MIN_INSYNC_REPLICAS_DEFAULT`]), capped at the
+    /// partition's replica count (KIP-497). Controllers and brokers must both use this function,
+    /// because eligible leader replicas are safe only if both compute the same number (KIP-966).
+    /// During a reassignment, the cap is the smaller of the original and the target replica count,
+    /// because new replicas hold no data yet.
     pub fn min_insync_replicas(&self, topic: &TopicName, partition: &PartitionState) -> usize {
         let configured = self
             .effective_config(topic, "min.insync.replicas")
@@ -138,7 +144,8 @@ impl MetadataImage {
         configured.min(partition.settled_replicas())
     }
 
-    /// Whether a replica that may lack acknowledged records may lead when no other can.
+    /// Returns whether a replica that may lack acknowledged records can be elected when no other
+    /// replica is available.
     pub fn unclean_leader_election_enabled(&self, topic: &TopicName) -> bool {
         self.effective_config(topic, "unclean.leader.election.enable") == Some("true")
     }

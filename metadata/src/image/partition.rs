@@ -1,11 +1,13 @@
-//! [`PartitionState`]: what the cluster has agreed about one partition.
+//! [`PartitionState`]: the replicas, leader and ISR of one partition.
 //!
-//! Invariants, checked on every replay, in release builds too:
-//! - replicas are 1 to [`REPLICATION_FACTOR_MAX`], each once, each with a directory;
-//! - ISR, eligible, adding, removing and last known replicas are replicas, each once;
-//! - no replica is both in the ISR and eligible; none is both added and removed;
-//! - the leader, when there is one, is in the ISR (P-ISR);
-//! - epochs are not negative; at most one last leader is known.
+//! Every replay checks these invariants, in release builds too:
+//! - There are 1 to [`REPLICATION_FACTOR_MAX`] distinct replicas, each with a directory.
+//! - The ISR and the lists of eligible, adding, removing and last known replicas contain only
+//!   replicas, without duplicates.
+//! - No replica is both in the ISR and eligible, and no replica is both being added and being
+//!   removed.
+//! - The leader, if there is one, is in the ISR (P-ISR).
+//! - Epochs are not negative, and there is at most one last known leader.
 
 use serde::Serialize;
 use trimaran_types::limits::REPLICATION_FACTOR_MAX;
@@ -16,18 +18,18 @@ use crate::record::{ChangeOrigin, ChangeReason, LeaderRecovery};
 /// The state of one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct PartitionState {
-    /// The brokers that host it; the first is the preferred leader.
+    /// The brokers that host the partition. The first is the preferred leader.
     pub replicas: Vec<BrokerId>,
-    /// The directory of each replica, in the order of `replicas`: where it was when it last
-    /// entered the ISR.
+    /// The directory that held each replica when it last joined the ISR, in the order of
+    /// `replicas`.
     pub directories: Vec<DirectoryId>,
-    /// The replicas in sync.
+    /// The in-sync replicas.
     pub isr: Vec<BrokerId>,
     /// The leader, if any.
     pub leader: Option<BrokerId>,
-    /// Counts the leaderships.
+    /// Increases with every new leadership.
     pub leader_epoch: LeaderEpoch,
-    /// Counts the changes.
+    /// Increases with every change to this state.
     pub partition_epoch: PartitionEpoch,
     /// Whether the leader may lack records.
     pub leader_recovery: LeaderRecovery,
@@ -35,82 +37,82 @@ pub struct PartitionState {
     pub adding_replicas: Vec<BrokerId>,
     /// Replicas that a running reassignment removes.
     pub removing_replicas: Vec<BrokerId>,
-    /// Replicas out of the ISR that hold every record below the high watermark (KIP-966).
+    /// Replicas outside the ISR that hold every record below the high watermark (KIP-966).
     pub eligible_leader_replicas: Vec<BrokerId>,
-    /// The last leader, while there is none; at most one.
+    /// The last known leader while the partition has no leader. The list has at most one element.
     pub last_known_eligible: Vec<BrokerId>,
-    /// Why the partition is in this state, and since when.
+    /// The reason and time of the last change.
     pub last_change: PartitionLastChange,
 }
 
-/// Why a partition is in its state, and since when.
+/// The reason and time of a partition's last change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct PartitionLastChange {
-    /// Why.
+    /// The reason for the change.
     pub reason: ChangeReason,
-    /// The broker that the reason is about.
+    /// The broker that the reason refers to.
     pub broker: Option<BrokerId>,
-    /// When and where in the log.
+    /// The time and log position of the change.
     #[serde(flatten)]
     pub origin: ChangeOrigin,
 }
 
-/// The invariant that a partition's state would break.
+/// A violated invariant of a partition's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidPartition {
-    /// No replica, or too many.
+    /// The partition has no replicas, or too many.
     #[error("{count} replicas, expected 1 to {REPLICATION_FACTOR_MAX}")]
     ReplicaCount {
-        /// How many there are.
+        /// The number of replicas.
         count: usize,
     },
-    /// A list names a broker twice.
+    /// A list contains a broker twice.
     #[error("broker {broker} is named twice in {list}")]
     Duplicate {
-        /// The list.
+        /// The name of the list.
         list: &'static str,
         /// The broker.
         broker: BrokerId,
     },
-    /// A list names a broker that hosts no replica.
+    /// A list contains a broker that is not a replica.
     #[error("broker {broker} in {list} is not a replica")]
     NotAReplica {
-        /// The list.
+        /// The name of the list.
         list: &'static str,
         /// The broker.
         broker: BrokerId,
     },
-    /// Directories and replicas do not match.
+    /// The number of directories differs from the number of replicas.
     #[error("{directories} directories for {replicas} replicas")]
     DirectoryCount {
-        /// How many directories there are.
+        /// The number of directories.
         directories: usize,
-        /// How many replicas there are.
+        /// The number of replicas.
         replicas: usize,
     },
-    /// The leader is out of sync.
+    /// The leader is not in the ISR.
     #[error("leader {leader} is not in the ISR")]
     LeaderNotInSync {
         /// The leader.
         leader: BrokerId,
     },
-    /// A broker stands in two lists that exclude each other.
-    #[error("broker {broker} is in both {one} and {other}")]
+    /// A broker is in two mutually exclusive lists.
+    #[error("broker {broker} is in both {first} and {second}")]
     Overlap {
-        /// The one list.
-        one: &'static str,
-        /// The other list.
-        other: &'static str,
+        /// The name of the first list.
+        first: &'static str,
+        /// The name of the second list.
+        second: &'static str,
         /// The broker.
         broker: BrokerId,
     },
-    /// More than one last leader.
+    /// There is more than one last known leader.
     #[error("{count} last known leaders, expected at most 1")]
     LastKnownCount {
-        /// How many there are.
+        /// The number of last known leaders.
         count: usize,
     },
-    /// An epoch below 0.
+    /// An epoch is negative.
     #[error("an epoch is negative: leader epoch {leader_epoch}, partition epoch {partition_epoch}")]
     NegativeEpoch {
         /// The leader epoch.
@@ -121,40 +123,41 @@ pub enum InvalidPartition {
 }
 
 impl PartitionState {
-    /// The directory that a replica is recorded in.
+    /// Returns the recorded directory of the replica on `broker`.
     pub fn directory_of(&self, broker: BrokerId) -> Option<DirectoryId> {
-        let place = self
+        let index = self
             .replicas
             .iter()
             .position(|replica| *replica == broker)?;
-        self.directories.get(place).copied()
+        self.directories.get(index).copied()
     }
 
-    /// Whether a reassignment is running.
+    /// Returns whether a reassignment is in progress.
     pub const fn is_reassigning(&self) -> bool {
         !self.adding_replicas.is_empty() || !self.removing_replicas.is_empty()
     }
 
-    /// The replicas without those that a running reassignment removes: where it leads to.
+    /// Iterates over the replicas that will remain when the current reassignment, if any,
+    /// completes.
     pub fn target_replicas(&self) -> impl Iterator<Item = BrokerId> {
-        let stays = |replica: &BrokerId| !self.removing_replicas.contains(replica);
-        self.replicas.iter().copied().filter(stays)
+        let remains = |replica: &BrokerId| !self.removing_replicas.contains(replica);
+        self.replicas.iter().copied().filter(remains)
     }
 
-    /// Whether fewer replicas are in sync than there are, those not counted that a running reassignment adds:
-    /// they come beside the others, and nobody misses them yet.
+    /// Returns whether the ISR is smaller than the replica set. Replicas that a reassignment is
+    /// adding are not counted, because the partition does not depend on them yet.
     pub const fn is_under_replicated(&self) -> bool {
         self.isr.len() + self.adding_replicas.len() < self.replicas.len()
     }
 
-    /// How many replicas there are before and after a running reassignment, whichever is less.
+    /// Returns the smaller of the replica counts before and after the current reassignment, if any.
     pub const fn settled_replicas(&self) -> usize {
-        let (come, go) = (self.adding_replicas.len(), self.removing_replicas.len());
-        let extra = if come > go { come } else { go };
+        let (adding, removing) = (self.adding_replicas.len(), self.removing_replicas.len());
+        let extra = if adding > removing { adding } else { removing };
         self.replicas.len().saturating_sub(extra)
     }
 
-    /// Checks the invariants at the head of this file.
+    /// Checks the invariants that the module documentation lists.
     pub fn validate(&self) -> Result<(), InvalidPartition> {
         let replicas = self.replicas.len();
         if replicas == 0 || replicas > usize::from(REPLICATION_FACTOR_MAX) {
@@ -173,28 +176,28 @@ impl PartitionState {
                 partition_epoch: self.partition_epoch,
             });
         }
-        self.members_are_replicas("replicas", &self.replicas)?;
-        self.members_are_replicas("the ISR", &self.isr)?;
-        self.members_are_replicas("the eligible replicas", &self.eligible_leader_replicas)?;
-        self.members_are_replicas("the last known leaders", &self.last_known_eligible)?;
-        self.members_are_replicas("the added replicas", &self.adding_replicas)?;
-        self.members_are_replicas("the removed replicas", &self.removing_replicas)?;
-        self.lists_are_apart()
+        self.check_members_are_distinct_replicas("replicas", &self.replicas)?;
+        self.check_members_are_distinct_replicas("the ISR", &self.isr)?;
+        self.check_members_are_distinct_replicas("the eligible replicas", &self.eligible_leader_replicas)?;
+        self.check_members_are_distinct_replicas("the last known leaders", &self.last_known_eligible)?;
+        self.check_members_are_distinct_replicas("the added replicas", &self.adding_replicas)?;
+        self.check_members_are_distinct_replicas("the removed replicas", &self.removing_replicas)?;
+        self.check_leader_and_disjoint_lists()
     }
 
-    fn members_are_replicas(
+    fn check_members_are_distinct_replicas(
         &self,
         list: &'static str,
         members: &[BrokerId],
     ) -> Result<(), InvalidPartition> {
-        for (place, broker) in members.iter().enumerate() {
+        for (index, broker) in members.iter().enumerate() {
             if !self.replicas.contains(broker) {
                 return Err(InvalidPartition::NotAReplica {
                     list,
                     broker: *broker,
                 });
             }
-            if members[..place].contains(broker) {
+            if members[..index].contains(broker) {
                 return Err(InvalidPartition::Duplicate {
                     list,
                     broker: *broker,
@@ -204,7 +207,7 @@ impl PartitionState {
         Ok(())
     }
 
-    fn lists_are_apart(&self) -> Result<(), InvalidPartition> {
+    fn check_leader_and_disjoint_lists(&self) -> Result<(), InvalidPartition> {
         if let Some(leader) = self.leader
             && !self.isr.contains(&leader)
         {
@@ -214,16 +217,16 @@ impl PartitionState {
             let count = self.last_known_eligible.len();
             return Err(InvalidPartition::LastKnownCount { count });
         }
-        let shared = |one: &[BrokerId], other: &[BrokerId]| {
-            one.iter().find(|broker| other.contains(broker)).copied()
+        let common_broker = |first: &[BrokerId], second: &[BrokerId]| {
+            first.iter().find(|broker| second.contains(broker)).copied()
         };
-        if let Some(broker) = shared(&self.isr, &self.eligible_leader_replicas) {
-            let (one, other) = ("the ISR", "the eligible replicas");
-            return Err(InvalidPartition::Overlap { one, other, broker });
+        if let Some(broker) = common_broker(&self.isr, &self.eligible_leader_replicas) {
+            let (first, second) = ("the ISR", "the eligible replicas");
+            return Err(InvalidPartition::Overlap { first, second, broker });
         }
-        if let Some(broker) = shared(&self.adding_replicas, &self.removing_replicas) {
-            let (one, other) = ("the added replicas", "the removed replicas");
-            return Err(InvalidPartition::Overlap { one, other, broker });
+        if let Some(broker) = common_broker(&self.adding_replicas, &self.removing_replicas) {
+            let (first, second) = ("the added replicas", "the removed replicas");
+            return Err(InvalidPartition::Overlap { first, second, broker });
         }
         Ok(())
     }

@@ -1,25 +1,26 @@
-//! [`PartitionRef`] and the questions about all partitions.
+//! [`PartitionRef`], and queries over all partitions of an image.
 //!
-//! Each question about all walks every partition, some 20 ns apiece: milliseconds at 100,000 partitions.
-//! They are asked when a broker comes or goes and by people, not on the data path.
+//! Each query visits every partition at about 20 ns each, which takes milliseconds for 100,000
+//! partitions. The queries run when a broker joins or leaves and for admin requests, never on the
+//! data path.
 
 use trimaran_types::{BrokerId, PartitionIndex, TopicIdPartition};
 
 use super::{MetadataImage, PartitionState, TopicImage};
 
-/// A partition found in an image.
+/// A reference to a partition and its topic in an image.
 #[derive(Debug, Clone, Copy)]
 pub struct PartitionRef<'a> {
-    /// Its topic.
+    /// The partition's topic.
     pub topic: &'a TopicImage,
-    /// Its number.
+    /// The partition's index in its topic.
     pub partition: PartitionIndex,
-    /// Its state.
+    /// The partition's state.
     pub state: &'a PartitionState,
 }
 
 impl PartitionRef<'_> {
-    /// The partition's identity.
+    /// Returns the topic id and the partition index.
     pub const fn id(&self) -> TopicIdPartition {
         TopicIdPartition {
             topic_id: self.topic.topic_id,
@@ -29,7 +30,7 @@ impl PartitionRef<'_> {
 }
 
 impl MetadataImage {
-    /// The partition with its topic, by id.
+    /// Looks up a partition and its topic.
     pub fn partition_ref(&self, id: TopicIdPartition) -> Option<PartitionRef<'_>> {
         let topic = self.topics.get(id.topic_id)?;
         Some(PartitionRef {
@@ -39,7 +40,7 @@ impl MetadataImage {
         })
     }
 
-    /// Every partition, by topic id and number. O(partitions).
+    /// Iterates over all partitions in order of topic id and partition index. O(partitions).
     pub fn partitions(&self) -> impl Iterator<Item = PartitionRef<'_>> {
         self.topics.map().values().flat_map(|topic| {
             let topic = topic.as_ref();
@@ -53,30 +54,30 @@ impl MetadataImage {
         })
     }
 
-    /// The partitions that a broker hosts a replica of. O(partitions).
+    /// Iterates over the partitions that have a replica on `broker`. O(partitions).
     pub fn partitions_hosted_on(&self, broker: BrokerId) -> impl Iterator<Item = PartitionRef<'_>> {
         self.partitions()
-            .filter(move |found| found.state.replicas.contains(&broker))
+            .filter(move |partition| partition.state.replicas.contains(&broker))
     }
 
-    /// The partitions that a broker leads. O(partitions).
+    /// Iterates over the partitions that `broker` leads. O(partitions).
     pub fn partitions_led_by(&self, broker: BrokerId) -> impl Iterator<Item = PartitionRef<'_>> {
         self.partitions()
-            .filter(move |found| found.state.leader == Some(broker))
+            .filter(move |partition| partition.state.leader == Some(broker))
     }
 
-    /// The partitions whose ISR a broker is in. O(partitions).
+    /// Iterates over the partitions whose ISR contains `broker`. O(partitions).
     pub fn partitions_in_sync_on(
         &self,
         broker: BrokerId,
     ) -> impl Iterator<Item = PartitionRef<'_>> {
         self.partitions()
-            .filter(move |found| found.state.isr.contains(&broker))
+            .filter(move |partition| partition.state.isr.contains(&broker))
     }
 
-    /// The partitions without a leader. O(partitions).
+    /// Iterates over the partitions that have no leader. O(partitions).
     pub fn leaderless_partitions(&self) -> impl Iterator<Item = PartitionRef<'_>> {
         self.partitions()
-            .filter(|found| found.state.leader.is_none())
+            .filter(|partition| partition.state.leader.is_none())
     }
 }

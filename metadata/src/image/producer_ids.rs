@@ -1,22 +1,22 @@
-//! [`ProducerIdsImage`]: how far producer ids are handed out.
+//! [`ProducerIdsImage`]: the state of producer id allocation.
 
 use serde::Serialize;
 use trimaran_types::{BrokerEpoch, BrokerId};
 
-/// The last block of producer ids that was handed out; nothing before the first.
+/// The most recently allocated block of producer ids.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct ProducerIdsImage {
-    /// Who got the last block.
+    /// The broker that received the last block, or `None` before the first allocation.
     pub last_block: Option<ProducerIdBlockOwner>,
-    /// The first id that no block holds yet.
+    /// The first producer id that has not been allocated.
     pub next_producer_id: u64,
 }
 
-/// Who got a block of producer ids.
+/// The broker that received a block of producer ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct ProducerIdBlockOwner {
-    /// The broker.
+    /// The id of the broker.
     pub broker_id: BrokerId,
-    /// Its registration.
+    /// The broker's epoch at the time of the allocation.
     pub broker_epoch: BrokerEpoch,
 }

@@ -11,9 +11,9 @@ use super::PartitionState;
 /// One topic and its partitions, numbered from 0 without a gap.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct TopicImage {
-    /// Its id.
+    /// The topic's unique id.
     pub topic_id: TopicId,
-    /// Its name.
+    /// The topic's name.
     pub name: TopicName,
     partitions: OrdMap<PartitionIndex, Arc<PartitionState>>,
 }
@@ -27,19 +27,19 @@ impl TopicImage {
         }
     }
 
-    /// The state of a partition.
+    /// Returns the state of `partition`, if it exists.
     pub fn partition(&self, partition: PartitionIndex) -> Option<&PartitionState> {
         self.partitions.get(&partition).map(Arc::as_ref)
     }
 
-    /// Every partition, by number.
+    /// Iterates over the partitions in index order.
     pub fn partitions(&self) -> impl Iterator<Item = (PartitionIndex, &PartitionState)> {
         self.partitions
             .iter()
             .map(|(index, state)| (*index, state.as_ref()))
     }
 
-    /// How many partitions it has.
+    /// Returns the number of partitions.
     pub fn partition_count(&self) -> usize {
         self.partitions.len()
     }

@@ -1,7 +1,7 @@
-//! [`TopicsImage`]: the topics, by id and by name.
+//! [`TopicsImage`]: the topics, indexed by id and by name.
 //!
-//! Invariants: names and ids agree one to one, and no two names read the same once `.` is read as
-//! `_` (Kafka's rule, for the sake of metric names).
+//! Invariants: names and ids map one to one, and no two names are equal once `.` is replaced by `_`
+//! (Kafka's rule, which keeps metric names distinct).
 
 use std::sync::Arc;
 
@@ -16,11 +16,12 @@ use super::TopicImage;
 pub struct TopicsImage {
     by_id: OrdMap<TopicId, Arc<TopicImage>>,
     by_name: OrdMap<TopicName, TopicId>,
-    /// Only names with a `.` or a `_`: no other can collide.
+    /// Contains only names with a `.` or a `_`, because other names cannot collide.
     by_collision_key: OrdMap<String, TopicName>,
 }
 
-/// The key under which `name` could collide; `None` when it cannot.
+/// Returns the key under which `name` could collide with another name, or `None` if it cannot
+/// collide.
 fn collision_key(name: &TopicName) -> Option<String> {
     name.as_str()
         .contains(['.', '_'])
@@ -28,17 +29,17 @@ fn collision_key(name: &TopicName) -> Option<String> {
 }
 
 impl TopicsImage {
-    /// The topic with this id.
+    /// Returns the topic with this id.
     pub fn get(&self, id: TopicId) -> Option<&TopicImage> {
         self.by_id.get(&id).map(Arc::as_ref)
     }
 
-    /// The topic of this name.
+    /// Returns the topic with this name.
     pub fn by_name(&self, name: &TopicName) -> Option<&TopicImage> {
         self.get(*self.by_name.get(name)?)
     }
 
-    /// The existing name that `name` is the same as, or would be mistaken for.
+    /// Returns the existing topic name that equals `name` or collides with it.
     pub fn colliding_name(&self, name: &TopicName) -> Option<&TopicName> {
         match collision_key(name) {
             Some(key) => self.by_collision_key.get(&key),
@@ -49,17 +50,17 @@ impl TopicsImage {
         }
     }
 
-    /// Every topic, by name.
+    /// Iterates over the topics in name order.
     pub fn iter(&self) -> impl Iterator<Item = &TopicImage> {
         self.by_name.values().filter_map(|id| self.get(*id))
     }
 
-    /// How many topics there are.
+    /// Returns the number of topics.
     pub fn len(&self) -> usize {
         self.by_id.len()
     }
 
-    /// Whether there is none.
+    /// Returns whether there are no topics.
     pub fn is_empty(&self) -> bool {
         self.by_id.is_empty()
     }
@@ -72,7 +73,7 @@ impl TopicsImage {
         &self.by_name
     }
 
-    /// The caller has checked that neither id nor name is taken.
+    /// Adds a topic. The caller must have checked that its id and name are unused.
     pub(crate) fn insert(&mut self, topic: TopicImage) {
         if let Some(key) = collision_key(&topic.name) {
             self.by_collision_key.insert(key, topic.name.clone());
@@ -95,7 +96,7 @@ impl TopicsImage {
     }
 }
 
-/// A map by name: the ids are inside.
+/// Serialises as a map keyed by topic name. Each value contains the topic id.
 impl Serialize for TopicsImage {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(Some(self.len()))?;

@@ -1,7 +1,7 @@
-//! The invariants of a whole image.
+//! Validates the invariants of a whole image.
 //!
-//! Replay keeps them by refusing every entry that would break one; this check proves it in debug
-//! builds, in tests and in simulation. It walks everything.
+//! Replay maintains the invariants by rejecting any entry that would violate one. This check
+//! verifies them in debug builds, tests and simulation. It traverses the entire image.
 
 use trimaran_types::{BrokerId, PartitionIndex, TopicId, TopicName};
 
@@ -10,14 +10,14 @@ use super::{InvalidPartition, MetadataImage};
 /// The invariant that an image breaks.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidImage {
-    /// A partition is wrong in itself.
+    /// A partition's state is inconsistent.
     #[error("partition {partition} of topic {topic}")]
     Partition {
         /// The topic.
         topic: TopicName,
         /// The partition.
         partition: PartitionIndex,
-        /// What is wrong.
+        /// The violated partition invariant.
         #[source]
         cause: InvalidPartition,
     },
@@ -31,29 +31,29 @@ pub enum InvalidImage {
         /// The leader.
         broker: BrokerId,
     },
-    /// Names and ids of topics do not agree.
+    /// The indexes by topic name and by topic id disagree.
     #[error("names and ids do not agree on topic {topic} ({topic_id})")]
-    NamesAndIds {
+    TopicIndexMismatch {
         /// The name.
         topic: TopicName,
         /// The id.
         topic_id: TopicId,
     },
-    /// The numbers of a topic's partitions have a gap.
-    #[error("the partitions of topic {topic} are not numbered without a gap")]
+    /// A topic's partition indexes are not contiguous.
+    #[error("the partition indexes of topic {topic} are not contiguous")]
     PartitionGap {
         /// The topic.
         topic: TopicName,
     },
-    /// Configuration of a topic that does not exist.
+    /// The image holds configuration for a topic that does not exist.
     #[error("topic {topic} is configured and does not exist")]
     ConfigWithoutTopic {
         /// The topic.
         topic: TopicName,
     },
-    /// A broker stands under an id that is not its own.
+    /// A broker's registration is stored under a different broker id.
     #[error("broker {broker} is listed under another id")]
-    BrokerUnderOtherId {
+    BrokerIdMismatch {
         /// The broker.
         broker: BrokerId,
     },
@@ -64,13 +64,13 @@ impl MetadataImage {
     pub fn validate(&self) -> Result<(), InvalidImage> {
         for (id, registration) in self.brokers.map() {
             if *id != registration.broker_id {
-                return Err(InvalidImage::BrokerUnderOtherId { broker: *id });
+                return Err(InvalidImage::BrokerIdMismatch { broker: *id });
             }
         }
         self.validate_topics()?;
-        for found in self.partitions() {
-            let (topic, partition) = (&found.topic.name, found.partition);
-            found
+        for partition_ref in self.partitions() {
+            let (topic, partition) = (&partition_ref.topic.name, partition_ref.partition);
+            partition_ref
                 .state
                 .validate()
                 .map_err(|cause| InvalidImage::Partition {
@@ -78,7 +78,7 @@ impl MetadataImage {
                     partition,
                     cause,
                 })?;
-            if let Some(broker) = found.state.leader
+            if let Some(broker) = partition_ref.state.leader
                 && self.brokers.get(broker).is_none()
             {
                 let topic = topic.clone();
@@ -105,7 +105,7 @@ impl MetadataImage {
             let agrees = topic.topic_id == *topic_id && names.get(&topic.name) == Some(topic_id);
             if !agrees || names.len() != self.topics.len() {
                 let topic = topic.name.clone();
-                return Err(InvalidImage::NamesAndIds {
+                return Err(InvalidImage::TopicIndexMismatch {
                     topic,
                     topic_id: *topic_id,
                 });
@@ -114,7 +114,7 @@ impl MetadataImage {
                 .map()
                 .keys()
                 .enumerate()
-                .all(|(place, index)| u32::try_from(place).is_ok_and(|place| place == index.0));
+                .all(|(position, index)| u32::try_from(position).is_ok_and(|position| position == index.0));
             if !dense {
                 return Err(InvalidImage::PartitionGap {
                     topic: topic.name.clone(),

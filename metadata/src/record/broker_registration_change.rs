@@ -1,4 +1,4 @@
-//! [`BrokerRegistrationChange`].
+//! The [`BrokerRegistrationChange`] record, which updates a registered broker's state.
 
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerEpoch, BrokerId, DirectoryId};
@@ -11,17 +11,18 @@ use super::FenceReason;
 pub struct BrokerRegistrationChange {
     /// The broker.
     pub broker_id: BrokerId,
-    /// The registration that changes.
+    /// The epoch of the registration to change.
     pub broker_epoch: BrokerEpoch,
-    /// True fences, false unfences, absent leaves.
+    /// `true` fences the broker and `false` unfences it. Absent means unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fenced: Option<bool>,
-    /// True when it began to shut down. There is no way back but a new registration.
+    /// `true` when the broker begins a controlled shutdown. Only a new registration clears this
+    /// state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub in_controlled_shutdown: Option<bool>,
-    /// The directories that are left in working order; absent leaves them.
+    /// The log directories that are still online. Absent means unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub directories: Option<Vec<DirectoryId>>,
-    /// Why.
+    /// The reason for the change.
     pub reason: FenceReason,
 }

@@ -1,12 +1,12 @@
-//! [`ChangeOrigin`].
+//! [`ChangeOrigin`]: the time and log position of a metadata change.
 
 use serde::{Deserialize, Serialize};
 use trimaran_types::{MetadataOffset, Timestamp};
 
-/// When and where in the metadata log something last changed.
+/// The time and metadata log position of the last change to a broker or partition.
 ///
-/// Records in the log leave it out: it is that of their own entry. Records in a snapshot carry it,
-/// because there the entry is gone.
+/// Records in the log omit the origin, because their entry implies it. Records in a snapshot
+/// include it, because the original entry is no longer available.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ChangeOrigin {

@@ -1,7 +1,7 @@
 //! [`MetadataRecord`] and its envelope: `{"type": .., "version": .., "data": {..}}`.
 //!
-//! The same three fields, in this order, in JSON and in MessagePack. Type and version come before
-//! the data, so that a record is never read by the wrong rule; another order is refused.
+//! JSON and MessagePack both use these three fields in this order. The type and version precede the
+//! data so that the decoder always knows which schema applies. Any other order is rejected.
 
 use std::fmt;
 
@@ -14,33 +14,33 @@ use super::{
 };
 use crate::metadata_version::MetadataVersion;
 
-/// How much of an unknown type's name an error repeats, in characters.
+/// Maximum number of characters of an unknown type name to include in an error.
 const UNKNOWN_TYPE_CHARACTERS_MAX: usize = 64;
 
 macro_rules! metadata_records {
     ($($(#[doc = $doc:literal])* $name:ident = $version:literal;)*) => {
-        /// One fact that changed.
+        /// A single change to the cluster metadata.
         #[derive(Debug, Clone, PartialEq, Eq)]
         pub enum MetadataRecord {
             $($(#[doc = $doc])* $name($name),)*
         }
 
-        /// The kinds of records. The names are frozen: they are in every log.
+        /// The record types. Their names are stored in the log and must never change.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum RecordType {
             $($(#[doc = $doc])* $name,)*
         }
 
         impl RecordType {
-            /// Every kind.
+            /// All record types.
             pub const ALL: &'static [Self] = &[$(Self::$name),*];
 
-            /// The name in the envelope.
+            /// Returns the type name used in the envelope.
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$name => stringify!($name)),* }
             }
 
-            /// The newest version that this code reads.
+            /// Returns the newest version that this release can read.
             pub const fn version_max(self) -> u16 {
                 match self { $(Self::$name => $version),* }
             }
@@ -56,7 +56,7 @@ macro_rules! metadata_records {
         }
 
         impl MetadataRecord {
-            /// The record's kind.
+            /// Returns the record's type.
             pub const fn record_type(&self) -> RecordType {
                 match self { $(Self::$name(_) => RecordType::$name),* }
             }
@@ -86,7 +86,7 @@ macro_rules! metadata_records {
 metadata_records! {
     /// A broker process registered.
     RegisterBroker = 1;
-    /// A broker left the cluster for good.
+    /// A broker was permanently removed from the cluster.
     UnregisterBroker = 0;
     /// A broker was fenced, unfenced, began to shut down or lost a directory.
     BrokerRegistrationChange = 0;
@@ -100,16 +100,17 @@ metadata_records! {
     PartitionChange = 0;
     /// A configuration value was set or removed.
     Config = 0;
-    /// A block of producer ids was handed out.
+    /// A block of producer ids was allocated.
     ProducerIds = 0;
-    /// A feature was switched to a level.
+    /// A feature's level was set.
     FeatureLevel = 0;
-    /// Nothing changed; the log lives.
+    /// Advances the log without changing any metadata.
     NoOp = 0;
 }
 
 impl MetadataRecord {
-    /// The oldest version that can say it, so that earlier releases read what concerns them.
+    /// Returns the oldest version that can represent this record, so that earlier releases can read
+    /// it whenever possible.
     const fn version(&self) -> u16 {
         match self {
             Self::RegisterBroker(record) if record.kafka_address.is_none() => 0,
@@ -117,8 +118,8 @@ impl MetadataRecord {
         }
     }
 
-    /// The `metadata.version` that brought this version of the record: below it, nodes of earlier releases
-    /// may have to read the log, and would not understand it.
+    /// Returns the `metadata.version` that introduced this version of the record. Below that level,
+    /// the cluster may contain nodes of earlier releases that cannot decode the record.
     pub const fn metadata_version(&self) -> MetadataVersion {
         match (self.record_type(), self.version()) {
             (RecordType::RegisterBroker, 1) => MetadataVersion::V2,
@@ -126,7 +127,8 @@ impl MetadataRecord {
         }
     }
 
-    /// The `metadata.version` that it switches the cluster to, where this code does not know it.
+    /// Returns the `metadata.version` that this record sets, if this release does not support that
+    /// level.
     fn unknown_level(&self) -> Option<u16> {
         match self {
             Self::FeatureLevel(feature) if feature.name == MetadataVersion::FEATURE => {
@@ -137,7 +139,7 @@ impl MetadataRecord {
     }
 }
 
-/// A record as read: known, or too new for this code.
+/// A decoded record, or the reason why it is too new for this release.
 #[derive(Debug)]
 #[expect(
     clippy::large_enum_variant,
@@ -153,14 +155,14 @@ pub(crate) enum DecodedRecord {
         record_type: RecordType,
         version: u16,
     },
-    /// The cluster goes on at a `metadata.version` of which this code knows nothing.
+    /// The record raises `metadata.version` to a level that this release does not support.
     UnknownLevel {
         level: u16,
     },
 }
 
 impl DecodedRecord {
-    fn of(record: MetadataRecord) -> Self {
+    fn from_record(record: MetadataRecord) -> Self {
         match record.unknown_level() {
             Some(level) => Self::UnknownLevel { level },
             None => Self::Known(record),
@@ -185,10 +187,10 @@ impl<'de> Deserialize<'de> for TypeTag {
             }
 
             fn visit_str<E: de::Error>(self, text: &str) -> Result<TypeTag, E> {
-                let known = RecordType::ALL.iter().find(|known| known.name() == text);
-                Ok(known.map_or_else(
+                let record_type = RecordType::ALL.iter().find(|record_type| record_type.name() == text);
+                Ok(record_type.map_or_else(
                     || TypeTag::Unknown(text.chars().take(UNKNOWN_TYPE_CHARACTERS_MAX).collect()),
-                    |known| TypeTag::Known(*known),
+                    |record_type| TypeTag::Known(*record_type),
                 ))
             }
         }
@@ -229,7 +231,7 @@ impl<'de> Visitor<'de> for EnvelopeVisitor {
         };
         let decoded = match tag {
             TypeTag::Known(record_type) if version <= record_type.version_max() => {
-                DecodedRecord::of(record_type.decode_data(&mut map)?)
+                DecodedRecord::from_record(record_type.decode_data(&mut map)?)
             }
             TypeTag::Known(record_type) => {
                 map.next_value::<IgnoredAny>()?;

@@ -1,4 +1,4 @@
-//! [`Config`].
+//! The [`Config`] record, which sets or removes a configuration value.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
-    /// What kind of thing it configures.
+    /// The type of the configured resource.
     pub resource_type: ConfigResourceType,
-    /// Which one: a topic's name; a broker's id, or nothing for the default of all brokers.
+    /// The topic name or broker id. An empty name selects the default for all brokers.
     pub resource_name: String,
     /// The key.
     pub name: String,
@@ -16,7 +16,7 @@ pub struct Config {
     pub value: Option<String>,
 }
 
-/// What a configuration value belongs to.
+/// The type of resource that a configuration value applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ConfigResourceType {

@@ -1,13 +1,13 @@
-//! [`FeatureLevel`].
+//! The [`FeatureLevel`] record, which sets the level of a cluster feature.
 
 use serde::{Deserialize, Serialize};
 
-/// A feature was switched to a level (Kafka's `FeatureLevelRecord`).
+/// A feature's level was set (Kafka's `FeatureLevelRecord`).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FeatureLevel {
     /// The feature.
     pub name: String,
-    /// Its level; 0 switches it off.
+    /// The new level; 0 disables the feature.
     pub level: u16,
 }

@@ -1,6 +1,7 @@
-//! Every record, in JSON and in MessagePack, as it was first written: `golden.txt` is frozen.
+//! Checks the JSON and MessagePack encodings of every record against `golden.txt`.
 //!
-//! A line that no longer matches is a log that can no longer be read. Add lines; change none.
+//! A mismatch means that existing logs can no longer be read. Add lines to `golden.txt`, but never
+//! change existing ones.
 
 use std::collections::BTreeMap;
 
@@ -60,7 +61,7 @@ fn register(rack: Option<&str>, origin: Option<ChangeOrigin>) -> MetadataRecord 
 
 fn register_with_kafka() -> MetadataRecord {
     let MetadataRecord::RegisterBroker(record) = register(None, None) else {
-        unreachable!("it registers a broker");
+        unreachable!("`register` returns a RegisterBroker record");
     };
     RegisterBroker {
         kafka_address: Some("127.0.0.1:9094".to_owned()),
@@ -244,7 +245,7 @@ fn unhex(text: &str) -> Vec<u8> {
 }
 
 #[test]
-fn every_record_is_written_and_read_as_ever() {
+fn record_encodings_match_golden_file() {
     let golden = golden();
     let mut missing = String::new();
     for (name, record) in samples() {
@@ -265,11 +266,11 @@ fn every_record_is_written_and_read_as_ever() {
         let read: MetadataRecord = rmp_serde::from_slice(&unhex(golden_hex)).unwrap();
         assert_eq!(read, record, "{name}");
     }
-    assert!(missing.is_empty(), "golden.txt lacks:\n{missing}");
+    assert!(missing.is_empty(), "golden.txt is missing these lines:\n{missing}");
     assert_eq!(
         golden.len(),
         samples().len() * 2,
-        "golden.txt has lines of no sample"
+        "golden.txt has lines without a matching sample"
     );
 }
 
@@ -283,8 +284,8 @@ fn every_type_has_a_sample() {
     }
 }
 
-/// All that release 0.1 reads, each in version 0. Frozen.
-const OF_LEVEL_1: [RecordType; 11] = [
+/// The record types that release 0.1 can read, each in version 0. This list must never change.
+const METADATA_VERSION_1_TYPES: [RecordType; 11] = [
     RecordType::RegisterBroker,
     RecordType::UnregisterBroker,
     RecordType::BrokerRegistrationChange,
@@ -299,10 +300,10 @@ const OF_LEVEL_1: [RecordType; 11] = [
 ];
 
 #[test]
-fn what_came_later_says_with_which_level() {
+fn newer_records_require_a_higher_metadata_version() {
     for (name, record) in samples() {
         let json = serde_json::to_value(&record).unwrap();
-        let is_old = OF_LEVEL_1.contains(&record.record_type()) && json["version"] == 0;
+        let is_old = METADATA_VERSION_1_TYPES.contains(&record.record_type()) && json["version"] == 0;
         let level = record.metadata_version();
         assert_eq!(level == MetadataVersion::V1, is_old, "{name} at {level}");
         assert!(level <= MetadataVersion::LATEST, "{name}");
@@ -310,32 +311,32 @@ fn what_came_later_says_with_which_level() {
 }
 
 #[test]
-fn what_is_not_known_in_full_is_refused_by_name() {
-    let refused = |json: &str| {
+fn decoding_rejects_unknown_types_versions_and_fields() {
+    let decode_error = |json: &str| {
         serde_json::from_str::<MetadataRecord>(json)
             .unwrap_err()
             .to_string()
     };
-    let message = refused(r#"{"type":"Quota","version":2,"data":{"x":[1]}}"#);
+    let message = decode_error(r#"{"type":"Quota","version":2,"data":{"x":[1]}}"#);
     assert!(
         message.contains("unknown record type 'Quota' (version 2)"),
         "{message}"
     );
-    let message = refused(r#"{"type":"NoOp","version":1,"data":{}}"#);
+    let message = decode_error(r#"{"type":"NoOp","version":1,"data":{}}"#);
     assert!(
         message.contains("version 1 of record type 'NoOp' is unknown"),
         "{message}"
     );
-    let message = refused(r#"{"type":"NoOp","version":0,"data":{"x":1}}"#);
+    let message = decode_error(r#"{"type":"NoOp","version":0,"data":{"x":1}}"#);
     assert!(message.contains("unknown field `x`"), "{message}");
-    let message = refused(r#"{"data":{},"type":"NoOp","version":0}"#);
+    let message = decode_error(r#"{"data":{},"type":"NoOp","version":0}"#);
     assert!(message.contains("in order"), "{message}");
-    let message = refused(r#"{"type":"NoOp","version":0}"#);
+    let message = decode_error(r#"{"type":"NoOp","version":0}"#);
     assert!(message.contains("in order"), "{message}");
 }
 
 #[test]
-fn texts_of_reasons_are_those_in_the_log() {
+fn reason_display_matches_serialised_value() {
     for reason in [
         ChangeReason::Created,
         ChangeReason::IsrShrunkByLag,

@@ -1,8 +1,8 @@
-//! The records of the metadata log: one file a record.
+//! The record types of the metadata log, one per file.
 //!
-//! Every record carries its type and version, so that a reader that is too old says so and never
-//! guesses. Change records name only what changes: an absent field means "unchanged". A field is
-//! added only together with a new version of its record.
+//! Every record carries its type and version, so an older reader reports an error instead of
+//! misreading it. Change records contain only the fields that change: an absent field means
+//! "unchanged". Adding a field requires a new version of the record.
 
 mod broker_registration_change;
 mod change_origin;

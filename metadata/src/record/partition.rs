@@ -1,31 +1,32 @@
-//! [`Partition`].
+//! The [`Partition`] record, which holds the complete state of a partition.
 
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, DirectoryId, LeaderEpoch, PartitionEpoch, PartitionIndex, TopicId};
 
 use super::{ChangeOrigin, ChangeReason, LeaderRecovery};
 
-/// A partition was created, or stands so in a snapshot (Kafka's `PartitionRecord`).
+/// The state of a new partition, or of an existing partition in a snapshot (Kafka's
+/// `PartitionRecord`).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Partition {
-    /// Its topic.
+    /// The id of the partition's topic.
     pub topic_id: TopicId,
-    /// Its number; the partitions of a topic are created in order, without a gap.
+    /// The partition index. A topic's partitions are created in order, without gaps.
     pub partition: PartitionIndex,
     /// The brokers that host it; the first is the preferred leader.
     pub replicas: Vec<BrokerId>,
     /// The directory of each replica, in the order of `replicas`.
     pub directories: Vec<DirectoryId>,
-    /// The replicas in sync.
+    /// The in-sync replicas.
     pub isr: Vec<BrokerId>,
     /// The leader; null when there is none.
     pub leader: Option<BrokerId>,
-    /// Counts the leaderships.
+    /// Incremented for each new leadership.
     pub leader_epoch: LeaderEpoch,
-    /// Counts the changes.
+    /// Incremented on every change to the partition.
     pub partition_epoch: PartitionEpoch,
-    /// Whether the leader may lack records.
+    /// Whether the leader may be missing acknowledged records.
     pub leader_recovery: LeaderRecovery,
     /// Replicas that a running reassignment adds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -36,21 +37,22 @@ pub struct Partition {
     /// Replicas out of the ISR that hold every record below the high watermark (KIP-966).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub eligible_leader_replicas: Vec<BrokerId>,
-    /// The last leader, while there is none; at most one.
+    /// The last leader, if the partition is currently leaderless. Contains at most one broker.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub last_known_eligible: Vec<BrokerId>,
     /// Why the partition is in this state.
     pub reason: ChangeReason,
-    /// The broker that the reason is about.
+    /// The broker that `reason` refers to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason_broker: Option<BrokerId>,
-    /// When it got there; absent means "with this entry".
+    /// The origin of the last change. If absent, the origin is the entry that contains this record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<ChangeOrigin>,
 }
 
 impl Partition {
-    /// A new partition: all of its replicas are in sync, and the first of them leads.
+    /// Returns the record for a new partition, with all replicas in sync and the first replica as
+    /// leader.
     pub fn created(
         topic_id: TopicId,
         partition: PartitionIndex,

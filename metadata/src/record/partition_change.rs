@@ -1,14 +1,15 @@
-//! [`PartitionChange`].
+//! The [`PartitionChange`] record, which updates part of a partition's state.
 
 use serde::{Deserialize, Deserializer, Serialize};
 use trimaran_types::{BrokerId, DirectoryId, PartitionIndex, TopicId};
 
 use super::{ChangeReason, LeaderRecovery};
 
-/// A partition's state changed (Kafka's `PartitionChangeRecord`). Absent means unchanged.
+/// A partition's state changed (Kafka's `PartitionChangeRecord`). Absent fields are unchanged.
 ///
-/// The epochs are not here: replay counts them. Every change moves the partition epoch by one; a
-/// change that names a leader, the same one included, moves the leader epoch by one.
+/// The record contains no epochs, because replay derives them. Every change increments the
+/// partition epoch. A change that sets `leader`, even to the current leader, also increments the
+/// leader epoch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PartitionChange {
@@ -19,14 +20,15 @@ pub struct PartitionChange {
     /// The new ISR.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub isr: Option<Vec<BrokerId>>,
-    /// The leader of a new leader epoch; null for none; absent keeps leader and epoch.
+    /// The leader for a new leader epoch, or null for no leader. If absent, the leader and its
+    /// epoch are unchanged.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
         deserialize_with = "present"
     )]
     pub leader: Option<Option<BrokerId>>,
-    /// The new replicas; `directories` must come with them.
+    /// The new replicas. If set, `directories` must also be set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas: Option<Vec<BrokerId>>,
     /// The directory of each replica, in the order of the (new) replicas.
@@ -38,24 +40,24 @@ pub struct PartitionChange {
     /// Replicas that a running reassignment removes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removing_replicas: Option<Vec<BrokerId>>,
-    /// Whether the leader may lack records.
+    /// Whether the leader may be missing acknowledged records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader_recovery: Option<LeaderRecovery>,
     /// Replicas out of the ISR that hold every record below the high watermark (KIP-966).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub eligible_leader_replicas: Option<Vec<BrokerId>>,
-    /// The last leader, while there is none; at most one.
+    /// The last leader, if the partition is currently leaderless. Contains at most one broker.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_known_eligible: Option<Vec<BrokerId>>,
-    /// Why.
+    /// The reason for the change.
     pub reason: ChangeReason,
-    /// The broker that the reason is about.
+    /// The broker that `reason` refers to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason_broker: Option<BrokerId>,
 }
 
 impl PartitionChange {
-    /// A change of nothing but the reason, to be filled.
+    /// Creates a change that sets only the reason. The caller fills in the changed fields.
     pub const fn new(topic_id: TopicId, partition: PartitionIndex, reason: ChangeReason) -> Self {
         Self {
             topic_id,
@@ -75,7 +77,8 @@ impl PartitionChange {
     }
 }
 
-/// Serde reads null as an absent option; here null means "no leader".
+/// Deserialises null as `Some(None)`, meaning "no leader". By default, serde treats null like an
+/// absent field.
 fn present<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<Option<BrokerId>>, D::Error> {

@@ -1,4 +1,5 @@
-//! Why a partition or a broker is as it is. The texts are frozen: they are in every log.
+//! The reasons for partition and broker changes. Their strings are stored in the log and must never
+//! change.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +14,7 @@ macro_rules! reasons {
         }
 
         impl $name {
-            /// The text, as in the log.
+            /// Returns the string stored in the log.
             pub const fn text(self) -> &'static str {
                 match self {
                     $(Self::$reason => $text,)*
@@ -34,64 +35,68 @@ reasons! {
     pub enum ChangeReason {
         /// The partition was created.
         Created = "created",
-        /// A broker that hosts it was fenced.
+        /// A replica's broker was fenced.
         BrokerFenced = "broker-fenced",
-        /// A broker that hosts it came back into service.
+        /// A replica's broker was unfenced.
         BrokerUnfenced = "broker-unfenced",
-        /// A broker that hosts it is shutting down and moves its work first.
+        /// A replica's broker began a controlled shutdown.
         ControlledShutdown = "controlled-shutdown",
-        /// A broker that hosts it left the cluster for good.
+        /// A replica's broker was permanently removed from the cluster.
         BrokerUnregistered = "broker-unregistered",
         /// The leader reported replicas that caught up.
         IsrExpanded = "isr-expanded",
         /// The leader reported replicas that fell behind.
         IsrShrunkByLag = "isr-shrunk-by-lag",
-        /// A broker that hosts it restarted without a clean stop, so its replica may lack records.
+        /// A replica's broker restarted after an unclean shutdown, so the replica may be missing
+        /// records.
         ReplicaUncleanRestart = "replica-unclean-restart",
-        /// A broker that hosts it came back without the directory that held the replica.
+        /// A replica's broker restarted without the log directory that held the replica.
         DiskReplaced = "disk-replaced",
-        /// A broker that hosts it reported that the directory of the replica failed.
+        /// A broker reported that the replica's log directory failed.
         DirectoryFailed = "directory-failed",
-        /// A broker that hosts it reported that its replica is damaged or gone.
+        /// A broker reported that its replica is corrupt or missing.
         ReplicaDamaged = "replica-damaged",
-        /// A broker that hosts it reported that the log of a replica given up as lost is there.
+        /// A broker reported that it has the log of a replica previously considered lost.
         ReplicaRestored = "replica-restored",
         /// The leader reported that it has recovered.
         LeaderRecovered = "leader-recovered",
         /// A leader was elected among the replicas that hold every acknowledged record.
         Elected = "elected",
-        /// The last leader was elected again: nobody else may hold the newest records.
+        /// The last known leader was re-elected, because it may be the only replica with the newest
+        /// records.
         ElectedLastKnown = "elected-last-known",
-        /// A leader was elected that may lack acknowledged records; unclean election was switched on.
+        /// Unclean election was enabled, and the elected leader may be missing acknowledged
+        /// records.
         ElectedUncleanly = "elected-uncleanly",
-        /// Replicas are being moved, or were.
+        /// A reassignment is in progress or has ended.
         Reassigned = "reassigned",
         /// The minimum ISR was lowered, so replicas outside the ISR are not eligible any more.
         MinIsrLowered = "min-isr-lowered",
-        /// The leader asked for the ISR that is, under a new partition epoch: an earlier request to
-        /// change it, which had no answer, comes too late from now on.
+        /// The leader resubmitted the current ISR to bump the partition epoch. This fences an
+        /// earlier ISR change request that received no response.
         IsrConfirmed = "isr-confirmed",
     }
 
     /// Why a broker's registration last changed.
     pub enum FenceReason {
-        /// It registered; it is fenced until it has caught up with the metadata log.
+        /// The broker registered. It stays fenced until it has caught up with the metadata log.
         Registered = "registered",
-        /// It registered again within one run; its state was kept.
+        /// The same broker incarnation registered again, and its state was preserved.
         RegistrationAmended = "registration-amended",
-        /// It has caught up and is in service.
+        /// The broker caught up with the metadata log and was unfenced.
         CaughtUp = "caught-up",
-        /// Nothing was heard of it for a whole session.
+        /// The broker sent no heartbeat within the session timeout.
         SessionTimeout = "session-timeout",
-        /// Its session connection broke and a new connection was refused: the process is gone.
+        /// The broker's session connection broke and a new connection was refused, so its process
+        /// has exited.
         ConnectionRefused = "connection-refused",
-        /// It asked to be fenced.
+        /// The broker requested to be fenced.
         Requested = "requested",
-        /// It asked to stop and is handing its leaderships over.
+        /// The broker requested a controlled shutdown and is transferring its leaderships.
         ControlledShutdown = "controlled-shutdown",
-        /// It asked to stop and was let go.
+        /// The controller approved the broker's request to shut down.
         ShutDown = "shut-down",
-        /// It reported a failed directory.
+        /// The broker reported a failed log directory.
         DirectoryFailed = "directory-failed",
     }
 }

@@ -1,4 +1,4 @@
-//! [`RegisterBroker`].
+//! The [`RegisterBroker`] record, which holds a broker's complete registration.
 
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerEpoch, BrokerId, DirectoryId, IncarnationId};
@@ -11,30 +11,30 @@ use super::{ChangeOrigin, FenceReason};
 pub struct RegisterBroker {
     /// The broker.
     pub broker_id: BrokerId,
-    /// The run of its process.
+    /// Identifies this run of the broker process.
     pub incarnation_id: IncarnationId,
-    /// The registration: the offset of the first record of this run in the metadata log.
+    /// The registration's epoch: the metadata log offset of this incarnation's first record.
     pub broker_epoch: BrokerEpoch,
-    /// Where clients reach it, as `host:port`.
+    /// The address for clients, as `host:port`.
     pub client_address: String,
-    /// Where the other nodes reach it, as `host:port`.
+    /// The address for other nodes, as `host:port`.
     pub inter_node_address: String,
-    /// Where Kafka's clients reach it, as `host:port`; absent in version 0,
-    /// which is all that clusters below `metadata.version` 2 have.
+    /// The address for Kafka clients, as `host:port`. Absent in record version 0, the only version
+    /// used below `metadata.version` 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kafka_address: Option<String>,
-    /// The failure domain it stands in; absent when the operator named none.
+    /// The broker's failure domain, if one is configured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rack: Option<String>,
-    /// Its log directories that are in working order.
+    /// The broker's online log directories.
     pub directories: Vec<DirectoryId>,
-    /// Whether it is out of service: neither leader nor in any ISR.
+    /// Whether the broker is out of service: neither a leader nor in any ISR.
     pub fenced: bool,
-    /// Whether it is handing its leaderships over in order to stop.
+    /// Whether the broker is transferring its leaderships before shutting down.
     pub in_controlled_shutdown: bool,
     /// Why the registration is in this state.
     pub reason: FenceReason,
-    /// When it got there; absent means "with this entry".
+    /// The origin of the last change. If absent, the origin is the entry that contains this record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<ChangeOrigin>,
 }

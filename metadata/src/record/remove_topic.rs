@@ -1,4 +1,4 @@
-//! [`RemoveTopic`].
+//! The [`RemoveTopic`] record, which deletes a topic.
 
 use serde::{Deserialize, Serialize};
 use trimaran_types::TopicId;

@@ -1,4 +1,4 @@
-//! [`Topic`].
+//! The [`Topic`] record, which creates a topic.
 
 use serde::{Deserialize, Serialize};
 use trimaran_types::{TopicId, TopicName};
@@ -7,8 +7,8 @@ use trimaran_types::{TopicId, TopicName};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Topic {
-    /// Its name.
+    /// The topic's name.
     pub name: TopicName,
-    /// Its id, never used before.
+    /// The topic's id. Ids are never reused.
     pub topic_id: TopicId,
 }

@@ -1,4 +1,4 @@
-//! How records change the registered brokers.
+//! Replays the records that register, update and unregister brokers.
 
 use trimaran_types::{BrokerEpoch, BrokerId};
 
@@ -12,18 +12,18 @@ pub(super) fn register(
     origin: ChangeOrigin,
 ) -> Result<(), InvalidRecord> {
     if let Some(existing) = image.brokers.get(record.broker_id) {
-        let same_run = existing.incarnation_id == record.incarnation_id;
-        let (named, registered) = (record.broker_epoch, existing.broker_epoch);
-        let follows = if same_run {
-            named == registered
+        let same_incarnation = existing.incarnation_id == record.incarnation_id;
+        let (record_epoch, registered) = (record.broker_epoch, existing.broker_epoch);
+        let is_valid_epoch = if same_incarnation {
+            record_epoch == registered
         } else {
-            named > registered
+            record_epoch > registered
         };
-        if !follows {
+        if !is_valid_epoch {
             let broker = record.broker_id;
             return Err(InvalidRecord::BrokerEpochMismatch {
                 broker,
-                named,
+                record_epoch,
                 registered,
             });
         }
@@ -52,7 +52,7 @@ pub(super) fn unregister(
     record: &UnregisterBroker,
 ) -> Result<(), InvalidRecord> {
     let broker = record.broker_id;
-    registered(image, broker, record.broker_epoch)?;
+    registration_mut(image, broker, record.broker_epoch)?;
     if let Some(led) = image.partitions_led_by(broker).next() {
         let (topic, partition) = (led.topic.name.clone(), led.partition);
         return Err(InvalidRecord::BrokerStillLeads {
@@ -72,9 +72,9 @@ pub(super) fn change(
     origin: ChangeOrigin,
 ) -> Result<(), InvalidRecord> {
     let broker = record.broker_id;
-    let registration = registered(image, broker, record.broker_epoch)?;
+    let registration = registration_mut(image, broker, record.broker_epoch)?;
     if record.in_controlled_shutdown == Some(false) {
-        return Err(InvalidRecord::ShutdownTakenBack { broker });
+        return Err(InvalidRecord::ShutdownCancelled { broker });
     }
     registration.in_controlled_shutdown |= record.in_controlled_shutdown.is_some();
     if let Some(fenced) = record.fenced {
@@ -90,21 +90,21 @@ pub(super) fn change(
     Ok(())
 }
 
-/// The registration of `broker`, provided that `named` is its epoch.
-fn registered(
+/// Returns the registration of `broker`, provided that its epoch is `record_epoch`.
+fn registration_mut(
     image: &mut MetadataImage,
     broker: BrokerId,
-    named: BrokerEpoch,
+    record_epoch: BrokerEpoch,
 ) -> Result<&mut BrokerRegistration, InvalidRecord> {
     let registration = image
         .brokers
         .get_mut(broker)
         .ok_or(InvalidRecord::UnknownBroker { broker })?;
     let registered = registration.broker_epoch;
-    if registered != named {
+    if registered != record_epoch {
         return Err(InvalidRecord::BrokerEpochMismatch {
             broker,
-            named,
+            record_epoch,
             registered,
         });
     }

@@ -1,4 +1,4 @@
-//! How records change what belongs to the cluster as a whole: configuration and producer ids.
+//! Replays configuration and producer id records.
 
 use trimaran_types::{BrokerId, TopicName};
 
@@ -6,7 +6,7 @@ use super::InvalidRecord;
 use crate::image::{ConfigResource, MetadataImage, ProducerIdBlockOwner, ProducerIdsImage};
 use crate::record::{Config, ConfigResourceType, ProducerIds};
 
-/// How much of an unknown resource's name an error repeats, in characters.
+/// Maximum number of characters of an unknown resource name to include in an error.
 const UNKNOWN_NAME_CHARACTERS_MAX: usize = 64;
 
 pub(super) fn configure(image: &mut MetadataImage, record: &Config) -> Result<(), InvalidRecord> {
@@ -23,7 +23,8 @@ pub(super) fn configure(image: &mut MetadataImage, record: &Config) -> Result<()
     Ok(())
 }
 
-/// Brokers may be configured before they register; topics must exist.
+/// Resolves the resource that `record` configures. A topic must exist, but a broker may be
+/// configured before it registers.
 fn resource(image: &MetadataImage, record: &Config) -> Option<ConfigResource> {
     match record.resource_type {
         ConfigResourceType::Topic => {
@@ -44,20 +45,20 @@ fn resource(image: &MetadataImage, record: &Config) -> Option<ConfigResource> {
     }
 }
 
-pub(super) fn hand_out_producer_ids(
+pub(super) fn allocate_producer_ids(
     image: &mut MetadataImage,
     record: &ProducerIds,
 ) -> Result<(), InvalidRecord> {
-    let (named, next) = (record.next_producer_id, image.producer_ids.next_producer_id);
-    if named < next {
-        return Err(InvalidRecord::ProducerIdsTakenBack { named, next });
+    let (requested, next) = (record.next_producer_id, image.producer_ids.next_producer_id);
+    if requested < next {
+        return Err(InvalidRecord::ProducerIdsReused { requested, next });
     }
     image.producer_ids = ProducerIdsImage {
         last_block: Some(ProducerIdBlockOwner {
             broker_id: record.broker_id,
             broker_epoch: record.broker_epoch,
         }),
-        next_producer_id: named,
+        next_producer_id: requested,
     };
     Ok(())
 }

@@ -1,57 +1,57 @@
-//! [`InvalidRecord`]: why a record makes no sense in an image.
+//! [`InvalidRecord`]: the reasons why a record cannot be applied to an image.
 
 use trimaran_types::{BrokerEpoch, BrokerId, PartitionIndex, TopicId, TopicName};
 
 use crate::image::InvalidPartition;
 
-/// Why a record makes no sense in an image.
+/// The reason why a record cannot be applied to an image.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidRecord {
-    /// It is about a broker that is not registered.
+    /// The record refers to an unregistered broker.
     #[error("broker {broker} is not registered")]
     UnknownBroker {
         /// The broker.
         broker: BrokerId,
     },
-    /// It is about another registration of the broker, or takes the broker's epoch back.
-    #[error("broker {broker} is registered under epoch {registered}, the record has {named}")]
+    /// The record refers to a different registration of the broker, or would lower its epoch.
+    #[error("broker {broker} is registered under epoch {registered}, the record has {record_epoch}")]
     BrokerEpochMismatch {
         /// The broker.
         broker: BrokerId,
         /// The epoch in the record.
-        named: BrokerEpoch,
+        record_epoch: BrokerEpoch,
         /// The epoch in the image.
         registered: BrokerEpoch,
     },
-    /// It would take a controlled shutdown back.
+    /// The record would cancel a controlled shutdown.
     #[error("controlled shutdown of broker {broker} cannot be cancelled")]
-    ShutdownTakenBack {
+    ShutdownCancelled {
         /// The broker.
         broker: BrokerId,
     },
-    /// It unregisters a broker that still leads.
+    /// The record unregisters a broker that still leads a partition.
     #[error("broker {broker} still leads partition {partition} of topic {topic}")]
     BrokerStillLeads {
         /// The broker.
         broker: BrokerId,
-        /// A topic it leads a partition of.
+        /// The topic of a partition that the broker leads.
         topic: TopicName,
-        /// That partition.
+        /// The index of the partition that the broker leads.
         partition: PartitionIndex,
     },
-    /// It is about a topic that does not exist.
+    /// The record refers to a topic that does not exist.
     #[error("topic {topic_id} does not exist")]
     UnknownTopic {
         /// The topic.
         topic_id: TopicId,
     },
-    /// It creates a topic whose id is taken.
+    /// The record creates a topic whose id is already in use.
     #[error("topic id {topic_id} is taken")]
     TopicIdTaken {
         /// The id.
         topic_id: TopicId,
     },
-    /// It creates a topic whose name is taken, or would be mistaken for another.
+    /// The record creates a topic whose name equals or collides with an existing name.
     #[error("topic name {name} collides with {existing}")]
     TopicNameTaken {
         /// The name.
@@ -59,7 +59,7 @@ pub enum InvalidRecord {
         /// The existing name.
         existing: TopicName,
     },
-    /// It is about a partition that does not exist.
+    /// The record refers to a partition that does not exist.
     #[error("partition {partition} of topic {topic_id} does not exist")]
     UnknownPartition {
         /// The topic.
@@ -67,28 +67,28 @@ pub enum InvalidRecord {
         /// The partition.
         partition: PartitionIndex,
     },
-    /// It creates a partition out of order.
+    /// The record creates a partition out of order.
     #[error("partition {partition} of topic {topic_id} created out of order, the next is {next}")]
     PartitionOutOfOrder {
         /// The topic.
         topic_id: TopicId,
         /// The partition.
         partition: PartitionIndex,
-        /// The number that comes next.
+        /// The expected partition index.
         next: usize,
     },
-    /// It would put a partition into a state that cannot be.
+    /// The record would put a partition into an invalid state.
     #[error("partition {partition} of topic {topic_id} would be invalid")]
     Partition {
         /// The topic.
         topic_id: TopicId,
         /// The partition.
         partition: PartitionIndex,
-        /// What would be wrong.
+        /// The partition invariant that would be violated.
         #[source]
         cause: InvalidPartition,
     },
-    /// It changes replicas and does not say where they are.
+    /// The record changes the replicas without specifying their log directories.
     #[error("replicas of partition {partition} of topic {topic_id} change without directories")]
     ReplicasWithoutDirectories {
         /// The topic.
@@ -96,25 +96,25 @@ pub enum InvalidRecord {
         /// The partition.
         partition: PartitionIndex,
     },
-    /// An epoch of the partition has reached its end.
+    /// The leader epoch or partition epoch would overflow.
     #[error("partition {partition} of topic {topic_id} has used up its epochs")]
-    EpochsUsedUp {
+    EpochOverflow {
         /// The topic.
         topic_id: TopicId,
         /// The partition.
         partition: PartitionIndex,
     },
-    /// It configures something that does not exist.
-    #[error("{name:?} is nothing that can be configured")]
+    /// The record configures a resource that does not exist.
+    #[error("unknown configuration resource {name:?}")]
     UnknownConfigResource {
         /// The name in the record.
         name: String,
     },
-    /// It hands producer ids out that were handed out before.
-    #[error("next producer id {named} is below {next}")]
-    ProducerIdsTakenBack {
+    /// The record would reallocate producer ids that are already allocated.
+    #[error("next producer id {requested} is below {next}")]
+    ProducerIdsReused {
         /// The id in the record.
-        named: u64,
+        requested: u64,
         /// The id in the image.
         next: u64,
     },

@@ -1,13 +1,13 @@
-//! Replay: the only code that changes an image.
+//! Applies metadata entries to an image. No other code changes an image.
 //!
-//! The **guard**. A controller decides on an image that runs ahead of what is committed. Should it
-//! lose its leadership in between, and other records get in, what it decided no longer holds. So
-//! an entry names the term and the position it was decided on, and replay refuses the whole entry
-//! when either differs from where the log really put it. The test sees nothing but the entry and
-//! the image, so every node comes to the same verdict. A refused entry moves index and term and
-//! nothing else; as it used up no offsets, what was decided on top of it is refused as well.
+//! The **guard**: a controller makes decisions on an image that includes uncommitted records. If it
+//! loses leadership and other records are committed first, those decisions are stale. Each entry
+//! therefore carries the term and offset it was based on, and replay rejects the whole entry if
+//! either differs from the entry's actual position in the log. The check depends only on the entry
+//! and the image, so every node gets the same result. A rejected entry advances only the index and
+//! term. It consumes no offsets, so entries that were based on it are rejected too.
 //!
-//! A record that makes no sense in the image refuses its entry likewise: replay never guesses.
+//! Replay also rejects the whole entry if any of its records is invalid for the image.
 
 mod brokers;
 mod cluster;
@@ -23,24 +23,24 @@ use crate::entry::MetadataEntry;
 use crate::image::{ImagePosition, MetadataImage};
 use crate::record::{ChangeOrigin, MetadataRecord};
 
-/// What became of an entry.
+/// The result of applying an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ApplyOutcome {
-    /// Its records are in the image.
+    /// All records of the entry were applied.
     Applied {
         /// The offset of its first record.
         base_offset: MetadataOffset,
         /// The offset after its last record.
         end_offset: MetadataOffset,
     },
-    /// None of it is in the image.
-    Refused(Refused),
+    /// The entry was rejected, and none of its records were applied.
+    Rejected(EntryRejection),
 }
 
-/// Why an entry was refused.
+/// The reason why an entry was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
-    /// The image has replayed this index before; it did not move at all.
+pub enum EntryRejection {
+    /// The image has already replayed this index, and is unchanged.
     #[error("entry {index} was replayed before, the image is at {at_index}")]
     Replayed {
         /// The entry's index.
@@ -48,7 +48,7 @@ pub enum Refused {
         /// The image's index.
         at_index: u64,
     },
-    /// Decided in another term than the one it was committed in.
+    /// The entry was proposed in one term but committed in another.
     #[error("entry was decided in term {decided} and written in term {written}")]
     Term {
         /// The term in the entry.
@@ -56,7 +56,7 @@ pub enum Refused {
         /// The term of the log entry that carries it.
         written: u64,
     },
-    /// Decided on another position than the one it was committed on.
+    /// The entry's base offset differs from the image's next offset.
     #[error("entry was decided on offset {decided}, the image is at {expected}")]
     Offset {
         /// The offset in the entry.
@@ -64,40 +64,40 @@ pub enum Refused {
         /// The image's next offset.
         expected: MetadataOffset,
     },
-    /// A record makes no sense in the image.
+    /// A record is invalid for the image.
     #[error("record {record} of the entry is invalid")]
     Invalid {
-        /// Its place in the entry, from 0.
+        /// The record's zero-based position in the entry.
         record: usize,
-        /// What is wrong with it.
+        /// The validation error.
         #[source]
         cause: InvalidRecord,
     },
 }
 
-impl Refused {
-    /// Whether the entry shows that the image is of another history than its leader's.
+impl EntryRejection {
+    /// Returns whether the rejection shows that this image has diverged from the leader's.
     ///
-    /// Within a term one leader proposes. It has applied everything before its term, and counts what
-    /// it has proposed since, so an entry of its own may name too high an offset, where one before
-    /// it was lost, and never too low a one.
-    pub fn is_of_another_history(&self) -> bool {
+    /// Only one leader proposes entries in a term. It has applied all entries of earlier terms and
+    /// counts the records it has proposed since. Its base offset can therefore be too high, if an
+    /// earlier proposal was lost, but never too low.
+    pub fn indicates_divergence(&self) -> bool {
         matches!(self, Self::Offset { decided, expected } if decided < expected)
     }
 }
 
 impl MetadataImage {
-    /// The image after the entry that the log holds at `index`, in `term`.
+    /// Applies the log entry at `index` and `term`, and returns the new image and the outcome.
     ///
-    /// Entries come in the order of the log, each once; one from before the image's position is
-    /// refused and leaves even the position alone.
+    /// Entries must be applied once each, in log order. An entry at or before the image's position
+    /// is rejected and does not change the position.
     pub fn apply(&self, index: u64, term: u64, entry: &MetadataEntry) -> (Self, ApplyOutcome) {
         let at_index = self.position.index;
         if index <= at_index {
-            let refused = Refused::Replayed { index, at_index };
-            return (self.clone(), ApplyOutcome::Refused(refused));
+            let rejection = EntryRejection::Replayed { index, at_index };
+            return (self.clone(), ApplyOutcome::Rejected(rejection));
         }
-        match self.applied(index, term, entry) {
+        match self.try_apply(index, term, entry) {
             Ok(image) => {
                 debug_assert_eq!(image.validate(), Ok(()), "replay keeps the invariants");
                 let end_offset = image.position.next_offset;
@@ -109,11 +109,11 @@ impl MetadataImage {
                     },
                 )
             }
-            Err(refused) => (self.advance(index, term), ApplyOutcome::Refused(refused)),
+            Err(rejection) => (self.advance(index, term), ApplyOutcome::Rejected(rejection)),
         }
     }
 
-    /// The image after an entry at `index` that carries no records: blank, or of membership.
+    /// Returns the image after an entry without records (a blank or membership entry) at `index`.
     pub fn advance(&self, index: u64, term: u64) -> Self {
         let mut image = self.clone();
         if index > image.position.index {
@@ -126,13 +126,15 @@ impl MetadataImage {
         image
     }
 
-    /// The image as it will be once `records` are committed next, for deciding further.
+    /// Returns the image that would result from committing `records` next, as a basis for further
+    /// decisions.
     ///
-    /// Index and term stay as they are, and the reasons' times are not known yet: this is a view
-    /// to decide on, never one to publish.
+    /// The index and term are unchanged and the change timestamps are placeholders, so the result
+    /// must never be published.
     ///
     /// # Errors
-    /// When a record makes no sense: then its entry would be refused, so it must not be proposed.
+    /// Fails if a record is invalid. Its entry would be rejected, so the caller must not propose
+    /// it.
     pub fn replay_pending(&self, records: &[MetadataRecord]) -> Result<Self, InvalidRecord> {
         let (at, index) = (Timestamp(0), self.position.index);
         let mut image = self.clone();
@@ -144,23 +146,23 @@ impl MetadataImage {
         Ok(image)
     }
 
-    fn applied(&self, index: u64, term: u64, entry: &MetadataEntry) -> Result<Self, Refused> {
+    fn try_apply(&self, index: u64, term: u64, entry: &MetadataEntry) -> Result<Self, EntryRejection> {
         if entry.term != term {
-            return Err(Refused::Term {
+            return Err(EntryRejection::Term {
                 decided: entry.term,
                 written: term,
             });
         }
         let expected = self.position.next_offset;
         if entry.base_offset != expected {
-            return Err(Refused::Offset {
+            return Err(EntryRejection::Offset {
                 decided: entry.base_offset,
                 expected,
             });
         }
         let mut image = self.clone();
         let mut next_offset = expected;
-        for (place, record) in entry.records.iter().enumerate() {
+        for (record_index, record) in entry.records.iter().enumerate() {
             let origin = ChangeOrigin {
                 at: entry.timestamp,
                 index,
@@ -168,8 +170,8 @@ impl MetadataImage {
             };
             image
                 .replay(record, origin)
-                .map_err(|cause| Refused::Invalid {
-                    record: place,
+                .map_err(|cause| EntryRejection::Invalid {
+                    record: record_index,
                     cause,
                 })?;
             next_offset = next_offset.plus(1);
@@ -183,7 +185,8 @@ impl MetadataImage {
         Ok(image)
     }
 
-    /// Replays one record. On an error the image is half changed: the caller drops it.
+    /// Replays one record. After an error the image may be partially updated, so the caller must
+    /// discard it.
     pub(crate) fn replay(
         &mut self,
         record: &MetadataRecord,
@@ -200,7 +203,7 @@ impl MetadataImage {
             MetadataRecord::Partition(record) => partitions::create(self, record, origin),
             MetadataRecord::PartitionChange(record) => partitions::change(self, record, origin),
             MetadataRecord::Config(record) => cluster::configure(self, record),
-            MetadataRecord::ProducerIds(record) => cluster::hand_out_producer_ids(self, record),
+            MetadataRecord::ProducerIds(record) => cluster::allocate_producer_ids(self, record),
             MetadataRecord::FeatureLevel(record) => {
                 self.features.set(&record.name, record.level);
                 Ok(())

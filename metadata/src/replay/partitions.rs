@@ -1,4 +1,4 @@
-//! How records create and change partitions, and how the epochs are counted.
+//! Replays the records that create and change partitions, and derives their epochs.
 
 use trimaran_types::{LeaderEpoch, PartitionEpoch, PartitionIndex, TopicId};
 
@@ -61,25 +61,25 @@ pub(super) fn change(
         });
     }
     let (leader_epoch, partition_epoch) =
-        next_epochs(old, record).ok_or(InvalidRecord::EpochsUsedUp {
+        next_epochs(old, record).ok_or(InvalidRecord::EpochOverflow {
             topic_id,
             partition,
         })?;
     let state = PartitionState {
-        replicas: changed(record.replicas.as_ref(), &old.replicas),
-        directories: changed(record.directories.as_ref(), &old.directories),
-        isr: changed(record.isr.as_ref(), &old.isr),
+        replicas: updated_or_current(record.replicas.as_ref(), &old.replicas),
+        directories: updated_or_current(record.directories.as_ref(), &old.directories),
+        isr: updated_or_current(record.isr.as_ref(), &old.isr),
         leader: record.leader.unwrap_or(old.leader),
         leader_epoch,
         partition_epoch,
         leader_recovery: record.leader_recovery.unwrap_or(old.leader_recovery),
-        adding_replicas: changed(record.adding_replicas.as_ref(), &old.adding_replicas),
-        removing_replicas: changed(record.removing_replicas.as_ref(), &old.removing_replicas),
-        eligible_leader_replicas: changed(
+        adding_replicas: updated_or_current(record.adding_replicas.as_ref(), &old.adding_replicas),
+        removing_replicas: updated_or_current(record.removing_replicas.as_ref(), &old.removing_replicas),
+        eligible_leader_replicas: updated_or_current(
             record.eligible_leader_replicas.as_ref(),
             &old.eligible_leader_replicas,
         ),
-        last_known_eligible: changed(
+        last_known_eligible: updated_or_current(
             record.last_known_eligible.as_ref(),
             &old.last_known_eligible,
         ),
@@ -92,10 +92,11 @@ pub(super) fn change(
     store(image, topic_id, partition, state)
 }
 
-/// The epochs after `change`; `None` when one cannot grow.
+/// Returns the epochs after `change`, or `None` if either would overflow.
 ///
-/// Kafka's rule (`PartitionRegistration.merge`): every change moves the partition epoch; a change
-/// that names a leader, even the same one or none, moves the leader epoch.
+/// This follows Kafka's `PartitionRegistration.merge`: every change increments the partition epoch,
+/// and a change that sets the leader, even to the same broker or to none, increments the leader
+/// epoch.
 fn next_epochs(
     old: &PartitionState,
     change: &PartitionChange,
@@ -108,7 +109,7 @@ fn next_epochs(
     Some((LeaderEpoch(leader_epoch), PartitionEpoch(partition_epoch)))
 }
 
-fn changed<T: Clone>(change: Option<&Vec<T>>, old: &[T]) -> Vec<T> {
+fn updated_or_current<T: Clone>(change: Option<&Vec<T>>, old: &[T]) -> Vec<T> {
     change.map_or_else(|| old.to_vec(), Clone::clone)
 }
 

@@ -1,4 +1,4 @@
-//! The guard, the epochs and the refusals, by example.
+//! Tests for the replay guard, epoch derivation and the rejection of invalid records.
 
 use trimaran_types::{
     BrokerEpoch, BrokerId, DirectoryId, IncarnationId, LeaderEpoch, MetadataOffset, PartitionEpoch,
@@ -103,28 +103,28 @@ fn entry(records: Vec<MetadataRecord>) -> MetadataEntry {
 
 fn invalid(records: Vec<MetadataRecord>) -> InvalidRecord {
     match base().apply(6, 2, &entry(records)) {
-        (image, ApplyOutcome::Refused(Refused::Invalid { cause, .. })) => {
+        (image, ApplyOutcome::Rejected(EntryRejection::Invalid { cause, .. })) => {
             assert_eq!(
                 image,
                 base().advance(6, 2),
-                "a refused entry moves only the position"
+                "a rejected entry changes only the position"
             );
             cause
         }
-        other => panic!("expected a refusal, got {other:?}"),
+        other => panic!("expected a rejection, got {other:?}"),
     }
 }
 
 #[test]
-fn the_guard_refuses_another_term_and_another_offset() {
-    let fits = entry(vec![NoOp {}.into()]);
+fn guard_rejects_term_or_offset_mismatch() {
+    let valid_entry = entry(vec![NoOp {}.into()]);
     let cases = [
         (
             MetadataEntry {
                 term: 1,
-                ..fits.clone()
+                ..valid_entry.clone()
             },
-            Refused::Term {
+            EntryRejection::Term {
                 decided: 1,
                 written: 2,
             },
@@ -132,9 +132,9 @@ fn the_guard_refuses_another_term_and_another_offset() {
         (
             MetadataEntry {
                 base_offset: MetadataOffset(3),
-                ..fits.clone()
+                ..valid_entry.clone()
             },
-            Refused::Offset {
+            EntryRejection::Offset {
                 decided: MetadataOffset(3),
                 expected: MetadataOffset(4),
             },
@@ -142,32 +142,33 @@ fn the_guard_refuses_another_term_and_another_offset() {
         (
             MetadataEntry {
                 base_offset: MetadataOffset(5),
-                ..fits.clone()
+                ..valid_entry.clone()
             },
-            Refused::Offset {
+            EntryRejection::Offset {
                 decided: MetadataOffset(5),
                 expected: MetadataOffset(4),
             },
         ),
     ];
-    // Only too low an offset of the own term: too high a one may follow an entry that was lost.
-    let of_another_history = cases
+    // Only a base offset that is too low indicates divergence. One that is too high may follow a
+    // lost entry.
+    let diverged = cases
         .each_ref()
-        .map(|(_, refused)| refused.is_of_another_history());
-    assert_eq!(of_another_history, [false, true, false]);
-    for (entry, refused) in cases {
+        .map(|(_, rejection)| rejection.indicates_divergence());
+    assert_eq!(diverged, [false, true, false]);
+    for (entry, rejection) in cases {
         let (image, outcome) = base().apply(6, 2, &entry);
-        assert_eq!(outcome, ApplyOutcome::Refused(refused));
+        assert_eq!(outcome, ApplyOutcome::Rejected(rejection));
         assert_eq!(image, base().advance(6, 2));
         assert_eq!(image.position.next_offset, MetadataOffset(4));
     }
-    let (image, outcome) = base().apply(6, 2, &fits);
+    let (image, outcome) = base().apply(6, 2, &valid_entry);
     assert!(matches!(outcome, ApplyOutcome::Applied { .. }));
     assert_eq!(image.position.next_offset, MetadataOffset(5));
 }
 
 #[test]
-fn what_was_decided_on_a_refused_entry_is_refused_too() {
+fn entry_based_on_a_rejected_entry_is_rejected() {
     let first = MetadataEntry {
         term: 1,
         ..entry(vec![NoOp {}.into()])
@@ -180,19 +181,19 @@ fn what_was_decided_on_a_refused_entry_is_refused_too() {
     let (image, outcome) = image.apply(7, 2, &second);
     assert!(matches!(
         outcome,
-        ApplyOutcome::Refused(Refused::Offset { .. })
+        ApplyOutcome::Rejected(EntryRejection::Offset { .. })
     ));
     assert_eq!(image, base().advance(7, 2));
 }
 
 #[test]
-fn an_entry_that_was_replayed_before_moves_nothing() {
+fn duplicate_entry_leaves_image_unchanged() {
     let (image, outcome) = base().apply(5, 2, &entry(vec![NoOp {}.into()]));
-    let refused = Refused::Replayed {
+    let rejection = EntryRejection::Replayed {
         index: 5,
         at_index: 5,
     };
-    assert_eq!((image, outcome), (base(), ApplyOutcome::Refused(refused)));
+    assert_eq!((image, outcome), (base(), ApplyOutcome::Rejected(rejection)));
     assert_eq!(base().advance(4, 1), base());
 }
 
@@ -246,7 +247,7 @@ fn epochs_never_wrap() {
     };
     let cause = invalid(vec![last.into(), bump.into()]);
     assert!(
-        matches!(cause, InvalidRecord::EpochsUsedUp { .. }),
+        matches!(cause, InvalidRecord::EpochOverflow { .. }),
         "{cause:?}"
     );
 }
@@ -272,7 +273,7 @@ fn topics_are_one_to_one_with_names() {
 }
 
 #[test]
-fn a_deleted_topic_takes_its_partitions_and_configuration_along() {
+fn deleting_a_topic_removes_its_partitions_and_config() {
     let name = TopicName::new("a.b").unwrap();
     let other: TopicId = "AAAAAAAAAAAAAAAAAAAAAg".parse().unwrap();
     let (image, _) = base().apply(
@@ -294,7 +295,7 @@ fn a_deleted_topic_takes_its_partitions_and_configuration_along() {
 }
 
 #[test]
-fn records_about_what_is_not_there_are_refused() {
+fn records_with_invalid_references_are_rejected() {
     let epoch = BrokerEpoch(9);
     let unregister = UnregisterBroker {
         broker_id: BrokerId(3),
@@ -313,7 +314,7 @@ fn records_about_what_is_not_there_are_refused() {
     assert!(matches!(
         invalid(vec![stale.into()]),
         InvalidRecord::BrokerEpochMismatch {
-            named: BrokerEpoch(9),
+            record_epoch: BrokerEpoch(9),
             ..
         }
     ));
@@ -350,7 +351,7 @@ fn records_about_what_is_not_there_are_refused() {
 }
 
 #[test]
-fn a_partition_never_gets_into_a_state_that_cannot_be() {
+fn invalid_partition_states_are_rejected() {
     let causes = [
         PartitionChange {
             isr: Some(vec![BrokerId(2)]),
@@ -385,8 +386,8 @@ fn a_partition_never_gets_into_a_state_that_cannot_be() {
                 broker: BrokerId(3)
             },
             InvalidPartition::Overlap {
-                one,
-                other,
+                first: one,
+                second: other,
                 broker: BrokerId(2)
             },
             InvalidPartition::DirectoryCount {
@@ -406,7 +407,7 @@ fn a_partition_never_gets_into_a_state_that_cannot_be() {
 }
 
 #[test]
-fn registrations_never_go_back() {
+fn stale_broker_epoch_and_shutdown_cancellation_are_rejected() {
     let other_run = "AAAAAAAAAAAAAAAAAAAAAg";
     let cases = [
         register(2, other_run, 1),
@@ -437,14 +438,14 @@ fn registrations_never_go_back() {
     let cause = invalid(vec![back.into()]);
     assert_eq!(
         cause,
-        InvalidRecord::ShutdownTakenBack {
+        InvalidRecord::ShutdownCancelled {
             broker: BrokerId(2)
         }
     );
 }
 
 #[test]
-fn configuration_of_the_topic_wins_over_the_cluster_and_replicas_limit_it() {
+fn min_isr_prefers_topic_config_and_is_capped_by_replica_count() {
     let name = TopicName::new("a.b").unwrap();
     let minimum = |records: Vec<MetadataRecord>| {
         let (image, outcome) = base().apply(6, 2, &entry(records));
@@ -470,7 +471,7 @@ fn configuration_of_the_topic_wins_over_the_cluster_and_replicas_limit_it() {
 }
 
 #[test]
-fn pending_records_give_the_view_that_the_commit_will_give() {
+fn pending_replay_matches_committed_state() {
     let records = vec![
         PartitionChange {
             isr: Some(vec![BrokerId(1)]),

@@ -1,13 +1,13 @@
-//! [`of`]: what each setting is for, in a sentence, as tools show it beside the value.
+//! One-sentence descriptions of the settings, which tools display next to the value.
 
-use super::topic_setting_of_cluster;
+use super::topic_setting_by_cluster_name;
 
-/// What the setting of this name is for; of a topic, of all topics, or of a broker.
-pub fn of(name: &str) -> Option<&'static str> {
-    let of_topics = topic_setting_of_cluster(name).map(|setting| setting.name);
+/// Returns the description of a topic setting, topic default or broker setting.
+pub fn description(name: &str) -> Option<&'static str> {
+    let of_topics = topic_setting_by_cluster_name(name).map(|setting| setting.name);
     let name = of_topics.unwrap_or(name);
-    let found = TEXTS.iter().find(|(setting, _)| *setting == name);
-    found.map(|(_, text)| *text)
+    let entry = TEXTS.iter().find(|(setting, _)| *setting == name);
+    entry.map(|(_, text)| *text)
 }
 
 #[rustfmt::skip]
@@ -21,8 +21,9 @@ const TEXTS: &[(&str, &str)] = &[
     ("delete.retention.ms", "How long a compacted topic keeps tombstones."),
     ("errors.deadletterqueue.group.enable", "Whether share groups may use the topic for dead letters; no effect without share groups."),
     ("file.delete.delay.ms", "How long the files of deleted segments stay on the disk."),
-    ("flush.messages", "After how many records a log is synced to the disk; with 1, every acknowledged record is there."),
-    ("flush.ms", "After how long a log is synced to the disk, however few records it got."),
+    ("flush.messages", "Number of records after which a log is synced to disk; with 1, every acknowledged \
+         record is on disk."),
+    ("flush.ms", "Maximum time before a log is synced to disk, regardless of the number of records."),
     ("follower.replication.throttled.replicas", "Followers that Kafka's tools mark for throttling; the throttle applies to every replica that a reassignment adds."),
     ("index.interval.bytes", "Bytes of a log between two entries of its index."),
     ("internal.segment.bytes", "Overrides segment.bytes; intended for tests."),
@@ -38,7 +39,7 @@ const TEXTS: &[(&str, &str)] = &[
     ("min.cleanable.dirty.ratio", "The part of a log that must be new before it is compacted."),
     ("min.compaction.lag.ms", "Shortest time before a record may be compacted."),
     ("min.insync.replicas", "In-sync replicas that a record sent with acks=all needs to be accepted."),
-    ("preallocate", "Whether space for the next records is allocated ahead, which makes syncs quicker."),
+    ("preallocate", "Whether disk space is preallocated for new records, which makes syncs faster."),
     ("remote.copy.lag.bytes", "Bytes that follow a segment before it is uploaded; no effect without tiered storage."),
     ("remote.copy.lag.ms", "Age of a segment before it is uploaded; no effect without tiered storage."),
     ("remote.log.copy.disable", "Whether uploads of segments are stopped; no effect without tiered storage."),
@@ -48,37 +49,40 @@ const TEXTS: &[(&str, &str)] = &[
     ("retention.ms", "Age above which segments are deleted; -1 for no limit."),
     ("segment.bytes", "Largest segment of a log."),
     ("segment.index.bytes", "Largest index of a segment."),
-    ("segment.jitter.ms", "Most that segment.ms is shortened at random, so that not all logs begin new segments at once."),
-    ("segment.ms", "After how long a log begins a new segment, full or not."),
-    ("unclean.leader.election.enable", "Whether a replica that may lack acknowledged records is elected when no other can be; that loses them."),
+    ("segment.jitter.ms", "Maximum random reduction of segment.ms, so that logs do not all roll at once."),
+    ("segment.ms", "Time after which a log rolls a new segment, even if the current one is not full."),
+    ("unclean.leader.election.enable", "Whether a replica that may be missing acknowledged records can be elected as a last \
+         resort, which loses those records."),
     // Brokers, while they run.
     ("cordoned.log.dirs", "Log directories that get no new replicas."),
-    ("default.replication.factor", "Replicas of a new topic, where its creator gives no number."),
-    ("follower.replication.throttled.rate", "Most bytes a second that a broker copies for replicas that a reassignment adds to it."),
-    ("leader.replication.throttled.rate", "Most bytes a second that a broker sends to replicas that a reassignment adds elsewhere."),
-    ("log.cleaner.backoff.ms", "Pause of compaction when no log is due."),
-    ("log.cleaner.io.max.bytes.per.second", "Most bytes a second that compaction reads and writes."),
-    ("num.partitions", "Partitions of a new topic, where its creator gives no number."),
-    ("producer.id.expiration.ms", "After how long an idle producer id, or an idempotency key, is forgotten."),
+    ("default.replication.factor", "Replication factor of a new topic, if none is specified."),
+    ("follower.replication.throttled.rate", "Maximum bytes per second that a broker fetches for replicas that a reassignment adds to \
+         it."),
+    ("leader.replication.throttled.rate", "Maximum bytes per second that a broker sends to replicas that a reassignment adds to \
+         other brokers."),
+    ("log.cleaner.backoff.ms", "Time that the log cleaner sleeps when no log needs compaction."),
+    ("log.cleaner.io.max.bytes.per.second", "Maximum bytes per second that compaction reads and writes."),
+    ("num.partitions", "Number of partitions of a new topic, if none is specified."),
+    ("producer.id.expiration.ms", "Time after which an idle producer id or idempotency key expires."),
     // Brokers, from their files.
-    ("advertised.listeners.client", "The address that HTTP clients are told."),
-    ("advertised.listeners.inter_node", "The address that other nodes are told."),
-    ("advertised.listeners.kafka", "The address that Kafka's clients are told."),
+    ("advertised.listeners.client", "The address advertised to HTTP clients."),
+    ("advertised.listeners.inter_node", "The address advertised to other nodes."),
+    ("advertised.listeners.kafka", "The address advertised to Kafka clients."),
     ("allow_insecure", "Whether the broker may listen beyond loopback."),
-    ("auto.create.topics.enable", "Whether a topic is created when a Kafka client asks for it."),
+    ("auto.create.topics.enable", "Whether a topic is created automatically when a Kafka client requests it."),
     ("broker.heartbeat.interval.ms", "How often the broker sends heartbeats to the controllers."),
     ("broker.rack", "The rack of the broker: replicas are spread over racks."),
     ("broker.session.timeout.ms", "Time without a heartbeat after which the controllers fence the broker."),
-    ("consumer.instance.timeout.ms", "After how long an HTTP consumer that nobody uses is deleted."),
+    ("consumer.instance.timeout.ms", "Time after which an idle HTTP consumer is deleted."),
     ("controlled.shutdown.timeout.ms", "How long leaderships may take to move away when the broker stops."),
     ("controller.quorum.bootstrap.servers", "Controllers that the broker connects to first."),
     ("delete.topic.enable", "Whether topics can be deleted."),
     ("group.consumer.heartbeat.interval.ms", "How often members of the consumer protocol are to send heartbeats."),
     ("group.consumer.session.timeout.ms", "Time without a heartbeat after which a member of the consumer protocol leaves its group."),
-    ("group.initial.rebalance.delay.ms", "How long a new group waits for one more member."),
-    ("group.max.session.timeout.ms", "Longest session.timeout.ms that a member may ask for."),
-    ("group.max.size", "Most members of a group."),
-    ("group.min.session.timeout.ms", "Shortest session.timeout.ms that a member may ask for."),
+    ("group.initial.rebalance.delay.ms", "How long the first rebalance of a new group waits for more members."),
+    ("group.max.session.timeout.ms", "Maximum session.timeout.ms that a member may request."),
+    ("group.max.size", "Maximum number of members in a group."),
+    ("group.min.session.timeout.ms", "Minimum session.timeout.ms that a member may request."),
     ("http.allowed.hosts", "Further host names under which browsers may reach the HTTP listeners."),
     ("http.allowed.origins", "Origins whose web pages may use the HTTP API."),
     ("initial.broker.registration.timeout.ms", "How long an earlier run of the broker may block its registration."),
@@ -90,14 +94,14 @@ const TEXTS: &[(&str, &str)] = &[
     ("log.cleaner.io.buffer.size", "Bytes that compaction reads or writes at once."),
     ("log.cleaner.threads", "Threads that compact logs."),
     ("log.dirs", "The directories with the broker's data."),
-    ("log.initial.task.delay.ms", "Time after the start before old segments are looked for."),
+    ("log.initial.task.delay.ms", "Delay between startup and the first retention check."),
     ("log.journal.bytes", "Size of the flush journal of each log directory; 0 for none."),
-    ("log.retention.check.interval.ms", "How often old segments are looked for."),
+    ("log.retention.check.interval.ms", "Interval between retention checks."),
     ("log.scrub.interval.ms", "Time in which every finished segment is verified once."),
-    ("log.scrub.io.max.bytes.per.second", "Most bytes a second that are read to verify segments."),
+    ("log.scrub.io.max.bytes.per.second", "Maximum bytes per second read to verify segments."),
     ("logging.format", "The format of the broker's own log: text or json."),
     ("logging.level", "The level of the broker's own log."),
-    ("max.connections", "Most connections of a listener."),
+    ("max.connections", "Maximum number of connections per listener."),
     ("node.id", "The id of the broker."),
     ("num.network.threads", "Threads that serve connections and own partitions."),
     ("num.recovery.threads.per.data.dir", "Logs of a directory that are opened at once."),
@@ -107,33 +111,33 @@ const TEXTS: &[(&str, &str)] = &[
     ("offsets.topic.num.partitions", "Partitions of __consumer_offsets, when it is created."),
     ("offsets.topic.replication.factor", "Replicas of __consumer_offsets; a topic with fewer gains replicas as brokers appear."),
     ("offsets.topic.segment.bytes", "Largest segment of __consumer_offsets, when it is created."),
-    ("queued.append.max.bytes", "Most bytes of records that wait to be acknowledged."),
-    ("queued.max.request.bytes", "Most bytes of requests in memory."),
-    ("queued.max.response.bytes", "Most bytes of records that wait to be read by their clients."),
+    ("queued.append.max.bytes", "Maximum bytes of records awaiting acknowledgement."),
+    ("queued.max.request.bytes", "Maximum bytes of requests held in memory."),
+    ("queued.max.response.bytes", "Maximum bytes of records waiting to be read by clients."),
     ("replica.fetch.wait.max.ms", "How long a follower's fetch waits for records."),
     ("replica.lag.bytes.max", "How far an in-sync replica may be behind before appends wait for it."),
     ("replica.lag.time.max.ms", "How long a replica may be behind before it leaves the ISR."),
-    ("request.timeout.ms", "Longest wait of a produce or admin request."),
+    ("request.timeout.ms", "Maximum time that a produce or admin request waits."),
     ("rest.compat", "The REST proxy whose clients the v2 API expects."),
-    ("transaction.max.timeout.ms", "Longest transaction.timeout.ms that a producer may ask for."),
+    ("transaction.max.timeout.ms", "Maximum transaction.timeout.ms that a producer may request."),
     ("transaction.state.log.num.partitions", "Partitions of __transaction_state, when it is created."),
     ("transaction.state.log.replication.factor", "Replicas of __transaction_state; a topic with fewer gains replicas as brokers appear."),
     ("transaction.state.log.segment.bytes", "Largest segment of __transaction_state, when it is created."),
-    ("transactional.id.expiration.ms", "After how long a transactional id that nobody uses is forgotten."),
+    ("transactional.id.expiration.ms", "Time after which an unused transactional id expires."),
 ];
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::{AT_START, TOPIC_SETTINGS, broker_settings};
+    use crate::settings::{STATIC_BROKER_SETTINGS, TOPIC_SETTINGS, broker_settings};
 
     #[test]
     fn every_setting_is_described_once() {
         let of_topics = TOPIC_SETTINGS.iter().map(|setting| setting.name);
         let of_brokers = broker_settings().map(|setting| setting.name);
-        let names = of_topics.chain(of_brokers).chain(AT_START.iter().copied());
+        let names = of_topics.chain(of_brokers).chain(STATIC_BROKER_SETTINGS.iter().copied());
         for name in names {
-            assert!(of(name).is_some(), "{name} has no description");
+            assert!(description(name).is_some(), "{name} has no description");
         }
         let mut described: Vec<&str> = TEXTS.iter().map(|(setting, _)| *setting).collect();
         described.sort_unstable();

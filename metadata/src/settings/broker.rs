@@ -1,22 +1,22 @@
-//! [`BrokerSetting`]: what brokers can be told while they run, for all of them or for one.
+//! [`BrokerSetting`]: the settings that can be changed at runtime, cluster-wide or per broker.
 
-use super::topic::{TOPIC_SETTINGS, TopicSetting, topic_setting_of_cluster};
-use super::{Reach, Values};
+use super::topic::{TOPIC_SETTINGS, TopicSetting, topic_setting_by_cluster_name};
+use super::{SettingScope, Values};
 
-/// A setting that brokers take up while they run.
+/// A dynamic broker setting, which takes effect without a restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BrokerSetting {
     /// Kafka's name.
     pub name: &'static str,
-    /// What it may be.
+    /// The allowed values.
     pub values: Values,
-    /// Whether one broker may differ.
-    pub reach: Reach,
-    /// The topics' setting that it is the default of, where it is one.
+    /// Whether the setting can be overridden per broker.
+    pub reach: SettingScope,
+    /// The topic setting for which this is the default, if any.
     pub topic_setting: Option<&'static TopicSetting>,
 }
 
-const fn own(name: &'static str, low: i64, high: i64, reach: Reach) -> BrokerSetting {
+const fn integer_setting(name: &'static str, low: i64, high: i64, reach: SettingScope) -> BrokerSetting {
     BrokerSetting {
         name,
         values: Values::Integer { low, high },
@@ -30,7 +30,7 @@ const fn own(name: &'static str, low: i64, high: i64, reach: Reach) -> BrokerSet
 pub const CORDONED: BrokerSetting = BrokerSetting {
     name: "cordoned.log.dirs",
     values: Values::ListOf(&[ALL_LOG_DIRS]),
-    reach: Reach::OneBroker,
+    reach: SettingScope::OneBroker,
     topic_setting: None,
 };
 
@@ -38,29 +38,29 @@ pub const CORDONED: BrokerSetting = BrokerSetting {
 pub const CLEANER_RATE: BrokerSetting = BrokerSetting {
     name: "log.cleaner.io.max.bytes.per.second",
     values: Values::Rate { low: 1024 },
-    reach: Reach::OneBroker,
+    reach: SettingScope::OneBroker,
     topic_setting: None,
 };
 
 /// Every log directory of a broker.
 pub(crate) const ALL_LOG_DIRS: &str = "*";
 
-/// Those that are no default of a topic's setting. What stands in a broker's file holds where none of
-/// them is set.
+/// The dynamic settings that are not topic defaults. If one is unset, the broker's configuration
+/// file applies.
 #[rustfmt::skip]
-const OTHERS: &[BrokerSetting] = &[
+const BROKER_ONLY_SETTINGS: &[BrokerSetting] = &[
     CORDONED,
-    own("default.replication.factor", 1, 100, Reach::WholeCluster),
-    own("follower.replication.throttled.rate", 100 * 1024, i64::MAX, Reach::OneBroker),
-    own("leader.replication.throttled.rate", 100 * 1024, i64::MAX, Reach::OneBroker),
-    own("log.cleaner.backoff.ms", 10, i64::MAX, Reach::OneBroker),
+    integer_setting("default.replication.factor", 1, 100, SettingScope::WholeCluster),
+    integer_setting("follower.replication.throttled.rate", 100 * 1024, i64::MAX, SettingScope::OneBroker),
+    integer_setting("leader.replication.throttled.rate", 100 * 1024, i64::MAX, SettingScope::OneBroker),
+    integer_setting("log.cleaner.backoff.ms", 10, i64::MAX, SettingScope::OneBroker),
     CLEANER_RATE,
-    own("num.partitions", 1, 10_000, Reach::WholeCluster),
-    own("producer.id.expiration.ms", 1, i32::MAX as i64, Reach::OneBroker),
+    integer_setting("num.partitions", 1, 10_000, SettingScope::WholeCluster),
+    integer_setting("producer.id.expiration.ms", 1, i32::MAX as i64, SettingScope::OneBroker),
 ];
 
 /// Settings of controllers alone, which they read at their start from their configuration files.
-pub const OF_CONTROLLERS: &[&str] = &[
+pub const CONTROLLER_SETTINGS: &[&str] = &[
     "auto.leader.rebalance.enable",
     "cluster.id",
     "controller.quorum.election.timeout.ms",
@@ -75,7 +75,7 @@ pub const OF_CONTROLLERS: &[&str] = &[
 ];
 
 /// Settings that a broker reads when it starts, from its own file.
-pub const AT_START: &[&str] = &[
+pub const STATIC_BROKER_SETTINGS: &[&str] = &[
     "advertised.listeners.client",
     "advertised.listeners.inter_node",
     "advertised.listeners.kafka",
@@ -137,16 +137,16 @@ pub const AT_START: &[&str] = &[
     "transactional.id.expiration.ms",
 ];
 
-/// Every setting that brokers take up while they run.
+/// Iterates over all dynamic broker settings.
 pub fn broker_settings() -> impl Iterator<Item = BrokerSetting> {
     let defaults = TOPIC_SETTINGS.iter().filter_map(BrokerSetting::default_of);
-    defaults.chain(OTHERS.iter().copied())
+    defaults.chain(BROKER_ONLY_SETTINGS.iter().copied())
 }
 
 /// The setting of this name.
 pub fn broker_setting(name: &str) -> Option<BrokerSetting> {
-    let default = topic_setting_of_cluster(name).and_then(BrokerSetting::default_of);
-    default.or_else(|| OTHERS.iter().find(|setting| setting.name == name).copied())
+    let default = topic_setting_by_cluster_name(name).and_then(BrokerSetting::default_of);
+    default.or_else(|| BROKER_ONLY_SETTINGS.iter().find(|setting| setting.name == name).copied())
 }
 
 impl BrokerSetting {
@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_name_stands_for_one_setting() {
+    fn setting_names_are_unique() {
         let mut names: Vec<&str> = broker_settings().map(|setting| setting.name).collect();
         for name in &names {
             assert_eq!(
@@ -173,8 +173,8 @@ mod tests {
                 Some(*name)
             );
         }
-        names.extend(AT_START);
-        names.extend(OF_CONTROLLERS);
+        names.extend(STATIC_BROKER_SETTINGS);
+        names.extend(CONTROLLER_SETTINGS);
         names.sort_unstable();
         let count = names.len();
         names.dedup();
@@ -189,7 +189,7 @@ mod tests {
         let of_brokers = broker_settings().map(|setting| setting.name);
         let missing: Vec<&str> = of_topics
             .chain(of_brokers)
-            .chain(AT_START.iter().copied())
+            .chain(STATIC_BROKER_SETTINGS.iter().copied())
             .filter(|name| !page.contains(&format!("`{name}`")))
             .collect();
         assert_eq!(missing, [""; 0], "docs/settings.md lacks them");

@@ -34,7 +34,7 @@ pub fn foreign_setting(name: &str) -> Option<&'static ForeignSetting> {
 
 impl ForeignSetting {
     /// The normalised value, or `None` if the value is not accepted.
-    pub fn kept_form(&self, text: &str) -> Option<String> {
+    pub fn normalise(&self, text: &str) -> Option<String> {
         let mut accepted = self.accepted.iter();
         let value = accepted.find(|value| value.eq_ignore_ascii_case(text.trim()))?;
         Some((*value).to_owned())
@@ -52,8 +52,8 @@ mod tests {
             assert_eq!(topic_setting(setting.name), None, "{}", setting.name);
             let value = setting.accepted[0];
             let written = format!(" {} ", value.to_uppercase());
-            assert_eq!(setting.kept_form(&written).as_deref(), Some(value));
-            assert_eq!(setting.kept_form("1000"), None);
+            assert_eq!(setting.normalise(&written).as_deref(), Some(value));
+            assert_eq!(setting.normalise("1000"), None);
         }
     }
 }

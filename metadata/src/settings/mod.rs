@@ -1,7 +1,9 @@
-//! The settings that topics, brokers and the cluster may have while they run: names, values, defaults.
+//! Definitions of the dynamic topic, broker and cluster settings: names, allowed values and
+//! defaults.
 //!
-//! Kafka's names and values. Controllers check against this table before anything is committed,
-//! brokers show it, and both read what is set by its names. It says nothing about what is set.
+//! Names and values follow Kafka. Controllers validate changes against these tables before
+//! committing them, and brokers use them to describe settings. The configured values are stored in
+//! the metadata image.
 
 pub mod about;
 mod broker;
@@ -13,22 +15,22 @@ mod values;
 
 pub(crate) use broker::ALL_LOG_DIRS;
 pub use broker::{
-    AT_START, BrokerSetting, CLEANER_RATE, CORDONED, OF_CONTROLLERS, broker_setting,
+    STATIC_BROKER_SETTINGS, BrokerSetting, CLEANER_RATE, CORDONED, CONTROLLER_SETTINGS, broker_setting,
     broker_settings,
 };
 pub use foreign::{ForeignSetting, foreign_setting};
 pub use replication_factor::{
     can_take_replicas, default_replication_factor, limited_replication_factor,
 };
-pub use topic::{TOPIC_SETTINGS, TopicSetting, topic_setting, topic_setting_of_cluster};
+pub use topic::{TOPIC_SETTINGS, TopicSetting, topic_setting, topic_setting_by_cluster_name};
 pub use value_type::{ValueType, value_type};
 pub use values::{InvalidValue, Values};
 
-/// For whom a default of all topics can be set.
+/// The scope at which a broker setting or topic default can be set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reach {
-    /// For all brokers, and for one of them, which then keeps its own replicas so.
+pub enum SettingScope {
+    /// Can be set cluster-wide, or overridden for one broker and its replicas.
     OneBroker,
-    /// For all brokers alike: they, or the controllers, rely on each other to count the same way.
+    /// Can only be set cluster-wide, because all nodes must use the same value.
     WholeCluster,
 }

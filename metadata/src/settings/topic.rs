@@ -1,6 +1,6 @@
 //! [`TOPIC_SETTINGS`]: the settings of a topic, by Kafka's names.
 
-use super::{Reach, Values};
+use super::{SettingScope, Values};
 
 /// A setting of a topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -10,12 +10,12 @@ pub struct TopicSetting {
     /// The broker setting that holds its default (Kafka's `ServerTopicConfigSynonyms`); `None` if it can
     /// be set only on a topic.
     pub cluster_name: Option<&'static str>,
-    /// What it may be.
+    /// The allowed values.
     pub values: Values,
-    /// What holds where nothing is set; `None` where there is no bound then.
+    /// The default value, or `None` if the default is unlimited.
     pub default: Option<&'static str>,
-    /// For whom the default can be set.
-    pub reach: Reach,
+    /// The scope at which the default can be set.
+    pub reach: SettingScope,
 }
 
 impl TopicSetting {
@@ -36,8 +36,8 @@ const fn int(low: i64, high: i64) -> Values {
     Values::Integer { low, high }
 }
 
-/// For all brokers and for one.
-const fn own(
+/// Defines a setting whose default can be overridden per broker.
+const fn per_broker(
     name: &'static str,
     cluster_name: &'static str,
     values: Values,
@@ -48,20 +48,20 @@ const fn own(
         cluster_name: Some(cluster_name),
         values,
         default,
-        reach: Reach::OneBroker,
+        reach: SettingScope::OneBroker,
     }
 }
 
-/// For all brokers alike.
-const fn shared(
+/// Defines a setting whose default can only be set cluster-wide.
+const fn cluster_wide(
     name: &'static str,
     cluster_name: &'static str,
     values: Values,
     default: Option<&'static str>,
 ) -> TopicSetting {
     TopicSetting {
-        reach: Reach::WholeCluster,
-        ..own(name, cluster_name, values, default)
+        reach: SettingScope::WholeCluster,
+        ..per_broker(name, cluster_name, values, default)
     }
 }
 
@@ -73,7 +73,7 @@ const fn topic_only(
 ) -> TopicSetting {
     TopicSetting {
         cluster_name: None,
-        ..shared(name, name, values, default)
+        ..cluster_wide(name, name, values, default)
     }
 }
 
@@ -92,54 +92,54 @@ const TIMES: Values = Values::OneOf(&["CreateTime", "LogAppendTime"]);
 /// Kafka cluster without those features.
 #[rustfmt::skip]
 pub const TOPIC_SETTINGS: &[TopicSetting] = &[
-    shared("cleanup.policy", "log.cleanup.policy", POLICIES, Some("delete")),
-    shared("compression.gzip.level", "compression.gzip.level", GZIP_LEVELS, Some("-1")),
-    shared("compression.lz4.level", "compression.lz4.level", int(1, 17), Some("9")),
-    shared("compression.type", "compression.type", CODECS, Some("producer")),
-    shared("compression.zstd.level", "compression.zstd.level", int(-131_072, 22), Some("3")),
-    own("delete.retention.ms", "log.cleaner.delete.retention.ms", from(0), Some("86400000")),
+    cluster_wide("cleanup.policy", "log.cleanup.policy", POLICIES, Some("delete")),
+    cluster_wide("compression.gzip.level", "compression.gzip.level", GZIP_LEVELS, Some("-1")),
+    cluster_wide("compression.lz4.level", "compression.lz4.level", int(1, 17), Some("9")),
+    cluster_wide("compression.type", "compression.type", CODECS, Some("producer")),
+    cluster_wide("compression.zstd.level", "compression.zstd.level", int(-131_072, 22), Some("3")),
+    per_broker("delete.retention.ms", "log.cleaner.delete.retention.ms", from(0), Some("86400000")),
     topic_only("errors.deadletterqueue.group.enable", Values::Boolean, Some("false")),
-    own("file.delete.delay.ms", "log.segment.delete.delay.ms", from(0), Some("60000")),
-    shared("flush.messages", "log.flush.interval.messages", from(1), Some("1")),
-    own("flush.ms", "log.flush.interval.ms", from(0), None),
+    per_broker("file.delete.delay.ms", "log.segment.delete.delay.ms", from(0), Some("60000")),
+    cluster_wide("flush.messages", "log.flush.interval.messages", from(1), Some("1")),
+    per_broker("flush.ms", "log.flush.interval.ms", from(0), None),
     topic_only("follower.replication.throttled.replicas", Values::Replicas, Some("")),
-    own("index.interval.bytes", "log.index.interval.bytes", int(0, INT_MAX), Some("4096")),
+    per_broker("index.interval.bytes", "log.index.interval.bytes", int(0, INT_MAX), Some("4096")),
     topic_only("internal.segment.bytes", int(-INT_MAX - 1, INT_MAX), None),
     topic_only("leader.replication.throttled.replicas", Values::Replicas, Some("")),
-    own("local.retention.bytes", "log.local.retention.bytes", from(-2), Some("-2")),
-    own("local.retention.ms", "log.local.retention.ms", from(-2), Some("-2")),
-    shared("max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms", from(1), Some("9223372036854775807")),
-    shared("max.decompressed.message.bytes", "max.decompressed.message.bytes", int(1, INT_MAX - 8), Some("2147483639")),
-    shared("max.message.bytes", "message.max.bytes", int(0, INT_MAX), Some("9437184")),
-    shared("message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms", from(0), Some("3600000")),
-    shared("message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms", from(0), Some("9223372036854775807")),
-    shared("message.timestamp.type", "log.message.timestamp.type", TIMES, Some("CreateTime")),
-    own("min.cleanable.dirty.ratio", "log.cleaner.min.cleanable.ratio", Values::Ratio, Some("0.5")),
-    shared("min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms", from(0), Some("0")),
-    shared("min.insync.replicas", "min.insync.replicas", int(1, INT_MAX), Some("2")),
-    own("preallocate", "log.preallocate", Values::Boolean, Some("true")),
-    own("remote.copy.lag.bytes", "log.remote.copy.lag.bytes", from(-1), Some("-1")),
-    own("remote.copy.lag.ms", "log.remote.copy.lag.ms", from(-1), Some("0")),
+    per_broker("local.retention.bytes", "log.local.retention.bytes", from(-2), Some("-2")),
+    per_broker("local.retention.ms", "log.local.retention.ms", from(-2), Some("-2")),
+    cluster_wide("max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms", from(1), Some("9223372036854775807")),
+    cluster_wide("max.decompressed.message.bytes", "max.decompressed.message.bytes", int(1, INT_MAX - 8), Some("2147483639")),
+    cluster_wide("max.message.bytes", "message.max.bytes", int(0, INT_MAX), Some("9437184")),
+    cluster_wide("message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms", from(0), Some("3600000")),
+    cluster_wide("message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms", from(0), Some("9223372036854775807")),
+    cluster_wide("message.timestamp.type", "log.message.timestamp.type", TIMES, Some("CreateTime")),
+    per_broker("min.cleanable.dirty.ratio", "log.cleaner.min.cleanable.ratio", Values::Ratio, Some("0.5")),
+    cluster_wide("min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms", from(0), Some("0")),
+    cluster_wide("min.insync.replicas", "min.insync.replicas", int(1, INT_MAX), Some("2")),
+    per_broker("preallocate", "log.preallocate", Values::Boolean, Some("true")),
+    per_broker("remote.copy.lag.bytes", "log.remote.copy.lag.bytes", from(-1), Some("-1")),
+    per_broker("remote.copy.lag.ms", "log.remote.copy.lag.ms", from(-1), Some("0")),
     topic_only("remote.log.copy.disable", Values::Boolean, Some("false")),
     topic_only("remote.log.delete.on.disable", Values::Boolean, Some("false")),
     topic_only("remote.storage.enable", NO_TIERED_STORAGE, Some("false")),
-    own("retention.bytes", "log.retention.bytes", from(i64::MIN), Some("-1")),
-    own("retention.ms", "log.retention.ms", from(-1), Some("604800000")),
-    shared("segment.bytes", "log.segment.bytes", int(14, INT_MAX), Some("1073741824")),
-    own("segment.index.bytes", "log.index.size.max.bytes", int(4, INT_MAX), Some("10485760")),
-    own("segment.jitter.ms", "log.roll.jitter.ms", from(0), Some("0")),
-    own("segment.ms", "log.roll.ms", from(1), Some("604800000")),
-    shared("unclean.leader.election.enable", "unclean.leader.election.enable", Values::Boolean, Some("false")),
+    per_broker("retention.bytes", "log.retention.bytes", from(i64::MIN), Some("-1")),
+    per_broker("retention.ms", "log.retention.ms", from(-1), Some("604800000")),
+    cluster_wide("segment.bytes", "log.segment.bytes", int(14, INT_MAX), Some("1073741824")),
+    per_broker("segment.index.bytes", "log.index.size.max.bytes", int(4, INT_MAX), Some("10485760")),
+    per_broker("segment.jitter.ms", "log.roll.jitter.ms", from(0), Some("0")),
+    per_broker("segment.ms", "log.roll.ms", from(1), Some("604800000")),
+    cluster_wide("unclean.leader.election.enable", "unclean.leader.election.enable", Values::Boolean, Some("false")),
 ];
 
 /// The setting of this name.
 pub fn topic_setting(name: &str) -> Option<&'static TopicSetting> {
-    let place = TOPIC_SETTINGS.binary_search_by(|setting| setting.name.cmp(name));
-    TOPIC_SETTINGS.get(place.ok()?)
+    let index = TOPIC_SETTINGS.binary_search_by(|setting| setting.name.cmp(name));
+    TOPIC_SETTINGS.get(index.ok()?)
 }
 
-/// The setting of which this is the default for all topics.
-pub fn topic_setting_of_cluster(cluster_name: &str) -> Option<&'static TopicSetting> {
+/// Returns the topic setting whose cluster-wide default is named `cluster_name`.
+pub fn topic_setting_by_cluster_name(cluster_name: &str) -> Option<&'static TopicSetting> {
     TOPIC_SETTINGS
         .iter()
         .find(|setting| setting.cluster_name == Some(cluster_name))
@@ -155,14 +155,14 @@ mod tests {
         for setting in TOPIC_SETTINGS {
             assert_eq!(topic_setting(setting.name), Some(setting));
             if let Some(cluster_name) = setting.cluster_name {
-                assert_eq!(topic_setting_of_cluster(cluster_name), Some(setting));
+                assert_eq!(topic_setting_by_cluster_name(cluster_name), Some(setting));
             }
             if let Some(default) = setting.default {
-                assert_eq!(setting.values.kept_form(default).as_deref(), Ok(default));
+                assert_eq!(setting.values.normalise(default).as_deref(), Ok(default));
             }
         }
         assert_eq!(topic_setting("retention"), None);
-        assert_eq!(topic_setting_of_cluster("retention.ms"), None);
+        assert_eq!(topic_setting_by_cluster_name("retention.ms"), None);
         let minimum = topic_setting("min.insync.replicas").unwrap().default;
         assert_eq!(minimum, Some(&*MIN_INSYNC_REPLICAS_DEFAULT.to_string()));
     }

@@ -1,4 +1,4 @@
-//! [`Values`]: what a setting may be, and the form in which its value is kept.
+//! [`Values`]: validation and normalisation of setting values.
 
 /// How much of a wrong value an error repeats, in characters.
 const SHOWN_CHARACTERS_MAX: usize = 64;
@@ -43,21 +43,21 @@ pub enum Values {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{found}, expected {expected}")]
 pub struct InvalidValue {
-    /// What was given, shortened; in quotes unless it is a number out of bounds.
+    /// The invalid value, truncated. It is quoted unless it is an out-of-range number.
     pub found: String,
-    /// What is possible.
+    /// A description of the allowed values.
     pub expected: String,
 }
 
 impl Values {
-    /// The value in the form that is kept: blanks around it and between the parts of a list, and the
-    /// case of `True`, do not count, as in Kafka.
+    /// Validates and normalises a value. As in Kafka, whitespace around the value and its list
+    /// items is ignored, and booleans are case-insensitive.
     ///
     /// # Errors
-    /// The setting cannot have it.
-    pub fn kept_form(&self, text: &str) -> Result<String, InvalidValue> {
+    /// Fails if the value is not allowed.
+    pub fn normalise(&self, text: &str) -> Result<String, InvalidValue> {
         let text = text.trim();
-        let kept = match self {
+        let normalised = match self {
             Self::Integer { low, high } => match text.parse::<i64>() {
                 Ok(number) if (*low..=*high).contains(&number) => Some(number.to_string()),
                 Ok(number) => {
@@ -92,7 +92,7 @@ impl Values {
             Self::OneOf(values) => values.contains(&text).then(|| text.to_owned()),
             Self::ListOf(values) => list(values, text),
         };
-        kept.ok_or_else(|| InvalidValue {
+        normalised.ok_or_else(|| InvalidValue {
             found: format!(
                 "'{}'",
                 text.chars().take(SHOWN_CHARACTERS_MAX).collect::<String>()
@@ -185,8 +185,8 @@ mod tests {
     const SMALL: Values = Values::Integer { low: -1, high: 9 };
 
     #[test]
-    fn a_value_is_kept_in_one_form_however_it_was_written() {
-        for (values, written, kept) in [
+    fn equivalent_values_normalise_to_one_form() {
+        for (values, written, normalised) in [
             (SMALL, " 7 ", "7"),
             (SMALL, "+7", "7"),
             (SMALL, "-1", "-1"),
@@ -213,12 +213,12 @@ mod tests {
             (Values::Replicas, " * ", "*"),
             (Values::Replicas, "", ""),
         ] {
-            assert_eq!(values.kept_form(written).as_deref(), Ok(kept), "{written}");
+            assert_eq!(values.normalise(written).as_deref(), Ok(normalised), "{written}");
         }
     }
 
     #[test]
-    fn everything_else_is_named_with_what_is_possible() {
+    fn invalid_value_error_lists_allowed_values() {
         for (values, written, error) in [
             (SMALL, "10", "10, expected -1 to 9"),
             (SMALL, "7d", "'7d', expected a whole number"),
@@ -246,10 +246,10 @@ mod tests {
                 "'delete,', expected 'compact' or 'delete', or several with commas",
             ),
         ] {
-            let refused = values.kept_form(written).unwrap_err();
-            assert_eq!(refused.to_string(), error);
+            let invalid = values.normalise(written).unwrap_err();
+            assert_eq!(invalid.to_string(), error);
         }
-        let long = SMALL.kept_form(&"x".repeat(1000)).unwrap_err();
+        let long = SMALL.normalise(&"x".repeat(1000)).unwrap_err();
         assert_eq!(long.found.len(), SHOWN_CHARACTERS_MAX + 2);
     }
 }

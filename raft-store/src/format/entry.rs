@@ -44,7 +44,7 @@ pub(crate) fn decode_entry<C: StoredTypes, K: AppCodec<C>>(
     value: &[u8],
 ) -> Result<StoredEntry<C>, FormatError> {
     let mut scanner = Scanner::new(open(&log_key(index), value)?);
-    let term = scanner.number64()?;
+    let term = scanner.read_u64()?;
     let payload = match scanner.byte()? {
         KIND_BLANK => {
             scanner.end()?;
@@ -72,7 +72,8 @@ pub(crate) fn decode_entry<C: StoredTypes, K: AppCodec<C>>(
     })
 }
 
-/// Checks the sum of the value under `index` and reads its term, without touching the payload.
+/// Verifies the checksum of the entry at `index` and returns its term, without decoding the
+/// payload.
 pub(crate) fn decode_entry_term(index: u64, value: &[u8]) -> Result<u64, FormatError> {
-    Scanner::new(open(&log_key(index), value)?).number64()
+    Scanner::new(open(&log_key(index), value)?).read_u64()
 }

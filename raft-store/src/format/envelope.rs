@@ -1,9 +1,9 @@
-//! The wrapper of every stored value.
+//! The envelope around every stored value.
 //!
 //! ```text
 //! version u8 | body | crc32c u32 of key, version and body
 //! ```
-//! The key is in the sum, so a value found under a key that is not its own is seen as damage.
+//! The checksum covers the key, so a value stored under the wrong key is detected as corrupt.
 
 use super::{FormatError, VERSION};
 
@@ -19,17 +19,17 @@ pub(crate) fn seal(key: &[u8], body: &[u8]) -> Vec<u8> {
     value
 }
 
-/// The body of `value`, found under `key`.
+/// Verifies `value`, stored under `key`, and returns its body.
 pub(crate) fn open<'a>(key: &[u8], value: &'a [u8]) -> Result<&'a [u8], FormatError> {
     let Some((sealed, sum)) = value.split_last_chunk::<CHECKSUM_LENGTH>() else {
         return Err(FormatError::Short {
-            wanted: CHECKSUM_LENGTH + 1,
+            needed: CHECKSUM_LENGTH + 1,
             left: value.len(),
         });
     };
     let Some((version, body)) = sealed.split_first() else {
         return Err(FormatError::Short {
-            wanted: CHECKSUM_LENGTH + 1,
+            needed: CHECKSUM_LENGTH + 1,
             left: value.len(),
         });
     };
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_version_is_named() {
+    fn newer_version_is_reported() {
         let mut value = vec![9, 1, 2];
         let sum = checksum(b"k", &value);
         value.extend_from_slice(&sum.to_be_bytes());

@@ -1,16 +1,16 @@
-//! [`FormatError`].
+//! [`FormatError`]: errors in encoding or decoding stored values.
 
 use crate::app_codec::CodecError;
 
-/// Why stored bytes are not what they should be.
+/// The reason why a stored value is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum FormatError {
     /// The value ends before its last field.
-    #[error("the value ends early: {wanted} more bytes wanted, {left} left")]
+    #[error("truncated value: {needed} more bytes needed, {left} left")]
     Short {
         /// Bytes that the next field needs.
-        wanted: usize,
-        /// Bytes that are there.
+        needed: usize,
+        /// Bytes that remain.
         left: usize,
     },
     /// Bytes follow the last field.
@@ -19,12 +19,12 @@ pub enum FormatError {
     /// A build newer than this one wrote the value.
     #[error("format version {found} is not known, the newest known is {known}")]
     Version {
-        /// What the value says.
+        /// The version of the stored value.
         found: u8,
         /// The newest version of this build.
         known: u8,
     },
-    /// The bytes are not those that were written.
+    /// The checksum does not match.
     #[error("checksum {found:08x} where {computed:08x} was expected")]
     Checksum {
         /// The stored sum.
@@ -32,15 +32,15 @@ pub enum FormatError {
         /// The sum of the bytes.
         computed: u32,
     },
-    /// A field holds a value that it cannot have.
-    #[error("{field} cannot be {value}")]
+    /// A field has an invalid value.
+    #[error("invalid {field}: {value}")]
     Field {
         /// The field's name.
         field: &'static str,
         /// Its value.
         value: u64,
     },
-    /// The application's codec refused.
+    /// The application's codec failed.
     #[error(transparent)]
     App(#[from] CodecError),
 }

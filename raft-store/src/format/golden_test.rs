@@ -1,5 +1,5 @@
-//! The bytes of every stored format, frozen. A failure here means that an upgrade would not read
-//! the data of the version before it: add a version, do not change these.
+//! Golden tests for every stored format. A failure means that data written by the previous release
+//! is no longer readable. Add a new format version instead of changing these bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -178,7 +178,7 @@ fn snapshot_pointer() {
 }
 
 #[test]
-fn hostile_counts_are_refused_before_allocation() {
+fn oversized_counts_are_rejected_before_allocation() {
     let mut body = 3_u64.to_be_bytes().to_vec();
     body.push(2);
     body.extend_from_slice(&u32::MAX.to_be_bytes());

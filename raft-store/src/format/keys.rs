@@ -23,7 +23,7 @@ pub(crate) fn log_key(index: u64) -> [u8; 8] {
 
 pub(crate) fn parse_log_key(key: &[u8]) -> Result<u64, FormatError> {
     let mut scanner = Scanner::new(key);
-    let index = scanner.number64()?;
+    let index = scanner.read_u64()?;
     scanner.end()?;
     Ok(index)
 }
@@ -35,15 +35,16 @@ pub(crate) fn snapshot_chunk_key(sequence: u64, number: u32) -> [u8; 12] {
     key
 }
 
-/// The first key that a snapshot of this sequence can have; the end of the one before.
+/// Returns the first key of snapshot `sequence`, which is also the exclusive upper bound of the
+/// previous snapshot.
 pub(crate) fn snapshot_first_key(sequence: u64) -> [u8; 12] {
     snapshot_chunk_key(sequence, 0)
 }
 
 pub(crate) fn parse_snapshot_sequence(key: &[u8]) -> Result<u64, FormatError> {
     let mut scanner = Scanner::new(key);
-    let sequence = scanner.number64()?;
-    scanner.number32()?;
+    let sequence = scanner.read_u64()?;
+    scanner.read_u32()?;
     scanner.end()?;
     Ok(sequence)
 }

@@ -17,7 +17,7 @@ pub(crate) fn encode_log_id(log_id: &StoredLogId, out: &mut Vec<u8>) {
     out.extend_from_slice(&log_id.index.to_be_bytes());
 }
 
-/// A log id that is the whole of `body`.
+/// Decodes a log id that occupies all of `body`.
 pub(crate) fn decode_log_id(body: &[u8]) -> Result<StoredLogId, FormatError> {
     let mut scanner = Scanner::new(body);
     let log_id = scan_log_id(&mut scanner)?;
@@ -26,8 +26,8 @@ pub(crate) fn decode_log_id(body: &[u8]) -> Result<StoredLogId, FormatError> {
 }
 
 pub(crate) fn scan_log_id(scanner: &mut Scanner<'_>) -> Result<StoredLogId, FormatError> {
-    let term = scanner.number64()?;
-    let index = scanner.number64()?;
+    let term = scanner.read_u64()?;
+    let index = scanner.read_u64()?;
     Ok(LogId {
         leader_id: CommittedLeaderId::new(term),
         index,

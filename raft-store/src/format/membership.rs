@@ -47,15 +47,15 @@ pub(crate) fn scan_membership<C: StoredTypes, K: AppCodec<C>>(
         let voter_count = scanner.count("voters", 8)?;
         let mut voters = BTreeSet::new();
         for _ in 0..voter_count {
-            voters.insert(scanner.number64()?);
+            voters.insert(scanner.read_u64()?);
         }
         configs.push(voters);
     }
     let node_count = scanner.count("nodes", 12)?;
     let mut nodes = BTreeMap::new();
     for _ in 0..node_count {
-        let id = scanner.number64()?;
-        nodes.insert(id, K::decode_node(scanner.sized()?)?);
+        let id = scanner.read_u64()?;
+        nodes.insert(id, K::decode_node(scanner.length_prefixed()?)?);
     }
     if configs.is_empty() && nodes.is_empty() {
         return Ok(Membership::default());

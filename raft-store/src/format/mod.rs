@@ -1,7 +1,8 @@
-//! The stored formats: one file a record, each with layout, `encode` and `decode`.
+//! The on-disk formats. Each file defines the layout, encoder and decoder of one record type.
 //!
-//! Every value is an [`envelope`]: version byte, body, checksum over key, version and body. All
-//! numbers are big-endian. Version 1 is frozen; a change is a new version beside it.
+//! Every value is wrapped in an [`envelope`]: a version byte, the body, and a checksum over key,
+//! version and body. All numbers are big-endian. Version 1 is frozen, so any change requires a new
+//! version.
 
 mod entry;
 mod envelope;

@@ -1,4 +1,4 @@
-//! [`Scanner`]: reads fields from stored bytes and refuses to read past their end.
+//! [`Scanner`]: a bounds-checked reader of stored fields.
 
 use super::FormatError;
 
@@ -14,7 +14,7 @@ impl<'a> Scanner<'a> {
     fn array<const N: usize>(&mut self) -> Result<[u8; N], FormatError> {
         let Some((head, tail)) = self.left.split_first_chunk::<N>() else {
             return Err(FormatError::Short {
-                wanted: N,
+                needed: N,
                 left: self.left.len(),
             });
         };
@@ -37,20 +37,20 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    pub(crate) fn number32(&mut self) -> Result<u32, FormatError> {
+    pub(crate) fn read_u32(&mut self) -> Result<u32, FormatError> {
         self.array().map(u32::from_be_bytes)
     }
 
-    pub(crate) fn number64(&mut self) -> Result<u64, FormatError> {
+    pub(crate) fn read_u64(&mut self) -> Result<u64, FormatError> {
         self.array().map(u64::from_be_bytes)
     }
 
-    /// A run of bytes that its length precedes.
-    pub(crate) fn sized(&mut self) -> Result<&'a [u8], FormatError> {
-        let length = usize::try_from(self.number32()?).unwrap_or(usize::MAX);
+    /// Reads a length-prefixed byte string.
+    pub(crate) fn length_prefixed(&mut self) -> Result<&'a [u8], FormatError> {
+        let length = usize::try_from(self.read_u32()?).unwrap_or(usize::MAX);
         let Some((head, tail)) = self.left.split_at_checked(length) else {
             return Err(FormatError::Short {
-                wanted: length,
+                needed: length,
                 left: self.left.len(),
             });
         };
@@ -58,14 +58,14 @@ impl<'a> Scanner<'a> {
         Ok(head)
     }
 
-    /// A count of items of at least `item_bytes_min` each; more than can follow is refused before
-    /// anything is allocated for them.
+    /// Reads the count of items that take at least `item_bytes_min` each. Rejects a count that
+    /// exceeds the remaining input, before any allocation.
     pub(crate) fn count(
         &mut self,
         field: &'static str,
         item_bytes_min: usize,
     ) -> Result<usize, FormatError> {
-        let count = self.number32()?;
+        let count = self.read_u32()?;
         let most = self.left.len() / item_bytes_min.max(1);
         match usize::try_from(count) {
             Ok(count) if count <= most => Ok(count),

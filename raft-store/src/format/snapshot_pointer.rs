@@ -15,7 +15,7 @@ use crate::stored_types::{StoredMembership, StoredMeta, StoredTypes};
 /// Where the bytes of a finished snapshot are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SnapshotPointer {
-    /// Names its chunks; never used twice in the life of a store.
+    /// Identifies the snapshot's chunks. Never reused within a store.
     pub(crate) sequence: u64,
     pub(crate) length: u64,
     pub(crate) chunks: u32,
@@ -44,10 +44,10 @@ impl SnapshotPointer {
     ) -> Result<(Self, StoredMeta<C>), FormatError> {
         let mut scanner = Scanner::new(open(META_SNAPSHOT, value)?);
         let pointer = Self {
-            sequence: scanner.number64()?,
-            length: scanner.number64()?,
-            chunks: scanner.number32()?,
-            checksum: scanner.number32()?,
+            sequence: scanner.read_u64()?,
+            length: scanner.read_u64()?,
+            chunks: scanner.read_u32()?,
+            checksum: scanner.read_u32()?,
         };
         let last_log_id = scan_optional_log_id(&mut scanner)?;
         let membership_log_id = scan_optional_log_id(&mut scanner)?;

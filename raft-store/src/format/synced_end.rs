@@ -1,9 +1,9 @@
-//! How far the store was synced: what the note beside the database says.
+//! The content of the synced-end file, which records how far the store was synced.
 //!
 //! ```text
 //! last present u8 (0, 1) | last log id | vote present u8 (0, 1) | vote
 //! ```
-//! What is not present is zeros, so that the length never changes.
+//! Absent values are zero-filled, so the length is constant.
 
 use std::fmt;
 
@@ -52,18 +52,18 @@ impl SyncedEnd {
         })
     }
 
-    /// Whether something that `noted` tells of is not here. Within a term a vote is followed only by
-    /// a committed one, whoever it is for.
-    pub(crate) fn lacks(&self, noted: &Self) -> bool {
-        let lacks_vote = match (self.vote, noted.vote) {
+    /// Returns whether this state is missing an entry or vote that `recorded` includes. Within a
+    /// term, a vote can only be replaced by a committed vote, for any node.
+    pub(crate) fn is_behind(&self, recorded: &Self) -> bool {
+        let is_vote_behind = match (self.vote, recorded.vote) {
             (_, None) => false,
             (None, Some(_)) => true,
-            (Some(found), Some(noted)) => {
+            (Some(found), Some(recorded)) => {
                 let rank = |vote: StoredVote| (vote.leader_id.term, vote.committed);
-                rank(found) < rank(noted) || (rank(found) == rank(noted) && found != noted)
+                rank(found) < rank(recorded) || (rank(found) == rank(recorded) && found != recorded)
             }
         };
-        lacks_vote || self.last < noted.last
+        is_vote_behind || self.last < recorded.last
     }
 }
 

@@ -26,8 +26,8 @@ pub(crate) fn decode_vote(body: &[u8]) -> Result<StoredVote, FormatError> {
 }
 
 pub(crate) fn scan_vote(scanner: &mut Scanner<'_>) -> Result<StoredVote, FormatError> {
-    let term = scanner.number64()?;
-    let node = scanner.number64()?;
+    let term = scanner.read_u64()?;
+    let node = scanner.read_u64()?;
     let committed = scanner.flag("vote committed")?;
     Ok(if committed {
         Vote::new_committed(term, node)

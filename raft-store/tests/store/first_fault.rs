@@ -1,4 +1,5 @@
-//! The first fault is final; what waits together shares a sync; answers come in order.
+//! Tests that the first fault is permanent, that queued writes share a sync, and that writes
+//! complete in order.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -17,7 +18,7 @@ async fn the_first_fault_is_final() {
         let armed = Arc::new(AtomicBool::new(false));
         let hook = Arc::clone(&armed);
         let steps = move |step| {
-            // It fails once and would succeed again: the store must not try.
+            // The hook fails only once, so a retry would succeed. The store must not retry.
             if step == failing && hook.swap(false, Ordering::SeqCst) {
                 return Err(io::Error::other("the disk is gone"));
             }
@@ -51,7 +52,7 @@ async fn the_first_fault_is_final() {
         drop((log, store));
         let store = open(directory.path());
         let entries = store.log().reader().try_get_log_entries(..).await.unwrap();
-        assert_eq!(entries[0], entry(1, 0), "what was acknowledged is there");
+        assert_eq!(entries[0], entry(1, 0), "the acknowledged entry is present");
         assert_eq!(store.log().reader().read_vote().await.unwrap(), None);
     }
 }

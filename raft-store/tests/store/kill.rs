@@ -1,5 +1,5 @@
-//! A child process appends, truncates, purges and votes, and is killed at some moment, again and
-//! again on the same directory. What it was told is durable must be there, without a hole.
+//! Repeatedly kills a child process that appends, truncates, purges and votes in the same
+//! directory. Every acknowledged write must survive, and the log must have no gaps.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -14,9 +14,9 @@ use crate::support::{directory, entry, log_id, open, submit};
 const DIRECTORY: &str = "TRIMARAN_TEST_KILL_DIRECTORY";
 const ROUND: &str = "TRIMARAN_TEST_KILL_ROUND";
 
-/// What the child has said so far.
+/// The progress that the child process has reported.
 #[derive(Default)]
-struct Told {
+struct ChildProgress {
     acked: Option<u64>,
     vote: u64,
 }
@@ -24,19 +24,19 @@ struct Told {
 #[test]
 fn nothing_acknowledged_is_lost_by_a_kill() {
     let directory = directory();
-    let mut told = Told::default();
+    let mut progress = ChildProgress::default();
     for round in 1..=10_u64 {
-        run_and_kill(directory.path(), round, &mut told);
-        check(directory.path(), &told);
+        run_and_kill(directory.path(), round, &mut progress);
+        check(directory.path(), &progress);
     }
     assert!(
-        told.acked.is_some_and(|acked| acked > 100),
+        progress.acked.is_some_and(|acked| acked > 100),
         "{:?}",
-        told.acked
+        progress.acked
     );
 }
 
-fn run_and_kill(path: &Path, round: u64, told: &mut Told) {
+fn run_and_kill(path: &Path, round: u64, progress: &mut ChildProgress) {
     let mut child = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", "kill::child", "--nocapture", "--ignored"])
         .env(DIRECTORY, path)
@@ -46,7 +46,8 @@ fn run_and_kill(path: &Path, round: u64, told: &mut Told) {
         .unwrap();
     let output = BufReader::new(child.stdout.take().unwrap());
     let mut lines = output.lines();
-    // Counting from its first word, so that a slow machine does not kill it before it began.
+    // Start the timer at the child's first line, so that a slow machine does not kill it before it
+    // starts.
     while lines.next().unwrap().unwrap() != "begun" {}
     let killer = std::thread::spawn(move || {
         std::thread::sleep(Duration::from_millis(30 + (round * 67) % 170));
@@ -61,39 +62,40 @@ fn run_and_kill(path: &Path, round: u64, told: &mut Told) {
             words.next().and_then(|number| number.parse().ok()),
         );
         match (word, number, words.next()) {
-            (Some("acked"), Some(index), Some(".")) => told.acked = told.acked.max(Some(index)),
-            // Said before it is asked for: from here on what lies above may be gone.
+            (Some("acked"), Some(index), Some(".")) => progress.acked = progress.acked.max(Some(index)),
+            // The child reports this before truncating, so later entries may be removed from now
+            // on.
             (Some("truncating"), Some(index), Some(".")) => {
-                told.acked = told.acked.min(Some(index))
+                progress.acked = progress.acked.min(Some(index))
             }
-            (Some("voted"), Some(term), Some(".")) => told.vote = term,
+            (Some("voted"), Some(term), Some(".")) => progress.vote = term,
             _ => {}
         }
     }
     killer.join().unwrap();
 }
 
-fn check(path: &Path, told: &Told) {
+fn check(path: &Path, progress: &ChildProgress) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
         let store = open(path);
         let state = store.log().get_log_state().await.unwrap();
         let last = state.last_log_id.map(|log_id| log_id.index);
         assert!(
-            last >= told.acked,
+            last >= progress.acked,
             "last {last:?}, acknowledged {:?}",
-            told.acked
+            progress.acked
         );
         let vote = store.log().reader().read_vote().await.unwrap();
-        assert!(vote.map_or(0, |vote| vote.leader_id.term) >= told.vote);
+        assert!(vote.map_or(0, |vote| vote.leader_id.term) >= progress.vote);
         let entries = store.log().reader().try_get_log_entries(..).await.unwrap();
         let first = state
             .last_purged_log_id
             .map_or(0, |log_id| log_id.index + 1);
-        for (place, found) in entries.iter().enumerate() {
-            assert_eq!(found.log_id.index, first + place as u64);
-            let term = found.log_id.leader_id.term;
-            assert_eq!(*found, entry(term, found.log_id.index), "content");
+        for (position, stored) in entries.iter().enumerate() {
+            assert_eq!(stored.log_id.index, first + position as u64);
+            let term = stored.log_id.leader_id.term;
+            assert_eq!(*stored, entry(term, stored.log_id.index), "content");
             assert!(
                 vote.is_some_and(|vote| vote.leader_id.term >= term),
                 "entry before its vote"
@@ -120,7 +122,7 @@ fn child() {
     runtime.block_on(work(Path::new(&path), term));
 }
 
-fn say(text: std::fmt::Arguments<'_>) {
+fn report(text: std::fmt::Arguments<'_>) {
     // One write call, so that a kill cannot cut a line in two.
     let line = format!("{text}\n");
     std::io::stdout().write_all(line.as_bytes()).unwrap();
@@ -130,9 +132,9 @@ fn say(text: std::fmt::Arguments<'_>) {
 async fn work(path: &Path, term: u64) {
     let store = open(path);
     let mut log = store.log();
-    say(format_args!("\nbegun"));
+    report(format_args!("\nbegun"));
     log.save_vote(&Vote::new(term, 1)).await.unwrap();
-    say(format_args!("voted {term} ."));
+    report(format_args!("voted {term} ."));
     let state = log.get_log_state().await.unwrap();
     let mut next = state.last_log_id.map_or(0, |log_id| log_id.index + 1);
     for step in 0_u64.. {
@@ -145,11 +147,11 @@ async fn work(path: &Path, term: u64) {
         }
         for (last, done) in waiting {
             done.await.unwrap();
-            say(format_args!("acked {last} ."));
+            report(format_args!("acked {last} ."));
         }
         if step % 7 == 6 {
             let keep = next - 4;
-            say(format_args!("truncating {keep} ."));
+            report(format_args!("truncating {keep} ."));
             log.truncate_after(Some(log_id(term, keep))).await.unwrap();
             next = keep + 1;
         }

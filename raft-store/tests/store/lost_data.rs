@@ -1,5 +1,5 @@
-//! A store that lost what it had synced is not opened, and one whose history a leader contradicts
-//! stops.
+//! Tests that a store fails to open after losing synced data, and fails permanently when a leader's
+//! log conflicts with its committed entries.
 
 use std::fs;
 use std::io;
@@ -29,13 +29,13 @@ fn wal(database: &Path) -> PathBuf {
         .unwrap()
 }
 
-fn cut(file: &Path, bytes: u64) {
+fn truncate_by(file: &Path, bytes: u64) {
     let file = fs::File::options().write(true).open(file).unwrap();
     file.set_len(file.metadata().unwrap().len() - bytes)
         .unwrap();
 }
 
-fn refusal(directory: &Directory) -> OpenError {
+fn open_error(directory: &Directory) -> OpenError {
     Store::open(directory.path(), StoreOptions::default())
         .err()
         .expect("it must not open")
@@ -50,7 +50,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[tokio::test]
-async fn a_cut_write_ahead_log_is_refused() {
+async fn open_rejects_truncated_write_ahead_log() {
     let directory = directory();
     let store = open(directory.path());
     store.log().save_vote(&Vote::new(3, 1)).await.unwrap();
@@ -58,8 +58,8 @@ async fn a_cut_write_ahead_log_is_refused() {
         append(&mut store.log(), vec![entry(3, index)]).await;
     }
     store.close().await.unwrap();
-    cut(&wal(directory.path()), 100);
-    let error = refusal(&directory);
+    truncate_by(&wal(directory.path()), 100);
+    let error = open_error(&directory);
     assert!(matches!(error, OpenError::LostTail { .. }), "{error}");
     assert!(
         error.to_string().contains("had entry 19 of term 3"),
@@ -68,19 +68,19 @@ async fn a_cut_write_ahead_log_is_refused() {
 }
 
 #[tokio::test]
-async fn a_lost_vote_is_refused() {
+async fn open_rejects_lost_vote() {
     let directory = directory();
     let store = open(directory.path());
     append(&mut store.log(), entries(3, 0..3)).await;
     store.log().save_vote(&Vote::new(7, 1)).await.unwrap();
     store.close().await.unwrap();
-    cut(&wal(directory.path()), 10);
-    let error = refusal(&directory);
+    truncate_by(&wal(directory.path()), 10);
+    let error = open_error(&directory);
     assert!(error.to_string().contains("the vote of term 7"), "{error}");
 }
 
 #[tokio::test]
-async fn an_older_copy_of_the_database_is_refused() {
+async fn open_rejects_older_copy_of_the_database() {
     let directory = directory();
     let store = open(directory.path());
     append(&mut store.log(), entries(1, 0..5)).await;
@@ -92,15 +92,15 @@ async fn an_older_copy_of_the_database_is_refused() {
     store.close().await.unwrap();
     fs::remove_dir_all(directory.path()).unwrap();
     fs::rename(&backup, directory.path()).unwrap();
-    assert!(matches!(refusal(&directory), OpenError::LostTail { .. }));
-    // Nor does a database that is gone come back as an empty one.
+    assert!(matches!(open_error(&directory), OpenError::LostTail { .. }));
+    // A deleted database must not be recreated as an empty one either.
     fs::remove_dir_all(directory.path()).unwrap();
-    assert!(matches!(refusal(&directory), OpenError::LostTail { .. }));
+    assert!(matches!(open_error(&directory), OpenError::LostTail { .. }));
 }
 
 #[tokio::test]
-async fn entries_that_left_the_log_in_order_are_not_missed() {
-    // The process ends before the sync, and after it before the note is raised.
+async fn truncated_or_purged_entries_do_not_count_as_lost() {
+    // Simulate a crash before the sync, and between the sync and the update of the synced-end file.
     for moment in [Step::BeforeWrite, Step::Written, Step::Synced] {
         let directory = directory();
         let armed = Arc::new(AtomicBool::new(false));
@@ -125,7 +125,7 @@ async fn entries_that_left_the_log_in_order_are_not_missed() {
             .truncate_after(Some(log_id(1, 4)))
             .await
             .unwrap();
-        // A stale tail of a higher term may give way to a purge of a lower one, too.
+        // A purge with a lower term may also replace a stale tail with a higher term.
         append(&mut store.log(), entries(5, 5..9)).await;
         store.log().purge(log_id(4, 100)).await.unwrap();
         store.close().await.unwrap();
@@ -135,36 +135,36 @@ async fn entries_that_left_the_log_in_order_are_not_missed() {
 }
 
 #[tokio::test]
-async fn a_damaged_note_is_refused_and_a_missing_one_made() {
+async fn corrupt_synced_end_file_is_rejected_and_missing_one_is_created() {
     let directory = directory();
     let store = open(directory.path());
     append(&mut store.log(), entries(1, 0..3)).await;
     store.close().await.unwrap();
-    let whole = fs::read(directory.note()).unwrap();
+    let whole = fs::read(directory.synced_end_path()).unwrap();
     for at in 0..whole.len() {
         let mut damaged = whole.clone();
         damaged[at] ^= 1;
-        fs::write(directory.note(), &damaged).unwrap();
-        let error = refusal(&directory);
+        fs::write(directory.synced_end_path(), &damaged).unwrap();
+        let error = open_error(&directory);
         assert!(matches!(error, OpenError::Format { .. }), "{error}");
     }
-    // A store of an earlier build has none.
-    fs::remove_file(directory.note()).unwrap();
+    // Stores written by earlier releases have no synced-end file.
+    fs::remove_file(directory.synced_end_path()).unwrap();
     open(directory.path()).close().await.unwrap();
-    assert_eq!(fs::read(directory.note()).unwrap(), whole);
+    assert_eq!(fs::read(directory.synced_end_path()).unwrap(), whole);
 }
 
 #[tokio::test]
-async fn what_is_committed_never_gives_way_to_a_leader() {
+async fn truncating_committed_entries_is_a_permanent_fault() {
     let directory = directory();
     let store = open(directory.path());
     let mut log = store.log();
     append(&mut log, entries(1, 0..6)).await;
     log.save_committed(Some(log_id(1, 3))).await.unwrap();
     log.truncate_after(Some(log_id(1, 3))).await.unwrap();
-    let refused = log.truncate_after(Some(log_id(1, 2))).await.unwrap_err();
-    let named = refused.to_string();
-    assert!(named.contains("contradicts entry 3"), "{named}");
+    let error = log.truncate_after(Some(log_id(1, 2))).await.unwrap_err();
+    let message = error.to_string();
+    assert!(message.contains("contradicts entry 3"), "{message}");
     let fault = store.fault().borrow().clone().unwrap();
     assert!(matches!(
         *fault,
@@ -179,14 +179,14 @@ async fn what_is_committed_never_gives_way_to_a_leader() {
     );
     drop((log, store));
     let store = open(directory.path());
-    let kept = store.log().reader().try_get_log_entries(..).await.unwrap();
-    assert_eq!(kept, entries(1, 0..4));
-    // It is as final at the next start.
+    let retained = store.log().reader().try_get_log_entries(..).await.unwrap();
+    assert_eq!(retained, entries(1, 0..4));
+    // The truncation is still rejected after a restart.
     assert!(store.log().truncate_after(None).await.is_err());
 }
 
 #[tokio::test]
-async fn a_snapshot_of_another_history_is_refused() {
+async fn snapshot_conflicting_with_committed_entries_is_rejected() {
     let directory = directory();
     let store = open(directory.path());
     append(&mut store.log(), entries(1, 0..6)).await;
@@ -211,9 +211,9 @@ async fn a_snapshot_of_another_history_is_refused() {
 }
 
 #[tokio::test]
-async fn a_leader_of_another_history_is_told_by_its_log_ids() {
+async fn check_history_detects_conflicting_log_ids() {
     let leader = |term| Vote::new_committed(term, 2);
-    for (told, contradicted) in [
+    for (leader_log_ids, contradicted) in [
         (vec![], None),
         (vec![log_id(1, 2), log_id(2, 3)], None),
         (vec![log_id(1, 2), log_id(2, 3), log_id(3, 4)], Some(4)),
@@ -229,33 +229,33 @@ async fn a_leader_of_another_history_is_told_by_its_log_ids() {
         append(&mut log, entries(2, 3..6)).await;
         let history = log.reader();
         // Nothing is known to be committed yet.
-        let ids = || told.iter().copied();
+        let ids = || leader_log_ids.iter().copied();
         history.check_history(&leader(3), ids()).await.unwrap();
         log.save_committed(Some(log_id(2, 4))).await.unwrap();
-        // A leader of the past, and a candidate, prove nothing.
+        // Log ids from a stale leader or a candidate are not checked.
         history.check_history(&leader(1), ids()).await.unwrap();
         history
             .check_history(&Vote::new(3, 2), ids())
             .await
             .unwrap();
-        let judged = history.check_history(&leader(3), ids()).await;
-        let found = store.fault().borrow().as_ref().map(|fault| match **fault {
+        let result = history.check_history(&leader(3), ids()).await;
+        let conflict_index = store.fault().borrow().as_ref().map(|fault| match **fault {
             StoreFault::Contradicted { index, .. } => index,
             _ => u64::MAX,
         });
-        assert_eq!(found, contradicted, "{told:?}");
-        assert_eq!(judged.is_err(), contradicted.is_some(), "{told:?}");
+        assert_eq!(conflict_index, contradicted, "{leader_log_ids:?}");
+        assert_eq!(result.is_err(), contradicted.is_some(), "{leader_log_ids:?}");
     }
 }
 
 #[tokio::test]
-async fn a_second_leader_in_a_term_is_told() {
+async fn check_history_detects_two_leaders_in_one_term() {
     let directory = directory();
     let store = open(directory.path());
     let history = store.log().reader();
     let check = async |vote| history.check_history(&vote, std::iter::empty()).await;
     store.log().save_vote(&Vote::new(4, 1)).await.unwrap();
-    // Whoever this node voted for, another one may have won.
+    // The winner may differ from the candidate that this node voted for.
     check(Vote::new_committed(4, 2)).await.unwrap();
     let followed = Vote::new_committed(4, 2);
     store.log().save_vote(&followed).await.unwrap();

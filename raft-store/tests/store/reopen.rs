@@ -1,4 +1,4 @@
-//! What was acknowledged is there after the store is opened again; after each kind of write.
+//! Tests that each kind of acknowledged write survives reopening the store.
 
 use openraft::Vote;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
@@ -120,14 +120,14 @@ async fn reads_span_memory_and_disk() {
 }
 
 #[tokio::test]
-async fn a_hole_is_refused() {
+async fn append_rejects_a_gap() {
     let directory = directory();
     let store = open(directory.path());
     append(&mut store.log(), vec![entry(1, 0)]).await;
     let callback = openraft::storage::IOFlushed::noop();
-    let refused = store.log().append(vec![entry(1, 2)], callback).await;
+    let result = store.log().append(vec![entry(1, 2)], callback).await;
     assert!(
-        refused
+        result
             .unwrap_err()
             .to_string()
             .contains("entry 1 comes next")
@@ -135,14 +135,14 @@ async fn a_hole_is_refused() {
 }
 
 #[tokio::test]
-async fn a_term_that_raft_cannot_count_on_from_is_told_at_the_start() {
+async fn open_rejects_out_of_range_term() {
     let directory = directory();
     let store = open(directory.path());
-    let far = Vote::new(u64::MAX, 2);
-    store.log().save_vote(&far).await.unwrap();
+    let out_of_range_vote = Vote::new(u64::MAX, 2);
+    store.log().save_vote(&out_of_range_vote).await.unwrap();
     store.close().await.unwrap();
-    let refused = Store::open(directory.path(), StoreOptions::default());
-    let error = refused.err().unwrap();
+    let result = Store::open(directory.path(), StoreOptions::default());
+    let error = result.err().unwrap();
     assert!(matches!(error, OpenError::OutOfRange { .. }), "{error}");
     assert!(
         error.to_string().contains("18446744073709551615"),

@@ -1,4 +1,5 @@
-//! A snapshot install interrupted at every step leaves the old one or the new one.
+//! Tests that a crash at any step of a snapshot installation leaves either the old or the new
+//! snapshot.
 
 use std::path::Path;
 use std::process::Command;
@@ -21,7 +22,7 @@ fn meta(index: u64) -> StoredMeta<C> {
 
 fn bytes(seed: u8) -> Vec<u8> {
     (0..2_500_000_u32)
-        .map(|place| seed.wrapping_add((place % 251) as u8))
+        .map(|position| seed.wrapping_add((position % 251) as u8))
         .collect()
 }
 
@@ -59,12 +60,12 @@ fn an_interrupted_switch_leaves_the_old_or_the_new() {
             return;
         }
     }
-    panic!("the child never came to its end");
+    panic!("the child process never completed");
 }
 
 async fn check(path: &Path) -> u64 {
     let store = open(path);
-    let current = store.snapshots().current().expect("never neither");
+    let current = store.snapshots().current().expect("a current snapshot exists");
     let index = current.meta.last_log_id.unwrap().index;
     let seed = match index {
         10 => 1,
@@ -116,7 +117,7 @@ async fn an_older_snapshot_never_replaces_a_newer_one() {
 }
 
 #[tokio::test]
-async fn a_superseded_body_says_that_it_is_gone() {
+async fn superseded_snapshot_is_unreadable_after_close() {
     let directory = directory();
     let store = open(directory.path());
     let snapshots = store.snapshots();
@@ -137,7 +138,7 @@ async fn a_superseded_body_says_that_it_is_gone() {
 }
 
 #[tokio::test]
-async fn an_empty_snapshot_is_a_snapshot() {
+async fn empty_snapshot_survives_reopen() {
     let directory = directory();
     let store = open(directory.path());
     store.snapshots().save(&meta(1), b"").await.unwrap();

@@ -1,4 +1,4 @@
-//! A type config, a codec, and short words for what every test here does.
+//! The type config, codec and helpers shared by the store tests.
 
 use std::path::{Path, PathBuf};
 
@@ -16,7 +16,7 @@ pub(crate) type C = TypeConfig;
 pub(crate) type Store = RaftStore<C, Text>;
 pub(crate) type Log = LogStore<C, Text>;
 
-/// Strings as their own bytes.
+/// A codec that stores strings as UTF-8.
 #[derive(Clone)]
 pub(crate) struct Text;
 
@@ -40,9 +40,9 @@ impl AppCodec<TypeConfig> for Text {
     }
 }
 
-/// Where a store lives, with room for the note beside it.
+/// A temporary directory that holds a store and its synced-end file.
 pub(crate) struct Directory {
-    folder: tempfile::TempDir,
+    temp_dir: tempfile::TempDir,
     path: PathBuf,
 }
 
@@ -51,16 +51,16 @@ impl Directory {
         &self.path
     }
 
-    pub(crate) fn note(&self) -> PathBuf {
-        self.folder.path().join("raft.synced-end")
+    pub(crate) fn synced_end_path(&self) -> PathBuf {
+        self.temp_dir.path().join("raft.synced-end")
     }
 }
 
-/// On the disk of the build, not on a memory file system.
+/// Creates the directory under the build's target directory, to avoid an in-memory file system.
 pub(crate) fn directory() -> Directory {
-    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let path = folder.path().join("raft");
-    Directory { folder, path }
+    let temp_dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let path = temp_dir.path().join("raft");
+    Directory { temp_dir, path }
 }
 
 pub(crate) fn open(path: &Path) -> Store {
@@ -91,7 +91,7 @@ pub(crate) async fn submit(
     log.append(entries, IOFlushed::signal(sender))
         .await
         .unwrap();
-    async move { receiver.await.expect("every append is answered") }
+    async move { receiver.await.expect("every append completes") }
 }
 
 pub(crate) async fn append(log: &mut Log, entries: Vec<StoredEntry<C>>) {

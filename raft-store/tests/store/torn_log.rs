@@ -1,4 +1,4 @@
-//! A power cut tears what was not synced yet; a disk damages what was. The first opens, the second does not.
+//! Tests that recovery discards torn unsynced records but rejects corruption in synced records.
 
 use std::fs;
 use std::io;
@@ -12,26 +12,26 @@ use trimaran_raft_store::{OpenError, Step, StoreOptions};
 
 use crate::support::{Directory, Store, append, directory, entry, log_id, open};
 
-/// What the disk may have of a record.
+/// The ways in which a record can be corrupted on disk.
 #[derive(Debug, Clone, Copy)]
 enum Damage {
-    /// Nothing from this byte on.
+    /// The file is truncated at this byte.
     Cut,
-    /// One that is not what was written.
+    /// Some bits of this byte are flipped.
     Flip,
-    /// Zeros from this byte to the end of the record: the file has grown, its content has not come.
+    /// The record is zeroed from this byte on, as if the file grew but its data was never written.
     Zeros,
 }
 
 /// A store that lost power after a record was written and before it was synced.
-struct Torn {
+struct TornStore {
     directory: Directory,
     wal: PathBuf,
-    /// Where in the write-ahead log the last synced record and the one behind it begin.
+    /// The write-ahead log offsets of the last synced record and of the record after it.
     synced_from: usize,
     unsynced_from: usize,
     whole: Vec<u8>,
-    note: Vec<u8>,
+    synced_end_bytes: Vec<u8>,
 }
 
 fn wal(database: &Path) -> PathBuf {
@@ -51,8 +51,8 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-impl Torn {
-    /// A vote and four entries synced, a fifth one not.
+impl TornStore {
+    /// Creates a store with a synced vote, four synced entries and one unsynced entry.
     async fn store() -> Self {
         let directory = directory();
         let ends = Arc::new(AtomicBool::new(false));
@@ -83,25 +83,25 @@ impl Torn {
         drop((log, store));
         let whole = fs::read(wal(directory.path())).unwrap();
         assert!(whole.len() > unsynced_from && unsynced_from > synced_from);
-        let kept = directory.path().with_extension("kept");
-        copy(directory.path(), &kept);
+        let backup = directory.path().with_extension("kept");
+        copy(directory.path(), &backup);
         Self {
             wal: wal(directory.path()),
             synced_from,
             unsynced_from,
             whole,
-            note: fs::read(directory.note()).unwrap(),
+            synced_end_bytes: fs::read(directory.synced_end_path()).unwrap(),
             directory,
         }
     }
 
-    /// The disk after the power cut, with this damage in the write-ahead log.
-    fn put_back(&self, damage: Damage, at: usize, end: usize) {
+    /// Restores the state after the power failure, and applies `damage` to the write-ahead log.
+    fn restore_with(&self, damage: Damage, at: usize, end: usize) {
         copy(
             &self.directory.path().with_extension("kept"),
             self.directory.path(),
         );
-        fs::write(self.directory.note(), &self.note).unwrap();
+        fs::write(self.directory.synced_end_path(), &self.synced_end_bytes).unwrap();
         let mut log = self.whole.clone();
         match damage {
             Damage::Cut => log.truncate(at),
@@ -111,7 +111,7 @@ impl Torn {
         fs::write(&self.wal, log).unwrap();
     }
 
-    fn refusal(&self) -> String {
+    fn open_error(&self) -> String {
         let opened = Store::open(self.directory.path(), StoreOptions::default());
         let error = opened.err().expect("it must not open");
         assert!(matches!(error, OpenError::LostTail { .. }), "{error}");
@@ -125,62 +125,62 @@ async fn last(store: &Store) -> u64 {
 }
 
 #[tokio::test]
-async fn a_record_torn_before_it_was_synced_is_left_out() {
-    let torn = Torn::store().await;
+async fn recovery_discards_torn_unsynced_record() {
+    let torn = TornStore::store().await;
     let end = torn.whole.len();
     for at in torn.unsynced_from..end {
         for damage in [Damage::Cut, Damage::Flip, Damage::Zeros] {
-            torn.put_back(damage, at, end);
+            torn.restore_with(damage, at, end);
             let store = open(torn.directory.path());
-            // Zeros may be what was written.
+            // Zeroing changes nothing if the original bytes were zeros.
             let is_whole = fs::read(&torn.wal).is_ok_and(|log| log == torn.whole);
             assert!(is_whole || last(&store).await == 3, "{damage:?} at {at}");
             let vote = store.log().reader().read_vote().await.unwrap();
             assert_eq!(vote, Some(Vote::new(3, 1)));
         }
     }
-    // It goes on from there, for good.
-    torn.put_back(Damage::Flip, end - 1, end);
+    // Entries appended after recovery are durable.
+    torn.restore_with(Damage::Flip, end - 1, end);
     let store = open(torn.directory.path());
     append(&mut store.log(), vec![entry(4, 4)]).await;
     store.close().await.unwrap();
     let store = open(torn.directory.path());
-    let kept = store.log().reader().try_get_log_entries(3..).await.unwrap();
-    assert_eq!(kept, [entry(3, 3), entry(4, 4)]);
+    let entries = store.log().reader().try_get_log_entries(3..).await.unwrap();
+    assert_eq!(entries, [entry(3, 3), entry(4, 4)]);
     assert_eq!(last(&store).await, log_id(4, 4).index);
 }
 
 #[tokio::test]
-async fn damage_in_what_was_synced_is_refused_and_nothing_changes() {
-    let torn = Torn::store().await;
+async fn corrupt_synced_record_fails_open_without_modifying_the_store() {
+    let torn = TornStore::store().await;
     for at in torn.synced_from..torn.unsynced_from {
-        torn.put_back(Damage::Flip, at, 0);
-        let told = torn.refusal();
-        assert!(told.contains("holds entry 2 of term 3"), "{told}");
-        assert!(told.contains("had entry 3 of term 3"), "{told}");
-        assert_eq!(torn.refusal(), told, "for ever");
+        torn.restore_with(Damage::Flip, at, 0);
+        let message = torn.open_error();
+        assert!(message.contains("holds entry 2 of term 3"), "{message}");
+        assert!(message.contains("had entry 3 of term 3"), "{message}");
+        assert_eq!(torn.open_error(), message, "for ever");
     }
-    // With the right byte it is whole again.
+    // Restoring the original bytes makes the store usable again.
     fs::write(&torn.wal, &torn.whole).unwrap();
     assert_eq!(last(&open(torn.directory.path())).await, 4);
 }
 
 #[tokio::test]
-async fn later_records_tell_what_was_synced_where_the_note_is_older() {
-    let torn = Torn::store().await;
+async fn sync_marks_detect_loss_when_synced_end_file_is_stale() {
+    let torn = TornStore::store().await;
     let older = {
         let other = directory();
         open(other.path()).close().await.unwrap();
-        fs::read(other.note()).unwrap()
+        fs::read(other.synced_end_path()).unwrap()
     };
     for at in torn.synced_from..torn.unsynced_from {
-        torn.put_back(Damage::Flip, at, 0);
-        fs::write(torn.directory.note(), &older).unwrap();
-        let told = torn.refusal();
-        assert!(told.contains("later records"), "{told}");
+        torn.restore_with(Damage::Flip, at, 0);
+        fs::write(torn.directory.synced_end_path(), &older).unwrap();
+        let message = torn.open_error();
+        assert!(message.contains("later records"), "{message}");
     }
-    // Without a note, where the damage is must do.
-    fs::remove_file(torn.directory.note()).unwrap();
+    // Without a synced-end file, RocksDB decides from the position of the corruption.
+    fs::remove_file(torn.directory.synced_end_path()).unwrap();
     let opened = Store::open(torn.directory.path(), StoreOptions::default());
     assert!(matches!(opened.err(), Some(OpenError::Database(_))));
 }

@@ -1,16 +1,16 @@
-//! [`Codec`]: a way to compress, with its level.
+//! [`Codec`]: a compression algorithm and its level.
 
 use crate::Compression;
 
 use super::error::CompressError;
 use super::{gzip, lz4, lz4_high, snappy, zstd};
 
-/// A codec and, where it has levels, how hard it tries.
+/// A compression algorithm, with its compression level where it has one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Codec {
-    /// gzip; 1 is fast, 9 small.
+    /// gzip. Level 1 is the fastest and level 9 compresses best.
     Gzip {
-        /// `compression.gzip.level`; what lies outside is taken as the nearest one.
+        /// `compression.gzip.level`, clamped to the valid range.
         level: u32,
     },
     /// Snappy in xerial frames, as Kafka's Java clients write it.
@@ -22,22 +22,22 @@ pub enum Codec {
         /// `compression.lz4.level`, from 1 to 17.
         level: u32,
     },
-    /// Zstandard, one frame that tells its size.
+    /// Zstandard, as one frame that declares its content size.
     Zstd {
-        /// `compression.zstd.level`; what lies outside is taken as the nearest one.
+        /// `compression.zstd.level`, clamped to the valid range.
         level: i32,
     },
 }
 
 impl Codec {
-    /// The level of gzip where none is set; zlib's own default.
+    /// The default gzip level, which is also zlib's default.
     pub const GZIP_LEVEL_DEFAULT: u32 = 6;
 
-    /// The level of Zstandard where none is set (KIP-390).
+    /// The default Zstandard level (KIP-390).
     pub const ZSTD_LEVEL_DEFAULT: i32 = 3;
 
-    /// The codec that a batch's attributes name, at its default level; `None` for no compression.
-    pub const fn of(compression: Compression) -> Option<Self> {
+    /// Returns the codec for `compression` at its default level, or `None` for no compression.
+    pub const fn from_compression(compression: Compression) -> Option<Self> {
         match compression {
             Compression::None => None,
             Compression::Gzip => Some(Self::Gzip {
@@ -51,7 +51,7 @@ impl Codec {
         }
     }
 
-    /// What the attributes of a batch call it.
+    /// Returns the compression type that identifies this codec in batch attributes.
     pub const fn compression(self) -> Compression {
         match self {
             Self::Gzip { .. } => Compression::Gzip,
@@ -61,10 +61,10 @@ impl Codec {
         }
     }
 
-    /// Compresses bytes to one block, in Kafka's framing.
+    /// Compresses bytes into one block in Kafka's framing.
     ///
     /// # Errors
-    /// [`CompressError::Failed`]: the codec could not, for want of memory.
+    /// Returns [`CompressError::Failed`] if the codec runs out of memory.
     pub fn compress_bytes(self, plain: &[u8]) -> Result<Vec<u8>, CompressError> {
         let result = match self {
             Self::Gzip { level } => gzip::compress(plain, level),

@@ -1,4 +1,4 @@
-//! Laws of every codec: what goes in comes out; damage and bombs are named, and cost little.
+//! Tests that every codec round-trips, and cheaply rejects corrupt blocks and decompression bombs.
 
 use crate::{BatchBuilder, Compression, RecordBatch, TimestampType};
 use bytes::Bytes;
@@ -17,8 +17,8 @@ const CODECS: [Codec; 4] = [
 
 fn batch_of(values: &[Vec<u8>]) -> RecordBatch {
     let mut builder = BatchBuilder::new(TimestampType::CreateTime);
-    for (place, value) in values.iter().enumerate() {
-        let timestamp = Timestamp(1_000 + i64::try_from(place).unwrap());
+    for (index, value) in values.iter().enumerate() {
+        let timestamp = Timestamp(1_000 + i64::try_from(index).unwrap());
         let headers: &[(&str, Option<&[u8]>)] = &[("h", Some(b"v"))];
         builder
             .push(timestamp, Some(b"key"), Some(value), headers)
@@ -27,8 +27,8 @@ fn batch_of(values: &[Vec<u8>]) -> RecordBatch {
     builder.build().unwrap()
 }
 
-/// Decompresses a bare block as if it lay in a batch.
-fn open(codec: Codec, block: &[u8], limits: &DecompressLimits) -> Result<Bytes, DecompressError> {
+/// Wraps a raw block in a batch and decompresses it.
+fn decompress_block(codec: Codec, block: &[u8], limits: &DecompressLimits) -> Result<Bytes, DecompressError> {
     let plain = batch_of(&[vec![1]]);
     let mut header = *plain.header();
     header.attributes = header.attributes.with_compression(codec.compression());
@@ -44,7 +44,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
 
     #[test]
-    fn what_is_compressed_is_read_back(
+    fn compression_round_trips(
         values in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 1..40),
         repeated in 1..40_usize,
         base in 0..1_i64 << 40,
@@ -53,20 +53,20 @@ proptest! {
         let plain = batch_of(&values).stamped(Offset(base), LeaderEpoch(3));
         let limits = DecompressLimits::default();
         for codec in CODECS {
-            let packed = compress(&plain, codec, &limits).unwrap();
-            // As a reader gets it, checksum included.
-            let packed = RecordBatch::parse(packed.into_bytes()).unwrap();
-            prop_assert_eq!(packed.header().attributes.compression(), codec.compression());
-            let opened = decompress(&packed, &limits).unwrap();
-            prop_assert_eq!(opened.bytes(), &plain.record_bytes());
-            prop_assert!(opened.records().eq(plain.records().unwrap()));
-            let unpacked = opened.to_batch().unwrap();
-            prop_assert_eq!(&unpacked, &plain);
-            // From one codec to any other.
+            let compressed = compress(&plain, codec, &limits).unwrap();
+            // Parse the batch again, as a reader would, to verify its checksum.
+            let compressed = RecordBatch::parse(compressed.into_bytes()).unwrap();
+            prop_assert_eq!(compressed.header().attributes.compression(), codec.compression());
+            let decompressed = decompress(&compressed, &limits).unwrap();
+            prop_assert_eq!(decompressed.bytes(), &plain.record_bytes());
+            prop_assert!(decompressed.records().eq(plain.records().unwrap()));
+            let uncompressed = decompressed.to_batch().unwrap();
+            prop_assert_eq!(&uncompressed, &plain);
+            // Recompress with every other codec.
             for other in CODECS {
-                let again = compress(&packed, other, &limits).unwrap();
-                let again = decompress(&again, &limits).unwrap();
-                prop_assert_eq!(again.bytes(), opened.bytes());
+                let recompressed = compress(&compressed, other, &limits).unwrap();
+                let recompressed = decompress(&recompressed, &limits).unwrap();
+                prop_assert_eq!(recompressed.bytes(), decompressed.bytes());
             }
         }
     }
@@ -74,35 +74,36 @@ proptest! {
     #[test]
     fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
         for codec in CODECS {
-            let _ = open(codec, &bytes, &DecompressLimits::default());
+            let _ = decompress_block(codec, &bytes, &DecompressLimits::default());
         }
     }
 }
 
 #[test]
-fn a_block_cut_anywhere_or_with_more_behind_it_is_malformed() {
+fn truncated_block_or_trailing_bytes_are_malformed() {
     let limits = DecompressLimits::default();
     let plain: Vec<u8> = (0..90_000_u64).map(|n| (n * n % 251) as u8).collect();
     for codec in CODECS {
         let block = codec.compress_bytes(&plain).unwrap();
         let step = (block.len() / 400).max(1);
         for length in (0..block.len()).step_by(step) {
-            let opened = open(codec, &block[..length], &limits);
-            // Xerial's frames do not say how long they are: cut between chunks, one is whole.
-            let shorter = matches!(&opened, Ok(bytes) if bytes.len() < plain.len());
+            let decompressed = decompress_block(codec, &block[..length], &limits);
+            // A xerial frame has no total length, so a frame truncated between chunks is still
+            // valid.
+            let shorter = matches!(&decompressed, Ok(bytes) if bytes.len() < plain.len());
             let is_between_chunks = codec == Codec::Snappy && shorter;
             assert!(
-                is_malformed(&opened) || is_between_chunks,
+                is_malformed(&decompressed) || is_between_chunks,
                 "{codec:?} {length}"
             );
         }
         let longer = [&block[..], b"\0more"].concat();
-        assert!(is_malformed(&open(codec, &longer, &limits)), "{codec:?}");
+        assert!(is_malformed(&decompress_block(codec, &longer, &limits)), "{codec:?}");
     }
 }
 
 #[test]
-fn a_flip_at_every_byte_never_panics_and_never_becomes_more() {
+fn bit_flips_never_panic_or_exceed_the_limit() {
     let limits = DecompressLimits { bytes_max: 10_000 };
     let plain: Vec<u8> = b"one two three four ".repeat(20);
     for codec in CODECS {
@@ -111,7 +112,7 @@ fn a_flip_at_every_byte_never_panics_and_never_becomes_more() {
             for bit in 0..8 {
                 let mut damaged = block.clone();
                 damaged[at] ^= 1 << bit;
-                if let Ok(bytes) = open(codec, &damaged, &limits) {
+                if let Ok(bytes) = decompress_block(codec, &damaged, &limits) {
                     assert!(bytes.len() <= 10_000);
                 }
             }
@@ -120,7 +121,7 @@ fn a_flip_at_every_byte_never_panics_and_never_becomes_more() {
 }
 
 #[test]
-fn a_bomb_is_refused_by_name() {
+fn decompression_bomb_is_rejected_as_too_large() {
     let zeros = vec![0; 2_000_000];
     for codec in CODECS {
         let block = codec.compress_bytes(&zeros).unwrap();
@@ -132,9 +133,9 @@ fn a_bomb_is_refused_by_name() {
             bytes_max,
         };
         let limits = DecompressLimits { bytes_max };
-        assert_eq!(open(codec, &block, &limits), Err(expected));
-        let opened = open(codec, &block, &DecompressLimits::default());
-        assert_eq!(opened.unwrap().len(), zeros.len());
+        assert_eq!(decompress_block(codec, &block, &limits), Err(expected));
+        let decompressed = decompress_block(codec, &block, &DecompressLimits::default());
+        assert_eq!(decompressed.unwrap().len(), zeros.len());
     }
 }
 
@@ -147,25 +148,25 @@ fn a_batch_of_the_default_size_limit_round_trips_through_every_codec() {
     assert!(batch.bytes().len() > BATCH_BYTES_DEFAULT - 2 * value.len());
     let limits = DecompressLimits::default();
     for codec in CODECS {
-        let packed = compress(&batch, codec, &limits).unwrap();
+        let compressed = compress(&batch, codec, &limits).unwrap();
         assert_eq!(
-            decompress(&packed, &limits).unwrap().bytes(),
+            decompress(&compressed, &limits).unwrap().bytes(),
             &batch.record_bytes()
         );
     }
 }
 
 #[test]
-fn a_snappy_block_that_claims_more_than_it_has_reserves_nothing() {
-    // A claim of 4 GiB less one, or of 5 MiB, and one literal of one byte.
+fn snappy_block_with_overstated_length_is_rejected_before_allocating() {
+    // Each block declares 4 GiB - 1 or 5 MiB, but contains a single one-byte literal.
     for claim in [
         &[0xff, 0xff, 0xff, 0xff, 0x0f][..],
         &[0x80, 0x80, 0xc0, 0x02],
     ] {
         let block = [claim, &[0x00, b'x']].concat();
-        let opened = open(Codec::Snappy, &block, &DecompressLimits::default());
-        let Err(DecompressError::Malformed { codec, cause }) = opened else {
-            panic!("{opened:?}");
+        let decompressed = decompress_block(Codec::Snappy, &block, &DecompressLimits::default());
+        let Err(DecompressError::Malformed { codec, cause }) = decompressed else {
+            panic!("{decompressed:?}");
         };
         assert_eq!(codec, Compression::Snappy);
         assert!(cause.starts_with("a block claims"), "{cause}");
@@ -173,7 +174,7 @@ fn a_snappy_block_that_claims_more_than_it_has_reserves_nothing() {
 }
 
 #[test]
-fn lz4_frames_that_kafka_does_not_read_are_refused() {
+fn lz4_frames_unsupported_by_kafka_are_rejected() {
     let limits = DecompressLimits::default();
     let frame = Codec::Lz4
         .compress_bytes(b"some bytes of a record")
@@ -190,9 +191,9 @@ fn lz4_frames_that_kafka_does_not_read_are_refused() {
     ] {
         let mut other = frame.clone();
         other[at] = byte;
-        match open(Codec::Lz4, &other, &limits) {
-            Err(DecompressError::Malformed { cause: found, .. }) => {
-                assert!(found.contains(cause), "{found}");
+        match decompress_block(Codec::Lz4, &other, &limits) {
+            Err(DecompressError::Malformed { cause: actual, .. }) => {
+                assert!(actual.contains(cause), "{actual}");
             }
             other => panic!("{other:?}"),
         }
@@ -200,30 +201,30 @@ fn lz4_frames_that_kafka_does_not_read_are_refused() {
 }
 
 #[test]
-fn a_topic_gets_what_it_asks_for_and_nothing_is_touched_needlessly() {
+fn topic_compression_recodes_only_when_needed() {
     let limits = DecompressLimits::default();
     let plain = batch_of(&[b"same again ".repeat(50)]);
     for codec in CODECS {
         let name = codec.compression().name();
-        let wanted: TopicCompression = name.parse().unwrap();
-        let packed = wanted.apply(plain.clone(), &limits).unwrap();
+        let topic_compression: TopicCompression = name.parse().unwrap();
+        let compressed = topic_compression.apply(plain.clone(), &limits).unwrap();
         assert_eq!(
-            packed.header().attributes.compression(),
+            compressed.header().attributes.compression(),
             codec.compression()
         );
-        assert!(packed.bytes().len() < plain.bytes().len());
-        for untouched in [wanted, TopicCompression::Producer] {
-            let same = untouched.apply(packed.clone(), &limits).unwrap();
-            assert_eq!(same.bytes(), packed.bytes());
+        assert!(compressed.bytes().len() < plain.bytes().len());
+        for untouched in [topic_compression, TopicCompression::Producer] {
+            let same = untouched.apply(compressed.clone(), &limits).unwrap();
+            assert_eq!(same.bytes(), compressed.bytes());
         }
         let back = TopicCompression::Uncompressed
-            .apply(packed, &limits)
+            .apply(compressed, &limits)
             .unwrap();
         assert_eq!(back.bytes(), plain.bytes());
-        // Nothing to gain: it stays as it is.
+        // Compression would not shrink this batch, so it stays uncompressed.
         let noise = batch_of(&[vec![7]]);
-        let kept = wanted.apply(noise.clone(), &limits).unwrap();
-        assert_eq!(kept.bytes(), noise.bytes());
+        let result = topic_compression.apply(noise.clone(), &limits).unwrap();
+        assert_eq!(result.bytes(), noise.bytes());
     }
     let error = "brotli".parse::<TopicCompression>().unwrap_err();
     assert!(

@@ -1,4 +1,4 @@
-//! [`decompress`]: the records of a batch as they were before they were compressed.
+//! [`decompress`] returns the uncompressed records of a batch.
 
 use crate::{BatchError, BatchHeader, Compression, RecordBatch, RecordIter, RecordViews};
 use bytes::Bytes;
@@ -7,18 +7,18 @@ use super::error::DecompressError;
 use super::limits::DecompressLimits;
 use super::{gzip, lz4, snappy, zstd};
 
-/// The records of one batch, uncompressed, with the batch's header. The records themselves are
-/// judged when they are walked.
+/// The uncompressed records of one batch, with the batch's header. Records are validated during
+/// iteration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlainRecords {
     header: BatchHeader,
     bytes: Bytes,
 }
 
-/// Gives the records of a batch. Those that are not compressed share the batch's bytes.
+/// Returns the uncompressed records of a batch. An uncompressed batch is not copied.
 ///
 /// # Errors
-/// They become larger than `limits` allow, or are not what the codec writes.
+/// Fails if the output exceeds `limits` or the block is malformed.
 pub fn decompress(
     batch: &RecordBatch,
     limits: &DecompressLimits,
@@ -27,7 +27,7 @@ pub fn decompress(
     let block = batch.record_bytes();
     let codec = header.attributes.compression();
     if block.is_empty() && header.record_count == 0 {
-        // What compaction leaves of a batch has no block, whatever its codec was.
+        // A batch emptied by compaction has no block, regardless of its codec.
         let bytes = block;
         return Ok(PlainRecords { header, bytes });
     }
@@ -52,30 +52,30 @@ pub fn decompress(
 }
 
 impl PlainRecords {
-    /// The header of the batch that they are in; it still names the batch's codec and length.
+    /// Returns the header of the original batch, including its original codec and length.
     pub const fn header(&self) -> &BatchHeader {
         &self.header
     }
 
-    /// Their bytes, one record behind the other.
+    /// Returns the concatenated encoded records.
     pub const fn bytes(&self) -> &Bytes {
         &self.bytes
     }
 
-    /// The records, borrowed: the cheapest walk.
+    /// Iterates over borrowed records. This is the cheapest way to read them.
     pub fn views(&self) -> RecordViews<'_> {
         RecordViews::new(&self.bytes, &self.header)
     }
 
-    /// The records, each holding slices of these bytes.
+    /// Iterates over owned records that share this buffer.
     pub fn records(&self) -> RecordIter {
         RecordIter::new(self.bytes.clone(), &self.header)
     }
 
-    /// The same batch, not compressed.
+    /// Builds an uncompressed batch from these records.
     ///
     /// # Errors
-    /// It is too large for a batch, or its records are fewer than it counts.
+    /// Fails if the result is too large for a batch, or has fewer records than its header declares.
     pub fn to_batch(&self) -> Result<RecordBatch, BatchError> {
         let attributes = self.header.attributes.with_compression(Compression::None);
         let header = BatchHeader {

@@ -1,11 +1,12 @@
-//! [`DecompressError`], [`CompressError`]: what can go wrong on the way out and on the way in.
+//! The errors of the compression module: [`DecompressError`] and [`CompressError`].
 
 use crate::{BatchError, Compression};
 
 /// Why the records of a compressed batch cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecompressError {
-    /// They would become larger than they may: a bomb, or a batch too large for this cluster.
+    /// The output would exceed the limit: the batch is a decompression bomb, or too large for this
+    /// cluster.
     #[error(
         "{compressed_bytes} bytes of {} become more than {bytes_max} bytes of records",
         codec.name()
@@ -13,17 +14,17 @@ pub enum DecompressError {
     TooLarge {
         /// The batch's codec.
         codec: Compression,
-        /// Bytes of the block.
+        /// The size of the compressed block.
         compressed_bytes: usize,
-        /// Most bytes that may come out of it ([`super::DecompressLimits`]).
+        /// The maximum decompressed size ([`super::DecompressLimits`]).
         bytes_max: usize,
     },
-    /// The block is not what the codec writes.
+    /// The block is not valid for its codec.
     #[error("records are not valid {}: {cause}", codec.name())]
     Malformed {
         /// The batch's codec.
         codec: Compression,
-        /// What is wrong, in the codec's own words.
+        /// The codec's error message.
         cause: String,
     },
 }
@@ -31,32 +32,32 @@ pub enum DecompressError {
 /// Why records cannot be compressed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CompressError {
-    /// The batch was compressed already, and cannot be read.
+    /// The batch is already compressed and cannot be decompressed.
     #[error(transparent)]
     Unreadable(#[from] DecompressError),
-    /// What came out is no batch: larger than one may be, if only by a few bytes.
+    /// The result is not a valid batch because it exceeds the maximum batch size.
     #[error(transparent)]
-    Unfit(#[from] BatchError),
+    InvalidBatch(#[from] BatchError),
     /// The codec failed.
     #[error("cannot compress with {}: {cause}", codec.name())]
     Failed {
         /// The codec.
         codec: Compression,
-        /// The codec's own words.
+        /// The codec's error message.
         cause: String,
     },
 }
 
-/// What one codec says when it stops half way.
+/// An error from a single codec's decoder.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Fault {
-    /// More would have come out than was allowed.
+pub(super) enum CodecError {
+    /// The output would exceed the limit.
     TooLarge,
-    /// The input is not what the codec writes.
+    /// The input is not valid for the codec.
     Malformed(String),
 }
 
-impl Fault {
+impl CodecError {
     pub(super) fn malformed(cause: impl ToString) -> Self {
         Self::Malformed(cause.to_string())
     }

@@ -1,4 +1,4 @@
-//! gzip, as `java.util.zip` writes and reads it: one member or several behind each other (RFC 1952).
+//! The gzip codec, compatible with `java.util.zip`: one or more concatenated members (RFC 1952).
 
 use std::io::Write as _;
 
@@ -6,7 +6,7 @@ use flate2::Compression;
 use flate2::bufread::MultiGzDecoder;
 use flate2::write::GzEncoder;
 
-use super::error::Fault;
+use super::error::CodecError;
 use super::output::Output;
 
 pub(super) fn compress(plain: &[u8], level: u32) -> Result<Vec<u8>, String> {
@@ -16,8 +16,9 @@ pub(super) fn compress(plain: &[u8], level: u32) -> Result<Vec<u8>, String> {
     written.map_err(|error| error.to_string())
 }
 
-/// Memory grows with what came out: the output's size is not known before.
-pub(super) fn decompress(block: &[u8], bytes_max: usize) -> Result<Vec<u8>, Fault> {
+/// Decompresses a block. The output size is not known in advance, so the buffer grows with the
+/// output.
+pub(super) fn decompress(block: &[u8], bytes_max: usize) -> Result<Vec<u8>, CodecError> {
     let mut plain = Output::new(bytes_max);
     plain.append_all(MultiGzDecoder::new(block), block.len())?;
     Ok(plain.into_bytes())

@@ -1,4 +1,4 @@
-//! [`DecompressLimits`]: how large the records of one batch may become.
+//! [`DecompressLimits`] bounds the decompressed size of a batch.
 
 use trimaran_types::limits::DECOMPRESSED_BYTES_MAX;
 

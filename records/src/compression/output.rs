@@ -1,18 +1,17 @@
-//! [`Output`]: what comes out of one decompression.
+//! [`Output`]: a size-limited buffer for decompressed bytes.
 //!
-//! Memory grows with what came out, twofold at a time and never beyond the bound. While it grows, the
-//! old piece and the new one are both held: at most twice the bound, and less than three times what
-//! came out.
+//! The buffer doubles as the output grows and never exceeds the limit. During reallocation both
+//! buffers exist, so peak memory is at most twice the limit and less than three times the output.
 
 use std::io::Read;
 
-use super::error::Fault;
+use super::error::CodecError;
 
-/// The first guess of what a codec whose blocks tell no size makes of each byte.
+/// The initial estimate of the compression ratio, for codecs that do not declare their output size.
 const GUESS_RATIO: usize = 3;
 const GUESS_BYTES_MIN: usize = 256;
 
-/// Bytes that have come out, and how many may.
+/// The bytes decompressed so far, and their size limit.
 #[derive(Debug)]
 pub(super) struct Output {
     bytes: Vec<u8>,
@@ -20,7 +19,7 @@ pub(super) struct Output {
 }
 
 impl Output {
-    /// Nothing yet, and never more than `bytes_max`.
+    /// Creates an empty buffer limited to `bytes_max`.
     pub(super) const fn new(bytes_max: usize) -> Self {
         Self {
             bytes: Vec::new(),
@@ -39,96 +38,98 @@ impl Output {
 
     /// Discards the bytes decompressed so far. They still count towards the limit.
     pub(super) fn discard(&mut self) {
-        self.bytes_max = self.left();
+        self.bytes_max = self.remaining();
         self.bytes.clear();
     }
 
     /// Lets a streaming decoder append one chunk to the buffer, whose capacity is at least `capacity`.
     ///
     /// # Errors
-    /// [`Fault::TooLarge`] if the chunk exceeds the limit, or the decoder's error.
+    /// [`CodecError::TooLarge`] if the chunk exceeds the limit, or the decoder's error.
     pub(super) fn append_chunk(
         &mut self,
         capacity: usize,
-        decode: impl FnOnce(&mut Vec<u8>) -> Result<bool, Fault>,
-    ) -> Result<bool, Fault> {
+        decode: impl FnOnce(&mut Vec<u8>) -> Result<bool, CodecError>,
+    ) -> Result<bool, CodecError> {
         self.reserve(capacity, capacity);
         let has_chunk = decode(&mut self.bytes)?;
         if self.bytes.len() > self.bytes_max {
-            return Err(Fault::TooLarge);
+            return Err(CodecError::TooLarge);
         }
         Ok(has_chunk)
     }
 
-    /// How many bytes more may come out.
-    pub(super) const fn left(&self) -> usize {
+    /// Returns how many more bytes the limit allows.
+    pub(super) const fn remaining(&self) -> usize {
         self.bytes_max.saturating_sub(self.bytes.len())
     }
 
-    /// Has `fill` write into `room` bytes behind what is there, and keeps as many as it says.
+    /// Extends the buffer by `additional_bytes`, calls `fill` on the new space, and keeps the
+    /// number of bytes that `fill` returns.
     ///
     /// # Errors
-    /// [`Fault::TooLarge`] where so much may not come out; else those of `fill`.
+    /// Returns [`CodecError::TooLarge`] if the limit would be exceeded, or the error from `fill`.
     pub(super) fn append(
         &mut self,
-        room: usize,
-        fill: impl FnOnce(&mut [u8]) -> Result<usize, Fault>,
-    ) -> Result<(), Fault> {
-        if room > self.left() {
-            return Err(Fault::TooLarge);
+        additional_bytes: usize,
+        fill: impl FnOnce(&mut [u8]) -> Result<usize, CodecError>,
+    ) -> Result<(), CodecError> {
+        if additional_bytes > self.remaining() {
+            return Err(CodecError::TooLarge);
         }
         let start = self.bytes.len();
-        self.reserve(start + room, self.bytes_max);
-        self.bytes.resize(start + room, 0);
+        self.reserve(start + additional_bytes, self.bytes_max);
+        self.bytes.resize(start + additional_bytes, 0);
         let filled = fill(self.bytes.get_mut(start..).unwrap_or_default())?;
         self.bytes.truncate(start.saturating_add(filled));
         Ok(())
     }
 
-    /// Takes all that `decoder` gives of a block of so many bytes.
+    /// Appends everything that `decoder` produces from a compressed block of `block_bytes`.
     ///
     /// # Errors
-    /// [`Fault::TooLarge`] where more comes out than may, [`Fault::Malformed`] where it fails.
+    /// Returns [`CodecError::TooLarge`] if the limit is exceeded, or [`CodecError::Malformed`] if
+    /// the decoder fails.
     pub(super) fn append_all(
         &mut self,
         mut decoder: impl Read,
         block_bytes: usize,
-    ) -> Result<(), Fault> {
-        // One byte over the bound tells that there is more.
-        let most = self.bytes_max.saturating_add(1);
+    ) -> Result<(), CodecError> {
+        // Read one byte past the limit to detect oversized output.
+        let capacity_max = self.bytes_max.saturating_add(1);
         let guess = block_bytes.saturating_mul(GUESS_RATIO);
-        let mut end = guess.max(GUESS_BYTES_MIN).min(most);
+        let mut end = guess.max(GUESS_BYTES_MIN).min(capacity_max);
         loop {
-            self.reserve(end, most);
-            let room = end.saturating_sub(self.bytes.len());
-            let limit = u64::try_from(room).unwrap_or(u64::MAX);
+            self.reserve(end, capacity_max);
+            let additional_bytes = end.saturating_sub(self.bytes.len());
+            let limit = u64::try_from(additional_bytes).unwrap_or(u64::MAX);
             let mut piece = decoder.by_ref().take(limit);
-            let got = piece.read_to_end(&mut self.bytes);
-            if got.map_err(Fault::malformed)? < room {
+            let read_result = piece.read_to_end(&mut self.bytes);
+            if read_result.map_err(CodecError::malformed)? < additional_bytes {
                 return Ok(());
             }
             if self.bytes.len() > self.bytes_max {
-                return Err(Fault::TooLarge);
+                return Err(CodecError::TooLarge);
             }
-            end = end.saturating_mul(2).min(most);
+            end = end.saturating_mul(2).min(capacity_max);
         }
     }
 
-    /// Makes room for `end` bytes in all, and for more where that saves copying later.
-    fn reserve(&mut self, end: usize, most: usize) {
+    /// Reserves capacity for at least `end` bytes in total, doubling where possible to avoid later
+    /// copies.
+    fn reserve(&mut self, end: usize, capacity_max: usize) {
         if end > self.bytes.capacity() {
-            let doubled = self.bytes.capacity().saturating_mul(2).min(most);
+            let doubled = self.bytes.capacity().saturating_mul(2).min(capacity_max);
             self.bytes
                 .reserve_exact(doubled.max(end).saturating_sub(self.bytes.len()));
         }
     }
 
-    /// What has come out.
+    /// Returns the output so far.
     pub(super) fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// The same, for good.
     pub(super) fn into_bytes(self) -> Vec<u8> {
         self.bytes
     }
@@ -139,22 +140,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_reserved_stays_within_the_bound_and_within_twice_what_came_out() {
+    fn capacity_stays_within_the_limit_and_twice_the_output() {
         for (bytes, bytes_max) in [(0, 0), (0, 10), (10, 10), (700, 10_000), (9_000, 10_000)] {
             let mut output = Output::new(bytes_max);
             let plain = vec![7; bytes];
             output.append_all(&plain[..], 1).unwrap();
             assert_eq!(output.bytes(), plain);
-            let held = output.bytes.capacity();
-            assert!(held <= bytes_max + 1, "{held} of {bytes_max}");
+            let allocated = output.bytes.capacity();
+            assert!(allocated <= bytes_max + 1, "{allocated} of {bytes_max}");
             assert!(
-                held <= (2 * bytes).max(GUESS_BYTES_MIN),
-                "{held} of {bytes}"
+                allocated <= (2 * bytes).max(GUESS_BYTES_MIN),
+                "{allocated} of {bytes}"
             );
             let mut output = Output::new(bytes_max);
             for piece in plain.chunks(99) {
-                let copy = |room: &mut [u8]| {
-                    room[..piece.len()].copy_from_slice(piece);
+                let copy = |buffer: &mut [u8]| {
+                    buffer[..piece.len()].copy_from_slice(piece);
                     Ok(piece.len())
                 };
                 output.append(piece.len(), copy).unwrap();
@@ -165,16 +166,16 @@ mod tests {
     }
 
     #[test]
-    fn one_byte_too_many_is_refused() {
+    fn output_one_byte_over_the_limit_is_rejected() {
         let mut output = Output::new(10);
         assert_eq!(
-            output.append(11, |room| Ok(room.len())),
-            Err(Fault::TooLarge)
+            output.append(11, |buffer| Ok(buffer.len())),
+            Err(CodecError::TooLarge)
         );
         assert_eq!(output.append(10, |_| Ok(4)), Ok(()));
-        assert_eq!((output.bytes().len(), output.left()), (4, 6));
+        assert_eq!((output.bytes().len(), output.remaining()), (4, 6));
         let endless = std::io::repeat(1);
-        assert_eq!(output.append_all(endless, 1), Err(Fault::TooLarge));
+        assert_eq!(output.append_all(endless, 1), Err(CodecError::TooLarge));
         assert!(output.bytes.capacity() <= 11);
     }
 }

@@ -1,4 +1,4 @@
-//! [`compress`]: a batch under another codec.
+//! [`compress`] re-encodes a batch with a given codec.
 
 use crate::{BatchHeader, RecordBatch};
 
@@ -7,11 +7,11 @@ use super::decompress::{PlainRecords, decompress};
 use super::error::CompressError;
 use super::limits::DecompressLimits;
 
-/// The same batch with its records compressed, whatever they were before. Offsets, timestamps,
-/// producer and epoch stay; length, codec and checksum change.
+/// Returns the batch compressed with `codec`, regardless of its current compression. Offsets,
+/// timestamps, producer and epoch are preserved; length, codec and checksum change.
 ///
 /// # Errors
-/// Its records cannot be read within `limits`, or what comes out is no batch.
+/// Fails if the records cannot be decompressed within `limits`, or the result is not a valid batch.
 pub fn compress(
     batch: &RecordBatch,
     codec: Codec,
@@ -20,7 +20,7 @@ pub fn compress(
     compress_plain(&decompress(batch, limits)?, codec)
 }
 
-/// The same of records that were opened.
+/// Builds a compressed batch from already decompressed records.
 pub(super) fn compress_plain(
     plain: &PlainRecords,
     codec: Codec,

@@ -1,20 +1,21 @@
-//! Snappy: xerial's frames, which Java writes, and a bare block, which librdkafka writes.
+//! The Snappy codec: xerial frames, which Java writes, and raw blocks, which librdkafka writes.
 //!
-//! A frame: 8 bytes of magic, version and oldest compatible version as i32, then chunks, each an
-//! i32 length and a Snappy block. Frames may follow each other. What does not begin with the magic
-//! is one bare block (`SnappyInputStream.java` of snappy-java).
+//! A frame has 8 magic bytes, a version and an oldest compatible version (both i32), and then
+//! chunks, each an i32 length followed by a Snappy block. Frames may be concatenated. Input without
+//! the magic is one raw block (`SnappyInputStream.java` in snappy-java).
 
 use snap::raw::{Decoder, Encoder, decompress_len, max_compress_len};
 
-use super::error::Fault;
+use super::error::CodecError;
 use super::output::Output;
 
 const MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 const HEADER_BYTES: usize = 16;
 const VERSION: i32 = 1;
-/// What Java's stream takes at a time.
+/// The chunk size of Java's Snappy stream.
 const CHUNK_BYTES: usize = 32 * 1024;
-/// A block that claims to become more than this for each of its bytes is counted first.
+/// If a block declares a higher compression ratio than this, its length is verified before
+/// allocating.
 const CLAIM_RATIO_MAX: usize = 8;
 
 pub(super) fn compress(plain: &[u8]) -> Result<Vec<u8>, String> {
@@ -23,19 +24,19 @@ pub(super) fn compress(plain: &[u8]) -> Result<Vec<u8>, String> {
     block.extend_from_slice(&VERSION.to_be_bytes());
     block.extend_from_slice(&VERSION.to_be_bytes());
     let mut encoder = Encoder::new();
-    let mut room = vec![0; max_compress_len(CHUNK_BYTES.min(plain.len()))];
+    let mut buffer = vec![0; max_compress_len(CHUNK_BYTES.min(plain.len()))];
     for chunk in plain.chunks(CHUNK_BYTES) {
         let bytes = encoder
-            .compress(chunk, &mut room)
+            .compress(chunk, &mut buffer)
             .map_err(|error| error.to_string())?;
         let length = i32::try_from(bytes).map_err(|error| error.to_string())?;
         block.extend_from_slice(&length.to_be_bytes());
-        block.extend_from_slice(room.get(..bytes).unwrap_or_default());
+        block.extend_from_slice(buffer.get(..bytes).unwrap_or_default());
     }
     Ok(block)
 }
 
-pub(super) fn decompress(block: &[u8], bytes_max: usize) -> Result<Vec<u8>, Fault> {
+pub(super) fn decompress(block: &[u8], bytes_max: usize) -> Result<Vec<u8>, CodecError> {
     let mut decoder = BlockDecoder::new(block);
     let mut plain = Output::new(bytes_max);
     while decoder.decode_block(&mut plain)? {}
@@ -58,7 +59,7 @@ impl<'a> BlockDecoder<'a> {
     }
 
     /// Appends the next block to `plain`; returns `false` at the end of the input.
-    pub(super) fn decode_block(&mut self, plain: &mut Output) -> Result<bool, Fault> {
+    pub(super) fn decode_block(&mut self, plain: &mut Output) -> Result<bool, CodecError> {
         let block = match self {
             Self::Bare(block) => block.take(),
             Self::Framed(rest) => take_chunk(rest)?,
@@ -67,86 +68,88 @@ impl<'a> BlockDecoder<'a> {
     }
 }
 
-fn take_chunk<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, Fault> {
+fn take_chunk<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, CodecError> {
     while rest.starts_with(&MAGIC) {
-        *rest = after_header(rest)?;
+        *rest = skip_header(rest)?;
     }
     if rest.is_empty() {
         return Ok(None);
     }
-    let length = take_i32(rest).ok_or_else(|| cut_short("a chunk's length"))?;
+    let length = read_i32(rest).ok_or_else(|| truncated("a chunk's length"))?;
     let length = usize::try_from(length)
-        .map_err(|_| Fault::malformed(format!("a chunk has length {length}")))?;
-    let (chunk, behind) = rest
+        .map_err(|_| CodecError::malformed(format!("a chunk has length {length}")))?;
+    let (chunk, remaining) = rest
         .split_at_checked(length)
-        .ok_or_else(|| cut_short("a chunk"))?;
-    *rest = behind;
+        .ok_or_else(|| truncated("a chunk"))?;
+    *rest = remaining;
     Ok(Some(chunk))
 }
 
-fn after_header(frame: &[u8]) -> Result<&[u8], Fault> {
+fn skip_header(frame: &[u8]) -> Result<&[u8], CodecError> {
     let (header, mut rest) = frame
         .split_at_checked(MAGIC.len())
-        .ok_or_else(|| cut_short("the frame header"))?;
+        .ok_or_else(|| truncated("the frame header"))?;
     debug_assert_eq!(header, MAGIC);
-    let _version = take_i32(&mut rest).ok_or_else(|| cut_short("the frame header"))?;
-    let compatible = take_i32(&mut rest).ok_or_else(|| cut_short("the frame header"))?;
+    let _version = read_i32(&mut rest).ok_or_else(|| truncated("the frame header"))?;
+    let compatible = read_i32(&mut rest).ok_or_else(|| truncated("the frame header"))?;
     if compatible > VERSION {
         let cause = format!("the frame needs a reader of version {compatible}");
-        return Err(Fault::malformed(cause));
+        return Err(CodecError::malformed(cause));
     }
     Ok(rest)
 }
 
-fn take_i32(rest: &mut &[u8]) -> Option<i32> {
-    let (bytes, behind) = rest.split_first_chunk::<4>()?;
-    *rest = behind;
+fn read_i32(rest: &mut &[u8]) -> Option<i32> {
+    let (bytes, remaining) = rest.split_first_chunk::<4>()?;
+    *rest = remaining;
     Some(i32::from_be_bytes(*bytes))
 }
 
-fn cut_short(what: &str) -> Fault {
-    Fault::malformed(format!("{what} is cut short"))
+fn truncated(what: &str) -> CodecError {
+    CodecError::malformed(format!("{what} is truncated"))
 }
 
-/// Decompresses one bare block behind what is there.
-fn append(block: &[u8], plain: &mut Output) -> Result<(), Fault> {
+/// Decompresses one raw block and appends it to the output.
+fn append(block: &[u8], plain: &mut Output) -> Result<(), CodecError> {
     if block.is_empty() {
-        return Err(Fault::malformed("a block is empty"));
+        return Err(CodecError::malformed("a block is empty"));
     }
-    let claimed = decompress_len(block).map_err(Fault::malformed)?;
-    if claimed > plain.left() {
-        return Err(if is_true(block, claimed) {
-            Fault::TooLarge
+    let claimed = decompress_len(block).map_err(CodecError::malformed)?;
+    if claimed > plain.remaining() {
+        return Err(if length_matches(block, claimed) {
+            CodecError::TooLarge
         } else {
-            claims_too_much(claimed)
+            length_mismatch(claimed)
         });
     }
-    if claimed > block.len().saturating_mul(CLAIM_RATIO_MAX) && !is_true(block, claimed) {
-        return Err(claims_too_much(claimed));
+    if claimed > block.len().saturating_mul(CLAIM_RATIO_MAX) && !length_matches(block, claimed) {
+        return Err(length_mismatch(claimed));
     }
-    plain.append(claimed, |room| {
-        let decoded = Decoder::new().decompress(block, room);
-        decoded.map_err(Fault::malformed)
+    plain.append(claimed, |buffer| {
+        let decoded = Decoder::new().decompress(block, buffer);
+        decoded.map_err(CodecError::malformed)
     })
 }
 
-fn claims_too_much(claimed: usize) -> Fault {
-    Fault::malformed(format!("a block claims {claimed} bytes and has fewer"))
+fn length_mismatch(claimed: usize) -> CodecError {
+    CodecError::malformed(format!("a block claims {claimed} bytes and has fewer"))
 }
 
-/// Whether the elements of a block add up to what it claims. Reads tags only, reserves nothing.
-fn is_true(block: &[u8], claimed: usize) -> bool {
+/// Returns whether the elements of a block add up to its declared length. Reads only tags and does
+/// not allocate.
+fn length_matches(block: &[u8], claimed: usize) -> bool {
     let claim_bytes = block.iter().take_while(|byte| **byte >= 0x80).count() + 1;
     let mut rest = block.get(claim_bytes..).unwrap_or_default();
     let mut total = 0_usize;
-    while let Some((&tag, behind)) = rest.split_first() {
+    while let Some((&tag, remaining)) = rest.split_first() {
         let high = usize::from(tag >> 2);
         let (length, skipped) = match tag & 3 {
-            // Up to 60 the length stands in the tag, above it in 1 to 4 bytes behind it.
+            // A literal length up to 60 is stored in the tag; a larger one is in the next 1 to 4
+            // bytes.
             0 if high < 60 => (high + 1, high + 1),
             0 => {
                 let width = high - 59;
-                let Some(bytes) = behind.get(..width) else {
+                let Some(bytes) = remaining.get(..width) else {
                     return false;
                 };
                 let length = bytes
@@ -161,10 +164,10 @@ fn is_true(block: &[u8], claimed: usize) -> bool {
             _ => (high + 1, 4),
         };
         total = total.saturating_add(length);
-        let Some(behind) = behind.get(skipped..) else {
+        let Some(remaining) = remaining.get(skipped..) else {
             return false;
         };
-        rest = behind;
+        rest = remaining;
     }
     total == claimed
 }

@@ -10,7 +10,7 @@ use std::io::Read as _;
 use ::zstd::zstd_safe::DCtx;
 use flate2::bufread::MultiGzDecoder;
 
-use super::error::{DecompressError, Fault};
+use super::error::{DecompressError, CodecError};
 use super::limits::DecompressLimits;
 use super::output::Output;
 use super::{Codec, lz4, snappy, zstd};
@@ -83,7 +83,7 @@ impl<'a> DecompressStream<'a> {
             None => Ok(false),
             Some(Decoder::Gzip(decoder)) => chunk.append_chunk(CHUNK_BYTES, |buffer| {
                 buffer.resize(CHUNK_BYTES, 0);
-                let bytes = decoder.read(buffer).map_err(Fault::malformed)?;
+                let bytes = decoder.read(buffer).map_err(CodecError::malformed)?;
                 buffer.truncate(bytes);
                 Ok(bytes > 0)
             }),

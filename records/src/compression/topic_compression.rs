@@ -1,4 +1,4 @@
-//! [`TopicCompression`]: `compression.type` of a topic, and what it makes of a batch.
+//! [`TopicCompression`] represents a topic's `compression.type` and applies it to batches.
 
 use crate::{BATCH_HEADER_BYTES, Compression, RecordBatch};
 
@@ -8,19 +8,19 @@ use super::error::CompressError;
 use super::limits::DecompressLimits;
 use super::recode::compress_plain;
 
-/// How a topic wants its batches.
+/// The compression that a topic uses for stored batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum TopicCompression {
-    /// As their producer sent them.
+    /// Keep the producer's compression.
     #[default]
     Producer,
-    /// Not compressed.
+    /// Store batches uncompressed.
     Uncompressed,
-    /// Under one codec.
+    /// Compress batches with this codec.
     Codec(Codec),
 }
 
-/// The name is none of Kafka's.
+/// The value is not a valid Kafka `compression.type`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "compression.type is '{name}', expected 'producer', 'uncompressed', 'gzip', 'snappy', 'lz4' \
@@ -35,7 +35,7 @@ impl std::str::FromStr for TopicCompression {
     type Err = UnknownCompressionType;
 
     fn from_str(name: &str) -> Result<Self, UnknownCompressionType> {
-        let codec = |compression| Codec::of(compression).map(Self::Codec);
+        let codec = |compression| Codec::from_compression(compression).map(Self::Codec);
         match name {
             "producer" => Some(Self::Producer),
             "uncompressed" => Some(Self::Uncompressed),
@@ -52,7 +52,7 @@ impl std::str::FromStr for TopicCompression {
 }
 
 impl TopicCompression {
-    /// The same codec at another level, where it has levels.
+    /// Overrides the compression level if the codec is gzip or zstd.
     #[must_use]
     pub fn with_levels(self, gzip: Option<u32>, zstd: Option<i32>) -> Self {
         match self {
@@ -77,8 +77,8 @@ impl TopicCompression {
         }
     }
 
-    /// Whether a batch may stay as it is.
-    pub fn suits(self, batch: &RecordBatch) -> bool {
+    /// Returns whether the batch already has the required compression.
+    pub fn is_satisfied_by(self, batch: &RecordBatch) -> bool {
         let compression = batch.header().attributes.compression();
         match self {
             Self::Producer => true,
@@ -87,18 +87,18 @@ impl TopicCompression {
         }
     }
 
-    /// The batch as the topic wants it; untouched, byte for byte, when it is so already. A batch
-    /// that its codec does not make smaller stays uncompressed, so that no batch grows past the
-    /// bounds that it was built under.
+    /// Converts a batch to the topic's compression, or returns it unchanged if it already matches.
+    /// If the codec does not make the batch smaller, it stays uncompressed, so that it cannot
+    /// outgrow the size limits it was built under.
     ///
     /// # Errors
-    /// Its records cannot be read within `limits`, or become too large for a batch.
+    /// Fails if the records cannot be decompressed within `limits`, or are too large for a batch.
     pub fn apply(
         self,
         batch: RecordBatch,
         limits: &DecompressLimits,
     ) -> Result<RecordBatch, CompressError> {
-        if self.suits(&batch) {
+        if self.is_satisfied_by(&batch) {
             return Ok(batch);
         }
         let plain = decompress(&batch, limits)?;
@@ -106,7 +106,7 @@ impl TopicCompression {
             let plain_bytes = BATCH_HEADER_BYTES + plain.bytes().len();
             match compress_plain(&plain, codec) {
                 Ok(smaller) if smaller.bytes().len() < plain_bytes => return Ok(smaller),
-                Ok(_) | Err(CompressError::Unfit(_)) => {}
+                Ok(_) | Err(CompressError::InvalidBatch(_)) => {}
                 Err(error) => return Err(error),
             }
         }

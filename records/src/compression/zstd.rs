@@ -7,11 +7,11 @@ use zstd::zstd_safe::{
     self, CCtx, DCtx, ErrorCode, InBuffer, OutBuffer, ResetDirective, get_error_name,
 };
 
-use super::error::Fault;
+use super::error::CodecError;
 
-/// The first guess of what comes out, for each byte that goes in.
+/// The initial estimate of the compression ratio.
 const GUESS_RATIO: usize = 8;
-/// The smallest guess, and by how much a guess grows that was too small.
+/// The minimum initial buffer size. A buffer that is too small grows by a factor of `GUESS_GROWTH`.
 const GUESS_BYTES_MIN: usize = 256;
 const GUESS_GROWTH: usize = 4;
 
@@ -20,7 +20,7 @@ const INVALID_FRAME: &str = "a frame is truncated or has an invalid header";
 pub(super) fn compress(plain: &[u8], level: i32) -> Result<Vec<u8>, String> {
     let level = level.clamp(zstd_safe::min_c_level(), zstd_safe::max_c_level());
     let mut block = Vec::with_capacity(zstd_safe::compress_bound(plain.len()));
-    let mut context = CCtx::try_create().ok_or("no memory for its context")?;
+    let mut context = CCtx::try_create().ok_or("out of memory for the zstd context")?;
     context
         .compress(&mut block, plain, level)
         .map_err(|code| get_error_name(code).to_owned())?;
@@ -28,33 +28,33 @@ pub(super) fn compress(plain: &[u8], level: i32) -> Result<Vec<u8>, String> {
     Ok(block)
 }
 
-pub(super) fn decompress(block: &[u8], bytes_max: usize) -> Result<Vec<u8>, Fault> {
+pub(super) fn decompress(block: &[u8], bytes_max: usize) -> Result<Vec<u8>, CodecError> {
     let context = DCtx::try_create();
-    let mut context = context.ok_or_else(|| Fault::malformed("no memory for its context"))?;
+    let mut context = context.ok_or_else(|| CodecError::malformed("out of memory for the zstd context"))?;
     decompress_in(&mut context, block, bytes_max)
 }
 
-fn decompress_in(context: &mut DCtx<'_>, block: &[u8], bytes_max: usize) -> Result<Vec<u8>, Fault> {
+fn decompress_in(context: &mut DCtx<'_>, block: &[u8], bytes_max: usize) -> Result<Vec<u8>, CodecError> {
     if block.is_empty() {
-        return Err(Fault::malformed("there is no frame"));
+        return Err(CodecError::malformed("there is no frame"));
     }
-    // Counted from the blocks' headers: the most that can come out.
+    // The block headers give an upper bound on the output size.
     let bound = zstd_safe::decompress_bound(block).map_err(malformed)?;
     let bound = usize::try_from(bound).unwrap_or(usize::MAX);
-    let most = bound.min(bytes_max);
-    let claimed = claimed_bytes(block).unwrap_or(most);
+    let capacity_max = bound.min(bytes_max);
+    let claimed = claimed_bytes(block).unwrap_or(capacity_max);
     let guess = block.len().saturating_mul(GUESS_RATIO);
-    let mut room = guess.max(GUESS_BYTES_MIN).min(claimed).min(most);
+    let mut capacity = guess.max(GUESS_BYTES_MIN).min(claimed).min(capacity_max);
     loop {
-        let mut plain = Vec::with_capacity(room);
+        let mut plain = Vec::with_capacity(capacity);
         match context.decompress(&mut plain, block) {
             Ok(_) => return Ok(plain),
             Err(code) if !is_too_small(code) => return Err(malformed(code)),
-            Err(_) if room < most => {
-                room = room.saturating_mul(GUESS_GROWTH).clamp(1, most);
+            Err(_) if capacity < capacity_max => {
+                capacity = capacity.saturating_mul(GUESS_GROWTH).clamp(1, capacity_max);
             }
             Err(code) if bound <= bytes_max => return Err(malformed(code)),
-            Err(_) => return Err(Fault::TooLarge),
+            Err(_) => return Err(CodecError::TooLarge),
         }
     }
 }
@@ -68,14 +68,14 @@ pub(super) struct StreamDecoder<'a> {
 
 impl<'a> StreamDecoder<'a> {
     /// Reuses `context` if there is one, which saves allocating its window.
-    pub(super) fn new(input: &'a [u8], context: Option<DCtx<'static>>) -> Result<Self, Fault> {
+    pub(super) fn new(input: &'a [u8], context: Option<DCtx<'static>>) -> Result<Self, CodecError> {
         if input.is_empty() {
-            return Err(Fault::malformed("there is no frame"));
+            return Err(CodecError::malformed("there is no frame"));
         }
         // The streaming decoder is more lenient about block headers than `decompress`, which readers use.
-        zstd_safe::decompress_bound(input).map_err(|_| Fault::malformed(INVALID_FRAME))?;
+        zstd_safe::decompress_bound(input).map_err(|_| CodecError::malformed(INVALID_FRAME))?;
         let context = context.or_else(DCtx::try_create);
-        let mut context = context.ok_or_else(|| Fault::malformed("no memory for its context"))?;
+        let mut context = context.ok_or_else(|| CodecError::malformed("no memory for its context"))?;
         context
             .reset(ResetDirective::SessionOnly)
             .map_err(malformed)?;
@@ -87,7 +87,7 @@ impl<'a> StreamDecoder<'a> {
     }
 
     /// Decodes into the capacity of the empty `buffer`; returns `false` at the end of the input.
-    pub(super) fn decode_chunk(&mut self, buffer: &mut Vec<u8>) -> Result<bool, Fault> {
+    pub(super) fn decode_chunk(&mut self, buffer: &mut Vec<u8>) -> Result<bool, CodecError> {
         let is_exhausted = self.input.pos() == self.input.src.len();
         if is_exhausted && self.is_between_frames {
             return Ok(false);
@@ -96,7 +96,7 @@ impl<'a> StreamDecoder<'a> {
         let decoded = self.context.decompress_stream(&mut output, &mut self.input);
         self.is_between_frames = decoded.map_err(malformed)? == 0;
         if is_exhausted && output.pos() == 0 && !self.is_between_frames {
-            return Err(Fault::malformed(INVALID_FRAME));
+            return Err(CodecError::malformed(INVALID_FRAME));
         }
         Ok(true)
     }
@@ -112,7 +112,7 @@ pub(super) fn decompressed_bytes_bound(block: &[u8]) -> usize {
     bound.map_or(0, |bound| usize::try_from(bound).unwrap_or(usize::MAX))
 }
 
-/// What the first frame says of its own size.
+/// Returns the content size declared by the first frame.
 fn claimed_bytes(block: &[u8]) -> Option<usize> {
     let claimed = zstd_safe::get_frame_content_size(block).ok()??;
     usize::try_from(claimed).ok()
@@ -122,25 +122,26 @@ fn is_too_small(code: ErrorCode) -> bool {
     code == (ZSTD_ErrorCode::ZSTD_error_dstSize_tooSmall as usize).wrapping_neg()
 }
 
-fn malformed(code: ErrorCode) -> Fault {
-    Fault::malformed(get_error_name(code))
+fn malformed(code: ErrorCode) -> CodecError {
+    CodecError::malformed(get_error_name(code))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The library's memory is not the program's own, so no allocator that counts sees it.
+    /// The zstd library allocates outside Rust's allocator, so a counting allocator cannot check
+    /// this.
     #[test]
-    fn the_library_takes_its_context_and_nothing_for_what_a_frame_claims() {
+    fn context_size_does_not_depend_on_the_declared_window() {
         const CONTEXT_BYTES_MAX: usize = 192 * 1024;
         // A window of 128 MiB, no size, and one block of five bytes that are not compressed.
         let claims = b"\x28\xb5\x2f\xfd\x00\x88\x29\x00\x00hello";
         let mut context = DCtx::create();
         let before = context.sizeof();
         assert!(before <= CONTEXT_BYTES_MAX, "{before}");
-        let packed = compress(&vec![3; 3_000_000], 19).unwrap();
-        for (block, bytes) in [(&claims[..], 5), (&packed, 3_000_000)] {
+        let compressed = compress(&vec![3; 3_000_000], 19).unwrap();
+        for (block, bytes) in [(&claims[..], 5), (&compressed, 3_000_000)] {
             let plain = decompress_in(&mut context, block, 3_000_000).unwrap();
             assert_eq!(plain.len(), bytes);
             assert_eq!(context.sizeof(), before);

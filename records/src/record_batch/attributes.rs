@@ -1,11 +1,11 @@
-//! [`Attributes`]: the 16 bits of a batch header that say how to read the rest.
+//! [`Attributes`]: the 16-bit flags field of a batch header.
 
 use super::error::BatchError;
 
 /// How the records of a batch are compressed, as one block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Compression {
-    /// Not at all.
+    /// No compression.
     None,
     /// gzip, code 1.
     Gzip,
@@ -18,7 +18,7 @@ pub enum Compression {
 }
 
 impl Compression {
-    /// Kafka's name of the codec (`compression.type`).
+    /// Returns Kafka's name for the codec (`compression.type`).
     pub const fn name(self) -> &'static str {
         match self {
             Self::None => "none",
@@ -29,7 +29,7 @@ impl Compression {
         }
     }
 
-    /// The code in the attributes.
+    /// Returns the codec's id in the attribute bits.
     const fn code(self) -> i16 {
         match self {
             Self::None => 0,
@@ -41,17 +41,17 @@ impl Compression {
     }
 }
 
-/// Who set the timestamps of a batch (`message.timestamp.type`).
+/// The source of a batch's timestamps (`message.timestamp.type`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum TimestampType {
-    /// The producer; each record has its own.
+    /// The producer sets a timestamp on each record.
     CreateTime,
-    /// The leader, when it appended; every record has the batch's largest timestamp.
+    /// The leader sets the time of the append; every record uses the batch's max timestamp.
     LogAppendTime,
 }
 
-/// The attribute bits of a batch: 0-2 codec, 3 timestamp type, 4 transactional, 5 control,
-/// 6 delete horizon. The others are kept as they are.
+/// The attribute bits of a batch: 0-2 codec, 3 timestamp type, 4 transactional, 5 control, 6 delete
+/// horizon. Other bits are preserved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Attributes(i16);
 
@@ -62,7 +62,7 @@ impl Attributes {
     const CONTROL: i16 = 1 << 5;
     const DELETE_HORIZON: i16 = 1 << 6;
 
-    /// Attributes of a plain batch with this kind of timestamps.
+    /// Creates the attributes of an uncompressed data batch with the given timestamp type.
     pub const fn plain(timestamp_type: TimestampType) -> Self {
         match timestamp_type {
             TimestampType::CreateTime => Self(0),
@@ -70,22 +70,22 @@ impl Attributes {
         }
     }
 
-    /// The same attributes, of a batch that belongs to a transaction.
+    /// Sets the transactional flag.
     #[must_use]
     pub const fn transactional(self) -> Self {
         Self(self.0 | Self::TRANSACTIONAL)
     }
 
-    /// The same attributes, of a batch of markers.
+    /// Sets the control flag.
     #[must_use]
     pub const fn control(self) -> Self {
         Self(self.0 | Self::CONTROL)
     }
 
-    /// Takes the bits of a header.
+    /// Parses the attribute bits of a header.
     ///
     /// # Errors
-    /// The codec is none of the five known ones.
+    /// Fails if the compression type is unknown.
     pub const fn from_bits(bits: i16) -> Result<Self, BatchError> {
         match bits & Self::CODEC {
             0..=4 => Ok(Self(bits)),
@@ -93,13 +93,13 @@ impl Attributes {
         }
     }
 
-    /// The same attributes under another codec.
+    /// Sets the compression type.
     #[must_use]
     pub const fn with_compression(self, compression: Compression) -> Self {
         Self((self.0 & !Self::CODEC) | compression.code())
     }
 
-    /// The same attributes with timestamps of another origin.
+    /// Sets the timestamp type.
     #[must_use]
     pub const fn with_timestamp_type(self, timestamp_type: TimestampType) -> Self {
         match timestamp_type {
@@ -108,12 +108,12 @@ impl Attributes {
         }
     }
 
-    /// The bits, as the header has them.
+    /// Returns the raw bits as stored in the header.
     pub const fn bits(self) -> i16 {
         self.0
     }
 
-    /// The codec.
+    /// Returns the compression type.
     pub const fn compression(self) -> Compression {
         match self.0 & Self::CODEC {
             1 => Compression::Gzip,
@@ -124,7 +124,7 @@ impl Attributes {
         }
     }
 
-    /// Who set the timestamps.
+    /// Returns the timestamp type.
     pub const fn timestamp_type(self) -> TimestampType {
         if self.0 & Self::LOG_APPEND_TIME == 0 {
             TimestampType::CreateTime
@@ -138,17 +138,18 @@ impl Attributes {
         self.0 & Self::TRANSACTIONAL != 0
     }
 
-    /// Whether the records are markers of the cluster itself; consumers skip them.
+    /// Returns whether this is a control batch, which the cluster writes and consumers skip.
     pub const fn is_control(self) -> bool {
         self.0 & Self::CONTROL != 0
     }
 
-    /// Whether the base timestamp is the time after which tombstones may go (KIP-534).
+    /// Returns whether the base timestamp is the time after which tombstones may be removed
+    /// (KIP-534).
     pub const fn has_delete_horizon(self) -> bool {
         self.0 & Self::DELETE_HORIZON != 0
     }
 
-    /// The same, with or without a delete horizon in place of the base timestamp.
+    /// Sets or clears the flag that marks the base timestamp as a delete horizon.
     #[must_use]
     pub const fn with_delete_horizon(self, has_horizon: bool) -> Self {
         let others = self.0 & !Self::DELETE_HORIZON;

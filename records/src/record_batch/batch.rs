@@ -11,8 +11,8 @@ use super::{BATCH_HEADER_BYTES, Compression, LOG_OVERHEAD};
 use trimaran_types::limits::BATCH_BYTES_MAX;
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
-/// One whole batch: its bytes and their decoded header. Sizes, counts and checksum are right; the
-/// records themselves are judged when they are walked.
+/// One complete batch: its bytes and its decoded header. Sizes, counts and the checksum have been
+/// verified; records are validated during iteration.
 #[derive(Clone)]
 pub struct RecordBatch {
     bytes: Bytes,
@@ -41,17 +41,17 @@ pub fn stamp_in_place(batch: &mut [u8], base_offset: Offset, leader_epoch: Leade
     batch[LEADER_EPOCH_AT..LEADER_EPOCH_AT + 4].copy_from_slice(&leader_epoch.0.to_be_bytes());
 }
 
-/// Checks the checksum of the batch at the front of `bytes`, whose header is `header`.
+/// Verifies the checksum of the batch at the start of `bytes`, whose header is `header`.
 ///
 /// # Errors
-/// The bytes are fewer than the header says, or do not give its checksum.
+/// Fails if `bytes` is shorter than the header declares, or the checksum does not match.
 fn verify(bytes: &[u8], header: &BatchHeader) -> Result<(), BatchError> {
     let need = header.total_bytes();
     let region = bytes
         .get(CRC_REGION_AT..need)
         .ok_or(BatchError::Truncated {
-            have: bytes.len(),
-            need,
+            actual_bytes: bytes.len(),
+            expected_bytes: need,
         })?;
     let computed = checksum(region);
     if computed == header.crc {
@@ -64,7 +64,7 @@ fn verify(bytes: &[u8], header: &BatchHeader) -> Result<(), BatchError> {
     }
 }
 
-/// Computes the checksum of the whole batch in `batch` and writes it where it belongs.
+/// Computes the checksum of `batch` and stores it in the header.
 pub(super) fn write_checksum(batch: &mut [u8]) -> u32 {
     let crc = checksum(batch.get(CRC_REGION_AT..).unwrap_or_default());
     put(batch, CRC_AT, &crc.to_be_bytes());
@@ -79,28 +79,28 @@ fn put(batch: &mut [u8], at: usize, bytes: &[u8]) {
 }
 
 impl RecordBatch {
-    /// Takes bytes that are exactly one batch.
+    /// Parses bytes that contain exactly one batch.
     ///
     /// # Errors
-    /// They are not: too few or too many, fields that cannot be, or a wrong checksum.
+    /// Fails on a truncated batch, trailing bytes, invalid header fields or a checksum mismatch.
     pub fn parse(bytes: Bytes) -> Result<Self, BatchError> {
-        let header = Self::verify_front(&bytes)?;
+        let header = Self::verify_first(&bytes)?;
         let need = header.total_bytes();
         if bytes.len() > need {
             return Err(BatchError::TrailingBytes {
-                have: bytes.len(),
-                need,
+                actual_bytes: bytes.len(),
+                expected_bytes: need,
             });
         }
         Ok(Self::from_parts(bytes, header))
     }
 
-    /// Checks the batch at the front of `bytes`, checksum included, and tells its header. More
-    /// bytes may follow.
+    /// Verifies the batch at the start of `bytes`, including its checksum, and returns its header.
+    /// More bytes may follow the batch.
     ///
     /// # Errors
-    /// No whole batch is there, or a damaged one.
-    pub fn verify_front(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
+    /// Fails if the batch is truncated or corrupt.
+    pub fn verify_first(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
         let header = BatchHeader::parse(bytes)?;
         verify(bytes, &header)?;
         Ok(header)
@@ -124,23 +124,22 @@ impl RecordBatch {
         self.has_verified_keys = true;
     }
 
-    /// The decoded header.
+    /// Returns the decoded header.
     pub const fn header(&self) -> &BatchHeader {
         &self.header
     }
 
-    /// The whole batch.
+    /// Returns the encoded batch, including its header.
     pub const fn bytes(&self) -> &Bytes {
         &self.bytes
     }
 
-    /// The whole batch, given away.
+    /// Consumes the batch and returns its encoded bytes.
     pub fn into_bytes(self) -> Bytes {
         self.bytes
     }
 
-    /// The same batch under another base offset and leader epoch. Copies only when someone else
-    /// holds the bytes too.
+    /// Sets the base offset and leader epoch. The bytes are copied only if they are shared.
     #[must_use]
     pub fn stamped(self, base_offset: Offset, leader_epoch: LeaderEpoch) -> Self {
         let mut bytes = self
@@ -156,16 +155,16 @@ impl RecordBatch {
         Self::from_parts(bytes.freeze(), header)
     }
 
-    /// Everything behind the header: the records, or the one block that they were compressed to.
+    /// Returns the bytes after the header: the records, or their compressed block.
     pub fn record_bytes(&self) -> Bytes {
         self.bytes.slice(BATCH_HEADER_BYTES.min(self.bytes.len())..)
     }
 
-    /// A batch with the fields of `header` and these bytes behind it; length and checksum are
-    /// computed, whatever `header` says.
+    /// Builds a batch from `header` and `record_bytes`. The length and checksum are recomputed.
     ///
     /// # Errors
-    /// Too many bytes for a batch, or fields that contradict each other or the bytes.
+    /// Fails if the batch is too large, or the header is inconsistent with itself or with the
+    /// records.
     pub fn assemble(header: &BatchHeader, record_bytes: &[u8]) -> Result<Self, BatchError> {
         let total = BATCH_HEADER_BYTES.saturating_add(record_bytes.len());
         let length = i32::try_from(total.saturating_sub(LOG_OVERHEAD)).unwrap_or(i32::MAX);
@@ -186,9 +185,8 @@ impl RecordBatch {
         Ok(Self::from_parts(bytes.freeze(), header))
     }
 
-    /// The same batch as a leader stores it under `message.timestamp.type=LogAppendTime`: every
-    /// record has the time `now`. The records' own bytes stay as they are; copies only when someone
-    /// else holds the bytes too.
+    /// Applies `message.timestamp.type=LogAppendTime`, so that every record has the timestamp
+    /// `now`. Only the header changes, and the bytes are copied only if they are shared.
     #[must_use]
     pub fn with_append_time(self, now: Timestamp) -> Self {
         let attributes = self.header.attributes;
@@ -198,7 +196,7 @@ impl RecordBatch {
         )
     }
 
-    /// The same batch under another largest timestamp, of the same origin.
+    /// Sets the max timestamp and keeps the timestamp type.
     #[must_use]
     pub fn with_max_timestamp(self, max_timestamp: Timestamp) -> Self {
         let attributes = self.header.attributes;
@@ -221,7 +219,8 @@ impl RecordBatch {
             .bytes
             .try_into_mut()
             .unwrap_or_else(|shared| BytesMut::from(&shared[..]));
-        // Only these fields: what else a producer wrote in the header stays, even where it is odd.
+        // Patch only these fields, to preserve any unusual values that the producer wrote elsewhere
+        // in the header.
         let bits = header.attributes.bits().to_be_bytes();
         put(&mut bytes, CRC_REGION_AT, &bits);
         put(&mut bytes, MAX_TIMESTAMP_AT, &max_timestamp.0.to_be_bytes());
@@ -229,26 +228,26 @@ impl RecordBatch {
         Self::from_parts(bytes.freeze(), header)
     }
 
-    /// The records, each holding slices of this batch's bytes.
+    /// Iterates over owned records that share this batch's bytes.
     ///
     /// # Errors
-    /// The records are compressed.
+    /// Fails if the records are compressed.
     pub fn records(&self) -> Result<RecordIter, BatchError> {
-        self.refuse_compressed()?;
+        self.ensure_uncompressed()?;
         Ok(RecordIter::new(self.record_bytes(), &self.header))
     }
 
-    /// The records, borrowed: the cheapest walk.
+    /// Iterates over borrowed records. This is the cheapest way to read them.
     ///
     /// # Errors
-    /// The records are compressed.
+    /// Fails if the records are compressed.
     pub fn record_views(&self) -> Result<RecordViews<'_>, BatchError> {
-        self.refuse_compressed()?;
+        self.ensure_uncompressed()?;
         let records = self.bytes.get(BATCH_HEADER_BYTES..).unwrap_or_default();
         Ok(RecordViews::new(records, &self.header))
     }
 
-    fn refuse_compressed(&self) -> Result<(), BatchError> {
+    fn ensure_uncompressed(&self) -> Result<(), BatchError> {
         match self.header.attributes.compression() {
             Compression::None => Ok(()),
             codec => Err(BatchError::Compressed { codec }),

@@ -1,4 +1,4 @@
-//! [`BatchBuilder`]: records in, one batch out, in one buffer.
+//! [`BatchBuilder`] encodes records into a batch, using a single buffer.
 
 use bytes::Bytes;
 
@@ -9,18 +9,18 @@ use super::varint::{put_varint, put_varlong, varint_bytes, varlong_bytes};
 use trimaran_types::limits::{BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX};
 use trimaran_types::{Offset, Timestamp};
 
-/// The record would make the batch larger than it may be; the batch is as it was.
+/// Adding the record would exceed the batch size limit. The batch is unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("batch would have {bytes} bytes, the limit is {bytes_max}")]
 pub struct BatchTooLarge {
-    /// Bytes that the batch would have.
+    /// The size that the batch would have.
     pub bytes: usize,
-    /// Bytes that it may have.
+    /// The size limit.
     pub bytes_max: usize,
 }
 
-/// Collects records into one uncompressed batch, with base offset 0 and no leader epoch: what a
-/// producer sends and a leader stamps.
+/// Collects records into one uncompressed batch with base offset 0 and no leader epoch, as a
+/// producer sends it.
 #[derive(Debug, Clone)]
 pub struct BatchBuilder {
     buffer: Vec<u8>,
@@ -38,7 +38,8 @@ impl BatchBuilder {
         Self::with_bytes_max(timestamp_type, BATCH_BYTES_DEFAULT)
     }
 
-    /// An empty batch of at most `bytes_max`, header included; never over [`BATCH_BYTES_MAX`].
+    /// Creates an empty batch limited to `bytes_max`, including the header. The limit is capped at
+    /// [`BATCH_BYTES_MAX`].
     pub fn with_bytes_max(timestamp_type: TimestampType, bytes_max: usize) -> Self {
         Self {
             buffer: vec![0; BATCH_HEADER_BYTES],
@@ -65,23 +66,23 @@ impl BatchBuilder {
         self
     }
 
-    /// Marks the records as markers of the cluster itself.
+    /// Marks the batch as a control batch.
     #[must_use]
     pub const fn control(mut self) -> Self {
         self.attributes = self.attributes.control();
         self
     }
 
-    /// Makes room for `bytes` of records in one step; more than the limit is not reserved.
+    /// Reserves capacity for `bytes` of records, up to the size limit.
     pub fn reserve(&mut self, bytes: usize) {
-        let room = self.bytes_max.saturating_sub(self.buffer.len());
-        self.buffer.reserve(bytes.min(room));
+        let available = self.bytes_max.saturating_sub(self.buffer.len());
+        self.buffer.reserve(bytes.min(available));
     }
 
     /// Appends a record.
     ///
     /// # Errors
-    /// The batch would become larger than it may be.
+    /// Fails if the batch would exceed its size limit.
     pub fn push(
         &mut self,
         timestamp: Timestamp,
@@ -103,7 +104,7 @@ impl BatchBuilder {
                 .map(|(k, v)| k.len() + v.map_or(0, <[u8]>::len))
                 .sum::<usize>();
         // Every length is below the limit, hence below `i32::MAX`, once the payload is.
-        self.check_room(payload)?;
+        self.check_size(payload)?;
         let offset_delta = self.count.cast_signed();
         let body = 1
             + varlong_bytes(time_delta)
@@ -116,7 +117,7 @@ impl BatchBuilder {
                 .map(|(k, v)| prefix_bytes(Some(k.as_bytes())) + prefix_bytes(*v))
                 .sum::<usize>()
             + payload;
-        self.check_room(body + varint_bytes(length(body)))?;
+        self.check_size(body + varint_bytes(length(body)))?;
 
         let buffer = &mut self.buffer;
         put_varint(buffer, length(body));
@@ -140,8 +141,8 @@ impl BatchBuilder {
         Ok(())
     }
 
-    fn check_room(&self, more: usize) -> Result<(), BatchTooLarge> {
-        let bytes = self.buffer.len().saturating_add(more);
+    fn check_size(&self, additional_bytes: usize) -> Result<(), BatchTooLarge> {
+        let bytes = self.buffer.len().saturating_add(additional_bytes);
         if bytes <= self.bytes_max {
             Ok(())
         } else {
@@ -152,22 +153,22 @@ impl BatchBuilder {
         }
     }
 
-    /// How many records were pushed.
+    /// Returns the number of records.
     pub const fn len(&self) -> usize {
         self.count as usize
     }
 
-    /// Whether nothing was pushed.
+    /// Returns whether the batch has no records.
     pub const fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// Bytes of the batch so far, header included.
+    /// Returns the current size of the batch, including the header.
     pub const fn bytes(&self) -> usize {
         self.buffer.len()
     }
 
-    /// The finished batch; `None` when nothing was pushed.
+    /// Returns the finished batch, or `None` if it has no records.
     pub fn build(self) -> Option<RecordBatch> {
         let last_offset_delta = self.count.checked_sub(1)?;
         let mut buffer = self.buffer;
@@ -190,7 +191,7 @@ impl BatchBuilder {
     }
 }
 
-/// A length below the batch limit, as records write it.
+/// Converts a length below the batch size limit to the `i32` that records store.
 pub(super) fn length(bytes: usize) -> i32 {
     i32::try_from(bytes).unwrap_or(i32::MAX)
 }

@@ -8,7 +8,8 @@ pub(crate) fn has_valid_checksum(batch: &[u8]) -> bool {
     batch.get(CRC_AT..CRC_REGION_AT) == Some(&computed.to_be_bytes())
 }
 
-/// CRC-32C (RFC 3720, appendix B.4) of what Kafka's checksum covers: all from the attributes on.
+/// Computes the CRC-32C (RFC 3720, appendix B.4) of `region`: the batch from its attributes to its
+/// end.
 pub(super) fn checksum(region: &[u8]) -> u32 {
     crc_fast::crc32_iscsi(region)
 }
@@ -18,7 +19,7 @@ mod tests {
     use super::checksum;
 
     #[test]
-    fn another_implementation_agrees_at_every_length_and_alignment() {
+    fn checksum_matches_crc32c_crate_at_every_length_and_alignment() {
         let bytes: Vec<u8> = (0..2_000_u32).map(|n| (n * 131 % 251) as u8).collect();
         for start in 0..20 {
             for end in start..bytes.len() {

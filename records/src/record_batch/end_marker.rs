@@ -16,26 +16,26 @@ const COMMIT: i16 = 1;
 /// How a transaction ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum TransactionEnd {
-    /// Its records do not count.
+    /// The transaction was aborted.
     Abort,
-    /// Its records count.
+    /// The transaction was committed.
     Commit,
 }
 
-/// The end of a producer's transaction, as the partition's log has it.
+/// A transaction marker, as stored in a partition's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EndMarker {
-    /// How it ended.
+    /// Whether the transaction was committed or aborted.
     pub end: TransactionEnd,
     /// The epoch of the transaction coordinator that decided it.
     pub coordinator_epoch: i32,
-    /// When the marker was made.
+    /// The time at which the marker was created.
     pub timestamp: Timestamp,
 }
 
 impl EndMarker {
-    /// The marker in a control batch; `None` when its first record is none, which other kinds of
-    /// control batches and those emptied by compaction are.
+    /// Reads the marker from a control batch. Returns `None` if the first record is not a marker,
+    /// as in other kinds of control batch and in batches emptied by compaction.
     pub fn read(batch: &RecordBatch) -> Option<Self> {
         if !batch.header().attributes.is_control() {
             return None;
@@ -58,10 +58,10 @@ impl EndMarker {
         })
     }
 
-    /// The control batch that carries the marker, in version 0.
+    /// Builds the control batch for this marker, in version 0.
     ///
     /// # Panics
-    /// Never: a marker is far smaller than a batch may be.
+    /// Never panics in practice, because a marker is far below the batch size limit.
     pub fn to_batch(self, producer: ProducerId, epoch: ProducerEpoch) -> RecordBatch {
         let kind = match self.end {
             TransactionEnd::Abort => ABORT,

@@ -1,27 +1,27 @@
-//! [`BatchError`]: what can be wrong with the bytes of a record batch.
+//! [`BatchError`]: errors from parsing a record batch.
 
 use super::attributes::Compression;
 
-/// Why bytes are not a record batch, or not one that can be read here.
+/// The reason why bytes cannot be read as a record batch.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
-    /// Fewer bytes than the batch needs: the whole header, or what the header says.
-    #[error("batch is cut short: {have} of {need} bytes")]
+    /// The input is shorter than a header, or than the length that the header declares.
+    #[error("batch is cut short: {actual_bytes} of {expected_bytes} bytes")]
     Truncated {
-        /// Bytes at hand.
-        have: usize,
+        /// The size of the input.
+        actual_bytes: usize,
         /// Bytes of the whole header or batch.
-        need: usize,
+        expected_bytes: usize,
     },
-    /// More bytes than one batch.
-    #[error("{have} bytes where one batch of {need} bytes was expected")]
+    /// The input continues after the end of the batch.
+    #[error("{actual_bytes} bytes where one batch of {expected_bytes} bytes was expected")]
     TrailingBytes {
-        /// Bytes at hand.
-        have: usize,
+        /// The size of the input.
+        actual_bytes: usize,
         /// Bytes of the batch.
-        need: usize,
+        expected_bytes: usize,
     },
-    /// A length that no batch can have.
+    /// The length field is out of bounds.
     #[error("batch length {length} is out of bounds")]
     LengthOutOfBounds {
         /// The length field, which does not count the first 12 bytes.
@@ -33,13 +33,13 @@ pub enum BatchError {
         /// The magic byte.
         magic: i8,
     },
-    /// A codec that does not exist.
+    /// The attributes contain an unknown compression type.
     #[error("batch attributes {attributes:#06x} name an unknown compression codec")]
     UnknownCompression {
         /// The attribute bits.
         attributes: i16,
     },
-    /// Offsets that cannot be.
+    /// The offsets are negative or overflow.
     #[error("batch has base offset {base_offset} and last offset delta {last_offset_delta}")]
     OffsetOutOfBounds {
         /// The base offset field.
@@ -47,7 +47,7 @@ pub enum BatchError {
         /// The last offset delta field.
         last_offset_delta: i32,
     },
-    /// A record count that does not fit the offsets or the bytes.
+    /// The record count is inconsistent with the offsets or the batch size.
     #[error(
         "batch counts {count} records in {bytes} bytes with last offset delta {last_offset_delta}"
     )]
@@ -59,7 +59,7 @@ pub enum BatchError {
         /// Bytes after the header.
         bytes: usize,
     },
-    /// The checksum does not fit the bytes.
+    /// The stored checksum does not match the data.
     #[error("batch checksum is {stored:#010x}, its bytes give {computed:#010x}")]
     Checksum {
         /// The checksum field.
@@ -67,18 +67,18 @@ pub enum BatchError {
         /// CRC-32C of the bytes.
         computed: u32,
     },
-    /// The records are compressed and cannot be walked as they are.
+    /// The records must be decompressed before they can be read.
     #[error("records are compressed with {}", codec.name())]
     Compressed {
         /// The codec.
         codec: Compression,
     },
-    /// A record whose bytes make no sense.
+    /// A record cannot be parsed.
     #[error("record {number} of the batch is malformed: {what}")]
     MalformedRecord {
-        /// Its place in the batch, from 0.
+        /// The zero-based index of the record in the batch.
         number: u32,
-        /// What is wrong with it.
+        /// A description of the problem.
         what: &'static str,
     },
 }

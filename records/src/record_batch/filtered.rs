@@ -1,7 +1,7 @@
-//! [`FilteredBatch`]: what compaction keeps of a batch, as a batch of its own.
+//! [`FilteredBatch`] builds a new batch from the records that compaction retains.
 //!
-//! Keeps the place of the source in the log: base offset, last offset, leader epoch, producer. What
-//! is kept keeps its offset, so gaps appear. Refuses nothing but a batch that would be too large.
+//! The new batch keeps the source's base offset, last offset, leader epoch and producer. Records
+//! keep their offsets, so gaps appear. Building fails only if the batch would be too large.
 
 use bytes::Bytes;
 
@@ -14,21 +14,21 @@ use super::varint::{put_varint, put_varlong, varint_bytes, varlong_bytes};
 use trimaran_types::Timestamp;
 use trimaran_types::limits::BATCH_BYTES_MAX;
 
-/// Collects the records of one batch that stay.
+/// Collects the retained records of one batch.
 #[derive(Debug)]
 pub struct FilteredBatch {
     source: BatchHeader,
     base_timestamp: Timestamp,
     has_new_horizon: bool,
-    /// Room for the header, then the records.
+    /// Space for the header, followed by the records.
     buffer: Vec<u8>,
     count: u32,
     max_timestamp: Option<Timestamp>,
 }
 
 impl FilteredBatch {
-    /// Nothing of the batch with this header stays yet.
-    pub fn of(source: &BatchHeader) -> Self {
+    /// Creates an empty batch from the header of the source batch.
+    pub fn new(source: &BatchHeader) -> Self {
         Self {
             source: *source,
             base_timestamp: source.base_timestamp,
@@ -39,8 +39,8 @@ impl FilteredBatch {
         }
     }
 
-    /// From `horizon` on, the batch's tombstones and markers may go (KIP-534). It takes the place
-    /// of the base timestamp, so it must be set before the first record is pushed.
+    /// Sets the time from which the batch's tombstones and markers may be removed (KIP-534). The
+    /// horizon replaces the base timestamp, so it must be set before the first record is pushed.
     #[must_use]
     pub const fn delete_horizon(mut self, horizon: Timestamp) -> Self {
         self.base_timestamp = horizon;
@@ -48,14 +48,14 @@ impl FilteredBatch {
         self
     }
 
-    /// Keeps a record of the source; they come in the order of their offsets.
+    /// Retains a record of the source batch. Records must be pushed in offset order.
     pub fn push(&mut self, record: &RecordView<'_>) {
         let time_delta = record.timestamp.0.wrapping_sub(self.base_timestamp.0);
         let delta = record.offset.distance_from(self.source.base_offset);
         // A record of the source lies within its last offset delta, which is an i32.
         let offset_delta = i32::try_from(delta).unwrap_or(i32::MAX);
         let headers = record.headers;
-        let header_count = i32::try_from(headers.count_left()).unwrap_or(i32::MAX);
+        let header_count = i32::try_from(headers.remaining_count()).unwrap_or(i32::MAX);
         let body = 1
             + varlong_bytes(time_delta)
             + varint_bytes(offset_delta)
@@ -81,25 +81,25 @@ impl FilteredBatch {
         self.count += 1;
     }
 
-    /// How many records stay.
+    /// Returns the number of retained records.
     pub const fn len(&self) -> usize {
         self.count as usize
     }
 
-    /// Whether none does.
+    /// Returns whether no record is retained.
     pub const fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// The kept records as they would be compressed.
+    /// Returns the encoded records, as input for compression.
     pub fn records(&self) -> &[u8] {
         &self.buffer[BATCH_HEADER_BYTES..]
     }
 
-    /// The batch, its records not compressed.
+    /// Builds the batch without compression.
     ///
     /// # Errors
-    /// It would be larger than a batch may be.
+    /// Fails if the batch would exceed the size limit.
     pub fn build(self) -> Result<RecordBatch, BatchTooLarge> {
         self.finish(Compression::None)
     }
@@ -198,14 +198,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_keeps_its_place() {
+    fn retained_records_keep_their_offsets() {
         let source = source();
         let horizon = Timestamp(5_000);
-        let mut kept = FilteredBatch::of(source.header()).delete_horizon(horizon);
+        let mut filtered = FilteredBatch::new(source.header()).delete_horizon(horizon);
         let views: Vec<_> = source.record_views().unwrap().map(Result::unwrap).collect();
-        views[1..].iter().for_each(|record| kept.push(record));
-        let kept = RecordBatch::parse(kept.build().unwrap().into_bytes()).unwrap();
-        let header = kept.header();
+        views[1..].iter().for_each(|record| filtered.push(record));
+        let filtered = RecordBatch::parse(filtered.build().unwrap().into_bytes()).unwrap();
+        let header = filtered.header();
         assert_eq!(
             (header.base_offset, header.last_offset()),
             (Offset(40), Offset(42))
@@ -217,22 +217,22 @@ mod tests {
         assert_eq!((header.record_count, header.max_timestamp.0), (2, 30));
         assert!(header.attributes.has_delete_horizon());
         assert_eq!(header.base_timestamp, horizon);
-        let again: Vec<_> = kept.record_views().unwrap().map(Result::unwrap).collect();
-        assert_eq!(again.len(), 2);
-        for (kept, source) in again.iter().zip(&views[1..]) {
+        let filtered_views: Vec<_> = filtered.record_views().unwrap().map(Result::unwrap).collect();
+        assert_eq!(filtered_views.len(), 2);
+        for (filtered, source) in filtered_views.iter().zip(&views[1..]) {
             assert_eq!(
-                (kept.offset, kept.timestamp),
+                (filtered.offset, filtered.timestamp),
                 (source.offset, source.timestamp)
             );
-            assert_eq!((kept.key, kept.value), (source.key, source.value));
-            assert!(kept.headers.eq(source.headers));
+            assert_eq!((filtered.key, filtered.value), (source.key, source.value));
+            assert!(filtered.headers.eq(source.headers));
         }
     }
 
     #[test]
-    fn an_empty_batch_says_where_it_was() {
+    fn empty_batch_keeps_its_offset_range_and_producer() {
         let source = source();
-        let empty = FilteredBatch::of(source.header())
+        let empty = FilteredBatch::new(source.header())
             .delete_horizon(Timestamp(9))
             .build()
             .unwrap();
@@ -245,12 +245,12 @@ mod tests {
     }
 
     #[test]
-    fn untouched_records_are_the_same_bytes() {
+    fn retaining_every_record_reproduces_the_batch() {
         let source = source();
-        let mut kept = FilteredBatch::of(source.header());
+        let mut filtered = FilteredBatch::new(source.header());
         for record in source.record_views().unwrap() {
-            kept.push(&record.unwrap());
+            filtered.push(&record.unwrap());
         }
-        assert_eq!(kept.build().unwrap(), source);
+        assert_eq!(filtered.build().unwrap(), source);
     }
 }

@@ -15,13 +15,13 @@ use super::error::BatchError;
 use trimaran_types::limits::BATCH_BYTES_MAX;
 use trimaran_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp};
 
-/// Bytes of the header.
+/// The size of the batch header.
 pub const BATCH_HEADER_BYTES: usize = 61;
 
-/// Bytes of the base offset, with which a batch begins.
+/// The size of the base offset, the first field of a batch.
 pub const BASE_OFFSET_BYTES: usize = 8;
 
-/// Bytes of base offset and length, which the length field does not count.
+/// The size of the base offset and length fields, which the length does not include.
 pub const LOG_OVERHEAD: usize = 12;
 
 /// The magic of this format.
@@ -29,13 +29,13 @@ pub(super) const MAGIC: i8 = 2;
 
 pub(super) const LEADER_EPOCH_AT: usize = 12;
 
-/// Where the checksum lies.
+/// The position of the checksum.
 pub(super) const CRC_AT: usize = 17;
 
 /// Where the checksummed region starts; it runs to the end of the batch.
 pub(super) const CRC_REGION_AT: usize = 21;
 
-/// Where the largest timestamp lies.
+/// The position of the max timestamp.
 pub(super) const MAX_TIMESTAMP_AT: usize = 35;
 
 /// Smallest record: length, attributes, two deltas, two lengths, header count, one byte each.
@@ -52,29 +52,29 @@ pub struct BatchProducer {
     pub base_sequence: i32,
 }
 
-/// The header of one batch, decoded. Its sizes, offsets and counts fit together; the checksum has
-/// not been looked at.
+/// A decoded batch header. Its sizes, offsets and counts are consistent, but the checksum has not
+/// been verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BatchHeader {
-    /// Offset of the first record; what producers send is 0, until the leader assigns one.
+    /// Offset of the first record. Producers send 0, and the leader assigns the real offset.
     pub base_offset: Offset,
-    /// Bytes of the batch after its first 12.
+    /// The size of the batch, excluding the first 12 bytes.
     pub batch_length: u32,
-    /// Epoch of the leader that appended it; `None` until one did.
+    /// Epoch of the leader that appended the batch, or `None` before it is appended.
     pub leader_epoch: Option<LeaderEpoch>,
     /// CRC-32C of everything from the attributes to the end.
     pub crc: u32,
-    /// How to read the records.
+    /// The compression type, timestamp type and flags.
     pub attributes: Attributes,
-    /// Offset of the last place that the batch covers, relative to the base. Compaction keeps it.
+    /// The batch's last offset, relative to the base offset. Compaction preserves it.
     pub last_offset_delta: u32,
-    /// Origin of the records' timestamps, or the delete horizon.
+    /// The base for the records' timestamp deltas. Holds the delete horizon if the batch has one.
     pub base_timestamp: Timestamp,
     /// Largest timestamp of the records.
     pub max_timestamp: Timestamp,
     /// The idempotent producer, if one sent it.
     pub producer: Option<BatchProducer>,
-    /// How many records there are; fewer than offsets only after compaction.
+    /// The number of records. Only compaction makes it smaller than the offset range.
     pub record_count: u32,
 }
 
@@ -85,21 +85,22 @@ fn field<const N: usize>(bytes: &[u8; BATCH_HEADER_BYTES], at: usize) -> [u8; N]
 }
 
 impl BatchHeader {
-    /// The base offset of the batch at the front of `bytes`, of which nothing else is looked at;
-    /// `None` when they are fewer than [`BASE_OFFSET_BYTES`].
-    pub fn base_offset_at_front(bytes: &[u8]) -> Option<Offset> {
+    /// Reads only the base offset of the batch at the start of `bytes`. Returns `None` if there are
+    /// fewer than [`BASE_OFFSET_BYTES`].
+    pub fn peek_base_offset(bytes: &[u8]) -> Option<Offset> {
         let raw: &[u8; BASE_OFFSET_BYTES] = bytes.first_chunk()?;
         Some(Offset(i64::from_be_bytes(*raw)))
     }
 
-    /// Decodes the header at the front of `bytes`; what follows it is not looked at.
+    /// Decodes the header at the start of `bytes` and ignores the rest.
     ///
     /// # Errors
-    /// Fewer than 61 bytes, another magic, or fields that contradict each other or the limits.
+    /// Fails on fewer than 61 bytes, an unsupported magic, or fields that are inconsistent or out
+    /// of bounds.
     pub fn parse(bytes: &[u8]) -> Result<Self, BatchError> {
         let raw: &[u8; BATCH_HEADER_BYTES] = bytes.first_chunk().ok_or(BatchError::Truncated {
-            have: bytes.len(),
-            need: BATCH_HEADER_BYTES,
+            actual_bytes: bytes.len(),
+            expected_bytes: BATCH_HEADER_BYTES,
         })?;
         let magic = i8::from_be_bytes(field(raw, 16));
         if magic != MAGIC {
@@ -156,7 +157,7 @@ impl BatchHeader {
         })
     }
 
-    /// Writes the 61 bytes, the checksum as it stands. `into` is the front of the batch.
+    /// Writes the 61 header bytes to `into`, without recomputing the checksum.
     pub(super) fn write(&self, into: &mut [u8; BATCH_HEADER_BYTES]) {
         let mut put = |at: usize, bytes: &[u8]| into[at..at + bytes.len()].copy_from_slice(bytes);
         put(0, &self.base_offset.0.to_be_bytes());
@@ -183,7 +184,7 @@ impl BatchHeader {
         put(57, &self.record_count.to_be_bytes());
     }
 
-    /// Bytes of the whole batch, header included; at most [`BATCH_BYTES_MAX`].
+    /// Returns the size of the batch including its header, at most [`BATCH_BYTES_MAX`].
     pub const fn total_bytes(&self) -> usize {
         self.batch_length as usize + LOG_OVERHEAD
     }
@@ -206,8 +207,8 @@ impl BatchHeader {
             && !self.attributes.has_delete_horizon()
     }
 
-    /// Whether the batch holds one record for every offset, as producers must send it. Only
-    /// compaction makes others.
+    /// Returns whether the batch has one record for every offset. Producers must send such batches;
+    /// only compaction creates gaps.
     pub const fn is_dense(&self) -> bool {
         self.record_count == self.last_offset_delta.saturating_add(1)
     }

@@ -1,11 +1,13 @@
-//! Record batch v2, the unit that producers send, logs keep, replicas copy and consumers read.
+//! Record batch v2, the unit that producers send, logs store, followers replicate and consumers
+//! read.
 //!
-//! The format is Kafka's, byte for byte (KIP-98; `DefaultRecordBatch.java`): a header of 61 bytes,
-//! then the records. The first 17 bytes (base offset, length, leader epoch, magic) lie outside the
-//! checksum, so a leader stamps a batch without touching what the producer wrote.
+//! The format is identical to Kafka's (KIP-98; `DefaultRecordBatch.java`): a 61-byte header
+//! followed by the records. The checksum does not cover the first 17 bytes (base offset, length,
+//! leader epoch, magic), so the leader can set the offset and epoch without changing what the
+//! producer wrote.
 //!
-//! Here bytes are judged before they are believed: no count or length read from a batch is used to
-//! reserve memory, and no input can make the code panic.
+//! All input is untrusted: no count or length read from a batch is used to allocate memory, and no
+//! input can cause a panic.
 
 mod attributes;
 mod batch;

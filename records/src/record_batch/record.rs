@@ -8,9 +8,9 @@ use trimaran_types::{Offset, Timestamp};
 /// One record, sharing the bytes of its batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    /// Its place in the log.
+    /// The record's offset in the log.
     pub offset: Offset,
-    /// When it was made, or appended; which of the two, the batch says.
+    /// The create time or append time, depending on the batch's timestamp type.
     pub timestamp: Timestamp,
     /// The key, if there is one.
     pub key: Option<Bytes>,
@@ -23,7 +23,7 @@ pub struct Record {
 /// One header of a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordHeader {
-    /// The key; UTF-8 by contract, which nobody on the way enforces.
+    /// The key. The protocol requires UTF-8, but this is not enforced.
     pub key: Bytes,
     /// The value, if there is one.
     pub value: Option<Bytes>,
@@ -32,9 +32,9 @@ pub struct RecordHeader {
 /// One record, borrowed from its batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RecordView<'a> {
-    /// Its place in the log.
+    /// The record's offset in the log.
     pub offset: Offset,
-    /// When it was made, or appended; which of the two, the batch says.
+    /// The create time or append time, depending on the batch's timestamp type.
     pub timestamp: Timestamp,
     /// The key, if there is one.
     pub key: Option<&'a [u8]>,
@@ -53,7 +53,7 @@ pub struct HeaderView<'a> {
     pub value: Option<&'a [u8]>,
 }
 
-/// The headers of one record, borrowed; an iterator.
+/// An iterator over the borrowed headers of one record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeaderViews<'a> {
     raw: &'a [u8],
@@ -61,11 +61,11 @@ pub struct HeaderViews<'a> {
 }
 
 impl<'a> HeaderViews<'a> {
-    /// Takes `count` headers that fill `raw` exactly.
+    /// Validates that `raw` contains exactly `count` headers.
     pub(super) fn new(raw: &'a [u8], count: u32) -> Result<Self, &'static str> {
         let mut rest = raw;
         for _ in 0..count {
-            take_header(&mut rest)?;
+            read_header(&mut rest)?;
         }
         if rest.is_empty() {
             Ok(Self {
@@ -77,8 +77,8 @@ impl<'a> HeaderViews<'a> {
         }
     }
 
-    /// How many are still to come.
-    pub const fn count_left(&self) -> u32 {
+    /// Returns the number of headers not yet iterated over.
+    pub const fn remaining_count(&self) -> u32 {
         self.remaining
     }
 }
@@ -88,7 +88,7 @@ impl<'a> Iterator for HeaderViews<'a> {
 
     fn next(&mut self) -> Option<Self::Item> {
         self.remaining = self.remaining.checked_sub(1)?;
-        take_header(&mut self.raw).ok()
+        read_header(&mut self.raw).ok()
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
@@ -96,16 +96,16 @@ impl<'a> Iterator for HeaderViews<'a> {
     }
 }
 
-fn take_header<'a>(rest: &mut &'a [u8]) -> Result<HeaderView<'a>, &'static str> {
-    let key = take_nullable(rest)?.ok_or("a header has no key")?;
+fn read_header<'a>(rest: &mut &'a [u8]) -> Result<HeaderView<'a>, &'static str> {
+    let key = read_nullable(rest)?.ok_or("a header has no key")?;
     Ok(HeaderView {
         key,
-        value: take_nullable(rest)?,
+        value: read_nullable(rest)?,
     })
 }
 
-/// Takes a length and that many bytes; -1 means none.
-pub(super) fn take_nullable<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, &'static str> {
+/// Reads a length-prefixed byte string. A length of -1 means null.
+pub(super) fn read_nullable<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, &'static str> {
     let length = read_varint(rest).map_err(|_| "a length is not a varint")?;
     if length == -1 {
         return Ok(None);
@@ -119,7 +119,7 @@ pub(super) fn take_nullable<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>,
 }
 
 impl RecordView<'_> {
-    /// The same record as slices of `batch`, which it was borrowed from.
+    /// Converts to an owned record that shares `batch`, the buffer that this view borrows from.
     pub(super) fn to_record(self, batch: &Bytes) -> Record {
         let share = |part: &[u8]| batch.slice_ref(part);
         Record {

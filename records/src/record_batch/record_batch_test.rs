@@ -1,4 +1,5 @@
-//! Laws of the format: round trip, damage is found, and another implementation agrees.
+//! Tests the batch format: round trips, corruption detection and compatibility with the
+//! `kafka-protocol` crate.
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::indexmap::IndexMap;
@@ -53,12 +54,12 @@ fn build(inputs: &[Input]) -> RecordBatch {
     batch
 }
 
-fn assert_holds(records: Vec<Record>, inputs: &[Input], base_offset: i64) {
+fn assert_records_match(records: Vec<Record>, inputs: &[Input], base_offset: i64) {
     assert_eq!(records.len(), inputs.len());
-    for (place, (record, input)) in records.into_iter().zip(inputs).enumerate() {
+    for (index, (record, input)) in records.into_iter().zip(inputs).enumerate() {
         assert_eq!(
             record.offset,
-            Offset(base_offset).plus(i64::try_from(place).unwrap())
+            Offset(base_offset).plus(i64::try_from(index).unwrap())
         );
         assert_eq!(record.timestamp.0, input.timestamp);
         assert_eq!(record.key.as_deref(), input.key.as_deref());
@@ -87,7 +88,7 @@ fn oracle_record(input: &Input, offset: i64) -> oracle::Record {
         producer_epoch: 3,
         timestamp_type: oracle::TimestampType::Creation,
         offset,
-        // Numbered, or the encoder makes one batch a record.
+        // Without consecutive sequence numbers, the encoder creates one batch per record.
         sequence: i32::try_from(offset).unwrap(),
         timestamp: input.timestamp,
         key: input.key.clone().map(Bytes::from),
@@ -104,34 +105,34 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
-    fn what_is_built_is_read_back(inputs in inputs(), base in 0..1_i64 << 40, epoch in 0..i32::MAX) {
+    fn built_batch_round_trips(inputs in inputs(), base in 0..1_i64 << 40, epoch in 0..i32::MAX) {
         let batch = build(&inputs);
         let stamped = batch.clone().stamped(Offset(base), LeaderEpoch(epoch));
         let batch = RecordBatch::parse(batch.into_bytes()).unwrap();
         prop_assert!(batch.header().is_dense());
-        assert_holds(batch.records().unwrap().map(Result::unwrap).collect(), &inputs, 0);
+        assert_records_match(batch.records().unwrap().map(Result::unwrap).collect(), &inputs, 0);
 
-        let again = RecordBatch::parse(stamped.bytes().clone()).unwrap();
-        prop_assert_eq!(&again, &stamped);
-        prop_assert_eq!(again.header().base_offset, Offset(base));
-        prop_assert_eq!(again.header().leader_epoch, Some(LeaderEpoch(epoch)));
+        let parsed = RecordBatch::parse(stamped.bytes().clone()).unwrap();
+        prop_assert_eq!(&parsed, &stamped);
+        prop_assert_eq!(parsed.header().base_offset, Offset(base));
+        prop_assert_eq!(parsed.header().leader_epoch, Some(LeaderEpoch(epoch)));
         let last = base + i64::try_from(inputs.len()).unwrap() - 1;
-        prop_assert_eq!(again.header().last_offset(), Offset(last));
-        prop_assert_eq!(again.header().next_offset(), Offset(last + 1));
-        assert_holds(again.records().unwrap().map(Result::unwrap).collect(), &inputs, base);
+        prop_assert_eq!(parsed.header().last_offset(), Offset(last));
+        prop_assert_eq!(parsed.header().next_offset(), Offset(last + 1));
+        assert_records_match(parsed.records().unwrap().map(Result::unwrap).collect(), &inputs, base);
         let max = inputs.iter().map(|i| i.timestamp).max().unwrap();
-        prop_assert_eq!(again.header().max_timestamp, Timestamp(max));
+        prop_assert_eq!(parsed.header().max_timestamp, Timestamp(max));
     }
 
     #[test]
-    fn another_implementation_reads_what_is_built(mut inputs in inputs()) {
+    fn kafka_protocol_crate_reads_built_batches(mut inputs in inputs()) {
         inputs.iter_mut().for_each(|i| distinct_headers(&mut i.headers));
         let batch = build(&inputs).stamped(Offset(40), LeaderEpoch(6));
         let mut bytes = batch.into_bytes();
         let set = oracle::RecordBatchDecoder::decode(&mut bytes).unwrap();
         prop_assert_eq!(set.records.len(), inputs.len());
-        for (place, (theirs, input)) in set.records.iter().zip(&inputs).enumerate() {
-            prop_assert_eq!(theirs.offset, 40 + i64::try_from(place).unwrap());
+        for (index, (theirs, input)) in set.records.iter().zip(&inputs).enumerate() {
+            prop_assert_eq!(theirs.offset, 40 + i64::try_from(index).unwrap());
             prop_assert_eq!(theirs.partition_leader_epoch, 6);
             prop_assert_eq!(theirs.producer_id, -1);
             prop_assert_eq!(theirs.timestamp, input.timestamp);
@@ -145,9 +146,9 @@ proptest! {
     }
 
     #[test]
-    fn what_another_implementation_builds_is_read(mut inputs in inputs(), base in 0..1000_i64) {
+    fn batches_from_kafka_protocol_crate_are_read(mut inputs in inputs(), base in 0..1000_i64) {
         inputs.iter_mut().for_each(|i| distinct_headers(&mut i.headers));
-        // The encoder takes the smallest timestamp as base, this one the first.
+        // Their encoder uses the smallest timestamp as the base; ours uses the first.
         inputs.sort_by_key(|i| i.timestamp);
         let records: Vec<_> = (base..).zip(&inputs).map(|(o, i)| oracle_record(i, o)).collect();
         let options = oracle::RecordEncodeOptions { version: 2, compression: oracle::Compression::None };
@@ -158,7 +159,7 @@ proptest! {
         prop_assert_eq!(batch.header().leader_epoch, Some(LeaderEpoch(7)));
         let producer = BatchProducer { id: ProducerId(9), epoch: ProducerEpoch(3), base_sequence: i32::try_from(base).unwrap() };
         prop_assert_eq!(batch.header().producer, Some(producer));
-        assert_holds(batch.records().unwrap().map(Result::unwrap).collect(), &inputs, base);
+        assert_records_match(batch.records().unwrap().map(Result::unwrap).collect(), &inputs, base);
 
         let mut ours = BatchBuilder::new(TimestampType::CreateTime).producer(producer);
         for input in &inputs {
@@ -174,7 +175,8 @@ proptest! {
         let _ = split(Bytes::from(bytes)).count();
     }
 
-    /// Damage the records and repair the checksum: the walk itself must hold.
+    /// Corrupts the records and recomputes the checksum, so that the record parser sees the
+    /// corruption.
     #[test]
     fn hostile_records_never_panic(
         inputs in inputs(),
@@ -248,7 +250,7 @@ fn golden_bytes() {
 }
 
 #[test]
-fn every_flipped_bit_under_the_checksum_is_found() {
+fn checksum_detects_every_bit_flip() {
     let good = sample().into_bytes();
     for bit in 17 * 8..good.len() * 8 {
         let mut bad = good.to_vec();
@@ -258,13 +260,13 @@ fn every_flipped_bit_under_the_checksum_is_found() {
 }
 
 #[test]
-fn every_truncation_is_found() {
+fn every_truncation_is_detected() {
     let good = sample().into_bytes();
     for length in 0..good.len() {
-        let found = RecordBatch::parse(good.slice(..length));
+        let result = RecordBatch::parse(good.slice(..length));
         assert!(
-            matches!(found, Err(BatchError::Truncated { .. })),
-            "{length}: {found:?}"
+            matches!(result, Err(BatchError::Truncated { .. })),
+            "{length}: {result:?}"
         );
     }
     let longer = Bytes::from([&good[..], &[0]].concat());
@@ -296,13 +298,13 @@ fn concatenated_batches_are_split_and_a_partial_one_is_reported() {
 }
 
 #[test]
-fn impossible_headers_are_refused() {
-    let with = |at: usize, bytes: &[u8]| {
+fn invalid_headers_are_rejected() {
+    let parse_patched = |at: usize, bytes: &[u8]| {
         let mut raw = sample().into_bytes().to_vec();
         raw[at..at + bytes.len()].copy_from_slice(bytes);
         BatchHeader::parse(&raw).unwrap_err()
     };
-    assert_eq!(with(16, &[1]), BatchError::UnsupportedMagic { magic: 1 });
+    assert_eq!(parse_patched(16, &[1]), BatchError::UnsupportedMagic { magic: 1 });
     for length in [
         -1,
         0,
@@ -311,7 +313,7 @@ fn impossible_headers_are_refused() {
         i32::try_from(BATCH_BYTES_MAX).unwrap() - 11,
     ] {
         assert_eq!(
-            with(8, &length.to_be_bytes()),
+            parse_patched(8, &length.to_be_bytes()),
             BatchError::LengthOutOfBounds { length }
         );
     }
@@ -320,26 +322,26 @@ fn impossible_headers_are_refused() {
             base_offset,
             last_offset_delta: 1,
         };
-        assert_eq!(with(0, &base_offset.to_be_bytes()), error);
+        assert_eq!(parse_patched(0, &base_offset.to_be_bytes()), error);
     }
     assert!(matches!(
-        with(23, &[0xff; 4]),
+        parse_patched(23, &[0xff; 4]),
         BatchError::OffsetOutOfBounds { .. }
     ));
     for count in [-1, 3, i32::MAX] {
         assert!(matches!(
-            with(57, &count.to_be_bytes()),
+            parse_patched(57, &count.to_be_bytes()),
             BatchError::RecordCount { .. }
         ));
     }
     assert_eq!(
-        with(21, &[0, 5]),
+        parse_patched(21, &[0, 5]),
         BatchError::UnknownCompression { attributes: 5 }
     );
 }
 
 #[test]
-fn compressed_records_are_not_walked() {
+fn iterating_compressed_records_fails() {
     let mut raw = sample().into_bytes().to_vec();
     raw[22] = 4;
     let crc = crc32c::crc32c(&raw[21..]);
@@ -353,7 +355,7 @@ fn compressed_records_are_not_walked() {
 }
 
 #[test]
-fn the_limit_is_exact_and_leaves_the_batch_as_it_was() {
+fn size_limit_is_exact_and_a_failed_push_changes_nothing() {
     let full = {
         let mut builder = BatchBuilder::new(TimestampType::CreateTime);
         builder
@@ -385,7 +387,7 @@ fn the_limit_is_exact_and_leaves_the_batch_as_it_was() {
 }
 
 #[test]
-fn too_many_headers_are_refused_on_reading() {
+fn too_many_headers_are_rejected_on_read() {
     let headers = vec![("", None); STORED_HEADERS_MAX + 1];
     let mut builder = BatchBuilder::new(TimestampType::CreateTime);
     builder.push(Timestamp(0), None, None, &headers).unwrap();
@@ -398,11 +400,11 @@ fn too_many_headers_are_refused_on_reading() {
 }
 
 #[test]
-fn stamping_keeps_other_holders_bytes() {
+fn stamping_does_not_modify_shared_bytes() {
     let batch = sample();
-    let kept = batch.bytes().clone();
+    let original_bytes = batch.bytes().clone();
     let stamped = batch.stamped(Offset(77), LeaderEpoch(9));
-    assert_eq!(&kept[..8], &5_i64.to_be_bytes());
+    assert_eq!(&original_bytes[..8], &5_i64.to_be_bytes());
     assert_eq!(&stamped.bytes()[..8], &77_i64.to_be_bytes());
-    assert_eq!(stamped.bytes()[17..], kept[17..]);
+    assert_eq!(stamped.bytes()[17..], original_bytes[17..]);
 }

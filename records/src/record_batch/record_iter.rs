@@ -1,23 +1,24 @@
-//! [`RecordIter`] and [`RecordViews`]: the walk over the uncompressed records of one batch.
+//! [`RecordIter`] and [`RecordViews`] iterate over the uncompressed records of one batch.
 //!
-//! The records lie behind the header, or in a buffer of their own where they were compressed.
+//! The records either follow the batch header or are in a separate buffer after decompression.
 //!
-//! Refuses, with the record's number: lengths past the end, offsets that do not grow or leave the
-//! batch, too many headers, bytes left over. After an error the walk is over.
+//! The iterators reject lengths past the end, offsets that do not increase or are outside the
+//! batch, too many headers and trailing bytes. An error includes the record's index and ends the
+//! iteration.
 
 use bytes::Bytes;
 
 use super::attributes::TimestampType;
 use super::error::BatchError;
 use super::header::BatchHeader;
-use super::record::{HeaderViews, Record, RecordView, take_nullable};
+use super::record::{HeaderViews, Record, RecordView, read_nullable};
 use super::varint::{read_varint, read_varlong};
 use trimaran_types::limits::STORED_HEADERS_MAX;
 use trimaran_types::{Offset, Timestamp};
 
-/// Where the walk stands.
+/// The iteration state shared by both iterators.
 #[derive(Debug, Clone)]
-struct Walk {
+struct RecordCursor {
     position: usize,
     number: u32,
     count: u32,
@@ -25,11 +26,11 @@ struct Walk {
     delta_max: u32,
     base_offset: Offset,
     base_timestamp: Timestamp,
-    /// What every record's timestamp is, when the leader set it.
+    /// The timestamp of every record, if the batch uses `LogAppendTime`.
     append_time: Option<Timestamp>,
 }
 
-impl Walk {
+impl RecordCursor {
     fn new(header: &BatchHeader) -> Self {
         let append_time = match header.attributes.timestamp_type() {
             TimestampType::CreateTime => None,
@@ -47,7 +48,7 @@ impl Walk {
         }
     }
 
-    fn next_in<'a>(&mut self, records: &'a [u8]) -> Option<Result<RecordView<'a>, BatchError>> {
+    fn next_record<'a>(&mut self, records: &'a [u8]) -> Option<Result<RecordView<'a>, BatchError>> {
         let rest = records.get(self.position..).unwrap_or_default();
         if self.number == self.count {
             self.position = records.len();
@@ -59,7 +60,7 @@ impl Walk {
         }
         let number = self.number;
         Some(
-            self.take(rest)
+            self.parse_record(rest)
                 .inspect(|_| self.number += 1)
                 .map_err(|what| {
                     self.number = self.count;
@@ -69,7 +70,7 @@ impl Walk {
         )
     }
 
-    fn take<'a>(&mut self, rest: &'a [u8]) -> Result<RecordView<'a>, &'static str> {
+    fn parse_record<'a>(&mut self, rest: &'a [u8]) -> Result<RecordView<'a>, &'static str> {
         let mut tail = rest;
         let length = read_varint(&mut tail).map_err(|_| "its length is not a varint")?;
         let length = usize::try_from(length).map_err(|_| "its length is negative")?;
@@ -84,14 +85,14 @@ impl Walk {
             .filter(|d| (self.delta_min..=self.delta_max).contains(d))
             .ok_or("its offset is out of order or outside the batch")?;
         self.delta_min = delta + 1;
-        let key = take_nullable(&mut body)?;
-        let value = take_nullable(&mut body)?;
+        let key = read_nullable(&mut body)?;
+        let value = read_nullable(&mut body)?;
         let count = read_varint(&mut body).map_err(|_| "its header count is not a varint")?;
         let count = u32::try_from(count).map_err(|_| "its header count is negative")?;
         if count as usize > STORED_HEADERS_MAX {
             return Err("it has too many headers");
         }
-        // Kafka's arithmetic on timestamps wraps, and old data rests on it.
+        // Kafka's timestamp arithmetic wraps, and existing data depends on that.
         let timestamp = Timestamp(self.base_timestamp.0.wrapping_add(time_delta));
         Ok(RecordView {
             offset: self.base_offset.plus(i64::from(delta)),
@@ -103,19 +104,19 @@ impl Walk {
     }
 }
 
-/// The records of a batch, each sharing its bytes.
+/// An iterator over owned records that share the batch's bytes.
 #[derive(Debug, Clone)]
 pub struct RecordIter {
     bytes: Bytes,
-    walk: Walk,
+    cursor: RecordCursor,
 }
 
 impl RecordIter {
-    /// The records in `records`, uncompressed, of the batch with this header.
+    /// Iterates over the uncompressed `records` of the batch with this header.
     pub fn new(records: Bytes, header: &BatchHeader) -> Self {
         Self {
             bytes: records,
-            walk: Walk::new(header),
+            cursor: RecordCursor::new(header),
         }
     }
 }
@@ -124,26 +125,26 @@ impl Iterator for RecordIter {
     type Item = Result<Record, BatchError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let view = self.walk.next_in(&self.bytes)?;
+        let view = self.cursor.next_record(&self.bytes)?;
         Some(view.map(|view| view.to_record(&self.bytes)))
     }
 }
 
 impl std::iter::FusedIterator for RecordIter {}
 
-/// The records of a batch, borrowed.
+/// An iterator over the borrowed records of a batch.
 #[derive(Debug, Clone)]
 pub struct RecordViews<'a> {
     bytes: &'a [u8],
-    walk: Walk,
+    cursor: RecordCursor,
 }
 
 impl<'a> RecordViews<'a> {
-    /// The records in `records`, uncompressed, of the batch with this header.
+    /// Iterates over the uncompressed `records` of the batch with this header.
     pub fn new(records: &'a [u8], header: &BatchHeader) -> Self {
         Self {
             bytes: records,
-            walk: Walk::new(header),
+            cursor: RecordCursor::new(header),
         }
     }
 }
@@ -152,7 +153,7 @@ impl<'a> Iterator for RecordViews<'a> {
     type Item = Result<RecordView<'a>, BatchError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.walk.next_in(self.bytes)
+        self.cursor.next_record(self.bytes)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Batches put together again, or with header fields changed: what must change does, nothing else.
+//! Tests that reassembling a batch or rewriting its header changes only the intended fields.
 
 use super::*;
 use trimaran_types::limits::BATCH_BYTES_MAX;
@@ -20,23 +20,23 @@ fn batch() -> RecordBatch {
 }
 
 #[test]
-fn a_batch_is_put_together_from_its_parts() {
+fn assemble_reproduces_the_batch() {
     let batch = batch();
-    let again = RecordBatch::assemble(batch.header(), &batch.record_bytes()).unwrap();
-    assert_eq!(again, batch);
-    // Length and checksum are computed, whatever the header says.
+    let assembled = RecordBatch::assemble(batch.header(), &batch.record_bytes()).unwrap();
+    assert_eq!(assembled, batch);
+    // The length and checksum in the given header are ignored and recomputed.
     let wrong = BatchHeader {
         batch_length: 1,
         crc: 1,
         ..*batch.header()
     };
-    let again = RecordBatch::assemble(&wrong, &batch.record_bytes()).unwrap();
-    assert_eq!(again, batch);
-    assert_eq!(RecordBatch::parse(again.into_bytes()).unwrap(), batch);
+    let assembled = RecordBatch::assemble(&wrong, &batch.record_bytes()).unwrap();
+    assert_eq!(assembled, batch);
+    assert_eq!(RecordBatch::parse(assembled.into_bytes()).unwrap(), batch);
 }
 
 #[test]
-fn parts_that_make_no_batch_are_refused() {
+fn assemble_rejects_oversized_or_inconsistent_input() {
     let header = *batch().header();
     let too_many = vec![0; BATCH_BYTES_MAX];
     assert!(matches!(
@@ -48,7 +48,7 @@ fn parts_that_make_no_batch_are_refused() {
 }
 
 #[test]
-fn attributes_change_one_thing_at_a_time() {
+fn attribute_setters_preserve_other_bits() {
     // Transactional, control, delete horizon and the unused bits stay.
     for bits in [0_i16, 0x70, !0x7 & i16::MAX] {
         let attributes = Attributes::from_bits(bits).unwrap();
@@ -73,9 +73,9 @@ fn attributes_change_one_thing_at_a_time() {
 }
 
 #[test]
-fn an_append_time_changes_three_fields_and_every_record_s_time() {
+fn append_time_rewrites_the_header_and_applies_to_every_record() {
     let before = batch();
-    // Shared or not, the other holder's bytes stay as they are.
+    // A clone that shares the bytes must not be affected.
     let shared = before.clone();
     let after = shared.with_append_time(Timestamp(100));
     let mut expected = before.bytes().to_vec();
@@ -94,7 +94,7 @@ fn an_append_time_changes_three_fields_and_every_record_s_time() {
 }
 
 #[test]
-fn a_largest_timestamp_changes_alone_and_not_without_need() {
+fn max_timestamp_is_rewritten_only_when_it_differs() {
     let before = batch();
     let at = before.bytes().as_ptr();
     let same = before.with_max_timestamp(Timestamp(9));

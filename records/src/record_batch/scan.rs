@@ -57,7 +57,7 @@ pub fn scan_records(
     let block = batch.bytes().get(BATCH_HEADER_BYTES..).unwrap_or_default();
     // A batch that compaction has emptied has no compressed block, whatever its codec.
     let is_emptied = block.is_empty() && header.record_count == 0;
-    let codec = Codec::of(header.attributes.compression()).filter(|_| !is_emptied);
+    let codec = Codec::from_compression(header.attributes.compression()).filter(|_| !is_emptied);
     let stream = codec.map(|codec| DecompressStream::new(codec, block, limits));
     let mut input = Input {
         plain: block,

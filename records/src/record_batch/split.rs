@@ -1,14 +1,14 @@
-//! [`split`]: batches that lie one behind the other.
+//! [`split`] iterates over concatenated batches.
 
 use bytes::Bytes;
 
 use super::batch::RecordBatch;
 use super::error::BatchError;
 
-/// The batches in `bytes`, each verified and sharing the bytes.
+/// Returns an iterator over the verified batches in `bytes`, without copying them.
 ///
-/// What does not parse is reported once, a partial batch at the end as
-/// [`BatchError::Truncated`]; then the iterator ends.
+/// The iterator ends after the first error. A partial batch at the end yields
+/// [`BatchError::Truncated`].
 pub const fn split(bytes: Bytes) -> Split {
     Split { rest: bytes }
 }
@@ -26,7 +26,7 @@ impl Iterator for Split {
         if self.rest.is_empty() {
             return None;
         }
-        match RecordBatch::verify_front(&self.rest) {
+        match RecordBatch::verify_first(&self.rest) {
             Ok(header) => {
                 let bytes = self.rest.split_to(header.total_bytes());
                 Some(Ok(RecordBatch::from_parts(bytes, header)))

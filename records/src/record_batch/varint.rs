@@ -1,14 +1,14 @@
-//! Zig-zag varints as records use them: at most 5 bytes for 32 bits, 10 for 64.
+//! The zig-zag varints used in records: at most 5 bytes for 32 bits, and 10 bytes for 64 bits.
 //!
-//! Refuses an encoding that runs past those bounds or past the end of the input.
+//! Decoding rejects a varint that is longer than that or is truncated.
 
-/// Why bytes are no varint.
+/// The reason why a varint cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum VarintError {
-    /// The input ended inside it.
+    /// The input ends in the middle of the varint.
     #[error("input ends inside a varint")]
     Truncated,
-    /// It does not fit the width that was asked for.
+    /// The value does not fit the requested integer type.
     #[error("varint is longer than its type allows")]
     TooLong,
 }
@@ -21,19 +21,19 @@ const fn zig_zag_64(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)).cast_unsigned()
 }
 
-const fn length_of(raw: u64) -> usize {
+const fn encoded_length(raw: u64) -> usize {
     let bits = 64 - (raw | 1).leading_zeros();
     bits.div_ceil(7) as usize
 }
 
-/// How many bytes `value` takes: 1 to 5.
+/// Returns the encoded size of `value`: 1 to 5 bytes.
 pub const fn varint_bytes(value: i32) -> usize {
-    length_of(zig_zag_32(value) as u64)
+    encoded_length(zig_zag_32(value) as u64)
 }
 
-/// How many bytes `value` takes: 1 to 10.
+/// Returns the encoded size of `value`: 1 to 10 bytes.
 pub const fn varlong_bytes(value: i64) -> usize {
-    length_of(zig_zag_64(value))
+    encoded_length(zig_zag_64(value))
 }
 
 /// Appends `value` to `into`.
@@ -54,10 +54,11 @@ fn put(into: &mut Vec<u8>, mut raw: u64) {
     into.push(raw as u8);
 }
 
-/// Takes a 32-bit varint off the front of `input`.
+/// Reads a 32-bit varint and advances `input` past it.
 ///
 /// # Errors
-/// The input ends too early, or the value does not fit 32 bits. `input` is then left anywhere.
+/// Fails if the input is truncated or the value does not fit 32 bits. The position of `input` is
+/// then unspecified.
 #[inline]
 pub fn read_varint(input: &mut &[u8]) -> Result<i32, VarintError> {
     let raw = read(input, 32)?;
@@ -65,10 +66,11 @@ pub fn read_varint(input: &mut &[u8]) -> Result<i32, VarintError> {
     Ok((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed())
 }
 
-/// Takes a 64-bit varint off the front of `input`.
+/// Reads a 64-bit varint and advances `input` past it.
 ///
 /// # Errors
-/// The input ends too early, or the value does not fit 64 bits. `input` is then left anywhere.
+/// Fails if the input is truncated or the value does not fit 64 bits. The position of `input` is
+/// then unspecified.
 #[inline]
 pub fn read_varlong(input: &mut &[u8]) -> Result<i64, VarintError> {
     let raw = read(input, 64)?;
@@ -141,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn too_long_and_truncated_are_refused() {
+    fn overlong_and_truncated_varints_are_rejected() {
         assert_eq!(
             read_varint(&mut &[0xff, 0xff, 0xff, 0xff, 0x1f][..]),
             Err(VarintError::TooLong)

@@ -1,4 +1,5 @@
-//! What Apache Kafka's Java client and librdkafka wrote; `tests/data/README.md` says how.
+//! Tests against batches written by Apache Kafka's Java client and librdkafka.
+//! `tests/data/README.md` explains how they were generated.
 
 use bytes::Bytes;
 use trimaran_records::{
@@ -12,7 +13,7 @@ use crate::{CODECS, offset};
 const RECORDS: usize = 500;
 const WRITERS: [&str; 2] = ["java", "librdkafka"];
 
-#[expect(clippy::disallowed_methods, reason = "the batches lie in files")]
+#[expect(clippy::disallowed_methods, reason = "the test reads its batches from files")]
 fn read(writer: &str, codec: &str) -> RecordBatch {
     let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data");
     let bytes = std::fs::read(format!("{dir}/{writer}-{codec}.batch")).unwrap();
@@ -79,9 +80,9 @@ fn every_record_is_read() {
     }
 }
 
-/// What Kafka's client wrote without a codec comes out of our builder byte for byte.
+/// Our builder reproduces the Java client's uncompressed batch byte for byte.
 #[test]
-fn a_plain_batch_is_built_as_kafka_builds_it() {
+fn uncompressed_batch_matches_the_java_client() {
     let theirs = read("java", "none");
     let mut builder =
         BatchBuilder::new(TimestampType::CreateTime).producer(theirs.header().producer.unwrap());
@@ -112,12 +113,12 @@ fn a_plain_batch_is_built_as_kafka_builds_it() {
         assert_eq!(plain.bytes(), &theirs.record_bytes());
     }
     let sent = theirs.stamped(Offset::ZERO, LeaderEpoch(0));
-    let admitted = validate_batch(sent.clone(), &RecordRules::PERMISSIVE, Timestamp(0)).unwrap();
-    assert_eq!(admitted.bytes(), sent.bytes());
+    let validated = validate_batch(sent.clone(), &RecordRules::PERMISSIVE, Timestamp(0)).unwrap();
+    assert_eq!(validated.bytes(), sent.bytes());
 }
 
 #[test]
-fn they_pass_as_they_are() {
+fn client_batches_pass_validation_unchanged() {
     for codec in CODECS {
         for writer in WRITERS {
             let name = codec.compression().name();
@@ -125,18 +126,18 @@ fn they_pass_as_they_are() {
             let sent = theirs.stamped(Offset::ZERO, LeaderEpoch(0));
             let same_codec: TopicCompression = name.parse().unwrap();
             for compression in [TopicCompression::Producer, same_codec] {
-                let admitted =
+                let validated =
                     validate_batch(sent.clone(), &RecordRules::PERMISSIVE, Timestamp(0)).unwrap();
-                let stored = compression.apply(admitted, &DecompressLimits::default());
+                let stored = compression.apply(validated, &DecompressLimits::default());
                 assert_eq!(stored.unwrap().bytes(), sent.bytes(), "{writer} {name}");
             }
         }
     }
 }
 
-/// Java, librdkafka and this code compress the same records; each must be read as the same.
+/// Recompressing the Java client's batch with each codec preserves its records.
 #[test]
-fn what_is_compressed_here_holds_the_same_records() {
+fn recompression_preserves_records() {
     let limits = DecompressLimits::default();
     let theirs = read("java", "zstd");
     for codec in CODECS {
@@ -150,7 +151,7 @@ fn what_is_compressed_here_holds_the_same_records() {
             Offset(1000).plus(offset(RECORDS).0)
         );
         assert_eq!(ours.header().producer, theirs.header().producer);
-        // No codec is far worse here than where the bytes came from.
+        // Our output is less than 25% larger than the Java client's.
         let name = codec.compression().name();
         let (our_bytes, their_bytes) = (ours.bytes().len(), read("java", name).bytes().len());
         assert!(
@@ -160,10 +161,10 @@ fn what_is_compressed_here_holds_the_same_records() {
     }
 }
 
-/// A foreign batch damaged at any byte is refused by its checksum; with the checksum put right, it
-/// is refused or read, and never a panic.
+/// The checksum detects corruption anywhere in a client's batch. With a recomputed checksum, the
+/// batch is either rejected or read, without a panic.
 #[test]
-fn a_flip_anywhere_is_found_and_harmless() {
+fn bit_flips_are_detected_and_never_panic() {
     for codec in CODECS {
         let bytes = read("librdkafka", codec.compression().name()).into_bytes();
         for at in (17..bytes.len()).step_by(37) {

@@ -1,4 +1,5 @@
-//! Batches of other implementations, compressed and not, and what producers may send.
+//! Tests compatibility with batches from other implementations, and the validation of produced
+//! batches.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -19,7 +20,7 @@ const CODECS: [Codec; 4] = [
     Codec::Zstd { level: 3 },
 ];
 
-/// A plain batch of records with these timestamps and values, each under the key `k`.
+/// Builds an uncompressed batch from timestamps and values. Every record has the key `k`.
 fn batch_at(records: &[(i64, &str)]) -> RecordBatch {
     let mut builder = BatchBuilder::new(TimestampType::CreateTime);
     for (timestamp, value) in records {

@@ -1,4 +1,5 @@
-//! Another implementation in Rust, `kafka-protocol`, as oracle: with its own lz4, for one.
+//! Tests the codecs against the `kafka-protocol` crate, an independent implementation that, for
+//! example, uses a different lz4 library.
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::indexmap::IndexMap;
@@ -20,7 +21,7 @@ fn inputs() -> impl Strategy<Value = Vec<Input>> {
     prop::collection::vec((part(), part(), "[a-z]{0,8}"), 1..60)
 }
 
-fn theirs_of(codec: Codec) -> oracle::Compression {
+fn oracle_compression(codec: Codec) -> oracle::Compression {
     match codec.compression() {
         Compression::None => oracle::Compression::None,
         Compression::Gzip => oracle::Compression::Gzip,
@@ -30,7 +31,7 @@ fn theirs_of(codec: Codec) -> oracle::Compression {
     }
 }
 
-fn their_record(number: usize, (key, value, header): &Input) -> oracle::Record {
+fn oracle_record(number: usize, (key, value, header): &Input) -> oracle::Record {
     let mut headers = IndexMap::new();
     let name = StrBytes::from_string(header.clone());
     headers.insert(name, Some(Bytes::from_static(b"h")));
@@ -43,7 +44,7 @@ fn their_record(number: usize, (key, value, header): &Input) -> oracle::Record {
         producer_epoch: 3,
         timestamp_type: oracle::TimestampType::Creation,
         offset: offset(number).0,
-        // Numbered, or the encoder makes one batch a record.
+        // Without consecutive sequence numbers, the encoder creates one batch per record.
         sequence: i32::try_from(number).unwrap(),
         timestamp: 1_000 + offset(number).0,
         key: key.clone().map(Bytes::from),
@@ -56,11 +57,11 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn what_it_compresses_is_read(inputs in inputs(), repeated in 1..30_usize) {
+    fn batches_compressed_by_the_oracle_are_read(inputs in inputs(), repeated in 1..30_usize) {
         let inputs = repeat(inputs, repeated);
-        let records: Vec<_> = inputs.iter().enumerate().map(|(n, it)| their_record(n, it)).collect();
+        let records: Vec<_> = inputs.iter().enumerate().map(|(n, it)| oracle_record(n, it)).collect();
         for codec in CODECS {
-            let options = oracle::RecordEncodeOptions { version: 2, compression: theirs_of(codec) };
+            let options = oracle::RecordEncodeOptions { version: 2, compression: oracle_compression(codec) };
             let mut bytes = BytesMut::new();
             oracle::RecordBatchEncoder::encode(&mut bytes, &records, &options).unwrap();
             let batch = RecordBatch::parse(bytes.freeze()).unwrap();
@@ -79,7 +80,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_compressed_here_it_reads(inputs in inputs(), repeated in 1..30_usize) {
+    fn oracle_reads_our_compressed_batches(inputs in inputs(), repeated in 1..30_usize) {
         let inputs = repeat(inputs, repeated);
         let mut builder = BatchBuilder::new(TimestampType::CreateTime);
         for (number, (key, value, header)) in inputs.iter().enumerate() {
@@ -92,7 +93,7 @@ proptest! {
             let ours = compress(&batch, codec, &DecompressLimits::default()).unwrap();
             let mut bytes = ours.into_bytes();
             let set = oracle::RecordBatchDecoder::decode(&mut bytes).unwrap();
-            prop_assert_eq!(set.compression, theirs_of(codec));
+            prop_assert_eq!(set.compression, oracle_compression(codec));
             prop_assert_eq!(set.records.len(), inputs.len());
             for (number, (theirs, (key, value, _))) in set.records.iter().zip(&inputs).enumerate() {
                 prop_assert_eq!(theirs.offset, offset(number).0);
@@ -104,7 +105,7 @@ proptest! {
     }
 }
 
-/// Longer values, so that the codecs have several blocks to write.
+/// Lengthens the values so that the codecs write several blocks.
 fn repeat(inputs: Vec<Input>, times: usize) -> Vec<Input> {
     let longer = |value: Option<Vec<u8>>| value.map(|value| value.repeat(times));
     inputs

@@ -2,44 +2,46 @@
 
 use trimaran_types::{KafkaError, Offset};
 
-/// One effect, to be carried out in the order given.
+/// An effect for the owner to execute. Actions must be executed in the order returned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
-    /// Write the records of the answer to the end of the log.
+    /// Append the fetched records to the log.
     Append,
     /// Drop every record from `to` on.
     TruncateTo {
         /// The log's new end.
         to: Offset,
-        /// Records that consumers may have seen are dropped: worth a warning.
+        /// Whether the truncation removes records that consumers may have read, which warrants a
+        /// warning.
         below_high_watermark: bool,
     },
-    /// Drop the whole log and begin anew at `at`: the leader no longer has what is missing.
-    StartAt {
+    /// Delete the whole log and restart it at `at`, because it cannot be continued from the
+    /// leader's log.
+    TruncateFullyAndStartAt {
         /// The log's new start and end.
         at: Offset,
     },
     /// Drop the whole log and its producer state, and copy from offset 0: the leader has purged tombstones or
     /// transaction markers that this replica never received.
     CopyAgain,
-    /// Drop what lies below `to`: the leader's log begins there.
+    /// Raise the log start offset to match the leader's.
     RaiseLogStart {
         /// The log's new start.
         to: Offset,
     },
-    /// The high watermark is known to be here.
+    /// Advance the high watermark.
     AdvanceHighWatermark {
         /// The new high watermark.
         to: Offset,
     },
-    /// Ask again, but not at once.
-    Pause {
-        /// Why.
+    /// Retry the fetch after a delay.
+    BackOff {
+        /// The cause.
         error: KafkaError,
     },
-    /// Ask no more in this leader epoch.
+    /// Stop fetching until the next leader epoch.
     Park {
-        /// Why.
+        /// The cause.
         error: KafkaError,
     },
 }

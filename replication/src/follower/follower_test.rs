@@ -1,4 +1,4 @@
-//! Tables of answers, each with the whole list of actions.
+//! Table-driven tests that check the follower's actions for each kind of fetch response.
 
 use trimaran_types::KafkaError;
 
@@ -31,11 +31,11 @@ fn bounds(log_start: i64, high_watermark: i64) -> LeaderBounds {
     }
 }
 
-fn answer(follower: &mut Follower, answer: &LeaderAnswer) -> Vec<Action> {
-    let asked = follower.next_fetch().expect("not parked");
-    // The own history: epoch 2 up to 4, epoch 4 up to the end.
+fn apply_response(follower: &mut Follower, apply_response: &LeaderResponse) -> Vec<Action> {
+    let request = follower.next_fetch().expect("not parked");
+    // In the local log, epoch 2 ends at offset 4 and epoch 4 ends at the log end offset.
     let end = follower.positions().log_end;
-    follower.fetched(&asked, answer, |epoch| match epoch.0 {
+    follower.on_fetch_response(&request, apply_response, |epoch| match epoch.0 {
         i32::MIN..=1 => Some((epoch, Offset(0))),
         2 | 3 => Some((LeaderEpoch(2), Offset(4))),
         4 => Some((LeaderEpoch(4), end)),
@@ -43,12 +43,12 @@ fn answer(follower: &mut Follower, answer: &LeaderAnswer) -> Vec<Action> {
     })
 }
 
-fn records(base: i64, last_epoch: i32, bounds: LeaderBounds) -> LeaderAnswer {
+fn records(base: i64, last_epoch: i32, bounds: LeaderBounds) -> LeaderResponse {
     let records = FetchedRecords {
         base_offset: Offset(base),
         last_epoch: LeaderEpoch(last_epoch),
     };
-    LeaderAnswer::Records {
+    LeaderResponse::Records {
         bounds,
         records: Some(records),
     }
@@ -61,13 +61,13 @@ fn advance(to: i64) -> Action {
 #[test]
 fn records_are_appended_and_the_high_watermark_follows() {
     let mut follower = follower(0, 10, 6);
-    // The leader's high watermark is ahead of this log: known up to the log's end, no further.
+    // The leader's high watermark exceeds the local log end offset, so it is capped there.
     assert_eq!(
-        answer(&mut follower, &records(10, 5, bounds(0, 12))),
+        apply_response(&mut follower, &records(10, 5, bounds(0, 12))),
         vec![Action::Append, advance(10)]
     );
     assert_eq!(
-        follower.appended(Offset(15), Some(EPOCH)),
+        follower.on_append(Offset(15), Some(EPOCH)),
         vec![advance(12)]
     );
     let fetch = follower.next_fetch().unwrap();
@@ -79,26 +79,26 @@ fn records_are_appended_and_the_high_watermark_follows() {
         ),
         (Offset(15), Offset(10), Some(EPOCH))
     );
-    follower.flushed(Offset(15));
+    follower.on_flush(Offset(15));
     assert_eq!(follower.next_fetch().unwrap().flushed_end, Offset(15));
-    // Never back.
-    let nothing = LeaderAnswer::Records {
+    // The high watermark never decreases.
+    let empty_response = LeaderResponse::Records {
         bounds: bounds(0, 3),
         records: None,
     };
-    assert_eq!(answer(&mut follower, &nothing), vec![]);
+    assert_eq!(apply_response(&mut follower, &empty_response), vec![]);
     assert_eq!(follower.high_watermark(), Offset(12));
 }
 
 #[test]
-fn records_that_do_not_continue_the_log_are_refused() {
-    let corrupt = vec![Action::Pause {
+fn records_that_do_not_continue_the_log_are_rejected() {
+    let corrupt = vec![Action::BackOff {
         error: KafkaError::CorruptMessage,
     }];
     for (base, epoch) in [(9, 5), (10, 6), (11, 6)] {
         let mut follower = follower(0, 10, 6);
         assert_eq!(
-            answer(&mut follower, &records(base, epoch, bounds(0, 20))),
+            apply_response(&mut follower, &records(base, epoch, bounds(0, 20))),
             corrupt
         );
         assert_eq!(follower.high_watermark(), Offset(6));
@@ -106,23 +106,23 @@ fn records_that_do_not_continue_the_log_are_refused() {
     // An empty log may begin inside the leader's first batch.
     let mut empty = follower(7, 7, 7);
     assert_eq!(
-        answer(&mut empty, &records(5, 5, bounds(7, 7))),
+        apply_response(&mut empty, &records(5, 5, bounds(7, 7))),
         vec![Action::Append]
     );
 }
 
 #[test]
-fn records_behind_a_gap_of_the_leader_are_appended() {
-    // In the log, and in one that has just begun at the leader's start.
+fn records_after_a_compaction_gap_are_appended() {
+    // Covers a non-empty log, and an empty log that starts at the leader's log start offset.
     for (log_start, expected) in [
         (0, vec![Action::Append, advance(10)]),
         (10, vec![Action::Append]),
     ] {
         let mut follower = follower(log_start, 10, 6);
         let records = records(14, 5, bounds(log_start, 12));
-        assert_eq!(answer(&mut follower, &records), expected);
+        assert_eq!(apply_response(&mut follower, &records), expected);
         assert_eq!(
-            follower.appended(Offset(15), Some(EPOCH)),
+            follower.on_append(Offset(15), Some(EPOCH)),
             vec![advance(12)]
         );
         assert_eq!(follower.next_fetch().unwrap().fetch_offset, Offset(15));
@@ -130,25 +130,25 @@ fn records_behind_a_gap_of_the_leader_are_appended() {
 }
 
 #[test]
-fn a_late_answer_is_dropped() {
+fn stale_response_is_ignored() {
     let mut follower = follower(0, 10, 6);
-    let asked = follower.next_fetch().unwrap();
+    let request = follower.next_fetch().unwrap();
     for stale in [
         FetchPosition {
             leader_epoch: LeaderEpoch(4),
-            ..asked
+            ..request
         },
         FetchPosition {
             fetch_offset: Offset(9),
-            ..asked
+            ..request
         },
         FetchPosition {
             last_fetched_epoch: Some(LeaderEpoch(3)),
-            ..asked
+            ..request
         },
     ] {
-        let answer = records(10, 5, bounds(0, 20));
-        assert_eq!(follower.fetched(&stale, &answer, |_| None), vec![]);
+        let response = records(10, 5, bounds(0, 20));
+        assert_eq!(follower.on_fetch_response(&stale, &response, |_| None), vec![]);
     }
 }
 
@@ -160,66 +160,66 @@ fn the_log_is_truncated_by_epochs() {
             below_high_watermark: below,
         }]
     };
-    let pause = vec![Action::Pause {
+    let pause = vec![Action::BackOff {
         error: KafkaError::CorruptMessage,
     }];
-    // Mutant "truncate to the high watermark" (6) dies on the first and the third row.
+    // The first and third rows fail if the follower truncates to the high watermark (6) instead.
     for (epoch, end, expected) in [
-        // Both have epoch 4: the shorter end of it.
+        // Both logs have epoch 4: truncate to the lower of its two end offsets.
         (4, 8, truncation(8, false)),
         (4, 5, truncation(5, true)),
-        // Unknown epoch 3: the own smaller epochs whole, then ask again.
+        // The follower lacks epoch 3: it keeps its earlier epochs in full and fetches again.
         (3, 7, truncation(4, true)),
         (2, 3, truncation(3, true)),
         (2, 9, truncation(4, true)),
         (1, 1, truncation(0, true)),
-        // A difference that this log does not have.
+        // The reported divergence is at or beyond the local log end offset.
         (4, 10, pause.clone()),
         (4, 12, pause),
     ] {
         let mut follower = follower(0, 10, 6);
-        let diverging = LeaderAnswer::Diverging {
+        let diverging = LeaderResponse::Diverging {
             epoch: LeaderEpoch(epoch),
             end: Offset(end),
         };
         assert_eq!(
-            answer(&mut follower, &diverging),
+            apply_response(&mut follower, &diverging),
             expected,
             "epoch {epoch} end {end}"
         );
     }
-    // What is to stay lies below the own start: nothing stays.
-    let mut late = follower(3, 10, 6);
-    let diverging = LeaderAnswer::Diverging {
+    // The truncation offset is below the local log start offset, so the whole log is deleted.
+    let mut trimmed_follower = follower(3, 10, 6);
+    let diverging = LeaderResponse::Diverging {
         epoch: LeaderEpoch(1),
         end: Offset(1),
     };
     assert_eq!(
-        answer(&mut late, &diverging),
-        vec![Action::StartAt { at: Offset(0) }]
+        apply_response(&mut trimmed_follower, &diverging),
+        vec![Action::TruncateFullyAndStartAt { at: Offset(0) }]
     );
 }
 
 #[test]
-fn a_truncated_log_forgets_what_the_leader_said_of_the_other_history() {
+fn truncation_resets_the_leader_high_watermark() {
     let mut follower = follower(0, 10, 6);
-    answer(
+    apply_response(
         &mut follower,
-        &LeaderAnswer::Records {
+        &LeaderResponse::Records {
             bounds: bounds(0, 9),
             records: None,
         },
     );
     assert_eq!(follower.high_watermark(), Offset(9));
-    follower.truncated(positions(0, 4), Some(LeaderEpoch(2)));
+    follower.on_truncate(positions(0, 4), Some(LeaderEpoch(2)));
     assert_eq!(follower.high_watermark(), Offset(4));
-    assert_eq!(follower.appended(Offset(8), Some(EPOCH)), vec![]);
+    assert_eq!(follower.on_append(Offset(8), Some(EPOCH)), vec![]);
     assert_eq!(follower.next_fetch().unwrap().flushed_end, Offset(4));
 }
 
 #[test]
-fn refusals_pause_park_or_begin_anew() {
-    let pause = |error| vec![Action::Pause { error }];
+fn fetch_errors_back_off_park_or_restart_the_log() {
+    let pause = |error| vec![Action::BackOff { error }];
     for (log, error, leader, expected) in [
         ((0, 10), KafkaError::UnknownLeaderEpoch, bounds(0, 0), None),
         ((0, 10), KafkaError::NotLeaderOrFollower, bounds(0, 0), None),
@@ -231,10 +231,10 @@ fn refusals_pause_park_or_begin_anew() {
             bounds(11, 20),
             Some(11),
         ),
-        // Records that the leader covers are never dropped for a refusal.
+        // An error never deletes records within the leader's range.
         ((0, 10), KafkaError::OffsetOutOfRange, bounds(10, 20), None),
         ((0, 10), KafkaError::OffsetOutOfRange, bounds(0, 5), None),
-        // An empty log that begins where the leader has nothing.
+        // The log is empty and starts outside the leader's range.
         (
             (30, 30),
             KafkaError::OffsetOutOfRange,
@@ -244,41 +244,41 @@ fn refusals_pause_park_or_begin_anew() {
         ((10, 10), KafkaError::OffsetOutOfRange, bounds(10, 20), None),
     ] {
         let mut follower = follower(log.0, log.1, 0);
-        let refused = LeaderAnswer::Refused {
+        let rejected = LeaderResponse::Rejected {
             error,
             bounds: leader,
         };
         let expected = match expected {
-            Some(at) => vec![Action::StartAt { at: Offset(at) }],
+            Some(at) => vec![Action::TruncateFullyAndStartAt { at: Offset(at) }],
             None => pause(error),
         };
         assert_eq!(
-            answer(&mut follower, &refused),
+            apply_response(&mut follower, &rejected),
             expected,
             "{log:?} {error} {leader:?}"
         );
     }
     let mut fenced = follower(0, 10, 6);
     let error = KafkaError::FencedLeaderEpoch;
-    let refused = LeaderAnswer::Refused {
+    let rejected = LeaderResponse::Rejected {
         error,
         bounds: bounds(0, 0),
     };
-    assert_eq!(answer(&mut fenced, &refused), vec![Action::Park { error }]);
+    assert_eq!(apply_response(&mut fenced, &rejected), vec![Action::Park { error }]);
     assert_eq!(fenced.next_fetch(), None);
 }
 
 #[test]
 fn the_log_start_follows_the_leaders() {
     let mut follower = follower(0, 10, 6);
-    let nothing = LeaderAnswer::Records {
+    let empty_response = LeaderResponse::Records {
         bounds: bounds(7, 8),
         records: None,
     };
     assert_eq!(
-        answer(&mut follower, &nothing),
+        apply_response(&mut follower, &empty_response),
         vec![Action::RaiseLogStart { to: Offset(7) }, advance(8)]
     );
-    follower.log_start_raised(Offset(7));
+    follower.on_log_start_raised(Offset(7));
     assert_eq!(follower.positions(), positions(7, 10));
 }

@@ -10,8 +10,8 @@
 //!   when the log is truncated below it, which takes an unclean election or a missed purge (ADR 0030).
 
 mod action;
-mod answer;
-mod fetched;
+mod response;
+mod fetch_response;
 mod local;
 mod truncation;
 mod validate;
@@ -19,7 +19,7 @@ mod validate;
 use trimaran_types::{LeaderEpoch, Offset};
 
 pub use action::Action;
-pub use answer::{FetchedRecords, LeaderAnswer, LeaderBounds};
+pub use response::{FetchedRecords, LeaderResponse, LeaderBounds};
 
 use crate::LogPositions;
 
@@ -30,32 +30,34 @@ pub struct Follower {
     positions: LogPositions,
     last_epoch: Option<LeaderEpoch>,
     high_watermark: Offset,
-    /// The leader's, as last told; never applied beyond the own log's end.
+    /// The high watermark that the leader last reported. It is never applied beyond the local log
+    /// end offset.
     leader_high_watermark: Offset,
     parked: bool,
 }
 
-/// Where a follower stands: what its next fetch says (KIP-595).
+/// The position that a follower sends in its next fetch request (KIP-595).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FetchPosition {
-    /// The leader epoch that it follows.
+    /// The follower's current leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// Its log end.
+    /// The follower's log end offset.
     pub fetch_offset: Offset,
-    /// Everything below is on its disk.
+    /// The follower's flushed end offset.
     pub flushed_end: Offset,
-    /// The epoch of its last batch.
+    /// The leader epoch of the follower's last batch.
     pub last_fetched_epoch: Option<LeaderEpoch>,
-    /// First offset kept.
+    /// The follower's log start offset.
     pub log_start: Offset,
 }
 
 impl Follower {
-    /// Begins to follow. `last_epoch` is that of the log's last batch; `high_watermark` the one
-    /// that this replica knows, of its last role or its last run.
+    /// Creates a follower. `last_epoch` is the epoch of the log's last batch, and `high_watermark`
+    /// comes from the replica's previous role or previous run.
     ///
-    /// An epoch that the replica led without writing a record is no history: the new leader's records
-    /// may be older, and the log forgets such an epoch when they are appended.
+    /// An epoch in which this replica led without writing a record does not count as `last_epoch`:
+    /// the new leader's records may have an older epoch, and the log drops the empty epoch when it
+    /// appends them.
     pub fn start(
         leader_epoch: LeaderEpoch,
         positions: LogPositions,
@@ -73,11 +75,12 @@ impl Follower {
             leader_high_watermark: high_watermark,
             parked: false,
         };
-        follower.check();
+        follower.debug_assert_valid();
         follower
     }
 
-    /// What to ask the leader for; `None` once only a newer leader epoch can help.
+    /// Returns the position to fetch from, or `None` if fetching is parked until the next leader
+    /// epoch.
     pub fn next_fetch(&self) -> Option<FetchPosition> {
         (!self.parked).then_some(FetchPosition {
             leader_epoch: self.leader_epoch,
@@ -88,22 +91,23 @@ impl Follower {
         })
     }
 
-    /// The epoch that it follows.
+    /// Returns the current leader epoch.
     pub const fn leader_epoch(&self) -> LeaderEpoch {
         self.leader_epoch
     }
 
-    /// How far the log is known to be committed.
+    /// Returns the offset below which the local log is known to be committed.
     pub const fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
 
-    /// How far the leader's log is committed, as last told; this log may end before that.
+    /// Returns the high watermark that the leader last reported, which may exceed the local log end
+    /// offset.
     pub const fn leader_high_watermark(&self) -> Offset {
         self.leader_high_watermark
     }
 
-    /// The replica's log.
+    /// Returns the offsets of the local log.
     pub const fn positions(&self) -> LogPositions {
         self.positions
     }

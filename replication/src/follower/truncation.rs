@@ -1,36 +1,34 @@
-//! Where to truncate a log whose history leaves the leader's (KIP-101, KIP-279).
+//! Computes where to truncate a log that diverges from the leader's (KIP-101, KIP-279).
 
 use trimaran_types::{KafkaError, LeaderEpoch, Offset};
 
 use super::{Action, Follower};
 
 impl Follower {
-    /// The leader says that both may share epoch `epoch`, which ends at `end` in its log.
+    /// Chooses the action for a diverging `epoch` that ends at `end` in the leader's log.
     ///
-    /// Where this replica knows the epoch, it keeps what both have of it. Where it does not, it
-    /// keeps its own smaller epochs whole and asks again: the leader may differ there, too
-    /// (KIP-279).
-    pub(super) fn truncation(
+    /// If the local log has that epoch, the follower keeps the common prefix. Otherwise it keeps
+    /// its earlier epochs in full and fetches again, because those may diverge too (KIP-279).
+    pub(super) fn truncation_action(
         &self,
         epoch: LeaderEpoch,
         end: Offset,
-        end_of: impl FnOnce(LeaderEpoch) -> Option<(LeaderEpoch, Offset)>,
+        end_offset_for_epoch: impl FnOnce(LeaderEpoch) -> Option<(LeaderEpoch, Offset)>,
     ) -> Action {
         let log_end = self.positions.log_end;
-        let to = match end_of(epoch) {
-            Some((own_epoch, own_end)) if own_epoch == epoch => own_end.min(end),
-            Some((_, own_end)) => own_end,
+        let to = match end_offset_for_epoch(epoch) {
+            Some((local_epoch, local_end)) if local_epoch == epoch => local_end.min(end),
+            Some((_, local_end)) => local_end,
             None => end,
         };
         if to >= log_end {
-            // The leader sees a difference that this log does not have. Truncating nothing and asking
-            // at once would spin.
-            return Action::Pause {
+            // There is nothing to truncate, so retrying immediately would cause a busy loop.
+            return Action::BackOff {
                 error: KafkaError::CorruptMessage,
             };
         }
         if to < self.positions.log_start {
-            return Action::StartAt { at: to };
+            return Action::TruncateFullyAndStartAt { at: to };
         }
         Action::TruncateTo {
             to,

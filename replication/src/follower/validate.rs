@@ -1,9 +1,9 @@
-//! The invariants at the head of this module.
+//! Checks the invariants that the `follower` module documents.
 
 use super::Follower;
 use crate::LogPositions;
 
-/// The invariant that a follower breaks.
+/// A violated follower invariant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidFollower {
     /// The log's bounds contradict each other.
@@ -29,8 +29,9 @@ impl Follower {
         Ok(())
     }
 
-    /// Debug builds stop at the first broken invariant, where it can still be explained.
-    pub(super) fn check(&self) {
+    /// Panics in debug builds if an invariant is violated, so that the failure points at the event
+    /// that caused it.
+    pub(super) fn debug_assert_valid(&self) {
         debug_assert_eq!(self.validate(), Ok(()), "{self:?}");
     }
 }

@@ -4,43 +4,44 @@ use trimaran_types::{KafkaError, Offset};
 
 use super::IsrProposal;
 
-/// Names one append that waits for its answer; chosen by the owner, never used twice.
+/// Identifies an append that awaits its result. The owner assigns it and never reuses it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WaiterId(pub u64);
 
-/// Whether a refused append may have taken effect.
+/// Whether a rejected append may have taken effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
-    /// Surely not: it may be tried again elsewhere.
+    /// Nothing was written, so the append can safely be retried elsewhere.
     NothingWritten,
     /// The records are in this log and may, or may not, become committed.
     Unknown,
 }
 
-/// One effect, to be carried out in the order given.
+/// An effect for the owner to execute. Actions must be executed in the order returned.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// Consumers may read up to here now.
+    /// Advance the high watermark, which makes more records visible to consumers.
     AdvanceHighWatermark {
         /// The new high watermark.
         to: Offset,
     },
-    /// Tell the waiter that its records are as safe as it asked for.
+    /// Acknowledge an append: its records have the requested durability.
     Acknowledge {
         /// The waiter.
         waiter: WaiterId,
         /// Offset of its first record.
         base_offset: Offset,
     },
-    /// Tell the waiter that it gets no acknowledgement.
-    Refuse {
+    /// Fail an append.
+    Reject {
         /// The waiter.
         waiter: WaiterId,
-        /// Why.
+        /// The cause.
         error: KafkaError,
-        /// What became of its records.
+        /// Whether the records may have been written.
         outcome: Outcome,
     },
-    /// Ask the controllers for another ISR; the answer comes back as an event.
+    /// Propose a new ISR to the controllers, and pass the result to
+    /// [`Leader::on_isr_response`](super::Leader::on_isr_response).
     ProposeIsr(IsrProposal),
 }

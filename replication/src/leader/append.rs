@@ -1,32 +1,33 @@
-//! Appends: admitted before the write, counted after it.
+//! Admits appends before the write and tracks them after it.
 //!
-//! The minimum ISR is checked twice, as Kafka does: here before anything is written, and again by
-//! the high watermark, which stands still below the minimum (KIP-966).
+//! As in Kafka, the minimum ISR is enforced twice: before anything is written, and again by the
+//! high watermark, which does not advance while the ISR is below the minimum (KIP-966).
 
 use trimaran_types::{KafkaError, MonotonicTime, Offset};
 
 use super::{Action, Leader, WaiterId};
 
-/// One append that is in the leader's log.
+/// An append that was written to the leader's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Appended {
-    /// Who waits.
+    /// Identifies the append in the resulting actions.
     pub waiter: WaiterId,
-    /// When it gives up; `None` when it only waits for the leader's own write.
+    /// When the append times out, or `None` if it waits only for the leader's write.
     pub deadline: Option<MonotonicTime>,
     /// Offset of its first record.
     pub base_offset: Offset,
     /// First offset after its last record.
     pub end: Offset,
-    /// What it added to the log, in bytes.
+    /// The number of bytes added to the log.
     pub bytes: u64,
 }
 
 impl Leader {
-    /// Whether an append may be written now. `wait_for_isr` is `acks=all`.
+    /// Checks whether an append may be written now. `wait_for_isr` means `acks=all`.
     ///
     /// # Errors
-    /// `NOT_ENOUGH_REPLICAS`: the committed ISR is below the minimum; nothing may be written.
+    /// Returns `NOT_ENOUGH_REPLICAS` if `wait_for_isr` is set and the committed ISR is below the
+    /// minimum.
     pub fn admit(&self, wait_for_isr: bool) -> Result<(), KafkaError> {
         if wait_for_isr && self.is_under_min_isr() {
             return Err(KafkaError::NotEnoughReplicas);
@@ -34,41 +35,42 @@ impl Leader {
         Ok(())
     }
 
-    /// An admitted append is in the log; appends are told in the order of their offsets, but for
-    /// repetitions of earlier ones, which the log did not write again.
+    /// Records that an admitted append was written. The owner reports appends in offset order,
+    /// except for duplicates, which the log does not write again.
     ///
-    /// Without a deadline it is acknowledged at once (`acks=1`), else when the high watermark has
-    /// passed it. A repetition is no exception: that the leader has the records says nothing about
-    /// the others (P-ONCE and P-ACKED together).
-    pub fn appended(&mut self, now: MonotonicTime, appended: Appended, actions: &mut Vec<Action>) {
-        self.note_level_members(now);
-        if appended.end > self.positions.log_end {
-            self.positions.log_end = appended.end;
+    /// An append without a deadline (`acks=1`) is acknowledged immediately, and any other once the
+    /// high watermark passes it. This includes duplicates, because the followers may not have the
+    /// original records yet (P-ONCE and P-ACKED).
+    pub fn on_append(&mut self, now: MonotonicTime, on_append: Appended, actions: &mut Vec<Action>) {
+        self.mark_caught_up_members(now);
+        if on_append.end > self.positions.log_end {
+            self.positions.log_end = on_append.end;
             let bytes_max = self.settings.lag_bytes_max;
-            self.backlog.grown(appended.end, appended.bytes, bytes_max);
+            self.backlog.record_append(on_append.end, on_append.bytes, bytes_max);
         }
-        match appended.deadline {
-            Some(deadline) if appended.end > self.high_watermark => {
-                self.waiters.push(&appended, deadline);
+        match on_append.deadline {
+            Some(deadline) if on_append.end > self.high_watermark => {
+                self.waiters.push(&on_append, deadline);
             }
             _ => actions.push(Action::Acknowledge {
-                waiter: appended.waiter,
-                base_offset: appended.base_offset,
+                waiter: on_append.waiter,
+                base_offset: on_append.base_offset,
             }),
         }
         self.advance_high_watermark(now, actions);
-        self.check();
+        self.debug_assert_valid();
     }
 
-    /// Members of the ISR that hold the whole log lack nothing until now, however long ago they
-    /// were last heard: a follower of an idle partition repeats a fetch that need not be counted.
-    /// From here on they have the lag time to show that they live.
-    pub(super) fn note_level_members(&mut self, now: MonotonicTime) {
+    /// Marks the ISR members that have the whole log as caught up at `now`.
+    ///
+    /// The repeated fetches of an idle partition need not reach the state machine, so the last
+    /// recorded fetch may be old. Each such member has the full lag time from `now` to fetch again.
+    pub(super) fn mark_caught_up_members(&mut self, now: MonotonicTime) {
         let log_end = self.positions.log_end;
         for (id, follower) in self.followers.iter_mut() {
             let in_isr = self.committed.isr.contains(id);
-            if in_isr && follower.counted(self.settings.durability) == Some(log_end) {
-                follower.was_level(now);
+            if in_isr && follower.effective_end(self.settings.durability) == Some(log_end) {
+                follower.mark_caught_up(now);
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Changes that come from the metadata log, within one leader epoch.
+//! Applies changes from the metadata log within one leader epoch.
 
 use trimaran_types::{BrokerId, MonotonicTime};
 
@@ -8,11 +8,11 @@ use super::{Action, Leader, LeaderSettings};
 use crate::{CommittedState, Durability, Peers};
 
 impl Leader {
-    /// The partition's state was committed anew.
+    /// Applies a newly committed partition state, which resolves any pending ISR proposal.
     ///
-    /// A newer state ends what was in flight. An older one, and one of another leader epoch, is
-    /// ignored: the owner ends this leadership for the latter.
-    pub fn state_committed(
+    /// An older state is ignored. So is a state with another leader epoch, for which the owner
+    /// replaces this `Leader`.
+    pub fn on_state_committed(
         &mut self,
         now: MonotonicTime,
         state: CommittedState,
@@ -24,19 +24,20 @@ impl Leader {
             return;
         }
         let replicas = state.replicas.iter().copied();
-        self.followers.keep(replicas.filter(|it| *it != self.own));
-        self.forget_lost_members(&state.isr);
-        self.begin_lag_of_new_members(now, &state.isr);
+        self.followers.set_replicas(replicas.filter(|replica| *replica != self.local_id));
+        self.reset_removed_members(&state.isr);
+        self.start_lag_timer_for_new_members(now, &state.isr);
         self.committed = state;
         self.isr_state = IsrState::Committed;
-        self.propose_end_of_move(actions);
+        self.propose_reassignment_completion(actions);
         self.advance_high_watermark(now, actions);
-        self.check();
+        self.debug_assert_valid();
     }
 
-    /// A replica that was taken out of the ISR is on its way back only when it fetches again. It may be dead: that
-    /// its broker is fenced is committed after all partitions of that broker.
-    fn forget_lost_members(&mut self, isr: &[BrokerId]) {
+    /// Resets the progress of replicas that left the ISR, so that they do not count as rejoining
+    /// until they fetch again. Such a replica may be dead yet still appear active, because the
+    /// fencing of a broker is committed after the changes to all its partitions.
+    fn reset_removed_members(&mut self, isr: &[BrokerId]) {
         for (id, follower) in self.followers.iter_mut() {
             if self.committed.isr.contains(id) && !isr.contains(id) {
                 *follower = FollowerProgress::unknown(None);
@@ -44,23 +45,24 @@ impl Leader {
         }
     }
 
-    /// A replica that joins the ISR has the lag limit's time from then on.
+    /// Gives each new ISR member the full lag time, starting at `now`.
     ///
-    /// It joined because it has all that is committed, which may be far behind the log's end of a
-    /// partition whose producers do not wait for it. Counted from an older moment, it would be put
-    /// out at once and let in at its next fetch, for ever.
-    fn begin_lag_of_new_members(&mut self, now: MonotonicTime, isr: &[BrokerId]) {
+    /// A replica joins at the high watermark, which may be far below the log end offset if
+    /// producers do not use `acks=all`. With an older timestamp it would be removed immediately and
+    /// rejoin at its next fetch, indefinitely.
+    fn start_lag_timer_for_new_members(&mut self, now: MonotonicTime, isr: &[BrokerId]) {
         for (id, follower) in self.followers.iter_mut() {
             if isr.contains(id) && !self.committed.isr.contains(id) {
-                follower.joined(now);
+                follower.on_isr_join(now);
             }
         }
     }
 
-    /// Brokers were registered, fenced, unfenced, or are shutting down.
+    /// Applies a change in broker state: registration, fencing, unfencing or shutdown.
     ///
-    /// A new registration voids what its predecessor told: the broker may have lost its disk.
-    pub fn peers_changed(&mut self, now: MonotonicTime, peers: Peers, actions: &mut Vec<Action>) {
+    /// A new registration invalidates the progress reported under the old one, because the broker
+    /// may have lost its disk.
+    pub fn on_peers_changed(&mut self, now: MonotonicTime, peers: Peers, actions: &mut Vec<Action>) {
         for (id, follower) in self.followers.iter_mut() {
             let registered = peers.get(id).map(|peer| peer.broker_epoch);
             if follower.broker_epoch().is_some() && follower.broker_epoch() < registered {
@@ -69,20 +71,21 @@ impl Leader {
         }
         self.peers = peers;
         self.advance_high_watermark(now, actions);
-        self.check();
+        self.debug_assert_valid();
     }
 
-    /// The topic's or the broker's settings changed.
+    /// Applies changed topic or broker settings.
     ///
-    /// Who lacked nothing by what counted so far has the lag time to show the same by what counts
-    /// now: on an idle partition it was last heard long ago, and of its disk nothing at all.
-    pub fn settings_changed(
+    /// A follower that was caught up under the old settings gets the full lag time to catch up
+    /// under the new ones. On an idle partition its last recorded fetch may be old, and it may not
+    /// have reported its flushed end offset.
+    pub fn on_settings_changed(
         &mut self,
         now: MonotonicTime,
         settings: LeaderSettings,
         actions: &mut Vec<Action>,
     ) {
-        self.note_level_members(now);
+        self.mark_caught_up_members(now);
         if settings.durability == Durability::Synced
             && self.settings.durability == Durability::Written
         {
@@ -90,6 +93,6 @@ impl Leader {
         }
         self.settings = settings;
         self.advance_high_watermark(now, actions);
-        self.check();
+        self.debug_assert_valid();
     }
 }

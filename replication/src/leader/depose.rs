@@ -1,14 +1,14 @@
-//! The end of a leadership.
+//! Ends a leader epoch.
 
 use trimaran_types::KafkaError;
 
 use super::{Action, Leader};
 
 impl Leader {
-    /// Ends the leadership: nothing that waits is acknowledged (P-ONE-LEADER).
+    /// Steps down and rejects all pending appends (P-ONE-LEADER).
     ///
-    /// The records stay in the log; the next leader's history decides about them.
+    /// Their records stay in the log, and survive only if the next leader has them.
     pub fn depose(self) -> Vec<Action> {
-        self.suspend().end_with(KafkaError::NotLeaderOrFollower)
+        self.suspend().reject_all(KafkaError::NotLeaderOrFollower)
     }
 }

@@ -1,32 +1,34 @@
-//! A follower fetches: its history is compared, its position counted, the ISR perhaps widened.
+//! Handles a follower's fetch: checks for divergence, records the follower's position and may
+//! expand the ISR.
 
 use trimaran_types::{KafkaError, LeaderEpoch, MonotonicTime, Offset};
 
 use super::progress::FollowerProgress;
-use super::{Action, FetchAnswer, FollowerFetch, Leader};
+use super::{Action, FetchDecision, FollowerFetch, Leader};
 
 impl Leader {
-    /// A follower asks for records and so tells where it stands.
+    /// Handles a follower's fetch request, which also reports the follower's position.
     ///
-    /// `end_of` looks an epoch up in the leader's own history: the largest known epoch not above
-    /// it, and where that one ends; `None` when the epoch is above all known ones (KIP-101, KIP-279).
-    /// A position is counted only when the history up to it is the leader's own.
-    pub fn fetched(
+    /// `end_offset_for_epoch` returns the largest epoch in the leader's log that is not above its
+    /// argument, with that epoch's end offset. It returns `None` if the argument is above all known
+    /// epochs (KIP-101, KIP-279). The position is recorded only if the follower's log does not
+    /// diverge.
+    pub fn on_fetch(
         &mut self,
         now: MonotonicTime,
         fetch: &FollowerFetch,
-        end_of: impl FnOnce(LeaderEpoch) -> Option<(LeaderEpoch, Offset)>,
+        end_offset_for_epoch: impl FnOnce(LeaderEpoch) -> Option<(LeaderEpoch, Offset)>,
         actions: &mut Vec<Action>,
-    ) -> FetchAnswer {
-        if let Err(error) = self.accept(fetch) {
-            return FetchAnswer::Refused(error);
+    ) -> FetchDecision {
+        if let Err(error) = self.validate_fetch(fetch) {
+            return FetchDecision::Rejected(error);
         }
-        if let Some(answer) = diverging(fetch, end_of) {
-            return answer;
+        if let Some(decision) = check_divergence(fetch, end_offset_for_epoch) {
+            return decision;
         }
         let readable = self.positions.log_start..=self.positions.log_end;
         if !readable.contains(&fetch.fetch_offset) {
-            return FetchAnswer::Refused(KafkaError::OffsetOutOfRange);
+            return FetchDecision::Rejected(KafkaError::OffsetOutOfRange);
         }
         if let Some(copy_again) = self.check_purges(fetch) {
             // The follower is about to discard its log, so its earlier position must not delay the high watermark.
@@ -37,27 +39,27 @@ impl Leader {
         }
         let log_end = self.positions.log_end;
         if let Some(follower) = self.followers.get_mut(&fetch.replica) {
-            follower.fetched(now, fetch, log_end, self.settings.durability);
+            follower.on_fetch(now, fetch, log_end, self.settings.durability);
         }
         self.propose_expansion(now, fetch.replica, actions);
-        self.propose_end_of_move(actions);
+        self.propose_reassignment_completion(actions);
         self.advance_high_watermark(now, actions);
-        self.check();
-        FetchAnswer::Read {
+        self.debug_assert_valid();
+        FetchDecision::Read {
             from: fetch.fetch_offset,
             before: log_end,
         }
     }
 
-    /// Whether this fetch, which found nothing, would be answered alike after a change of the metadata: the follower
-    /// is in sync, and under this registration.
-    pub fn is_settled(&self, fetch: &FollowerFetch) -> bool {
+    /// Returns whether the follower is in the ISR and fetched with its current broker epoch. If so,
+    /// a metadata change would not alter the result of its empty fetch.
+    pub fn is_follower_in_sync(&self, fetch: &FollowerFetch) -> bool {
         let peer = self.peers.get(&fetch.replica);
         self.committed.isr.contains(&fetch.replica)
             && peer.is_some_and(|peer| peer.broker_epoch == fetch.broker_epoch)
     }
 
-    fn accept(&self, fetch: &FollowerFetch) -> Result<(), KafkaError> {
+    fn validate_fetch(&self, fetch: &FollowerFetch) -> Result<(), KafkaError> {
         if fetch.leader_epoch < self.committed.leader_epoch {
             return Err(KafkaError::FencedLeaderEpoch);
         }
@@ -67,26 +69,26 @@ impl Leader {
         let Some(follower) = self.followers.get(&fetch.replica) else {
             return Err(KafkaError::NotLeaderOrFollower);
         };
-        // An epoch above the known one is a registration that this broker has not heard of yet: it
-        // may fetch, and joins the ISR only when the metadata agrees.
-        let known = self.peers.get(&fetch.replica).map(|peer| peer.broker_epoch);
-        if Some(fetch.broker_epoch) < known || Some(fetch.broker_epoch) < follower.broker_epoch() {
+        // A higher broker epoch belongs to a registration that this broker has not seen yet. The
+        // follower may fetch, but joins the ISR only after the metadata shows that epoch.
+        let registered_epoch = self.peers.get(&fetch.replica).map(|peer| peer.broker_epoch);
+        if Some(fetch.broker_epoch) < registered_epoch || Some(fetch.broker_epoch) < follower.broker_epoch() {
             return Err(KafkaError::StaleBrokerEpoch);
         }
         Ok(())
     }
 }
 
-/// Whether the follower's history leaves the leader's (KIP-595).
-fn diverging(
+/// Returns the response to send if the follower's log diverges from the leader's (KIP-595).
+fn check_divergence(
     fetch: &FollowerFetch,
-    end_of: impl FnOnce(LeaderEpoch) -> Option<(LeaderEpoch, Offset)>,
-) -> Option<FetchAnswer> {
+    end_offset_for_epoch: impl FnOnce(LeaderEpoch) -> Option<(LeaderEpoch, Offset)>,
+) -> Option<FetchDecision> {
     let last_fetched_epoch = fetch.last_fetched_epoch?;
-    let Some((epoch, end)) = end_of(last_fetched_epoch) else {
-        // The follower has records of an epoch that this leader has never heard of.
-        return Some(FetchAnswer::Refused(KafkaError::UnknownLeaderEpoch));
+    let Some((epoch, end)) = end_offset_for_epoch(last_fetched_epoch) else {
+        // The follower has records from an epoch that is unknown to this leader.
+        return Some(FetchDecision::Rejected(KafkaError::UnknownLeaderEpoch));
     };
     (epoch < last_fetched_epoch || end < fetch.fetch_offset)
-        .then_some(FetchAnswer::Diverging { epoch, end })
+        .then_some(FetchDecision::Diverging { epoch, end })
 }

@@ -1,43 +1,43 @@
-//! What a follower's fetch says, and what the leader answers.
+//! A follower's fetch request and the leader's decision on it.
 
 use trimaran_types::{BrokerEpoch, BrokerId, KafkaError, LeaderEpoch, Offset};
 
-/// Where a follower stands (KIP-595).
+/// A follower's fetch request, which reports its position (KIP-595).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FollowerFetch {
     /// The follower.
     pub replica: BrokerId,
-    /// Its registration.
+    /// The follower's broker epoch.
     pub broker_epoch: BrokerEpoch,
-    /// The leader epoch that it believes in.
+    /// The follower's current leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// Its log end: the first offset it lacks.
+    /// The follower's log end offset.
     pub fetch_offset: Offset,
-    /// Everything below is on its disk.
+    /// The follower's flushed end offset.
     pub flushed_end: Offset,
-    /// The epoch of its last batch; `None` on an empty log.
+    /// The leader epoch of the follower's last batch, or `None` if its log is empty.
     pub last_fetched_epoch: Option<LeaderEpoch>,
-    /// Its first offset (KIP-107).
+    /// The follower's log start offset (KIP-107).
     pub log_start: Offset,
 }
 
-/// The leader's answer.
+/// How the leader responds to a fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FetchAnswer {
-    /// Records from `from` up to the log's end, if there are any.
+pub enum FetchDecision {
+    /// Send the records from `from` up to the log end offset, if there are any.
     Read {
         /// First offset to send.
         from: Offset,
         /// First offset not to send: the log's end.
         before: Offset,
     },
-    /// The histories differ; the follower truncates and asks again.
+    /// The logs diverge. The follower must truncate and fetch again.
     Diverging {
-        /// The last epoch that both may share.
+        /// The latest epoch that the two logs may have in common.
         epoch: LeaderEpoch,
-        /// Where it ends at the leader.
+        /// The end offset of that epoch in the leader's log.
         end: Offset,
     },
-    /// Nothing, and the follower's position was not counted.
-    Refused(KafkaError),
+    /// The fetch is rejected, and the follower's position was not recorded.
+    Rejected(KafkaError),
 }

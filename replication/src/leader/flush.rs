@@ -1,17 +1,17 @@
-//! The leader's own flushes.
+//! Handles completed flushes of the leader's log.
 
 use trimaran_types::{MonotonicTime, Offset};
 
 use super::{Action, Leader};
 
 impl Leader {
-    /// Everything below `end` is on this broker's disk.
-    pub fn flushed(&mut self, now: MonotonicTime, end: Offset, actions: &mut Vec<Action>) {
+    /// Records that everything below `end` is on this broker's disk.
+    pub fn on_flush(&mut self, now: MonotonicTime, end: Offset, actions: &mut Vec<Action>) {
         let end = end.min(self.positions.log_end);
         if end > self.positions.flushed_end {
             self.positions.flushed_end = end;
             self.advance_high_watermark(now, actions);
         }
-        self.check();
+        self.debug_assert_valid();
     }
 }

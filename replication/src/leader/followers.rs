@@ -1,6 +1,7 @@
-//! [`Followers`]: what is known of each follower, in the order of their ids.
+//! [`Followers`]: the progress of each follower, sorted by broker id.
 //!
-//! A list: a partition has a handful of them, and a broker thousands of partitions. A tree's node has room for eleven.
+//! A `Vec` saves memory: a broker has thousands of partitions with a few followers each, and a
+//! `BTreeMap` node allocates space for eleven entries.
 
 use trimaran_types::BrokerId;
 
@@ -11,7 +12,7 @@ use super::progress::FollowerProgress;
 pub(super) struct Followers(Vec<(BrokerId, FollowerProgress)>);
 
 impl Followers {
-    /// These, each once.
+    /// Creates the list from entries with distinct broker ids.
     pub(super) fn new(followers: impl Iterator<Item = (BrokerId, FollowerProgress)>) -> Self {
         let mut followers: Vec<_> = followers.collect();
         followers.sort_by_key(|(id, _)| *id);
@@ -21,29 +22,30 @@ impl Followers {
 
     pub(super) fn get(&self, id: &BrokerId) -> Option<&FollowerProgress> {
         let mut followers = self.0.iter();
-        followers.find(|(it, _)| it == id).map(|(_, known)| known)
+        followers.find(|(follower_id, _)| follower_id == id).map(|(_, progress)| progress)
     }
 
     pub(super) fn get_mut(&mut self, id: &BrokerId) -> Option<&mut FollowerProgress> {
         let mut followers = self.0.iter_mut();
-        followers.find(|(it, _)| it == id).map(|(_, known)| known)
+        followers.find(|(follower_id, _)| follower_id == id).map(|(_, progress)| progress)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&BrokerId, &FollowerProgress)> {
-        self.0.iter().map(|(id, known)| (id, known))
+        self.0.iter().map(|(id, progress)| (id, progress))
     }
 
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (&BrokerId, &mut FollowerProgress)> {
-        self.0.iter_mut().map(|(id, known)| (&*id, known))
+        self.0.iter_mut().map(|(id, progress)| (&*id, progress))
     }
 
-    /// Forgets all but `ids`, and knows nothing yet of those that are new among them.
-    pub(super) fn keep(&mut self, ids: impl Iterator<Item = BrokerId>) {
-        let before = std::mem::take(&mut self.0);
-        let known = |id: BrokerId| {
-            let known = before.iter().find(|(it, _)| *it == id);
-            known.map_or_else(|| FollowerProgress::unknown(None), |(_, it)| it.clone())
+    /// Replaces the set of followers with `ids`. Existing followers keep their progress, and new
+    /// ones start with unknown progress.
+    pub(super) fn set_replicas(&mut self, ids: impl Iterator<Item = BrokerId>) {
+        let previous = std::mem::take(&mut self.0);
+        let progress_of = |id: BrokerId| {
+            let entry = previous.iter().find(|(follower_id, _)| *follower_id == id);
+            entry.map_or_else(|| FollowerProgress::unknown(None), |(_, it)| it.clone())
         };
-        *self = Self::new(ids.map(|id| (id, known(id))));
+        *self = Self::new(ids.map(|id| (id, progress_of(id))));
     }
 }

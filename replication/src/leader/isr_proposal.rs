@@ -1,4 +1,4 @@
-//! Proposals: who should join or leave the ISR.
+//! Proposes changes to the ISR.
 
 use trimaran_types::{BrokerEpoch, BrokerId, LeaderEpoch, MonotonicTime, PartitionEpoch};
 
@@ -6,50 +6,52 @@ use super::isr_state::IsrState;
 use super::progress::FollowerProgress;
 use super::{Action, Leader};
 
-/// A replica that the leader wants in the ISR.
+/// A member of a proposed ISR.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProposedMember {
     /// The replica's broker.
     pub broker: BrokerId,
-    /// The registration that the leader has seen; `None` for a member that has not fetched in this
-    /// epoch and is in the ISR by the controllers' own word.
+    /// The broker epoch that the leader has seen, or `None` for a member of the committed ISR that
+    /// has not fetched in this leader epoch.
     pub broker_epoch: Option<BrokerEpoch>,
 }
 
 /// What a proposal changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum IsrChange {
-    /// This replica joins: it has caught up.
+    /// Adds a replica that has caught up.
     Expand(BrokerId),
-    /// These leave: they were not caught up for too long.
+    /// Removes replicas that have lagged for too long.
     Shrink(Vec<BrokerId>),
-    /// The ISR stays as it is, under a new partition epoch, so that an attempt to let this replica
-    /// in that had no answer comes too late.
-    Keep {
-        /// Who was to join.
-        without: BrokerId,
+    /// Keeps the ISR but bumps the partition epoch, to fence an earlier expansion that got no
+    /// response.
+    BumpEpoch {
+        /// The replica that the earlier expansion would have added.
+        excluded: BrokerId,
     },
-    /// The ISR stays as it is, and the reassignment, which needs nothing more, may end.
-    EndMove,
+    /// Keeps the ISR and lets the controllers complete the reassignment.
+    CompleteReassignment,
 }
 
-/// An ISR that the leader asks for (KIP-497).
+/// An ISR change that the leader requests (KIP-497).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IsrProposal {
     /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The state that the change is based on; it names the proposal, too.
+    /// The partition epoch that the change is based on. It also identifies the proposal.
     pub partition_epoch: PartitionEpoch,
     /// The whole new ISR, the leader included.
     pub members: Vec<ProposedMember>,
-    /// What differs from the committed one, and so why.
+    /// How the proposal differs from the committed ISR.
     pub change: IsrChange,
 }
 
 impl Leader {
-    /// Asks for `replica` to join, when it has what consumers have seen and what older leaders
-    /// left, and its broker is active under the epoch that fetched (KIP-497). It must not keep, on its
-    /// disk, what was deleted here: a deletion that was answered before would be undone if it led.
+    /// Proposes to add `replica` if it has reached both the high watermark and the start of this
+    /// epoch, and its broker is eligible (KIP-497).
+    ///
+    /// Its log start offset must also have reached the leader's. Otherwise it would undo an
+    /// acknowledged deletion of records if it became the leader.
     pub(super) fn propose_expansion(
         &mut self,
         now: MonotonicTime,
@@ -62,40 +64,41 @@ impl Leader {
         let Some(follower) = self.followers.get(&replica) else {
             return;
         };
-        let floor = self.high_watermark.max(self.epoch_start);
-        let reached = follower.counted(self.settings.durability) >= Some(floor);
-        let has_deleted = follower.log_start() >= Some(self.positions.log_start);
-        let may_join = self.may_join(replica, follower) && self.leaving_know();
-        if reached && has_deleted && may_join {
+        let required_offset = self.high_watermark.max(self.epoch_start);
+        let reached = follower.effective_end(self.settings.durability) >= Some(required_offset);
+        let has_log_start = follower.log_start() >= Some(self.positions.log_start);
+        let may_join = self.is_isr_eligible(replica, follower) && self.removing_replicas_have_fetched();
+        if reached && has_log_start && may_join {
             let mut members = self.committed.isr.clone();
             members.push(replica);
             self.propose(&members, IsrChange::Expand(replica), actions);
         }
     }
 
-    /// Gives the word without which a reassignment takes nobody away who is in sync, when all that stay are.
-    pub(super) fn propose_end_of_move(&mut self, actions: &mut Vec<Action>) {
+    /// Proposes to complete a reassignment once all target replicas are in sync. The controllers
+    /// remove an in-sync replica only after a proposal from the leader.
+    pub(super) fn propose_reassignment_completion(&mut self, actions: &mut Vec<Action>) {
         let state = &self.committed;
-        let has_arrived = |id| state.isr.contains(id) || state.leaving.contains(id);
-        let is_over = !state.leaving.is_empty() && state.replicas.iter().all(has_arrived);
-        if is_over && self.isr_state == IsrState::Committed && self.leaving_know() {
+        let is_in_sync_or_removing = |id| state.isr.contains(id) || state.removing_replicas.contains(id);
+        let is_complete = !state.removing_replicas.is_empty() && state.replicas.iter().all(is_in_sync_or_removing);
+        if is_complete && self.isr_state == IsrState::Committed && self.removing_replicas_have_fetched() {
             let members = state.isr.clone();
-            self.propose(&members, IsrChange::EndMove, actions);
+            self.propose(&members, IsrChange::CompleteReassignment, actions);
         }
     }
 
-    /// Whether those whom a reassignment takes out of the ISR have heard who leads: they have fetched in this
-    /// epoch. Any change that this leader asks for may be the last one of the reassignment.
-    fn leaving_know(&self) -> bool {
-        let mut leaving = self.committed.leaving.iter();
+    /// Returns whether all ISR members that a reassignment removes have fetched in this epoch, and
+    /// so know the leader. This matters because any proposal may complete the reassignment.
+    fn removing_replicas_have_fetched(&self) -> bool {
+        let mut leaving = self.committed.removing_replicas.iter();
         leaving.all(|id| {
             let follower = self.followers.get(id);
             !self.committed.isr.contains(id) || follower.is_none_or(FollowerProgress::has_fetched)
         })
     }
 
-    /// Asks for the followers that are not caught up to leave.
-    pub(super) fn propose_shrinking(&mut self, now: MonotonicTime, actions: &mut Vec<Action>) {
+    /// Proposes to remove the followers that are not caught up.
+    pub(super) fn propose_shrink(&mut self, now: MonotonicTime, actions: &mut Vec<Action>) {
         if !self.may_propose(now) {
             return;
         }
@@ -122,7 +125,7 @@ impl Leader {
         actions: &mut Vec<Action>,
     ) {
         let epoch_of = |broker: BrokerId| {
-            if broker == self.own {
+            if broker == self.local_id {
                 return self.peers.get(&broker).map(|peer| peer.broker_epoch);
             }
             self.followers
@@ -144,7 +147,7 @@ impl Leader {
         };
         self.isr_state = IsrState::Pending {
             proposal: proposal.clone(),
-            is_unanswered: false,
+            has_unresolved_attempt: false,
         };
         actions.push(Action::ProposeIsr(proposal));
     }

@@ -4,18 +4,19 @@ use trimaran_types::BrokerId;
 
 use super::{IsrChange, IsrProposal, Leader};
 
-/// What the leader has asked of the controllers.
+/// The state of the leader's ISR proposal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum IsrState {
-    /// Nothing.
+    /// No proposal is in flight.
     Committed,
-    /// Something; until it is overridden, or surely refused, both the old and the new ISR may be
-    /// in force.
+    /// A proposal is in flight. Either the old or the new ISR may be in effect until the proposal
+    /// is superseded or definitively rejected.
     Pending {
-        /// What.
+        /// The proposal in flight.
         proposal: IsrProposal,
-        /// An attempt had no answer, so a refusal of another one proves nothing about it.
-        is_unanswered: bool,
+        /// Whether an attempt got no response. If so, it may still be applied even if a later
+        /// attempt is rejected.
+        has_unresolved_attempt: bool,
     },
 }
 
@@ -26,15 +27,16 @@ impl Leader {
         followers.filter(|id| self.is_in_maximal_isr(*id)).collect()
     }
 
-    /// Whether the replica may be in the ISR, as far as the leader can know.
+    /// Returns whether the replica is in the committed ISR or may have been added by a pending
+    /// proposal.
     pub(super) fn is_in_maximal_isr(&self, id: BrokerId) -> bool {
         if self.committed.isr.contains(&id) {
             return true;
         }
         match &self.isr_state {
             IsrState::Pending { proposal, .. } => match &proposal.change {
-                IsrChange::Expand(joining) | IsrChange::Keep { without: joining } => *joining == id,
-                IsrChange::Shrink(_) | IsrChange::EndMove => false,
+                IsrChange::Expand(joining) | IsrChange::BumpEpoch { excluded: joining } => *joining == id,
+                IsrChange::Shrink(_) | IsrChange::CompleteReassignment => false,
             },
             IsrState::Committed => false,
         }

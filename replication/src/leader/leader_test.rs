@@ -1,4 +1,4 @@
-//! Tables of events, each with the whole list of actions.
+//! Table-driven tests that check the leader's actions for sequences of events.
 
 mod back_pressure_test;
 mod epochs_test;
@@ -28,7 +28,7 @@ fn ids(ids: &[u32]) -> Vec<BrokerId> {
 fn committed(isr: &[u32], partition_epoch: i32) -> CommittedState {
     CommittedState {
         replicas: ids(&[1, 2, 3]),
-        leaving: Vec::new(),
+        removing_replicas: Vec::new(),
         isr: ids(isr),
         eligible: Vec::new(),
         leader_epoch: EPOCH,
@@ -61,7 +61,7 @@ fn start_with(isr: &[u32], settings: LeaderSettings, log_end: i64) -> Leader {
         log_end: Offset(log_end),
     };
     let start = LeaderStart {
-        own: BrokerId(1),
+        local_id: BrokerId(1),
         committed: committed(isr, 7),
         settings,
         peers: peers(),
@@ -83,14 +83,14 @@ fn fetch(replica: u32, log_end: i64, flushed_end: i64) -> FollowerFetch {
     }
 }
 
-/// Each event and the actions it gives; `Fetch` also fixes the answer to be `Read`.
+/// An input to the leader. `Fetch` also asserts that the decision is `Read`.
 #[derive(Debug, Clone)]
 enum Event {
-    /// One record at the offset, waiting until the deadline (`acks=all`) or not (`acks=1`).
+    /// Appends one record at the offset, with a deadline (`acks=all`) or without (`acks=1`).
     Append(i64, Option<u64>),
     Flushed(i64),
     Fetch(u32, i64, i64),
-    Answer(i32, IsrAnswer),
+    IsrResult(i32, IsrResponse),
     State(CommittedState),
     Settings(LeaderSettings),
     Peers(Peers),
@@ -110,27 +110,27 @@ fn apply(leader: &mut Leader, now: u64, event: Event) -> Vec<Action> {
                 end: Offset(offset + 1),
                 bytes: 100,
             };
-            leader.appended(now, appended, &mut actions);
+            leader.on_append(now, appended, &mut actions);
         }
-        Event::Flushed(end) => leader.flushed(now, Offset(end), &mut actions),
+        Event::Flushed(end) => leader.on_flush(now, Offset(end), &mut actions),
         Event::Fetch(replica, log_end, flushed_end) => {
             let fetch = fetch(replica, log_end, flushed_end);
-            let answer = leader.fetched(now, &fetch, |_| None, &mut actions);
+            let response = leader.on_fetch(now, &fetch, |_| None, &mut actions);
             let before = leader.positions().log_end;
             assert_eq!(
-                answer,
-                FetchAnswer::Read {
+                response,
+                FetchDecision::Read {
                     from: Offset(log_end),
                     before
                 }
             );
         }
-        Event::Answer(base, answer) => {
-            leader.isr_answered(now, PartitionEpoch(base), answer, &mut actions);
+        Event::IsrResult(base, response) => {
+            leader.on_isr_response(now, PartitionEpoch(base), response, &mut actions);
         }
-        Event::State(state) => leader.state_committed(now, state, &mut actions),
-        Event::Settings(settings) => leader.settings_changed(now, settings, &mut actions),
-        Event::Peers(peers) => leader.peers_changed(now, peers, &mut actions),
+        Event::State(state) => leader.on_state_committed(now, state, &mut actions),
+        Event::Settings(settings) => leader.on_settings_changed(now, settings, &mut actions),
+        Event::Peers(peers) => leader.on_peers_changed(now, peers, &mut actions),
         Event::Tick => leader.tick(now, &mut actions),
     }
     actions
@@ -156,9 +156,9 @@ fn ack(offset: i64) -> Action {
     }
 }
 
-fn refuse(offset: i64, error: KafkaError) -> Action {
+fn reject(offset: i64, error: KafkaError) -> Action {
     let waiter = WaiterId(u64::try_from(offset).unwrap());
-    Action::Refuse {
+    Action::Reject {
         waiter,
         error,
         outcome: Outcome::Unknown,
@@ -187,12 +187,12 @@ fn a_record_is_acknowledged_when_it_is_synced_on_the_whole_isr() {
             (1, Event::Append(0, Some(1_000)), vec![]),
             (2, Event::Fetch(2, 0, 0), vec![]),
             (2, Event::Fetch(3, 0, 0), vec![]),
-            // Both followers have it in memory: not enough.
+            // Both followers have the record only in memory, which is not enough.
             (3, Event::Fetch(2, 1, 0), vec![]),
             (3, Event::Fetch(3, 1, 0), vec![]),
             (4, Event::Fetch(2, 1, 1), vec![]),
             (4, Event::Fetch(3, 1, 1), vec![]),
-            // Mutant "acknowledge before the leader's own fsync" dies here.
+            // This row fails if the leader acknowledges before its own fsync.
             (5, Event::Flushed(1), vec![advance(1), ack(0)]),
             (6, Event::Flushed(1), vec![]),
         ],
@@ -217,8 +217,8 @@ fn written_durability_counts_log_ends() {
 }
 
 #[test]
-fn a_silent_member_of_the_isr_holds_the_high_watermark() {
-    // Mutant "high watermark from the leader's own end" dies here.
+fn isr_member_that_does_not_fetch_blocks_the_high_watermark() {
+    // Fails if the high watermark is computed from the leader's position alone.
     let mut leader = start_with(&[1, 2, 3], SYNCED, 0);
     run(
         &mut leader,
@@ -231,7 +231,7 @@ fn a_silent_member_of_the_isr_holds_the_high_watermark() {
             (
                 100,
                 Event::Tick,
-                vec![refuse(0, KafkaError::RequestTimedOut)],
+                vec![reject(0, KafkaError::RequestTimedOut)],
             ),
             (101, Event::Fetch(3, 1, 1), vec![advance(1)]),
             (102, Event::Fetch(3, 2, 2), vec![advance(2)]),
@@ -247,8 +247,8 @@ fn minimum_isr_is_checked_at_append_and_holds_the_high_watermark() {
         vec![
             (1, Event::Append(0, Some(500)), vec![]),
             (2, Event::Flushed(1), vec![]),
-            // The controllers fence broker 2: only the leader is in sync. Mutant "minimum only at
-            // append" would acknowledge here.
+            // The controllers fence broker 2, leaving only the leader in sync. This row fails if
+            // the minimum ISR is checked only on append.
             (3, Event::State(committed(&[1], 8)), vec![]),
         ],
     );
@@ -263,9 +263,9 @@ fn minimum_isr_is_checked_at_append_and_holds_the_high_watermark() {
             (
                 500,
                 Event::Tick,
-                vec![refuse(0, KafkaError::NotEnoughReplicasAfterAppend)],
+                vec![reject(0, KafkaError::NotEnoughReplicasAfterAppend)],
             ),
-            // A smaller minimum sets what is held free.
+            // Lowering the minimum ISR lets the high watermark advance.
             (
                 501,
                 Event::Settings(LeaderSettings {
@@ -279,7 +279,7 @@ fn minimum_isr_is_checked_at_append_and_holds_the_high_watermark() {
 }
 
 #[test]
-fn a_replica_alone_in_sync_waits_for_nobody() {
+fn sole_isr_member_acknowledges_after_its_own_flush() {
     let settings = LeaderSettings {
         min_isr: 1,
         ..SYNCED
@@ -296,26 +296,26 @@ fn a_replica_alone_in_sync_waits_for_nobody() {
 }
 
 #[test]
-fn a_fetch_of_another_history_is_answered_with_the_divergence() {
+fn fetch_from_a_divergent_log_returns_the_diverging_epoch() {
     let history = |epoch: LeaderEpoch| match epoch.0 {
         i32::MIN..=2 => Some((epoch, Offset(0))),
         3 | 4 => Some((LeaderEpoch(3), Offset(6))),
         5 => Some((LeaderEpoch(5), Offset(10))),
         _ => None,
     };
-    let diverging = |epoch, end| FetchAnswer::Diverging {
+    let diverging = |epoch, end| FetchDecision::Diverging {
         epoch: LeaderEpoch(epoch),
         end: Offset(end),
     };
-    let read = |from| FetchAnswer::Read {
+    let read = |from| FetchDecision::Read {
         from: Offset(from),
         before: Offset(10),
     };
-    let refused = FetchAnswer::Refused;
+    let rejected = FetchDecision::Rejected;
     let mut leader = start_with(&[1, 2, 3], SYNCED, 10);
     for (current, offset, last, expected) in [
-        (4, 0, None, refused(KafkaError::FencedLeaderEpoch)),
-        (6, 0, None, refused(KafkaError::UnknownLeaderEpoch)),
+        (4, 0, None, rejected(KafkaError::FencedLeaderEpoch)),
+        (6, 0, None, rejected(KafkaError::UnknownLeaderEpoch)),
         (5, 6, Some(3), read(6)),
         (5, 5, Some(3), read(5)),
         (5, 10, Some(5), read(10)),
@@ -324,8 +324,8 @@ fn a_fetch_of_another_history_is_answered_with_the_divergence() {
         (5, 6, Some(4), diverging(3, 6)),
         (5, 8, Some(4), diverging(3, 6)),
         (5, 11, Some(5), diverging(5, 10)),
-        (5, 11, None, refused(KafkaError::OffsetOutOfRange)),
-        (5, 6, Some(6), refused(KafkaError::UnknownLeaderEpoch)),
+        (5, 11, None, rejected(KafkaError::OffsetOutOfRange)),
+        (5, 6, Some(6), rejected(KafkaError::UnknownLeaderEpoch)),
         (5, 1, Some(1), diverging(1, 0)),
     ] {
         let fetch = FollowerFetch {
@@ -335,34 +335,34 @@ fn a_fetch_of_another_history_is_answered_with_the_divergence() {
         };
         let before = leader.followers.clone();
         let mut actions = Vec::new();
-        let answer = leader.fetched(at(1), &fetch, history, &mut actions);
-        assert_eq!((answer, actions), (expected, vec![]), "{fetch:?}");
-        if !matches!(expected, FetchAnswer::Read { .. }) {
+        let response = leader.on_fetch(at(1), &fetch, history, &mut actions);
+        assert_eq!((response, actions), (expected, vec![]), "{fetch:?}");
+        if !matches!(expected, FetchDecision::Read { .. }) {
             assert_eq!(
                 leader.followers, before,
-                "a refused position was counted: {fetch:?}"
+                "the position of a rejected fetch was recorded: {fetch:?}"
             );
         }
     }
 }
 
 #[test]
-fn a_new_leader_knows_no_more_than_its_disk() {
+fn initial_high_watermark_is_capped_at_the_flushed_end() {
     let positions = LogPositions {
         log_start: Offset(0),
         flushed_end: Offset(3),
         log_end: Offset(8),
     };
     let start = |high_watermark| LeaderStart {
-        own: BrokerId(1),
+        local_id: BrokerId(1),
         committed: committed(&[1, 2], 7),
         settings: SYNCED,
         peers: peers(),
         positions,
         high_watermark: Offset(high_watermark),
     };
-    for (known, expected) in [(0, 0), (2, 2), (5, 3), (90, 3)] {
-        let (leader, actions) = Leader::start(at(0), start(known));
+    for (initial, expected) in [(0, 0), (2, 2), (5, 3), (90, 3)] {
+        let (leader, actions) = Leader::start(at(0), start(initial));
         assert_eq!(
             (leader.high_watermark(), actions),
             (Offset(expected), vec![])

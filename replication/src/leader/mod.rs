@@ -27,7 +27,7 @@ mod fetch_messages;
 mod flush;
 mod followers;
 mod high_watermark;
-mod isr_answer;
+mod isr_response;
 mod isr_proposal;
 mod isr_state;
 mod lagging;
@@ -44,8 +44,8 @@ use trimaran_types::{BrokerId, LeaderEpoch, MonotonicTime, Offset, PartitionEpoc
 
 pub use action::{Action, Outcome, WaiterId};
 pub use append::Appended;
-pub use fetch_messages::{FetchAnswer, FollowerFetch};
-pub use isr_answer::IsrAnswer;
+pub use fetch_messages::{FetchDecision, FollowerFetch};
+pub use isr_response::IsrResponse;
 pub use isr_proposal::{IsrChange, IsrProposal, ProposedMember};
 pub use settings::LeaderSettings;
 pub use suspended::Suspended;
@@ -61,55 +61,57 @@ use crate::{CommittedState, LogPositions, Peers};
 /// The leader's side of a partition during one leader epoch.
 #[derive(Debug)]
 pub struct Leader {
-    own: BrokerId,
+    local_id: BrokerId,
     committed: CommittedState,
     isr_state: IsrState,
     settings: LeaderSettings,
     peers: Peers,
     positions: LogPositions,
     high_watermark: Offset,
-    /// Where this epoch began: a follower below it may not have the older leaders' records.
+    /// The start offset of this epoch. A follower below it may lack records from earlier leaders.
     epoch_start: Offset,
-    /// The high watermark when "synced" began to count; it may lie above the flushed end.
+    /// The high watermark at the time when `Durability::Synced` took effect. It may exceed the
+    /// flushed end offset.
     synced_above: Offset,
     followers: Followers,
     purges: Purges,
-    /// What this leadership has appended, in bytes.
+    /// The bytes appended in this leader epoch.
     backlog: Backlog,
     waiters: Waiters,
-    /// No ISR change is proposed before this, so that a refused one is not repeated at once.
+    /// The earliest time for the next ISR proposal, so that a rejected one is not retried
+    /// immediately.
     proposals_resume_at: MonotonicTime,
 }
 
-/// What a leader starts from.
+/// The initial state of a leader.
 #[derive(Debug, Clone)]
 pub struct LeaderStart {
     /// This broker.
-    pub own: BrokerId,
-    /// The partition as committed; its leader epoch is the one that begins.
+    pub local_id: BrokerId,
+    /// The committed partition state, which has the new leader epoch.
     pub committed: CommittedState,
-    /// Its settings.
+    /// The partition's replication settings.
     pub settings: LeaderSettings,
-    /// The brokers that host it.
+    /// The brokers that host the partition.
     pub peers: Peers,
     /// This replica's log.
     pub positions: LogPositions,
-    /// The high watermark that this replica knows, of its time as a follower or of its last run.
+    /// The last known high watermark, from the replica's time as a follower or its previous run.
     pub high_watermark: Offset,
 }
 
 impl Leader {
-    /// Begins a leadership. The log's end is where the epoch begins.
+    /// Starts a leader epoch at the current log end offset.
     ///
-    /// Members of the ISR count as caught up now; no other replica does (KIP-966).
-    /// Actions may follow at once: a replica that is alone in sync has nobody to wait for.
+    /// Initially only ISR members count as caught up (KIP-966). The call may already return
+    /// actions: for example, the only in-sync replica can advance the high watermark immediately.
     pub fn start(now: MonotonicTime, start: LeaderStart) -> (Self, Vec<Action>) {
-        Self::begin(now, start, Waiters::default())
+        Self::start_with_waiters(now, start, Waiters::default())
     }
 
-    fn begin(now: MonotonicTime, start: LeaderStart, waiters: Waiters) -> (Self, Vec<Action>) {
+    fn start_with_waiters(now: MonotonicTime, start: LeaderStart, waiters: Waiters) -> (Self, Vec<Action>) {
         let LeaderStart {
-            own,
+            local_id,
             committed,
             settings,
             peers,
@@ -119,18 +121,18 @@ impl Leader {
         let followers = committed
             .replicas
             .iter()
-            .filter(|replica| **replica != own)
+            .filter(|replica| **replica != local_id)
             .map(|replica| {
                 let in_sync = committed.isr.contains(replica);
                 (*replica, FollowerProgress::unknown(in_sync.then_some(now)))
             });
         let followers = Followers::new(followers);
-        let counted = settings
+        let effective_end = settings
             .durability
-            .counted(positions.flushed_end, positions.log_end);
-        let high_watermark = high_watermark.min(counted).max(positions.log_start);
+            .effective_end(positions.flushed_end, positions.log_end);
+        let high_watermark = high_watermark.min(effective_end).max(positions.log_start);
         let mut leader = Self {
-            own,
+            local_id,
             committed,
             isr_state: IsrState::Committed,
             settings,
@@ -141,50 +143,50 @@ impl Leader {
             synced_above: high_watermark,
             followers,
             purges: Purges::default(),
-            backlog: Backlog::begin(positions.log_end),
+            backlog: Backlog::new(positions.log_end),
             waiters,
             proposals_resume_at: now,
         };
         let mut actions = Vec::new();
-        leader.propose_end_of_move(&mut actions);
+        leader.propose_reassignment_completion(&mut actions);
         leader.advance_high_watermark(now, &mut actions);
-        leader.check();
+        leader.debug_assert_valid();
         (leader, actions)
     }
 
-    /// The epoch of this leadership.
+    /// Returns the leader epoch.
     pub const fn leader_epoch(&self) -> LeaderEpoch {
         self.committed.leader_epoch
     }
 
-    /// The epoch of the partition's state that this leader acts on.
+    /// Returns the partition epoch of the committed state.
     pub const fn partition_epoch(&self) -> PartitionEpoch {
         self.committed.partition_epoch
     }
 
-    /// The committed in-sync replicas.
+    /// Returns the committed ISR.
     pub fn isr(&self) -> &[BrokerId] {
         &self.committed.isr
     }
 
-    /// First offset that consumers may not read yet.
+    /// Returns the first offset that consumers may not read yet.
     pub const fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
 
-    /// The leader's own log.
+    /// Returns the offsets of the leader's log.
     pub const fn positions(&self) -> LogPositions {
         self.positions
     }
 
-    /// Where this epoch began. While the high watermark lies below, the end of what is committed is
-    /// not known yet (KIP-207).
+    /// Returns the start offset of this epoch. Until the high watermark reaches it, the true end of
+    /// the committed records is unknown (KIP-207).
     pub const fn epoch_start(&self) -> Offset {
         self.epoch_start
     }
 
-    /// How many appends wait for their acknowledgement.
-    pub fn waiting(&self) -> usize {
+    /// Returns the number of appends that await acknowledgement.
+    pub fn waiter_count(&self) -> usize {
         self.waiters.len()
     }
 }

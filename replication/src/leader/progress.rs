@@ -1,59 +1,59 @@
-//! [`FollowerProgress`]: how far one follower has come, as its fetches tell.
+//! [`FollowerProgress`]: the replication progress that one follower reports in its fetches.
 
 use trimaran_types::{BrokerEpoch, MonotonicTime, Offset};
 
 use super::{FollowerFetch, LeaderSettings};
 use crate::Durability;
 
-/// One follower, seen from the leader.
+/// The leader's view of one follower.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct FollowerProgress {
-    /// The registration that fetched last.
+    /// The broker epoch of the latest fetch.
     broker_epoch: Option<BrokerEpoch>,
-    /// Where its log began and ended at its last fetch; unknown before the first one.
-    ends: Option<Ends>,
-    /// Ends of the leader's log that it has still to reach.
-    goals: Option<Goals>,
-    /// The last moment at which it lacked nothing, or joined the ISR.
+    /// The follower's log offsets at its latest fetch, or `None` before the first.
+    offsets: Option<ReportedOffsets>,
+    /// Earlier log end offsets of the leader that the follower has yet to reach.
+    targets: Option<CatchUpTargets>,
+    /// The last time that the follower was caught up or joined the ISR.
     last_caught_up: Option<MonotonicTime>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Ends {
+struct ReportedOffsets {
     start: Offset,
     flushed: Offset,
     log: Offset,
 }
 
-/// Where the leader's log ended at one of the follower's fetches.
+/// The leader's log end offset at the time of a fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Goal {
+struct CatchUpTarget {
     at: MonotonicTime,
     end: Offset,
 }
 
-/// Two suffice: the newest, and an older one that is kept until it is reached, so that a follower
-/// which is always some fetches behind is seen to follow.
+/// The newest target, and an older one that is retained until the follower reaches it. The older
+/// one shows progress for a follower that is always several fetches behind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Goals {
-    older: Goal,
-    newest: Goal,
+struct CatchUpTargets {
+    older: CatchUpTarget,
+    newest: CatchUpTarget,
 }
 
 impl FollowerProgress {
-    /// Of a follower that has not fetched in this leader epoch.
+    /// Creates the progress of a follower that has not fetched in this leader epoch.
     pub(super) const fn unknown(last_caught_up: Option<MonotonicTime>) -> Self {
         Self {
             broker_epoch: None,
-            ends: None,
-            goals: None,
+            offsets: None,
+            targets: None,
             last_caught_up,
         }
     }
 
-    /// Whether it has fetched in this leader epoch.
+    /// Returns whether the follower has fetched in this leader epoch.
     pub(super) const fn has_fetched(&self) -> bool {
-        self.ends.is_some()
+        self.offsets.is_some()
     }
 
     pub(super) const fn broker_epoch(&self) -> Option<BrokerEpoch> {
@@ -64,29 +64,29 @@ impl FollowerProgress {
         self.last_caught_up
     }
 
-    /// The position that counts for the high watermark.
-    pub(super) fn counted(&self, durability: Durability) -> Option<Offset> {
-        self.ends
-            .map(|ends| durability.counted(ends.flushed, ends.log))
+    /// Returns the position that counts towards the high watermark.
+    pub(super) fn effective_end(&self, durability: Durability) -> Option<Offset> {
+        self.offsets
+            .map(|offsets| durability.effective_end(offsets.flushed, offsets.log))
     }
 
     /// The time and the fetch offset of its last fetch.
     pub(super) fn last_fetch(&self) -> Option<(MonotonicTime, Offset)> {
-        Some((self.goals?.newest.at, self.ends?.log))
+        Some((self.targets?.newest.at, self.offsets?.log))
     }
 
-    /// Its first offset.
+    /// Returns the follower's log start offset.
     pub(super) fn log_start(&self) -> Option<Offset> {
-        self.ends.map(|ends| ends.start)
+        self.offsets.map(|offsets| offsets.start)
     }
 
-    /// Takes in a fetch whose history agrees with the leader's.
+    /// Records a fetch from a log that does not diverge from the leader's.
     ///
-    /// Caught up now if it has all that the leader has; else caught up at that earlier fetch at which
-    /// the leader had no more than the follower has now. Kafka's rule (KIP-497) looks at the fetch
-    /// before alone, so it takes a follower for lost that keeps up at a distance of several fetches,
-    /// as producers who do not wait keep it.
-    pub(super) fn fetched(
+    /// The follower is caught up now if it has reached the leader's log end offset. Otherwise it
+    /// was caught up at the latest earlier fetch whose target it has reached. Kafka (KIP-497)
+    /// considers only the previous fetch, so it evicts a follower that keeps pace several fetches
+    /// behind, which happens when producers do not use `acks=all`.
+    pub(super) fn on_fetch(
         &mut self,
         now: MonotonicTime,
         fetch: &FollowerFetch,
@@ -95,53 +95,54 @@ impl FollowerProgress {
     ) {
         let flushed = fetch.flushed_end.min(fetch.fetch_offset);
         self.broker_epoch = Some(fetch.broker_epoch);
-        self.ends = Some(Ends {
+        self.offsets = Some(ReportedOffsets {
             start: fetch.log_start,
             flushed,
             log: fetch.fetch_offset,
         });
-        let counted = durability.counted(flushed, fetch.fetch_offset);
-        let newest = Goal {
+        let effective_end = durability.effective_end(flushed, fetch.fetch_offset);
+        let newest = CatchUpTarget {
             at: now,
             end: leader_log_end,
         };
-        let is_reached = |goal: &Goal| counted >= goal.end;
-        let passed = self.goals.unwrap_or(Goals {
+        let is_reached = |target: &CatchUpTarget| effective_end >= target.end;
+        let previous = self.targets.unwrap_or(CatchUpTargets {
             older: newest,
             newest,
         });
-        let reached = [newest, passed.newest, passed.older];
-        let caught_up_at = reached.into_iter().find(is_reached).map(|goal| goal.at);
+        let newest_first = [newest, previous.newest, previous.older];
+        let caught_up_at = newest_first.into_iter().find(is_reached).map(|target| target.at);
         self.last_caught_up = self.last_caught_up.max(caught_up_at);
-        let waiting = [passed.older, passed.newest, newest];
-        let older = waiting.into_iter().find(|goal| !is_reached(goal));
-        self.goals = Some(Goals {
+        let oldest_first = [previous.older, previous.newest, newest];
+        let older = oldest_first.into_iter().find(|target| !is_reached(target));
+        self.targets = Some(CatchUpTargets {
             older: older.unwrap_or(newest),
             newest,
         });
     }
 
-    /// It lacked nothing up to `now`.
-    pub(super) fn was_level(&mut self, now: MonotonicTime) {
+    /// Records that the follower was caught up at `now`.
+    pub(super) fn mark_caught_up(&mut self, now: MonotonicTime) {
         self.last_caught_up = self.last_caught_up.max(Some(now));
     }
 
-    /// It has joined the ISR: its lag counts from `now`.
-    pub(super) fn joined(&mut self, now: MonotonicTime) {
+    /// Restarts the lag timer because the follower joined the ISR.
+    pub(super) fn on_isr_join(&mut self, now: MonotonicTime) {
         self.last_caught_up = self.last_caught_up.max(Some(now));
     }
 
-    /// Whether it lacks nothing, or has lacked something only for a short time.
+    /// Returns whether the follower is at the leader's log end offset, or was caught up within the
+    /// lag time.
     pub(super) fn is_caught_up(
         &self,
         now: MonotonicTime,
         settings: &LeaderSettings,
         leader_log_end: Offset,
     ) -> bool {
-        if self.counted(settings.durability) == Some(leader_log_end) {
+        if self.effective_end(settings.durability) == Some(leader_log_end) {
             return true;
         }
         self.last_caught_up
-            .is_some_and(|then| now.ms_since(then) <= settings.lag_time_max_ms)
+            .is_some_and(|caught_up_at| now.ms_since(caught_up_at) <= settings.lag_time_max_ms)
     }
 }

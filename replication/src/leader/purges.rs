@@ -6,7 +6,7 @@
 
 use trimaran_types::{BrokerId, MonotonicTime, Offset};
 
-use super::{FetchAnswer, FollowerFetch, Leader};
+use super::{FetchDecision, FollowerFetch, Leader};
 use crate::COPY_AGAIN_EPOCH;
 
 /// A follower that has not fetched for this long no longer delays purges. A throttled copy pauses between fetches
@@ -62,7 +62,7 @@ impl Leader {
     }
 
     /// The response to a follower that may have missed a purge; `None` if it can continue.
-    pub(super) fn check_purges(&mut self, fetch: &FollowerFetch) -> Option<FetchAnswer> {
+    pub(super) fn check_purges(&mut self, fetch: &FollowerFetch) -> Option<FetchDecision> {
         let replica = fetch.replica;
         if fetch.last_fetched_epoch.is_none() {
             self.purges.begin_copy(replica);
@@ -73,7 +73,7 @@ impl Leader {
         // An electable replica has every committed record, and so every purged one. It must keep them (P-ACKED).
         let is_electable =
             self.is_in_maximal_isr(replica) || self.committed.eligible.contains(&replica);
-        (fetch.fetch_offset < purged_end && !is_electable).then_some(FetchAnswer::Diverging {
+        (fetch.fetch_offset < purged_end && !is_electable).then_some(FetchDecision::Diverging {
             epoch: COPY_AGAIN_EPOCH,
             end: Offset::ZERO,
         })

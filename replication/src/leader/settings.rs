@@ -1,17 +1,17 @@
-//! [`LeaderSettings`].
+//! [`LeaderSettings`]: the settings that control acknowledgements and ISR membership.
 
 use crate::Durability;
 
-/// What a topic and a broker configure for a leader.
+/// The topic and broker settings that apply to a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaderSettings {
     /// `min.insync.replicas`, already limited by the number of replicas; at least 1.
     pub min_isr: usize,
-    /// What counts as "the replica has it".
+    /// When a record counts as replicated.
     pub durability: Durability,
     /// `replica.lag.time.max.ms`: a follower that was not caught up for longer leaves the ISR.
     pub lag_time_max_ms: u64,
-    /// `replica.lag.bytes.max`: while a member of the ISR is this far behind, appends that do not wait
-    /// for the ISR are held back.
+    /// `replica.lag.bytes.max`: appends that do not wait for the ISR are throttled while an ISR
+    /// member lags by this many bytes.
     pub lag_bytes_max: u64,
 }

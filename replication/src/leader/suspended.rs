@@ -1,14 +1,15 @@
-//! [`Suspended`]: what a leadership leaves behind that may go on at the same replica.
+//! [`Suspended`]: carries pending appends from one leader epoch to a later one on the same replica.
 
 use trimaran_types::{KafkaError, LeaderEpoch, MonotonicTime, Offset};
 
 use super::waiters::Waiters;
 use super::{Action, Leader, LeaderStart, Outcome};
 
-/// Appends that wait although their leadership has ended, at a replica whose log is not truncated.
+/// The pending appends of a leader epoch that has ended, on a replica whose log has not been
+/// truncated since.
 ///
-/// Nothing of it is acknowledged before the replica leads again (P-ONE-LEADER): there is no high
-/// watermark here that could move. Their callers are told when their time is up.
+/// None is acknowledged until the replica leads again (P-ONE-LEADER), because this state has no
+/// high watermark. Their timeouts still apply.
 #[derive(Debug)]
 pub struct Suspended {
     leader_epoch: LeaderEpoch,
@@ -17,8 +18,8 @@ pub struct Suspended {
 }
 
 impl Leader {
-    /// Ends the leadership without a word to those who wait: the partition has no leader now, or the
-    /// same replica leads on in a later epoch.
+    /// Ends the leader epoch without failing the pending appends. The owner calls this when the
+    /// partition has no leader, or when the same replica leads in a later epoch.
     pub fn suspend(self) -> Suspended {
         Suspended {
             leader_epoch: self.committed.leader_epoch,
@@ -29,30 +30,29 @@ impl Leader {
 }
 
 impl Suspended {
-    /// Begins the leadership of a later epoch at the same replica, which has led, or waited, ever
-    /// since: its log was not truncated. Appends that wait go on waiting.
+    /// Resumes leadership in a later epoch and keeps the pending appends. The replica's log must
+    /// not have been truncated in the meantime.
     ///
-    /// Why that is safe: a waiter is answered when the high watermark passes the end of its records.
-    /// The records are in this log at the offsets that they got, since nothing was truncated. This log is
-    /// the history of the later epoch, whoever led in between: the high watermark of that epoch
-    /// passes an offset only when every member of its ISR holds what stands *here* at that offset
-    /// (P-ACKED, P-ORDER). The followers' positions are unknown again, so none of an earlier epoch
-    /// counts.
+    /// This is safe because the records are still at their assigned offsets, and this log is
+    /// authoritative in the new epoch, even if another replica led in between. The new high
+    /// watermark passes an offset only when every ISR member has the same record there (P-ACKED,
+    /// P-ORDER). Follower progress is reset, so positions from earlier epochs do not count.
     pub fn resume(self, now: MonotonicTime, start: LeaderStart) -> (Leader, Vec<Action>) {
         debug_assert!(
             start.positions.log_end >= self.log_end
                 && start.committed.leader_epoch > self.leader_epoch,
             "{self:?} is resumed by {start:?}"
         );
-        Leader::begin(now, start, self.waiters)
+        Leader::start_with_waiters(now, start, self.waiters)
     }
 
-    /// Ends the wait because of `error`: another replica leads, or this one is out of service.
-    pub fn end_with(mut self, error: KafkaError) -> Vec<Action> {
+    /// Rejects all pending appends with `error`, because another replica leads or this one is
+    /// offline.
+    pub fn reject_all(mut self, error: KafkaError) -> Vec<Action> {
         let outcome = Outcome::Unknown;
         self.waiters
             .take_all()
-            .map(|waiter| Action::Refuse {
+            .map(|waiter| Action::Reject {
                 waiter: waiter.id,
                 error,
                 outcome,
@@ -60,19 +60,19 @@ impl Suspended {
             .collect()
     }
 
-    /// It is `now`: refuses those whose deadline has come.
+    /// Rejects the appends whose deadline has passed.
     pub fn tick(&mut self, now: MonotonicTime, actions: &mut Vec<Action>) {
         self.waiters
-            .refuse_expired(now, KafkaError::RequestTimedOut, actions);
+            .reject_expired(now, KafkaError::RequestTimedOut, actions);
     }
 
-    /// The first deadline, or an earlier moment.
+    /// Returns a time no later than the earliest deadline.
     pub const fn next_deadline(&self) -> Option<MonotonicTime> {
         self.waiters.earliest_deadline()
     }
 
-    /// How many appends wait.
-    pub fn waiting(&self) -> usize {
+    /// Returns the number of pending appends.
+    pub fn waiter_count(&self) -> usize {
         self.waiters.len()
     }
 }

@@ -1,4 +1,4 @@
-//! What time alone brings about: deadlines of waiters, followers that fall out of sync.
+//! Time-driven events: append timeouts and the removal of lagging followers from the ISR.
 
 use trimaran_types::{KafkaError, MonotonicTime};
 
@@ -6,31 +6,32 @@ use super::isr_state::IsrState;
 use super::{Action, Leader};
 
 impl Leader {
-    /// It is `now`. Needed no earlier than [`Leader::next_deadline`] says; more often is harmless.
+    /// Processes expired deadlines. The owner must call this at [`Leader::next_deadline`], and
+    /// extra calls are harmless.
     pub fn tick(&mut self, now: MonotonicTime, actions: &mut Vec<Action>) {
-        // The cause of the wait is named where it is known: too few in sync, not a slow replica.
+        // Report the more specific error if the timeout was caused by an ISR below the minimum.
         let error = if self.is_under_min_isr() {
             KafkaError::NotEnoughReplicasAfterAppend
         } else {
             KafkaError::RequestTimedOut
         };
-        self.waiters.refuse_expired(now, error, actions);
-        self.propose_shrinking(now, actions);
+        self.waiters.reject_expired(now, error, actions);
+        self.propose_shrink(now, actions);
         self.advance_high_watermark(now, actions);
-        self.check();
+        self.debug_assert_valid();
     }
 
-    /// When time alone may change something; `None` for an idle partition, which needs no timer.
+    /// Returns when `tick` is next due, or `None` for an idle partition, which needs no timer.
     pub fn next_deadline(&self, now: MonotonicTime) -> Option<MonotonicTime> {
-        let lapses = self.followers.iter().filter_map(|(id, follower)| {
-            let lacks = follower.counted(self.settings.durability) != Some(self.positions.log_end);
-            let lapse = || self.lapse_of(follower);
+        let lag_deadlines = self.followers.iter().filter_map(|(id, follower)| {
+            let is_lagging = follower.effective_end(self.settings.durability) != Some(self.positions.log_end);
+            let deadline = || self.lag_deadline(follower);
             let in_isr = self.committed.isr.contains(id);
-            if lacks && in_isr && self.isr_state == IsrState::Committed {
-                return Some(lapse().max(self.proposals_resume_at));
+            if is_lagging && in_isr && self.isr_state == IsrState::Committed {
+                return Some(deadline().max(self.proposals_resume_at));
             }
-            (lacks && !in_isr && self.is_about_to_join(now, *id, follower)).then(lapse)
+            (is_lagging && !in_isr && self.is_joining_isr(now, *id, follower)).then(deadline)
         });
-        lapses.chain(self.waiters.earliest_deadline()).min()
+        lag_deadlines.chain(self.waiters.earliest_deadline()).min()
     }
 }

@@ -1,4 +1,4 @@
-//! The invariants at the head of this module.
+//! Checks the invariants that the `leader` module documents.
 
 use trimaran_types::{BrokerId, Offset, PartitionEpoch};
 
@@ -6,7 +6,7 @@ use super::isr_state::IsrState;
 use super::{IsrChange, Leader};
 use crate::{Durability, LogPositions};
 
-/// The invariant that a leader breaks.
+/// A violated leader invariant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidLeader {
     /// The log's bounds contradict each other.
@@ -15,26 +15,26 @@ pub enum InvalidLeader {
     /// The high watermark is outside the log.
     #[error("high watermark {0} outside the log")]
     HighWatermark(Offset),
-    /// Acknowledgements are synced and the high watermark is not.
+    /// Acknowledgements require a sync, but the high watermark exceeds the flushed end offset.
     #[error("high watermark {high_watermark} above the flushed end {flushed_end}")]
     NotSynced {
         /// The high watermark.
         high_watermark: Offset,
-        /// The end of what is on disk.
+        /// The flushed end offset.
         flushed_end: Offset,
     },
     /// A change is in flight that is not based on the committed state.
     #[error("a change in flight is based on partition epoch {0}")]
-    PendingOfAnotherState(PartitionEpoch),
+    StaleProposal(PartitionEpoch),
     /// A member of the ISR is proposed to join it.
-    #[error("broker {0} joins an isr that it is in")]
-    JoinsTwice(BrokerId),
-    /// Waiters out of order, or one that should be acknowledged.
+    #[error("broker {0} is proposed to join the ISR but is already a member")]
+    AlreadyInIsr(BrokerId),
+    /// A waiter is out of order, or should already have been acknowledged.
     #[error("a waiter ends at {end}, before {end_min}")]
     Waiter {
-        /// Where its records end.
+        /// The waiter's end offset.
         end: Offset,
-        /// Where they must end at the earliest.
+        /// The lowest valid end offset.
         end_min: Offset,
     },
 }
@@ -60,14 +60,14 @@ impl Leader {
         }
         if let IsrState::Pending { proposal, .. } = &self.isr_state {
             if proposal.partition_epoch != self.committed.partition_epoch {
-                return Err(InvalidLeader::PendingOfAnotherState(
+                return Err(InvalidLeader::StaleProposal(
                     proposal.partition_epoch,
                 ));
             }
-            if let IsrChange::Expand(id) | IsrChange::Keep { without: id } = proposal.change
+            if let IsrChange::Expand(id) | IsrChange::BumpEpoch { excluded: id } = proposal.change
                 && self.committed.isr.contains(&id)
             {
-                return Err(InvalidLeader::JoinsTwice(id));
+                return Err(InvalidLeader::AlreadyInIsr(id));
             }
         }
         let mut end_min = high_watermark.next();
@@ -83,8 +83,9 @@ impl Leader {
         Ok(())
     }
 
-    /// Debug builds stop at the first broken invariant, where it can still be explained.
-    pub(super) fn check(&self) {
+    /// Panics in debug builds if an invariant is violated, so that the failure points at the event
+    /// that caused it.
+    pub(super) fn debug_assert_valid(&self) {
         debug_assert_eq!(self.validate(), Ok(()), "{self:?}");
     }
 }

@@ -1,7 +1,6 @@
-//! [`Waiters`]: appends in the log that the high watermark has not passed.
+//! [`Waiters`]: written appends that wait for the high watermark.
 //!
-//! Their number is bounded by the owner, which admits no more than its budget of waiting bytes and
-//! requests allows.
+//! The owner bounds their number through its limits on pending bytes and requests.
 
 use std::collections::VecDeque;
 
@@ -9,7 +8,7 @@ use trimaran_types::{KafkaError, MonotonicTime, Offset};
 
 use super::{Action, Appended, Outcome, WaiterId};
 
-/// One append that waits.
+/// An append that awaits acknowledgement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Waiter {
     pub(super) id: WaiterId,
@@ -18,16 +17,16 @@ pub(super) struct Waiter {
     deadline: MonotonicTime,
 }
 
-/// Waiting appends, in the order of their ends.
+/// Pending appends, sorted by end offset.
 #[derive(Debug, Default)]
 pub(super) struct Waiters {
     queue: VecDeque<Waiter>,
-    /// No deadline lies before this; it may be early, since answered waiters do not raise it.
+    /// A lower bound on all deadlines. It is not raised when a waiter is acknowledged.
     earliest_deadline: Option<MonotonicTime>,
 }
 
 impl Waiters {
-    /// Adds one that ends above the high watermark.
+    /// Adds an append that ends above the high watermark.
     pub(super) fn push(&mut self, appended: &Appended, deadline: MonotonicTime) {
         let waiter = Waiter {
             id: appended.waiter,
@@ -35,42 +34,42 @@ impl Waiters {
             end: appended.end,
             deadline,
         };
-        // Nearly always the last: only a repetition waits for records that are in the log already.
+        // Search from the back: only a duplicate append can end before an existing waiter.
         let later = self.queue.iter().rev();
         let later = later.take_while(|other| other.end > waiter.end).count();
         self.queue.insert(self.queue.len() - later, waiter);
         let earliest = self
             .earliest_deadline
-            .map_or(deadline, |known| known.min(deadline));
+            .map_or(deadline, |current| current.min(deadline));
         self.earliest_deadline = Some(earliest);
     }
 
-    pub(super) fn pop_before(&mut self, high_watermark: Offset) -> Option<Waiter> {
-        let passed = self
+    pub(super) fn pop_committed(&mut self, high_watermark: Offset) -> Option<Waiter> {
+        let is_committed = self
             .queue
             .front()
             .is_some_and(|waiter| waiter.end <= high_watermark);
-        let waiter = if passed { self.queue.pop_front() } else { None };
+        let waiter = if is_committed { self.queue.pop_front() } else { None };
         if self.queue.is_empty() {
             self.earliest_deadline = None;
         }
         waiter
     }
 
-    /// Refuses those whose deadline has come; their records stay in the log.
-    pub(super) fn refuse_expired(
+    /// Rejects the appends whose deadline has passed. Their records stay in the log.
+    pub(super) fn reject_expired(
         &mut self,
         now: MonotonicTime,
         error: KafkaError,
         actions: &mut Vec<Action>,
     ) {
         let outcome = Outcome::Unknown;
-        let refuse = |waiter: Waiter| Action::Refuse {
+        let reject = |waiter: Waiter| Action::Reject {
             waiter: waiter.id,
             error,
             outcome,
         };
-        actions.extend(self.take_expired(now).into_iter().map(refuse));
+        actions.extend(self.take_expired(now).into_iter().map(reject));
     }
 
     fn take_expired(&mut self, now: MonotonicTime) -> Vec<Waiter> {

@@ -1,13 +1,13 @@
-//! A small generator of numbers (xorshift64*): the same on every machine.
+//! A small pseudo-random number generator (xorshift64*) that is deterministic on every machine.
 
-pub(crate) struct Dice(u64);
+pub(crate) struct SimRng(u64);
 
-impl Dice {
+impl SimRng {
     pub(crate) fn new(seed: u64) -> Self {
         Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
     }
 
-    /// A number below `end`, which is not 0.
+    /// Returns a number below `end`, which must not be 0.
     pub(crate) fn below(&mut self, end: u64) -> u64 {
         self.0 ^= self.0 >> 12;
         self.0 ^= self.0 << 25;

@@ -1,14 +1,17 @@
-//! Three replicas, a controller and a lossy network on one virtual clock, from one seed.
+//! A seeded simulation of three replicas, a controller and a lossy network on a virtual clock.
 //!
-//! Checked after every step: acknowledged records are in the log of the current leader at their
-//! offset and in the log of every member of the ISR below the high watermark (P-ACKED), two replicas
-//! never differ below both their high watermarks (P-ORDER, P-VISIBLE), and no high watermark of a
-//! leadership goes back. Replicas are found damaged, too, and begin anew (ADR 0008). After the faults
-//! end, all must converge. Mutants prove that the checks can fail.
+//! After every step it checks that:
+//! - acknowledged records are at their offsets on the leader, and every ISR member matches the
+//!   leader below the high watermark (P-ACKED);
+//! - two replicas never differ below both of their high watermarks (P-ORDER, P-VISIBLE);
+//! - the high watermark never decreases within a leader epoch.
+//!
+//! Faults include corrupt replicas that restart with an empty log (ADR 0008). All replicas must
+//! converge once the faults stop. Mutants show that the checks can fail.
 
 mod cluster;
 pub(crate) mod dice;
-mod exchange;
+mod network;
 mod node;
 mod quorum;
 mod roles;
@@ -23,27 +26,27 @@ fn run(seed: u64, mutant: Mutant) -> Result<Cluster, String> {
     for step in 0..STEPS {
         cluster
             .step()
-            .map_err(|fault| format!("seed {seed} step {step}: {fault}"))?;
+            .map_err(|violation| format!("seed {seed} step {step}: {violation}"))?;
     }
     cluster
         .heal()
-        .map_err(|fault| format!("seed {seed} after the faults: {fault}"))?;
+        .map_err(|violation| format!("seed {seed} after the faults: {violation}"))?;
     Ok(cluster)
 }
 
 #[test]
 fn acknowledged_records_survive_crashes_elections_and_message_loss() {
-    let (mut acknowledged, mut elections, mut kept) = (0, 0, 0);
+    let (mut acknowledged, mut elections, mut carried_over) = (0, 0, 0);
     for seed in 0..SEEDS {
-        let cluster = run(seed, Mutant::None).unwrap_or_else(|fault| panic!("{fault}"));
+        let cluster = run(seed, Mutant::None).unwrap_or_else(|violation| panic!("{violation}"));
         acknowledged += cluster.acknowledged();
         elections += cluster.elections();
-        kept += cluster.kept();
+        carried_over += cluster.carried_over();
     }
     // A run in which nothing happens proves nothing.
     assert!(acknowledged > 10 * SEEDS, "{acknowledged} acknowledged");
     assert!(elections > 5 * SEEDS, "{elections} elections");
-    assert!(kept > SEEDS, "{kept} appends outlived their leadership");
+    assert!(carried_over > SEEDS, "{carried_over} appends were carried over to a later epoch");
 }
 
 #[test]
@@ -60,8 +63,8 @@ fn mutants_are_caught() {
         Mutant::TruncateToHighWatermark,
         Mutant::IgnoreBrokerEpochs,
         Mutant::ElectAnyReplica,
-        Mutant::BelieveIsrAnswers,
-        Mutant::ForgetUnansweredAttempts,
+        Mutant::ApplyIsrFromResponse,
+        Mutant::IgnoreUnresolvedAttempts,
         Mutant::KeepTheEpochOfADamagedReplica,
         Mutant::KeepPositionsAcrossEpochs,
     ] {

@@ -1,4 +1,4 @@
-//! One broker with one replica: a disk that knows what is synced, and a role.
+//! A simulated broker with one replica, whose log distinguishes flushed from unflushed records.
 
 use std::collections::BTreeMap;
 
@@ -19,14 +19,14 @@ impl Role {
     pub(super) const IDLE: Self = Self::Idle(None);
 }
 
-/// A record: the epoch that wrote it and a value that no other record has.
+/// A record: its leader epoch and a unique value.
 pub(super) type Record = (LeaderEpoch, u64);
 
 pub(super) struct Node {
     pub(super) id: BrokerId,
     pub(super) alive: bool,
-    /// For how many steps it neither fetches nor syncs.
-    pub(super) hangs: u64,
+    /// The number of steps for which the node neither fetches nor syncs.
+    pub(super) stall_steps: u64,
     pub(super) broker_epoch: BrokerEpoch,
     pub(super) role: Role,
     pub(super) log: Vec<Record>,
@@ -34,15 +34,15 @@ pub(super) struct Node {
     /// The leader-epoch checkpoint: where each epoch begins.
     pub(super) epochs: Vec<(LeaderEpoch, Offset)>,
     pub(super) checkpointed_high_watermark: Offset,
-    /// The last fetch that it has counted of each follower; only a mutant looks at them.
-    pub(super) counted: BTreeMap<BrokerId, FollowerFetch>,
+    /// The last accepted fetch of each follower. Only a mutant reads these.
+    pub(super) last_fetches: BTreeMap<BrokerId, FollowerFetch>,
 }
 
-pub(super) fn offset(place: usize) -> Offset {
-    Offset(i64::try_from(place).unwrap())
+pub(super) fn offset(position: usize) -> Offset {
+    Offset(i64::try_from(position).unwrap())
 }
 
-pub(super) fn place(offset: Offset) -> usize {
+pub(super) fn log_index(offset: Offset) -> usize {
     usize::try_from(offset.0).unwrap()
 }
 
@@ -51,14 +51,14 @@ impl Node {
         Self {
             id,
             alive: true,
-            hangs: 0,
+            stall_steps: 0,
             broker_epoch: BrokerEpoch(u64::from(id.0)),
             role: Role::IDLE,
             log: Vec::new(),
             flushed: 0,
             epochs: Vec::new(),
             checkpointed_high_watermark: Offset(0),
-            counted: BTreeMap::new(),
+            last_fetches: BTreeMap::new(),
         }
     }
 
@@ -78,7 +78,7 @@ impl Node {
         }
     }
 
-    /// The epoch this node acts in, and whether it leads.
+    /// Returns the leader epoch of the node's current role.
     pub(super) fn epoch(&self) -> Option<LeaderEpoch> {
         match &self.role {
             Role::Idle(_) => None,
@@ -91,8 +91,8 @@ impl Node {
         self.log.last().map(|record| record.0)
     }
 
-    /// KIP-101, KIP-279, `endOffsetFor`.
-    pub(super) fn end_of(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
+    /// Mirrors Kafka's `endOffsetFor` (KIP-101, KIP-279).
+    pub(super) fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
         let above = self.epochs.partition_point(|entry| entry.0 <= epoch);
         if above == self.epochs.len() {
             let latest = self.epochs.last()?;
@@ -120,13 +120,13 @@ impl Node {
     }
 
     pub(super) fn truncate(&mut self, end: Offset) {
-        self.log.truncate(place(end));
+        self.log.truncate(log_index(end));
         self.flushed = self.flushed.min(self.log.len());
         let end = offset(self.log.len());
         self.epochs.retain(|entry| entry.1 < end);
     }
 
-    /// Power is lost: what was not synced is gone.
+    /// Simulates a power loss, which discards unflushed records.
     pub(super) fn crash(&mut self) {
         self.alive = false;
         self.role = Role::IDLE;
@@ -135,9 +135,8 @@ impl Node {
             self.checkpointed_high_watermark.min(offset(self.log.len()));
     }
 
-    /// The log was found damaged and is set aside; what takes its place is empty. The broker goes on
-    /// under the same registration.
-    pub(super) fn begin_anew(&mut self) {
+    /// Replaces a corrupt log with an empty one. The broker keeps its broker epoch.
+    pub(super) fn replace_corrupt_log(&mut self) {
         let (broker_epoch, id) = (self.broker_epoch, self.id);
         *self = Self::new(id);
         self.broker_epoch = broker_epoch;

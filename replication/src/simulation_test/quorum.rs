@@ -1,9 +1,9 @@
-//! The controllers, as one: registrations, ISR changes, elections (KIP-631), eligible leader replicas
-//! under a minimum ISR that changes (KIP-966).
+//! A model of the controller quorum: registrations, ISR changes, elections (KIP-631), and eligible
+//! leader replicas with a changing minimum ISR (KIP-966).
 
 use trimaran_types::{BrokerEpoch, BrokerId, KafkaError, LeaderEpoch, PartitionEpoch};
 
-use crate::leader::{IsrAnswer, IsrProposal};
+use crate::leader::{IsrResponse, IsrProposal};
 use crate::{CommittedState, Peer, Peers};
 
 pub(super) struct Quorum {
@@ -16,7 +16,7 @@ pub(super) struct Quorum {
     next_broker_epoch: u64,
     pub(super) checks_broker_epochs: bool,
     pub(super) elects_any: bool,
-    pub(super) begins_epochs_for_the_damaged: bool,
+    pub(super) bumps_epoch_on_corruption: bool,
 }
 
 impl Quorum {
@@ -34,7 +34,7 @@ impl Quorum {
         Self {
             peers: replicas.iter().map(peer).collect(),
             state: CommittedState {
-                leaving: Vec::new(),
+                removing_replicas: Vec::new(),
                 isr: replicas.clone(),
                 eligible: Vec::new(),
                 replicas,
@@ -48,17 +48,17 @@ impl Quorum {
             next_broker_epoch: 10,
             checks_broker_epochs: true,
             elects_any: false,
-            begins_epochs_for_the_damaged: true,
+            bumps_epoch_on_corruption: true,
         }
     }
 
-    /// The broker is dead, or was: out of the ISR.
+    /// Fences the broker and removes it from the ISR.
     pub(super) fn fence(&mut self, id: BrokerId) {
-        self.put_out(id, None);
+        self.deactivate(id, None);
         self.elect();
     }
 
-    fn put_out(&mut self, id: BrokerId, lost: Option<BrokerId>) {
+    fn deactivate(&mut self, id: BrokerId, lost: Option<BrokerId>) {
         self.peers.get_mut(&id).unwrap().active = false;
         let mut isr = self.state.isr.clone();
         isr.retain(|member| *member != id);
@@ -68,7 +68,8 @@ impl Quorum {
         }
     }
 
-    /// Below the minimum, whoever leaves is eligible, unless it has lost its records.
+    /// Sets the ISR. While it is below the minimum, replicas that leave it become eligible leaders,
+    /// except for `lost`, which lost its records.
     fn set_isr(&mut self, isr: Vec<BrokerId>, lost: Option<BrokerId>) {
         let mut eligible = Vec::new();
         if isr.len() < self.min_isr {
@@ -86,17 +87,17 @@ impl Quorum {
         self.state.isr.contains(&id) || self.eligible.contains(&id)
     }
 
-    /// Whoever may be elected now or later, without anything being said of lost records.
-    pub(super) fn may_lead(&self) -> impl Iterator<Item = BrokerId> {
+    /// Returns the replicas that may be elected, now or later, without an unclean election.
+    pub(super) fn electable_replicas(&self) -> impl Iterator<Item = BrokerId> {
         self.state.isr.iter().chain(&self.eligible).copied()
     }
 
-    /// Whether somebody else may lead without losing anything.
-    pub(super) fn can_spare(&self, id: BrokerId) -> bool {
-        self.may_lead().any(|other| other != id)
+    /// Returns whether another replica can be elected without data loss.
+    pub(super) fn has_other_electable_replica(&self, id: BrokerId) -> bool {
+        self.electable_replicas().any(|other| other != id)
     }
 
-    /// `min.insync.replicas` is set anew. By itself that is no change of the partition.
+    /// Changes `min.insync.replicas`, which by itself does not bump the partition epoch.
     pub(super) fn set_min_isr(&mut self, min_isr: usize) {
         self.min_isr = min_isr;
         self.set_isr(self.state.isr.clone(), None);
@@ -107,7 +108,7 @@ impl Quorum {
         self.elect();
     }
 
-    /// Another member of the ISR leads, while the last leader lives and stays in the ISR.
+    /// Elects another ISR member. The previous leader stays in the ISR.
     pub(super) fn move_leader(&mut self) {
         let others = self.state.isr.iter().filter(|id| Some(**id) != self.leader);
         if let Some(id) = others.copied().rfind(|id| self.is_active(*id)) {
@@ -115,7 +116,7 @@ impl Quorum {
         }
     }
 
-    /// This one leads, if it may.
+    /// Elects `id` if it is active and in the ISR.
     pub(super) fn move_leader_to(&mut self, id: BrokerId) {
         if self.leader != Some(id) && self.state.isr.contains(&id) && self.is_active(id) {
             self.leader = Some(id);
@@ -129,10 +130,11 @@ impl Quorum {
         self.peers.get(&id).is_some_and(|peer| peer.active)
     }
 
-    /// The broker's replica is damaged (ADR 0008): out of the ISR and not eligible, and whoever leads
-    /// knows nothing of it any more. Tells whether somebody else may lead, so that it may begin anew.
-    pub(super) fn give_up(&mut self, id: BrokerId) -> bool {
-        if !self.can_spare(id) {
+    /// Removes a corrupt replica from the ISR and the eligible leaders, and starts a new leader
+    /// epoch to reset its progress (ADR 0008). Returns `false` and changes nothing if no other
+    /// replica is electable.
+    pub(super) fn remove_corrupt_replica(&mut self, id: BrokerId) -> bool {
+        if !self.has_other_electable_replica(id) {
             return false;
         }
         let mut isr = self.state.isr.clone();
@@ -142,15 +144,15 @@ impl Quorum {
         if self.leader == Some(id) {
             self.leader = None;
             self.elect();
-        } else if self.leader.is_some() && self.begins_epochs_for_the_damaged {
+        } else if self.leader.is_some() && self.bumps_epoch_on_corruption {
             self.state.leader_epoch = self.state.leader_epoch.next();
         }
         true
     }
 
-    /// A new run of a broker after a crash, with an empty disk perhaps.
+    /// Registers a broker that restarts after a crash, with an empty disk if `wiped`.
     pub(super) fn register(&mut self, id: BrokerId, wiped: bool) -> BrokerEpoch {
-        self.put_out(id, wiped.then_some(id));
+        self.deactivate(id, wiped.then_some(id));
         self.next_broker_epoch += 1;
         let broker_epoch = BrokerEpoch(self.next_broker_epoch);
         self.peers.insert(
@@ -183,23 +185,23 @@ impl Quorum {
         }
     }
 
-    pub(super) fn alter(&mut self, sender: BrokerId, proposal: &IsrProposal) -> IsrAnswer {
+    pub(super) fn alter(&mut self, sender: BrokerId, proposal: &IsrProposal) -> IsrResponse {
         if proposal.leader_epoch < self.state.leader_epoch {
-            return IsrAnswer::Failed(KafkaError::FencedLeaderEpoch);
+            return IsrResponse::Failed(KafkaError::FencedLeaderEpoch);
         }
         if self.leader != Some(sender) {
-            return IsrAnswer::Failed(KafkaError::InvalidRequest);
+            return IsrResponse::Failed(KafkaError::InvalidRequest);
         }
         if proposal.partition_epoch < self.state.partition_epoch {
-            return IsrAnswer::Failed(KafkaError::InvalidUpdateVersion);
+            return IsrResponse::Failed(KafkaError::InvalidUpdateVersion);
         }
         for member in &proposal.members {
             let peer = self.peers[&member.broker];
-            let same = member
+            let is_current_epoch = member
                 .broker_epoch
                 .is_none_or(|epoch| epoch == peer.broker_epoch);
-            if self.checks_broker_epochs && (!peer.active || !same) {
-                return IsrAnswer::Failed(KafkaError::IneligibleReplica);
+            if self.checks_broker_epochs && (!peer.active || !is_current_epoch) {
+                return IsrResponse::Failed(KafkaError::IneligibleReplica);
             }
         }
         let isr: Vec<_> = proposal
@@ -211,6 +213,6 @@ impl Quorum {
             self.state.partition_epoch = self.state.partition_epoch.next();
         }
         self.set_isr(isr, None);
-        IsrAnswer::Committed
+        IsrResponse::Committed
     }
 }

@@ -1,18 +1,18 @@
-//! A node hears of another state of the partition, and carries out what its role decides.
+//! Applies partition state changes to a node, and executes its leader's actions.
 
 use trimaran_types::LeaderEpoch;
 
 use super::cluster::{Cluster, Mutant, settings};
-use super::exchange::Message;
+use super::network::Message;
 use super::node::{Node, Role};
 use crate::follower::Follower;
 use crate::leader::{Action, FollowerFetch, Leader, LeaderStart, Suspended};
 
 impl Cluster {
-    /// The node hears what the controllers have committed so far.
-    pub(super) fn learn(&mut self, at: usize) {
-        let node = &mut self.nodes[at];
-        if !node.alive || self.feed_stands > 0 || self.deaf.is_some_and(|(deaf, _)| deaf == at) {
+    /// Applies the controllers' committed state to the node.
+    pub(super) fn apply_metadata(&mut self, node_index: usize) {
+        let node = &mut self.nodes[node_index];
+        if !node.alive || self.feed_stall_steps > 0 || self.stale_leader.is_some_and(|(stale_index, _)| stale_index == node_index) {
             return;
         }
         let (state, now) = (self.quorum.state.clone(), self.now);
@@ -20,20 +20,20 @@ impl Cluster {
         if node.epoch() == Some(state.leader_epoch) && self.quorum.leader.is_some() {
             if let Role::Leader(leader) = &mut node.role {
                 let settings = settings(self.quorum.min_isr);
-                leader.settings_changed(now, settings, &mut actions);
-                leader.peers_changed(now, self.quorum.peers.clone(), &mut actions);
-                leader.state_committed(now, state, &mut actions);
+                leader.on_settings_changed(now, settings, &mut actions);
+                leader.on_peers_changed(now, self.quorum.peers.clone(), &mut actions);
+                leader.on_state_committed(now, state, &mut actions);
             }
         } else {
-            actions = self.take_up(at);
+            actions = self.change_role(node_index);
         }
-        self.carry_out(at, actions);
+        self.execute_actions(node_index, actions);
     }
 
-    /// Lays the old role down and takes up the one that the state asks for.
-    fn take_up(&mut self, at: usize) -> Vec<Action> {
+    /// Ends the node's current role and starts the one that the committed state assigns.
+    fn change_role(&mut self, node_index: usize) -> Vec<Action> {
         let (state, leader) = (self.quorum.state.clone(), self.quorum.leader);
-        let (now, mutant, node) = (self.now, self.mutant, &mut self.nodes[at]);
+        let (now, mutant, node) = (self.now, self.mutant, &mut self.nodes[node_index]);
         let (id, epoch) = (node.id, state.leader_epoch);
         let high_watermark = node.high_watermark();
         let suspended = match std::mem::replace(&mut node.role, Role::IDLE) {
@@ -50,18 +50,18 @@ impl Cluster {
             Some(leader) if leader == id => {
                 node.assign_epoch(epoch, node.positions().log_end);
                 let start = LeaderStart {
-                    own: id,
+                    local_id: id,
                     committed: state,
                     settings: settings(self.quorum.min_isr),
                     peers: self.quorum.peers.clone(),
                     positions: node.positions(),
                     high_watermark,
                 };
-                let (mut leader, mut actions) = begin(now, suspended, start, &mut self.kept);
+                let (mut leader, mut actions) = start_or_resume_leader(now, suspended, start, &mut self.carried_over);
                 if mutant == Mutant::KeepPositionsAcrossEpochs {
-                    believe_old_positions(&mut leader, node, epoch, &mut actions);
+                    replay_stale_fetches(&mut leader, node, epoch, &mut actions);
                 }
-                node.counted.clear();
+                node.last_fetches.clear();
                 node.role = Role::Leader(Box::new(leader));
                 actions
             }
@@ -78,12 +78,12 @@ impl Cluster {
                 let follower = Follower::start(epoch, positions, last, high_watermark);
                 node.role = Role::Follower(follower, leader);
                 let error = trimaran_types::KafkaError::NotLeaderOrFollower;
-                suspended.map_or_else(Vec::new, |suspended| suspended.end_with(error))
+                suspended.map_or_else(Vec::new, |suspended| suspended.reject_all(error))
             }
         }
     }
 
-    pub(super) fn carry_out(&mut self, at: usize, actions: Vec<Action>) {
+    pub(super) fn execute_actions(&mut self, node_index: usize, actions: Vec<Action>) {
         for action in actions {
             match action {
                 Action::AdvanceHighWatermark { .. } => {}
@@ -91,18 +91,18 @@ impl Cluster {
                     waiter,
                     base_offset,
                 } => {
-                    let value = self.waiting.remove(&waiter).expect("answered once");
+                    let value = self.waiting.remove(&waiter).expect("an append completes only once");
                     let before = self.acknowledged.insert(base_offset, value);
                     assert_eq!(before, None, "two acknowledgements for one offset");
                 }
-                Action::Refuse { waiter, .. } => {
-                    self.waiting.remove(&waiter).expect("answered once");
+                Action::Reject { waiter, .. } => {
+                    self.waiting.remove(&waiter).expect("an append completes only once");
                 }
                 Action::ProposeIsr(proposal) => {
-                    self.network.push(Message::Alter {
-                        from: self.nodes[at].id,
+                    self.network.push(Message::AlterPartition {
+                        from: self.nodes[node_index].id,
                         proposal,
-                        is_stray: false,
+                        is_abandoned: false,
                     });
                 }
             }
@@ -110,35 +110,35 @@ impl Cluster {
     }
 }
 
-fn begin(
+fn start_or_resume_leader(
     now: trimaran_types::MonotonicTime,
     suspended: Option<Suspended>,
     start: LeaderStart,
-    kept: &mut u64,
+    carried_over: &mut u64,
 ) -> (Leader, Vec<Action>) {
     match suspended {
         Some(suspended) => {
-            *kept += u64::try_from(suspended.waiting()).unwrap();
+            *carried_over += u64::try_from(suspended.waiter_count()).unwrap();
             suspended.resume(now, start)
         }
         None => Leader::start(now, start),
     }
 }
 
-/// The leader takes what its followers told in an earlier epoch for what they tell now.
-fn believe_old_positions(
+/// Implements the mutant that treats fetches from an earlier epoch as current.
+fn replay_stale_fetches(
     leader: &mut Leader,
     node: &Node,
     leader_epoch: LeaderEpoch,
     actions: &mut Vec<Action>,
 ) {
-    for told in node.counted.values() {
+    for stale_fetch in node.last_fetches.values() {
         let fetch = FollowerFetch {
             leader_epoch,
             last_fetched_epoch: None,
-            ..*told
+            ..*stale_fetch
         };
         let now = trimaran_types::MonotonicTime(0);
-        leader.fetched(now, &fetch, |_| None, actions);
+        leader.on_fetch(now, &fetch, |_| None, actions);
     }
 }

@@ -1,4 +1,4 @@
-//! P-ACKED: what was acknowledged is at its offset in every final read.
+//! P-ACKED: every acknowledged value is at its offset in every final read.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use super::{Anomaly, final_log};
 use crate::history::History;
 
 pub(super) fn lost(history: &History) -> Vec<Anomaly> {
-    let places = final_log::places(history);
+    let places = final_log::offsets_by_value(history);
     let mut lost = BTreeSet::new();
     for read in &history.final_reads {
         let at: BTreeMap<_, _> = read

@@ -1,4 +1,4 @@
-//! [`Anomaly`]: a promise that was broken, with the evidence.
+//! [`Anomaly`]: a violated guarantee and its evidence.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use trimaran_types::{Offset, PartitionIndex};
 
 use crate::history::ValueId;
 
-/// One broken promise.
+/// A violation of a guarantee.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Anomaly {
     /// P-ACKED: the acknowledged value is not at its offset in the end.
@@ -40,9 +40,9 @@ pub enum Anomaly {
         /// Begun after that, and where it went.
         later: (ValueId, Offset),
     },
-    /// P-VISIBLE: an answer to a read leaves an offset out, or gives one twice.
+    /// P-VISIBLE: a read response skips or repeats an offset.
     Skipped {
-        /// Who read.
+        /// The consumer's id.
         consumer: u32,
         /// The partition.
         partition: PartitionIndex,
@@ -53,25 +53,26 @@ pub enum Anomaly {
     },
     /// P-VISIBLE: a record that was read is gone in the end.
     Vanished {
-        /// Who had read it.
+        /// The consumer's id.
         consumer: u32,
         /// The partition.
         partition: PartitionIndex,
         /// Its offset.
         offset: Offset,
     },
-    /// P-VISIBLE: a position reached by reading was refused as out of range later.
-    PositionRefused {
-        /// Who read.
+    /// P-VISIBLE: a position reached by reading was later rejected as out of range.
+    PositionRejected {
+        /// The consumer's id.
         consumer: u32,
         /// The partition.
         partition: PartitionIndex,
         /// The position.
         position: Offset,
-        /// The words of the refusal.
+        /// The error message.
         message: String,
     },
-    /// The log holds a value that no producer made, or one that the cluster refused each time.
+    /// The log contains a value that no producer sent, or that the cluster rejected on every
+    /// attempt.
     NeverWritten {
         /// The partition.
         partition: PartitionIndex,
@@ -86,10 +87,10 @@ pub enum Anomaly {
         partition: PartitionIndex,
         /// What is there twice.
         value: ValueId,
-        /// Where.
+        /// The offsets of the copies.
         offsets: Vec<Offset>,
     },
-    /// There is no whole final read of a partition, so nothing can be said of it.
+    /// The partition has no complete final read, so it cannot be checked.
     Unproven {
         /// The partition.
         partition: PartitionIndex,
@@ -98,10 +99,10 @@ pub enum Anomaly {
     },
 }
 
-/// A value that may be a stranger's.
-struct Shown(Option<ValueId>);
+/// Formats a value that may not come from any producer in the run.
+struct DisplayValue(Option<ValueId>);
 
-impl fmt::Display for Shown {
+impl fmt::Display for DisplayValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             Some(value) => write!(f, "value {value}"),
@@ -111,19 +112,18 @@ impl fmt::Display for Shown {
 }
 
 impl Anomaly {
-    /// The promise that was broken, where it has a name.
-    const fn promise(&self) -> &'static str {
+    /// Returns the violated invariant's name as a message prefix, if it has one.
+    const fn invariant(&self) -> &'static str {
         match self {
             Self::Lost { .. } => "P-ACKED: ",
             Self::TwoValues { .. } | Self::OutOfOrder { .. } => "P-ORDER: ",
-            Self::Skipped { .. } | Self::Vanished { .. } | Self::PositionRefused { .. } => {
+            Self::Skipped { .. } | Self::Vanished { .. } | Self::PositionRejected { .. } => {
                 "P-VISIBLE: "
             }
             Self::NeverWritten { .. } | Self::Duplicated { .. } | Self::Unproven { .. } => "",
         }
     }
 
-    /// Where.
     const fn partition(&self) -> PartitionIndex {
         match self {
             Self::Lost { partition, .. }
@@ -131,23 +131,22 @@ impl Anomaly {
             | Self::OutOfOrder { partition, .. }
             | Self::Skipped { partition, .. }
             | Self::Vanished { partition, .. }
-            | Self::PositionRefused { partition, .. }
+            | Self::PositionRejected { partition, .. }
             | Self::NeverWritten { partition, .. }
             | Self::Duplicated { partition, .. }
             | Self::Unproven { partition, .. } => *partition,
         }
     }
 
-    /// What, in words.
     fn evidence(&self) -> String {
         match self {
             Self::Lost {
                 offset,
                 value,
-                found_at: Some(place),
+                found_at: Some(actual_offset),
                 ..
             } => {
-                format!("value {value} was acknowledged at {offset} and is at {place}")
+                format!("value {value} was acknowledged at {offset} and is at {actual_offset}")
             }
             Self::Lost {
                 offset,
@@ -163,7 +162,7 @@ impl Anomaly {
                 second,
                 ..
             } => {
-                format!("{offset} held {} and {}", Shown(*first), Shown(*second))
+                format!("{offset} held {} and {}", DisplayValue(*first), DisplayValue(*second))
             }
             Self::OutOfOrder { earlier, later, .. } => format!(
                 "value {} began after {} was acknowledged at {} and went to {}",
@@ -182,16 +181,16 @@ impl Anomaly {
             } => {
                 format!("consumer {consumer} read {offset}, which is gone")
             }
-            Self::PositionRefused {
+            Self::PositionRejected {
                 consumer,
                 position,
                 message,
                 ..
             } => {
-                format!("consumer {consumer} stood at {position}, which was refused: {message}")
+                format!("consumer {consumer} was at {position}, which was rejected: {message}")
             }
             Self::NeverWritten { offset, value, .. } => {
-                format!("{offset} holds {}, which was never accepted", Shown(*value))
+                format!("{offset} holds {}, which was never accepted", DisplayValue(*value))
             }
             Self::Duplicated { value, offsets, .. } => {
                 let offsets: Vec<i64> = offsets.iter().map(|offset| offset.0).collect();
@@ -204,7 +203,7 @@ impl Anomaly {
 
 impl fmt::Display for Anomaly {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (promise, partition) = (self.promise(), self.partition());
-        write!(f, "{promise}partition {partition}: {}", self.evidence())
+        let (invariant, partition) = (self.invariant(), self.partition());
+        write!(f, "{invariant}partition {partition}: {}", self.evidence())
     }
 }

@@ -1,5 +1,4 @@
-//! Hand-made histories. Each broken promise has at least one that must be called broken: a checker
-//! that was never red proves nothing.
+//! Tests the checker on constructed histories, with at least one violation of each guarantee.
 
 use std::time::Duration;
 
@@ -7,7 +6,7 @@ use trimaran_types::{Offset, PartitionIndex};
 
 use super::{Anomaly, check};
 use crate::history::{
-    Attempt, AttemptOutcome, FinalRead, History, PositionRefused, Read, SeenRecord, ValueId,
+    Attempt, AttemptOutcome, FinalRead, History, RejectedPosition, Read, ObservedRecord, ValueId,
 };
 
 const P: PartitionIndex = PartitionIndex(0);
@@ -30,7 +29,7 @@ fn attempt(sequence: u64, from: u64, to: u64, outcome: AttemptOutcome) -> Attemp
     }
 }
 
-/// Acknowledged at `offset`, in the second that its number says.
+/// Returns an attempt acknowledged at `offset`, timed by its sequence number.
 fn acked(sequence: u64, offset: i64) -> Attempt {
     attempt(
         sequence,
@@ -40,10 +39,10 @@ fn acked(sequence: u64, offset: i64) -> Attempt {
     )
 }
 
-fn seen(from: i64, values: &[u64]) -> Vec<SeenRecord> {
+fn seen(from: i64, values: &[u64]) -> Vec<ObservedRecord> {
     (from..)
         .zip(values)
-        .map(|(offset, sequence)| SeenRecord {
+        .map(|(offset, sequence)| ObservedRecord {
             offset: Offset(offset),
             value: Some(value(*sequence)),
         })
@@ -70,25 +69,26 @@ fn final_read(values: &[u64]) -> FinalRead {
     }
 }
 
-/// Values 0, 1 and 2 acknowledged in order, 3 refused, 4 unknown and stored; read as it is.
-fn sound() -> History {
+/// Returns a valid history: values 0 to 2 are acknowledged, 3 is rejected, and 4 has an unknown
+/// outcome but is stored.
+fn valid_history() -> History {
     History {
         attempts: vec![
             acked(0, 0),
             acked(1, 1),
             acked(2, 2),
-            attempt(3, 30, 31, AttemptOutcome::Refused("no leader".to_owned())),
+            attempt(3, 30, 31, AttemptOutcome::Rejected("no leader".to_owned())),
             attempt(4, 40, 41, AttemptOutcome::Unknown("time-out".to_owned())),
         ],
         reads: vec![read(0, &[0, 1]), read(2, &[]), read(2, &[2, 4])],
-        refused_positions: vec![],
+        rejected_positions: vec![],
         final_reads: vec![final_read(&[0, 1, 2, 4]), final_read(&[0, 1, 2, 4])],
     }
 }
 
-/// The history must break exactly the promises of `expected`, as their names tell.
+/// Asserts that the history has exactly the anomaly kinds in `expected`.
 #[track_caller]
-fn must_be_red(history: &History, expected: &[&str]) {
+fn assert_anomalies(history: &History, expected: &[&str]) {
     let verdict = check(history);
     let mut found: Vec<&str> = verdict.anomalies.iter().map(name).collect();
     found.dedup();
@@ -103,7 +103,7 @@ fn name(anomaly: &Anomaly) -> &'static str {
         Anomaly::OutOfOrder { .. } => "out of order",
         Anomaly::Skipped { .. } => "skipped",
         Anomaly::Vanished { .. } => "vanished",
-        Anomaly::PositionRefused { .. } => "position refused",
+        Anomaly::PositionRejected { .. } => "position refused",
         Anomaly::NeverWritten { .. } => "never written",
         Anomaly::Duplicated { .. } => "duplicated",
         Anomaly::Unproven { .. } => "unproven",
@@ -111,9 +111,9 @@ fn name(anomaly: &Anomaly) -> &'static str {
 }
 
 #[test]
-fn a_sound_history_is_green_and_counted() {
-    let verdict = check(&sound()).into_result().unwrap();
-    assert_eq!((verdict.acked, verdict.refused, verdict.unknown), (3, 1, 1));
+fn valid_history_passes_with_correct_counts() {
+    let verdict = check(&valid_history()).into_result().unwrap();
+    assert_eq!((verdict.acked, verdict.rejected, verdict.unknown), (3, 1, 1));
     assert_eq!(
         (verdict.unknown_and_stored, verdict.duplicates_allowed),
         (1, 0)
@@ -123,7 +123,7 @@ fn a_sound_history_is_green_and_counted() {
 
 #[test]
 fn an_unknown_write_may_be_absent() {
-    let mut history = sound();
+    let mut history = valid_history();
     history.reads.clear();
     history.final_reads = vec![final_read(&[0, 1, 2])];
     let verdict = check(&history).into_result().unwrap();
@@ -131,32 +131,32 @@ fn an_unknown_write_may_be_absent() {
 }
 
 #[test]
-fn an_acknowledged_value_at_the_end_is_cut_off() {
-    let mut history = sound();
+fn detects_truncated_acknowledged_value() {
+    let mut history = valid_history();
     history.reads.clear();
     history.final_reads = vec![final_read(&[0, 1])];
-    must_be_red(&history, &["lost"]);
+    assert_anomalies(&history, &["lost"]);
 }
 
 #[test]
 fn an_acknowledged_value_is_gone_in_one_of_two_final_reads() {
-    let mut history = sound();
+    let mut history = valid_history();
     history.reads.clear();
     history.final_reads[1] = final_read(&[0, 1]);
-    must_be_red(&history, &["lost"]);
+    assert_anomalies(&history, &["lost"]);
 }
 
 #[test]
 fn an_acknowledged_value_was_replaced() {
-    let mut history = sound();
+    let mut history = valid_history();
     history.reads.clear();
     history.final_reads = vec![final_read(&[0, 4, 2])];
-    must_be_red(&history, &["two values", "lost"]);
+    assert_anomalies(&history, &["two values", "lost"]);
 }
 
 #[test]
 fn an_acknowledged_value_moved() {
-    let mut history = sound();
+    let mut history = valid_history();
     history.reads.clear();
     history.final_reads = vec![final_read(&[0, 4, 1, 2])];
     let anomalies = check(&history).anomalies;
@@ -171,35 +171,35 @@ fn an_acknowledged_value_moved() {
 
 #[test]
 fn two_writes_are_acknowledged_at_one_offset() {
-    let mut history = sound();
+    let mut history = valid_history();
     // At the same time, so that no order between them is broken.
     history
         .attempts
         .push(attempt(5, 20, 21, AttemptOutcome::Acked(Offset(2))));
-    must_be_red(&history, &["two values", "lost"]);
+    assert_anomalies(&history, &["two values", "lost"]);
 }
 
 #[test]
-fn a_reader_saw_what_later_readers_do_not() {
-    let mut history = sound();
+fn detects_reads_that_disagree() {
+    let mut history = valid_history();
     history.reads.push(read(3, &[3]));
     history.attempts[3].outcome = AttemptOutcome::Unknown("reset".to_owned());
-    must_be_red(&history, &["two values"]);
+    assert_anomalies(&history, &["two values"]);
 }
 
 #[test]
 fn a_later_write_went_before_an_acknowledged_one() {
-    let mut history = sound();
+    let mut history = valid_history();
     history.attempts[0] = acked(0, 1);
     history.attempts[1] = acked(1, 0);
     history.reads.clear();
     history.final_reads = vec![final_read(&[1, 0, 2, 4])];
-    must_be_red(&history, &["out of order"]);
+    assert_anomalies(&history, &["out of order"]);
 }
 
 #[test]
 fn overlapping_writes_may_take_either_order() {
-    let mut history = sound();
+    let mut history = valid_history();
     history.attempts[0] = attempt(0, 0, 15, AttemptOutcome::Acked(Offset(1)));
     history.attempts[1] = attempt(1, 10, 11, AttemptOutcome::Acked(Offset(0)));
     history.reads.clear();
@@ -209,84 +209,84 @@ fn overlapping_writes_may_take_either_order() {
 
 #[test]
 fn a_write_that_was_sent_again_began_with_its_first_attempt() {
-    let mut history = sound();
+    let mut history = valid_history();
     let broken = AttemptOutcome::Unknown("connection broke".to_owned());
     history.attempts[0] = attempt(0, 0, 5, broken);
     history
         .attempts
         .push(attempt(0, 50, 51, AttemptOutcome::Acked(Offset(0))));
     assert_eq!(check(&history).anomalies, []);
-    // A refused attempt left nothing that a later answer could tell of.
-    history.attempts[0].outcome = AttemptOutcome::Refused("no leader".to_owned());
-    must_be_red(&history, &["out of order"]);
+    // A rejected attempt wrote nothing that a later response could refer to.
+    history.attempts[0].outcome = AttemptOutcome::Rejected("no leader".to_owned());
+    assert_anomalies(&history, &["out of order"]);
 }
 
 #[test]
-fn an_answer_leaves_an_offset_out() {
-    let mut history = sound();
+fn detects_skipped_offset() {
+    let mut history = valid_history();
     history.reads[0].records[1].offset = Offset(2);
     history.reads[0].records[1].value = Some(value(2));
-    must_be_red(&history, &["skipped"]);
+    assert_anomalies(&history, &["skipped"]);
 }
 
 #[test]
-fn an_answer_starts_behind_the_offset_asked_for() {
-    let mut history = sound();
+fn detects_read_starting_after_requested_offset() {
+    let mut history = valid_history();
     history.reads[2].from = Offset(1);
-    must_be_red(&history, &["skipped"]);
+    assert_anomalies(&history, &["skipped"]);
 }
 
 #[test]
-fn what_was_read_is_gone() {
-    let mut history = sound();
+fn detects_vanished_record() {
+    let mut history = valid_history();
     history.final_reads = vec![final_read(&[0, 1, 2])];
-    must_be_red(&history, &["vanished"]);
+    assert_anomalies(&history, &["vanished"]);
 }
 
 #[test]
-fn a_position_reached_by_reading_is_refused() {
-    let mut history = sound();
-    history.refused_positions.push(PositionRefused {
+fn detects_rejected_consumer_position() {
+    let mut history = valid_history();
+    history.rejected_positions.push(RejectedPosition {
         consumer: 9,
         partition: P,
         position: Offset(4),
         completed: Duration::ZERO,
         message: "offset 4 is out of range".to_owned(),
     });
-    must_be_red(&history, &["position refused"]);
+    assert_anomalies(&history, &["position refused"]);
 }
 
 #[test]
-fn a_refused_write_is_there() {
-    let mut history = sound();
+fn detects_stored_rejected_write() {
+    let mut history = valid_history();
     history.reads.clear();
     history.final_reads = vec![final_read(&[0, 1, 2, 3])];
-    must_be_red(&history, &["never written"]);
+    assert_anomalies(&history, &["never written"]);
 }
 
 #[test]
-fn a_stranger_is_there() {
-    let mut history = sound();
+fn detects_value_from_no_producer() {
+    let mut history = valid_history();
     history.reads.clear();
     history.final_reads = vec![final_read(&[0, 1, 2, 77])];
-    must_be_red(&history, &["never written"]);
+    assert_anomalies(&history, &["never written"]);
     history.final_reads[0].records[3].value = None;
-    must_be_red(&history, &["never written"]);
+    assert_anomalies(&history, &["never written"]);
 }
 
 #[test]
-fn a_copy_needs_an_attempt_of_its_own() {
-    let mut history = sound();
+fn duplicate_requires_its_own_attempt() {
+    let mut history = valid_history();
     history.reads.clear();
     history.final_reads = vec![final_read(&[0, 1, 2, 2])];
-    must_be_red(&history, &["duplicated"]);
+    assert_anomalies(&history, &["duplicated"]);
     history.attempts.push(attempt(
         2,
         18,
         19,
-        AttemptOutcome::Refused("no leader".to_owned()),
+        AttemptOutcome::Rejected("no leader".to_owned()),
     ));
-    must_be_red(&history, &["duplicated"]);
+    assert_anomalies(&history, &["duplicated"]);
     history.attempts.push(attempt(
         2,
         18,
@@ -298,24 +298,24 @@ fn a_copy_needs_an_attempt_of_its_own() {
 }
 
 #[test]
-fn one_attempt_of_unknown_fate_explains_one_copy() {
-    let mut history = sound();
+fn one_unknown_attempt_allows_only_one_copy() {
+    let mut history = valid_history();
     history.reads.clear();
     history.final_reads = vec![final_read(&[0, 1, 2, 4, 4])];
-    must_be_red(&history, &["duplicated"]);
+    assert_anomalies(&history, &["duplicated"]);
 }
 
 #[test]
 fn without_a_whole_final_read_nothing_is_proven() {
-    let mut history = sound();
+    let mut history = valid_history();
     history.final_reads.clear();
-    must_be_red(&history, &["unproven"]);
+    assert_anomalies(&history, &["unproven"]);
 
-    let mut history = sound();
+    let mut history = valid_history();
     history.final_reads[0].end = Offset(9);
-    must_be_red(&history, &["unproven"]);
+    assert_anomalies(&history, &["unproven"]);
 
-    let mut history = sound();
+    let mut history = valid_history();
     history.final_reads[0].start = Offset(1);
-    must_be_red(&history, &["unproven"]);
+    assert_anomalies(&history, &["unproven"]);
 }

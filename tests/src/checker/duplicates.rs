@@ -1,8 +1,8 @@
-//! Values that are in the log more than once.
+//! Detects duplicate values in the log.
 //!
-//! A request is written at most once. So there may be as many copies as there were attempts that the
-//! cluster did not surely refuse: more than one only where a client sent a value of unknown fate
-//! again, and without idempotence nobody could have known better. Those are counted.
+//! A request is written at most once, so a value may appear once per attempt that was not
+//! definitely rejected. Without idempotence, retrying after an unknown outcome can cause such
+//! duplicates, which are counted but allowed.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ use crate::history::{AttemptOutcome, History};
 pub(super) fn duplicates(history: &History) -> (Vec<Anomaly>, usize) {
     let mut tries: BTreeMap<_, usize> = BTreeMap::new();
     for attempt in &history.attempts {
-        if !matches!(attempt.outcome, AttemptOutcome::Refused(_)) {
+        if !matches!(attempt.outcome, AttemptOutcome::Rejected(_)) {
             *tries.entry((attempt.partition, attempt.value)).or_default() += 1;
         }
     }
     let mut forbidden = Vec::new();
     let mut allowed = 0;
-    for (place, offsets) in final_log::places(history) {
+    for (place, offsets) in final_log::offsets_by_value(history) {
         if offsets.len() < 2 {
             continue;
         }

@@ -1,11 +1,11 @@
-//! The state at the end: is it there, is it whole, and what is in it.
+//! Checks that the final reads are complete, and indexes their records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use trimaran_types::{Offset, PartitionIndex};
 
 use super::Anomaly;
-use crate::history::{FinalRead, History, SeenRecord, ValueId};
+use crate::history::{FinalRead, History, ObservedRecord, ValueId};
 
 /// Partitions that were used and have no whole final read.
 pub(super) fn incomplete(history: &History) -> Vec<Anomaly> {
@@ -31,14 +31,14 @@ fn used_partitions(history: &History) -> BTreeSet<PartitionIndex> {
     written.chain(read).collect()
 }
 
-/// What keeps a final read from being the whole log.
+/// Returns why a final read does not cover the whole log, if it does not.
 fn defect(read: &FinalRead) -> Option<String> {
     let through = &read.through;
     if read.start != Offset::ZERO {
         return Some(format!("it starts at {} through {through}", read.start));
     }
     let mut expected = read.start;
-    for SeenRecord { offset, .. } in &read.records {
+    for ObservedRecord { offset, .. } in &read.records {
         if *offset != expected {
             return Some(format!(
                 "{offset} follows where {expected} should, through {through}"
@@ -50,9 +50,9 @@ fn defect(read: &FinalRead) -> Option<String> {
     (expected != end).then(|| format!("it was read to {expected} of {end} through {through}"))
 }
 
-/// Where each value is in the end, by partition; of several final reads the first counts, since
-/// another rule compares them.
-pub(super) fn places(history: &History) -> BTreeMap<(PartitionIndex, ValueId), Vec<Offset>> {
+/// Returns the offsets of each value in the first final read of its partition. Another rule
+/// compares the final reads.
+pub(super) fn offsets_by_value(history: &History) -> BTreeMap<(PartitionIndex, ValueId), Vec<Offset>> {
     let mut places: BTreeMap<_, Vec<Offset>> = BTreeMap::new();
     for (partition, records) in final_records(history) {
         for record in records {
@@ -68,7 +68,7 @@ pub(super) fn places(history: &History) -> BTreeMap<(PartitionIndex, ValueId), V
 }
 
 /// The first final read of each partition.
-pub(super) fn final_records(history: &History) -> BTreeMap<PartitionIndex, &[SeenRecord]> {
+pub(super) fn final_records(history: &History) -> BTreeMap<PartitionIndex, &[ObservedRecord]> {
     let mut first = BTreeMap::new();
     for read in &history.final_reads {
         first

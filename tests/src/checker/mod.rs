@@ -1,8 +1,8 @@
-//! Judges a history against the promises of `docs/invariants.md`; one rule a file.
+//! Checks a history against the guarantees in `docs/invariants.md`, with one rule per file.
 //!
-//! The rules are those of Jepsen's Kafka workload, for a log without transactions and compaction. A
-//! write whose fate is unknown may be there or not; a refused one must not be there, an acknowledged
-//! one must. The checker trusts no order but that of the one clock that all clients share.
+//! The rules follow Jepsen's Kafka workload for a log without transactions or compaction. An
+//! acknowledged write must be present, a rejected write must be absent, and a write with an unknown
+//! outcome may be either. Ordering relies only on the clock that all clients share.
 
 mod acked;
 mod anomaly;
@@ -22,7 +22,7 @@ pub use verdict::Verdict;
 
 use crate::history::History;
 
-/// Judges `history`, which must end with at least one final read of each partition that was used.
+/// Checks `history`, which must include a final read of every partition used.
 pub fn check(history: &History) -> Verdict {
     let mut anomalies = final_log::incomplete(history);
     anomalies.extend(one_value::two_values(history));

@@ -8,10 +8,10 @@ use super::Anomaly;
 use crate::history::{History, ValueId};
 
 pub(super) fn two_values(history: &History) -> Vec<Anomaly> {
-    let mut first_told: BTreeMap<(PartitionIndex, Offset), Option<ValueId>> = BTreeMap::new();
+    let mut first_observed: BTreeMap<(PartitionIndex, Offset), Option<ValueId>> = BTreeMap::new();
     let mut anomalies = BTreeSet::new();
-    for (partition, offset, value) in statements(history) {
-        let first = *first_told.entry((partition, offset)).or_insert(value);
+    for (partition, offset, value) in observations(history) {
+        let first = *first_observed.entry((partition, offset)).or_insert(value);
         if first != value {
             anomalies.insert(Anomaly::TwoValues {
                 partition,
@@ -24,8 +24,8 @@ pub(super) fn two_values(history: &History) -> Vec<Anomaly> {
     anomalies.into_iter().collect()
 }
 
-/// Every claim that any client was told: at this place is this value.
-fn statements(
+/// Returns every partition, offset and value that any client observed.
+fn observations(
     history: &History,
 ) -> impl Iterator<Item = (PartitionIndex, Offset, Option<ValueId>)> {
     let acked = history

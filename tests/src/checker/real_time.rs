@@ -1,8 +1,9 @@
-//! P-ORDER in time: a write that begins after another was acknowledged lies behind it.
+//! P-ORDER in real time: a write that starts after another was acknowledged must get a higher
+//! offset.
 //!
-//! With one producer this is its own order; with several it is the order that they could have told
-//! each other. Only acknowledged writes are compared: one of unknown fate may land late. A value that was
-//! sent again began with its first attempt, whose record the last answer may tell of.
+//! Only acknowledged writes are compared, because a write with an unknown outcome may be appended
+//! late. A retried value counts from its first attempt, because the final response may refer to
+//! that attempt's record.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +23,7 @@ struct Acked {
 pub(super) fn out_of_order(history: &History) -> Vec<Anomaly> {
     let mut by_partition: BTreeMap<PartitionIndex, Vec<Acked>> = BTreeMap::new();
     let mut first_invoked: BTreeMap<ValueId, Duration> = BTreeMap::new();
-    let maybe_written = |it: &&Attempt| !matches!(it.outcome, AttemptOutcome::Refused(_));
+    let maybe_written = |it: &&Attempt| !matches!(it.outcome, AttemptOutcome::Rejected(_));
     for attempt in history.attempts.iter().filter(maybe_written) {
         let first = first_invoked
             .entry(attempt.value)

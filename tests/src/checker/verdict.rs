@@ -1,4 +1,4 @@
-//! [`Verdict`]: the anomalies, and the counts that show that the run meant something.
+//! [`Verdict`]: the anomalies of a run and counts of its outcomes.
 
 use anyhow::{Result, bail};
 
@@ -6,20 +6,20 @@ use super::{Anomaly, final_log};
 use crate::history::{AttemptOutcome, History};
 
 /// How many anomalies an error spells out.
-const ANOMALIES_TOLD_MAX: usize = 10;
+const ANOMALIES_REPORTED_MAX: usize = 10;
 
-/// What became of a run.
+/// The result of checking a history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Verdict {
-    /// Every broken promise.
+    /// Every violated guarantee.
     pub anomalies: Vec<Anomaly>,
     /// Attempts that were acknowledged.
     pub acked: usize,
-    /// Attempts that were surely refused.
-    pub refused: usize,
-    /// Attempts of unknown fate.
+    /// Attempts that were definitely rejected.
+    pub rejected: usize,
+    /// Attempts with an unknown outcome.
     pub unknown: usize,
-    /// Values of which all that is known is an unknown attempt, and which are there.
+    /// Attempts with an unknown outcome whose value is in the log.
     pub unknown_and_stored: usize,
     /// Superfluous copies that an unknown attempt explains.
     pub duplicates_allowed: usize,
@@ -33,12 +33,12 @@ impl Verdict {
         anomalies: Vec<Anomaly>,
         duplicates_allowed: usize,
     ) -> Self {
-        let places = final_log::places(history);
+        let places = final_log::offsets_by_value(history);
         let is_stored = |partition, value| places.contains_key(&(partition, value));
         let mut verdict = Self {
             anomalies,
             acked: 0,
-            refused: 0,
+            rejected: 0,
             unknown: 0,
             unknown_and_stored: 0,
             duplicates_allowed,
@@ -47,7 +47,7 @@ impl Verdict {
         for attempt in &history.attempts {
             match attempt.outcome {
                 AttemptOutcome::Acked(_) => verdict.acked += 1,
-                AttemptOutcome::Refused(_) => verdict.refused += 1,
+                AttemptOutcome::Rejected(_) => verdict.rejected += 1,
                 AttemptOutcome::Unknown(_) => {
                     verdict.unknown += 1;
                     let stored = is_stored(attempt.partition, attempt.value);
@@ -58,21 +58,21 @@ impl Verdict {
         verdict
     }
 
-    /// Refuses a run with any anomaly.
+    /// Returns an error if the run has any anomaly.
     pub fn into_result(self) -> Result<Self> {
         if self.anomalies.is_empty() {
             return Ok(self);
         }
-        let told: Vec<String> = self
+        let lines: Vec<String> = self
             .anomalies
             .iter()
-            .take(ANOMALIES_TOLD_MAX)
+            .take(ANOMALIES_REPORTED_MAX)
             .map(|anomaly| format!("  {anomaly}"))
             .collect();
         bail!(
             "{} promises broken ({self}):\n{}",
             self.anomalies.len(),
-            told.join("\n")
+            lines.join("\n")
         )
     }
 }
@@ -81,10 +81,9 @@ impl std::fmt::Display for Verdict {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
             f,
-            "{} acknowledged, {} refused, {} unknown of which {} are there, {} duplicates that \
-             these explain, {} read",
+            "{} acknowledged, {} rejected, {} unknown ({} stored), {} allowed duplicates, {} read",
             self.acked,
-            self.refused,
+            self.rejected,
             self.unknown,
             self.unknown_and_stored,
             self.duplicates_allowed,

@@ -1,4 +1,5 @@
-//! P-VISIBLE: reads have no holes, go on where they stopped, and nothing that was read vanishes.
+//! P-VISIBLE: reads have no gaps, continue where they stopped, and return only records that remain
+//! in the log.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,19 +13,19 @@ pub(super) fn unseen_or_vanished(history: &History) -> Vec<Anomaly> {
     anomalies.extend(vanished(history));
     anomalies.extend(
         history
-            .refused_positions
+            .rejected_positions
             .iter()
-            .map(|refused| Anomaly::PositionRefused {
-                consumer: refused.consumer,
-                partition: refused.partition,
-                position: refused.position,
-                message: refused.message.clone(),
+            .map(|rejection| Anomaly::PositionRejected {
+                consumer: rejection.consumer,
+                partition: rejection.partition,
+                position: rejection.position,
+                message: rejection.message.clone(),
             }),
     );
     anomalies
 }
 
-/// The first place where an answer does not go on from the offset asked for, one by one.
+/// Returns the first break in consecutive offsets, starting at the requested offset.
 fn skipped(read: &Read) -> Option<Anomaly> {
     let mut expected = read.from;
     for record in &read.records {
@@ -41,8 +42,7 @@ fn skipped(read: &Read) -> Option<Anomaly> {
     None
 }
 
-/// Records that somebody read and that a final read of the partition does not reach. That they have
-/// the same value there is another rule's.
+/// Finds consumed records beyond the end of a final read. Another rule compares the values.
 fn vanished(history: &History) -> BTreeSet<Anomaly> {
     let mut ends: BTreeMap<PartitionIndex, Offset> = BTreeMap::new();
     for read in &history.final_reads {

@@ -1,4 +1,4 @@
-//! [`Admin`]: topics, brokers and the quorum, as any broker tells them.
+//! [`Admin`]: manages and inspects topics, brokers and the quorum through any broker.
 
 use std::time::Duration;
 
@@ -9,24 +9,24 @@ use trimaran_api::controller::{
 };
 use trimaran_api::rest::{ClusterData, ResourceList};
 
-use super::{Answer, Rest};
+use super::{JsonResponse, Rest};
 
 /// How long a change may take while nothing is broken.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The operator's view, through any broker.
+/// An admin client that sends requests to any broker.
 #[derive(Debug, Clone)]
 pub struct Admin {
     rest: Rest,
 }
 
 impl Admin {
-    /// Through `rest`.
+    /// Creates an admin client that uses `rest`.
     pub const fn new(rest: Rest) -> Self {
         Self { rest }
     }
 
-    /// What it asks with.
+    /// Returns the underlying REST client.
     pub const fn rest(&self) -> &Rest {
         &self.rest
     }
@@ -41,7 +41,7 @@ impl Admin {
         Ok(cluster.cluster_id.to_string())
     }
 
-    /// One try to create a topic, answered as it comes.
+    /// Sends one request to create a topic and returns the response unchecked.
     pub async fn try_create(
         &self,
         cluster_id: &str,
@@ -49,7 +49,7 @@ impl Admin {
         partitions: u32,
         replication_factor: u32,
         configs: &[(&str, &str)],
-    ) -> Result<Answer> {
+    ) -> Result<JsonResponse> {
         let configs: Vec<Value> = configs
             .iter()
             .map(|(name, value)| json!({ "name": name, "value": value }))
@@ -65,8 +65,8 @@ impl Admin {
             .await
     }
 
-    /// One try to delete a topic, answered as it comes.
-    pub async fn try_delete(&self, cluster_id: &str, topic: &str) -> Result<Answer> {
+    /// Sends one request to delete a topic and returns the response unchecked.
+    pub async fn try_delete(&self, cluster_id: &str, topic: &str) -> Result<JsonResponse> {
         self.rest
             .delete(&format!("/v3/clusters/{cluster_id}/topics/{topic}"))
             .await
@@ -82,10 +82,10 @@ impl Admin {
     ) -> Result<()> {
         let cluster_id = self.cluster_id().await?;
         let create = self.try_create(&cluster_id, topic, partitions, replication_factor, configs);
-        let answer = create.await?;
+        let response = create.await?;
         ensure!(
-            answer.status == 201,
-            "creating {topic} was answered {answer}"
+            response.status == 201,
+            "creating {topic} returned {response}"
         );
         crate::until(&format!("leaders of {topic}"), CHANGE_TIMEOUT, async || {
             let topic = self.topic(topic).await?;
@@ -116,13 +116,13 @@ impl Admin {
         found.with_context(|| format!("{topic} has no partition {partition}"))
     }
 
-    /// Has a partition moved to these brokers, the preferred leader first.
+    /// Reassigns a partition to the brokers in `to`, preferred leader first.
     pub async fn reassign(&self, topic: &str, partition: u32, to: &[u32]) -> Result<()> {
         let cluster_id = self.cluster_id().await?;
         let below = format!("topics/{topic}/partitions/{partition}/reassignment");
         let path = format!("/v3/clusters/{cluster_id}/{below}");
-        let answer = self.rest.post(&path, &json!({ "replicas": to })).await?;
-        ensure!(answer.status == 200, "moving {topic}-{partition}: {answer}");
+        let response = self.rest.post(&path, &json!({ "replicas": to })).await?;
+        ensure!(response.status == 200, "moving {topic}-{partition}: {response}");
         Ok(())
     }
 
@@ -168,11 +168,11 @@ impl Admin {
         .await
     }
 
-    /// Waits until a controller other than `gone` is active, and tells which.
-    pub async fn active_controller_other_than(&self, gone: u32, timeout: Duration) -> Result<u32> {
+    /// Waits until a controller other than `previous` is active, and returns its id.
+    pub async fn active_controller_other_than(&self, previous: u32, timeout: Duration) -> Result<u32> {
         crate::until("another active controller", timeout, async || {
             let active = self.active_controller().await?;
-            Ok((active != gone).then_some(active))
+            Ok((active != previous).then_some(active))
         })
         .await
     }
@@ -182,11 +182,11 @@ impl Admin {
         let what = format!("every replica of {topic} to be in its ISR");
         crate::until(&what, timeout, async || {
             let status = self.topic(topic).await?;
-            let behind = status
+            let under_replicated = status
                 .partitions
                 .iter()
                 .find(|it| it.isr.len() < it.replicas.len());
-            match behind {
+            match under_replicated {
                 None => Ok(Some(())),
                 Some(partition) => Err(anyhow::anyhow!("{partition:?}")),
             }
@@ -194,7 +194,7 @@ impl Admin {
         .await
     }
 
-    /// Waits until a broker is, or is not, in the ISR of any partition of `topic`.
+    /// Waits until `broker` has left the ISR of every partition of `topic`.
     pub async fn wait_for_isr_without(
         &self,
         topic: &str,

@@ -7,19 +7,19 @@ use serde_json::Value;
 use tokio::sync::watch;
 use trimaran_types::{Offset, PartitionIndex};
 
-use super::{Answer, Rest};
-use crate::history::{PositionRefused, Read, Recorder, SeenRecord, ValueId};
+use super::{JsonResponse, Rest};
+use crate::history::{RejectedPosition, Read, Recorder, ObservedRecord, ValueId};
 
 /// How long the cluster may hold a read that finds nothing.
 const LONG_POLL: Duration = Duration::from_millis(500);
 
-/// How long the client waits for the answer of such a read.
+/// Client-side timeout of a long poll.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Pause after a read that failed.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// Most bytes asked for at once.
+/// Maximum bytes per read.
 const READ_BYTES_MAX: usize = 256 * 1024;
 
 /// What a consumer reads.
@@ -33,7 +33,7 @@ pub struct ConsumerPlan {
     pub partition: PartitionIndex,
 }
 
-/// A consumer at work.
+/// A consumer that records every read.
 #[derive(Debug)]
 pub struct Consumer {
     plan: ConsumerPlan,
@@ -42,19 +42,19 @@ pub struct Consumer {
     stop: watch::Receiver<bool>,
 }
 
-/// One answer to a read.
+/// The outcome of one read.
 #[derive(Debug)]
-pub(super) enum ReadAnswer {
+pub(super) enum ReadOutcome {
     /// Records, or none yet.
-    Records(Vec<SeenRecord>),
+    Records(Vec<ObservedRecord>),
     /// The offset is out of range.
     OutOfRange(String),
-    /// Not now.
-    NotNow,
+    /// The read failed with a retriable error.
+    Retry,
 }
 
 impl Consumer {
-    /// A consumer that stands at offset 0.
+    /// Creates a consumer positioned at offset 0.
     pub const fn new(
         plan: ConsumerPlan,
         rest: Rest,
@@ -69,15 +69,15 @@ impl Consumer {
         }
     }
 
-    /// Reads until told to stop, each time through a broker that chance picks.
+    /// Reads until stopped, using a random broker for each request.
     pub async fn run(self) -> Result<()> {
         let partition = self.plan.partition;
         let mut position = Offset::ZERO;
         while !*self.stop.borrow() {
             let broker = self.rest.any_broker();
-            let place = (self.plan.topic.as_str(), partition, position);
-            match read(&self.rest, broker, place, LONG_POLL).await? {
-                ReadAnswer::Records(records) => {
+            let location = (self.plan.topic.as_str(), partition, position);
+            match read(&self.rest, broker, location, LONG_POLL).await? {
+                ReadOutcome::Records(records) => {
                     let from = position;
                     position = records.last().map_or(from, |record| record.offset.next());
                     self.recorder.read(Read {
@@ -88,8 +88,8 @@ impl Consumer {
                         records,
                     });
                 }
-                ReadAnswer::OutOfRange(message) => {
-                    self.recorder.position_refused(PositionRefused {
+                ReadOutcome::OutOfRange(message) => {
+                    self.recorder.record_rejected_position(RejectedPosition {
                         consumer: self.plan.consumer,
                         partition,
                         position,
@@ -98,7 +98,7 @@ impl Consumer {
                     });
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
-                ReadAnswer::NotNow => tokio::time::sleep(RETRY_PAUSE).await,
+                ReadOutcome::Retry => tokio::time::sleep(RETRY_PAUSE).await,
             }
         }
         Ok(())
@@ -111,7 +111,7 @@ pub(super) async fn read(
     broker: &str,
     (topic, partition, from): (&str, PartitionIndex, Offset),
     wait: Duration,
-) -> Result<ReadAnswer> {
+) -> Result<ReadOutcome> {
     let url = format!(
         "http://{broker}/topics/{topic}/partitions/{partition}/records?offset={from}&timeout={}\
          &max_bytes={READ_BYTES_MAX}",
@@ -122,39 +122,39 @@ pub(super) async fn read(
         .get(url)
         .header("accept", "application/vnd.kafka.json.v2+json")
         .timeout(READ_TIMEOUT);
-    let answer = match request.send().await {
-        Ok(response) => Answer::read(response).await,
+    let reply = match request.send().await {
+        Ok(response) => JsonResponse::read(response).await,
         Err(error) => Err(error),
     };
-    let Ok(answer) = answer else {
-        rest.was_silent(broker);
-        return Ok(ReadAnswer::NotNow);
+    let Ok(reply) = reply else {
+        rest.mark_unresponsive(broker);
+        return Ok(ReadOutcome::Retry);
     };
-    if answer.is_success() {
-        return seen(&answer).map(ReadAnswer::Records);
+    if reply.is_success() {
+        return parse_records(&reply).map(ReadOutcome::Records);
     }
-    let error = answer.body.get("kafka_error").and_then(Value::as_str);
+    let error = reply.body.get("kafka_error").and_then(Value::as_str);
     if error == Some("OFFSET_OUT_OF_RANGE") {
-        return Ok(ReadAnswer::OutOfRange(format!("{answer} from {broker}")));
+        return Ok(ReadOutcome::OutOfRange(format!("{reply} from {broker}")));
     }
-    if answer.is_retriable() || answer.status >= 500 {
-        return Ok(ReadAnswer::NotNow);
+    if reply.is_retriable() || reply.status >= 500 {
+        return Ok(ReadOutcome::Retry);
     }
-    bail!("a read of {topic}-{partition} at {from} was answered {answer}")
+    bail!("reading {topic}-{partition} at {from} returned {reply}")
 }
 
-fn seen(answer: &Answer) -> Result<Vec<SeenRecord>> {
-    let records = answer
+fn parse_records(reply: &JsonResponse) -> Result<Vec<ObservedRecord>> {
+    let records = reply
         .body
         .as_array()
-        .context("a read is answered with an array")?;
-    let of_one = |record: &Value| {
+        .context("the read response is not an array")?;
+    let parse_record = |record: &Value| {
         let offset = record.get("offset").and_then(Value::as_i64);
-        Some(SeenRecord {
+        Some(ObservedRecord {
             offset: Offset(offset?),
             value: record.get("value").and_then(ValueId::from_json),
         })
     };
-    let seen: Option<Vec<SeenRecord>> = records.iter().map(of_one).collect();
-    seen.with_context(|| format!("a record without an offset in {answer}"))
+    let seen: Option<Vec<ObservedRecord>> = records.iter().map(parse_record).collect();
+    seen.with_context(|| format!("a record without an offset in {reply}"))
 }

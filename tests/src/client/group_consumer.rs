@@ -1,4 +1,4 @@
-//! [`GroupConsumer`]: a member of a consumer group over HTTP, whose client asks any broker.
+//! [`GroupConsumer`]: an HTTP consumer group member that sends each request to any broker.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ pub struct GroupRecord {
     pub value: Value,
 }
 
-/// A consumer that reads its share of one topic and commits when it is told to.
+/// A consumer of one topic with manual commits.
 #[derive(Debug)]
 pub struct GroupConsumer {
     rest: Rest,
@@ -51,7 +51,7 @@ impl GroupConsumer {
         })
     }
 
-    /// Has it read its share.
+    /// Subscribes to the topic.
     pub async fn subscribe(&self) -> Result<()> {
         let topics = json!({ "topics": [self.topic] });
         let path = format!("{}/subscription", self.path);
@@ -60,8 +60,8 @@ impl GroupConsumer {
         Ok(())
     }
 
-    /// The next records; none when none come in time. After a failure it may be called again: nothing is
-    /// lost with an answer.
+    /// Returns the next records, or none after `wait`. Retrying is safe, because reads are numbered
+    /// and a lost response loses no records.
     pub async fn read(&mut self, wait: Duration) -> Result<Vec<GroupRecord>> {
         let (path, wait, number) = (&self.path, wait.as_millis(), self.reads + 1);
         let path = format!("{path}/records?timeout={wait}&read={number}");
@@ -73,7 +73,7 @@ impl GroupConsumer {
     /// Commits the next offset to read of each partition.
     ///
     /// # Errors
-    /// As [`Self::create`]; a partition that has gone to another member is refused.
+    /// Fails if the request fails or a partition is now assigned to another member.
     pub async fn commit(&self, next: impl IntoIterator<Item = (u32, i64)>) -> Result<()> {
         let topic = &self.topic;
         let offsets: Vec<Value> = next
@@ -91,15 +91,15 @@ impl GroupConsumer {
 
     /// How many partitions it has.
     pub async fn partitions(&self) -> Result<usize> {
-        let told: Value = self
+        let response: Value = self
             .rest
             .get(&format!("{}/assignments", self.path))
             .await?
             .success()?;
-        Ok(told["partitions"].as_array().map_or(0, Vec::len))
+        Ok(response["partitions"].as_array().map_or(0, Vec::len))
     }
 
-    /// Ends it; others get its partitions at once.
+    /// Leaves the group, which reassigns the partitions immediately.
     pub async fn leave(&self) -> Result<()> {
         let left = self.rest.delete(&self.path).await?;
         ensure!(left.status == 204, "{left}");

@@ -1,4 +1,4 @@
-//! [`KafkaConnection`]: Kafka's protocol, by messages that somebody else made from Kafka's definitions.
+//! [`KafkaConnection`]: a Kafka protocol client built on the independent `kafka-protocol` crate.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, Str
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-/// How long an answer may take, that to a join with all its waiting included.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum wait for a response, including a JoinGroup that waits for a rebalance.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A connection to one broker.
 #[derive(Debug)]
@@ -38,15 +38,15 @@ impl KafkaConnection {
                 return Ok(connection);
             }
         }
-        anyhow::bail!("nobody listens at {servers}")
+        anyhow::bail!("cannot connect to any of {servers}")
     }
 
-    /// Connects to the coordinator of `group`; tells which broker that is.
+    /// Connects to the coordinator of `group` and also returns its broker id.
     pub async fn to_coordinator(servers: &str, group: &str) -> Result<(u32, Self)> {
         Self::to_coordinator_of(0, servers, group).await
     }
 
-    /// The same for a transactional id.
+    /// Connects to the coordinator of a transactional id and also returns its broker id.
     pub async fn to_transaction_coordinator(servers: &str, id: &str) -> Result<(u32, Self)> {
         Self::to_coordinator_of(1, servers, id).await
     }
@@ -56,36 +56,36 @@ impl KafkaConnection {
         let request = FindCoordinatorRequest::default()
             .with_key(key)
             .with_key_type(kind);
-        let found = Self::open_any(servers).await?.ask(3, &request).await?;
+        let found = Self::open_any(servers).await?.call(3, &request).await?;
         ensure!(found.error_code == 0, "no coordinator: {found:?}");
         let address = format!("{}:{}", found.host.as_str(), found.port);
         let broker = u32::try_from(found.node_id.0)?;
         Ok((broker, Self::open(&address).await?))
     }
 
-    /// Connects to the leader of a partition; tells which broker that is.
+    /// Connects to the leader of a partition and also returns its broker id.
     pub async fn to_leader(servers: &str, topic: &str, partition: i32) -> Result<(u32, Self)> {
         let request = MetadataRequest::default().with_topics(None);
-        let told = Self::open_any(servers).await?.ask(9, &request).await?;
+        let metadata = Self::open_any(servers).await?.call(9, &request).await?;
         let is_topic = |name: &str| name == topic;
-        let mut topics = told.topics.iter();
+        let mut topics = metadata.topics.iter();
         let found = topics.find(|it| it.name.as_ref().is_some_and(|name| is_topic(name)));
         let mut partitions = found.context("no such topic")?.partitions.iter();
         let found = partitions.find(|it| it.partition_index == partition);
         let leader = found.context("no such partition")?.leader_id;
-        let mut brokers = told.brokers.iter();
+        let mut brokers = metadata.brokers.iter();
         let broker = brokers.find(|it| it.node_id == leader);
         let broker = broker.context("no leader now")?;
         let address = format!("{}:{}", broker.host.as_str(), broker.port);
         Ok((u32::try_from(leader.0)?, Self::open(&address).await?))
     }
 
-    /// Asks in this version, and reads the answer to its last byte.
-    pub async fn ask<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
-        let answered = tokio::time::timeout(ANSWER_TIMEOUT, self.exchange(version, request));
-        answered
+    /// Sends `request` at `version` and decodes the whole response.
+    pub async fn call<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
+        let response = tokio::time::timeout(RESPONSE_TIMEOUT, self.exchange(version, request));
+        response
             .await
-            .with_context(|| format!("no answer to {:?}", ApiKey::try_from(R::KEY)))?
+            .with_context(|| format!("no response to {:?}", ApiKey::try_from(R::KEY)))?
     }
 
     async fn exchange<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
@@ -99,15 +99,15 @@ impl KafkaConnection {
         header.encode(&mut sent, R::header_version(version))?;
         request.encode(&mut sent, version)?;
         let length = u32::try_from(sent.len())?.to_be_bytes();
-        // In one piece: the system would hold the second one back until the first is acknowledged.
+        // Use a single write, because Nagle's algorithm would delay a second one.
         self.stream.write_all(&[&length, &*sent].concat()).await?;
-        let mut answer = vec![0; self.stream.read_u32().await? as usize];
-        self.stream.read_exact(&mut answer).await?;
-        let mut answer = Bytes::from(answer);
-        let header = ResponseHeader::decode(&mut answer, R::Response::header_version(version))?;
+        let mut frame = vec![0; self.stream.read_u32().await? as usize];
+        self.stream.read_exact(&mut frame).await?;
+        let mut frame = Bytes::from(frame);
+        let header = ResponseHeader::decode(&mut frame, R::Response::header_version(version))?;
         ensure!(header.correlation_id == self.correlation_id, "{header:?}");
-        let response = R::Response::decode(&mut answer, version)?;
-        ensure!(answer.is_empty(), "{} bytes too many", answer.len());
+        let response = R::Response::decode(&mut frame, version)?;
+        ensure!(frame.is_empty(), "{} bytes too many", frame.len());
         Ok(response)
     }
 }

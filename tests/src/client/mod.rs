@@ -1,7 +1,7 @@
-//! Clients as users have them: HTTP to any broker, with the rules a careful program follows, and Kafka's protocol.
+//! Test clients for the HTTP API and the Kafka protocol.
 
 mod admin;
-mod answer;
+mod response;
 mod consumer;
 mod group_consumer;
 mod kafka;
@@ -12,12 +12,12 @@ mod rest;
 mod whole_log;
 
 pub use admin::Admin;
-pub use answer::Answer;
+pub use response::JsonResponse;
 pub use consumer::{Consumer, ConsumerPlan};
 pub use group_consumer::{GroupConsumer, GroupRecord};
 pub use kafka::KafkaConnection;
-pub use produce::{ProduceRequest, RecordFate, send_one, write_one};
+pub use produce::{ProduceRequest, RecordOutcome, send_one, write_one};
 pub use producer::{OnUnknown, Producer, ProducerPlan};
-pub use raw_http::{RawAnswer, exchange, hang_up_after};
+pub use raw_http::{RawResponse, exchange, hang_up_after};
 pub use rest::Rest;
 pub use whole_log::{end_offset, read_whole};

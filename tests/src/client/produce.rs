@@ -1,4 +1,4 @@
-//! [`ProduceRequest`]: one produce request, and what can be known of each record after it.
+//! [`ProduceRequest`]: sends one produce request and classifies each record's outcome.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use trimaran_api::headers::IDEMPOTENCY_KEY;
 use trimaran_types::{Offset, PartitionIndex};
 
-use super::{Answer, Rest};
+use super::{JsonResponse, Rest};
 use crate::history::ValueId;
 
 /// How long a single record may take.
@@ -29,25 +29,25 @@ pub struct ProduceRequest<'a> {
     pub keyed: bool,
 }
 
-/// What became of one record.
+/// The outcome of producing one record.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum RecordFate {
-    /// Written on all in-sync replicas, here.
+pub enum RecordOutcome {
+    /// Written to all in-sync replicas at this offset.
     Acked(Offset),
-    /// Surely not written. Whether to try again is for the reader of `retriable`.
-    Refused {
+    /// The record was definitely not written.
+    Rejected {
         /// Another try may succeed.
         retriable: bool,
-        /// The words of the refusal.
+        /// The error message.
         why: String,
     },
-    /// Nobody can tell.
+    /// The record may or may not have been written.
     Unknown(String),
 }
 
 impl ProduceRequest<'_> {
-    /// Sends it to some broker: a fate for each value, in order.
-    pub async fn send(&self, rest: &Rest) -> Vec<RecordFate> {
+    /// Sends the request to a random broker and returns the outcome of each value, in order.
+    pub async fn send(&self, rest: &Rest) -> Vec<RecordOutcome> {
         let broker = rest.any_broker();
         let url = format!(
             "http://{broker}/topics/{}/partitions/{}",
@@ -63,15 +63,15 @@ impl ProduceRequest<'_> {
             let key = format!("{}-{}", first.producer, first.sequence);
             request = request.header(IDEMPOTENCY_KEY, key);
         }
-        let answer = match request.send().await {
-            Ok(response) => Answer::read(response).await,
+        let reply = match request.send().await {
+            Ok(response) => JsonResponse::read(response).await,
             Err(error) => Err(error),
         };
-        match answer {
-            Ok(answer) => self.fates(&answer),
+        match reply {
+            Ok(reply) => self.outcomes(&reply),
             Err(error) => {
-                rest.was_silent(broker);
-                self.all(&of_transport(&error, broker))
+                rest.mark_unresponsive(broker);
+                self.all(&classify_transport_error(&error, broker))
             }
         }
     }
@@ -84,80 +84,80 @@ impl ProduceRequest<'_> {
         json!({ "records": self.values.iter().map(record).collect::<Vec<_>>() })
     }
 
-    fn fates(&self, answer: &Answer) -> Vec<RecordFate> {
-        if !answer.is_success() {
-            return self.all(&of_refusal(answer));
+    fn outcomes(&self, reply: &JsonResponse) -> Vec<RecordOutcome> {
+        if !reply.is_success() {
+            return self.all(&classify_error_response(reply));
         }
-        let entries = answer.body.get("offsets").and_then(Value::as_array);
+        let entries = reply.body.get("offsets").and_then(Value::as_array);
         match entries {
             Some(entries) if entries.len() == self.values.len() => entries
                 .iter()
-                .map(|entry| of_entry(entry, self.partition))
+                .map(|entry| classify_entry(entry, self.partition))
                 .collect(),
-            _ => self.all(&RecordFate::Unknown(format!("unexpected answer {answer}"))),
+            _ => self.all(&RecordOutcome::Unknown(format!("unexpected response {reply}"))),
         }
     }
 
-    fn all(&self, fate: &RecordFate) -> Vec<RecordFate> {
-        vec![fate.clone(); self.values.len()]
+    fn all(&self, outcome: &RecordOutcome) -> Vec<RecordOutcome> {
+        vec![outcome.clone(); self.values.len()]
     }
 }
 
-/// A request that got no answer: only one that found no connection surely did nothing.
-fn of_transport(error: &reqwest::Error, broker: &str) -> RecordFate {
+/// Classifies a transport error. Only a failure to connect proves that nothing was written.
+fn classify_transport_error(error: &reqwest::Error, broker: &str) -> RecordOutcome {
     if error.is_connect() {
         let why = format!("cannot connect to {broker}");
-        return RecordFate::Refused {
+        return RecordOutcome::Rejected {
             retriable: true,
             why,
         };
     }
-    RecordFate::Unknown(format!("no answer from {broker}: {error}"))
+    RecordOutcome::Unknown(format!("no response from {broker}: {error}"))
 }
 
-/// A refusal of the whole request. A client's own mistake writes nothing; of a server's trouble only
-/// the server knows, and says so.
-fn of_refusal(answer: &Answer) -> RecordFate {
-    let outcome = answer
+/// Classifies a failed request by the outcome that the server reports. Without one, only a 4xx
+/// status proves that nothing was written.
+fn classify_error_response(reply: &JsonResponse) -> RecordOutcome {
+    let outcome = reply
         .body
         .pointer("/details/outcome")
         .and_then(Value::as_str);
     let nothing_written = match outcome {
         Some(outcome) => outcome == "nothing-written",
-        None => matches!(answer.status, 400..=499),
+        None => matches!(reply.status, 400..=499),
     };
     if nothing_written {
-        let retriable = answer.is_retriable();
-        RecordFate::Refused {
+        let retriable = reply.is_retriable();
+        RecordOutcome::Rejected {
             retriable,
-            why: answer.to_string(),
+            why: reply.to_string(),
         }
     } else {
-        RecordFate::Unknown(answer.to_string())
+        RecordOutcome::Unknown(reply.to_string())
     }
 }
 
-/// One entry of an answer.
-fn of_entry(entry: &Value, partition: PartitionIndex) -> RecordFate {
+/// Classifies one entry of a produce response.
+fn classify_entry(entry: &Value, partition: PartitionIndex) -> RecordOutcome {
     let number = |key: &str| entry.get(key).and_then(Value::as_i64);
     match (number("error_code"), number("offset"), number("partition")) {
-        (None, Some(offset), Some(place)) if place == i64::from(partition.0) => {
-            RecordFate::Acked(Offset(offset))
+        (None, Some(offset), Some(actual)) if actual == i64::from(partition.0) => {
+            RecordOutcome::Acked(Offset(offset))
         }
         (Some(code), _, _)
             if entry.get("outcome").and_then(Value::as_str) == Some("nothing-written") =>
         {
-            RecordFate::Refused {
+            RecordOutcome::Rejected {
                 retriable: code == 50003,
                 why: entry.to_string(),
             }
         }
-        _ => RecordFate::Unknown(entry.to_string()),
+        _ => RecordOutcome::Unknown(entry.to_string()),
     }
 }
 
-/// Has one record written, alone in its request.
-pub async fn send_one(rest: &Rest, topic: &str, partition: u32) -> RecordFate {
+/// Produces a single record and returns its outcome.
+pub async fn send_one(rest: &Rest, topic: &str, partition: u32) -> RecordOutcome {
     let request = ProduceRequest {
         topic,
         partition: PartitionIndex(partition),
@@ -169,15 +169,15 @@ pub async fn send_one(rest: &Rest, topic: &str, partition: u32) -> RecordFate {
         timeout: ONE_TIMEOUT,
         keyed: false,
     };
-    let mut fates = request.send(rest).await;
-    fates.remove(0)
+    let mut outcomes = request.send(rest).await;
+    outcomes.remove(0)
 }
 
-/// The same; where it is.
+/// Produces a single record and returns its offset, or fails if it is not acknowledged.
 pub async fn write_one(rest: &Rest, topic: &str, partition: u32) -> anyhow::Result<Offset> {
     match send_one(rest, topic, partition).await {
-        RecordFate::Acked(offset) => Ok(offset),
-        fate => anyhow::bail!("{topic}-{partition}: {fate:?}"),
+        RecordOutcome::Acked(offset) => Ok(offset),
+        outcome => anyhow::bail!("{topic}-{partition}: {outcome:?}"),
     }
 }
 
@@ -185,7 +185,7 @@ pub async fn write_one(rest: &Rest, topic: &str, partition: u32) -> anyhow::Resu
 mod tests {
     use super::*;
 
-    fn fate_of(status: u16, body: Value) -> RecordFate {
+    fn outcome_of(status: u16, body: Value) -> RecordOutcome {
         let request = ProduceRequest {
             topic: "t",
             partition: PartitionIndex(4),
@@ -197,36 +197,36 @@ mod tests {
             timeout: Duration::ZERO,
             keyed: false,
         };
-        request.fates(&Answer { status, body }).remove(0)
+        request.outcomes(&JsonResponse { status, body }).remove(0)
     }
 
     #[test]
-    fn only_what_the_server_promises_is_a_refusal() {
+    fn only_definite_failures_count_as_rejected() {
         let entry = |entry: Value| json!({ "offsets": [entry] });
         let acked = entry(json!({"partition": 4, "offset": 7, "error_code": null, "error": null}));
-        assert_eq!(fate_of(200, acked), RecordFate::Acked(Offset(7)));
+        assert_eq!(outcome_of(200, acked), RecordOutcome::Acked(Offset(7)));
         let elsewhere = entry(json!({"partition": 5, "offset": 7, "error_code": null}));
-        let refused = entry(json!({"error_code": 50003, "outcome": "nothing-written"}));
+        let rejected = entry(json!({"error_code": 50003, "outcome": "nothing-written"}));
         let vague = entry(json!({"error_code": 50003, "outcome": "unknown"}));
-        let unknown = |fate| matches!(fate, RecordFate::Unknown(_));
-        let is_refused = |fate, expected| matches!(fate, RecordFate::Refused { retriable, .. } if retriable == expected);
-        assert!(unknown(fate_of(200, elsewhere)));
-        assert!(is_refused(fate_of(200, refused), true));
-        assert!(unknown(fate_of(200, vague)));
-        assert!(unknown(fate_of(200, json!({ "offsets": [] }))));
-        assert!(unknown(fate_of(
+        let unknown = |outcome| matches!(outcome, RecordOutcome::Unknown(_));
+        let is_rejected = |outcome, expected| matches!(outcome, RecordOutcome::Rejected { retriable, .. } if retriable == expected);
+        assert!(unknown(outcome_of(200, elsewhere)));
+        assert!(is_rejected(outcome_of(200, rejected), true));
+        assert!(unknown(outcome_of(200, vague)));
+        assert!(unknown(outcome_of(200, json!({ "offsets": [] }))));
+        assert!(unknown(outcome_of(
             503,
             json!({"error_code": 50302, "retriable": true})
         )));
-        assert!(is_refused(
-            fate_of(404, json!({"error_code": 40401})),
+        assert!(is_rejected(
+            outcome_of(404, json!({"error_code": 40401})),
             false
         ));
         let promised = json!({
             "error_code": 50302, "retriable": true, "details": {"outcome": "nothing-written"}
         });
-        assert!(is_refused(fate_of(503, promised), true));
+        assert!(is_rejected(outcome_of(503, promised), true));
         let in_doubt = json!({"error_code": 409, "details": {"outcome": "unknown"}});
-        assert!(unknown(fate_of(409, in_doubt)));
+        assert!(unknown(outcome_of(409, in_doubt)));
     }
 }

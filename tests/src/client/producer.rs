@@ -1,7 +1,8 @@
-//! [`Producer`]: writes unique values until told to stop, and records every attempt.
+//! [`Producer`]: writes unique values until stopped, and records every attempt.
 //!
-//! One request at a time. What was surely not written is sent again, to another broker; what may have
-//! been written is sent again only when the plan says so: without a key nobody can tell the copies apart.
+//! It sends one request at a time and retries rejected values. Values with an unknown outcome are
+//! retried only if the plan allows it, because a retry without an idempotency key can create
+//! duplicates.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,21 +12,21 @@ use anyhow::{Result, bail};
 use tokio::sync::watch;
 use trimaran_types::PartitionIndex;
 
-use super::{ProduceRequest, RecordFate, Rest};
+use super::{ProduceRequest, RecordOutcome, Rest};
 use crate::history::{Attempt, AttemptOutcome, Recorder, ValueId};
 
-/// Pause before something refused is tried again.
+/// Delay before a retry.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
-/// What to do with a value of unknown fate.
+/// How to handle a value with an unknown outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OnUnknown {
-    /// Leave it: at most once.
-    LeaveIt,
+    /// Do not retry (at most once).
+    Skip,
     /// Send it again: at least once, with duplicates.
-    SendAgain,
+    Retry,
     /// Send it again under the key that it had: exactly once.
-    SendAgainKeyed,
+    RetryWithKey,
 }
 
 /// What a producer writes.
@@ -41,11 +42,11 @@ pub struct ProducerPlan {
     pub records_per_request: usize,
     /// Text beside each value's id.
     pub padding_bytes: usize,
-    /// Pause between two requests, so that a small machine has room for the cluster.
+    /// Pause between requests, which leaves CPU time for the cluster on a small machine.
     pub pause: Duration,
     /// How long a request may take.
     pub timeout: Duration,
-    /// What to do when that was too short.
+    /// How to handle a value with an unknown outcome.
     pub on_unknown: OnUnknown,
 }
 
@@ -60,12 +61,12 @@ impl ProducerPlan {
             padding_bytes: 100,
             pause: Duration::from_millis(2),
             timeout: Duration::from_secs(4),
-            on_unknown: OnUnknown::LeaveIt,
+            on_unknown: OnUnknown::Skip,
         }
     }
 }
 
-/// A producer at work.
+/// A producer that records every attempt.
 #[derive(Debug)]
 pub struct Producer {
     plan: ProducerPlan,
@@ -95,7 +96,7 @@ impl Producer {
         }
     }
 
-    /// Writes until told to stop.
+    /// Produces until stopped.
     pub async fn run(mut self) -> Result<()> {
         let partitions = (0..self.plan.partitions).cycle().map(PartitionIndex);
         for partition in partitions {
@@ -119,25 +120,25 @@ impl Producer {
             .collect()
     }
 
-    /// Writes `values`, again and again as far as that is safe, until their fate is settled.
+    /// Produces `values`, retrying as the plan allows.
     async fn write(&self, partition: PartitionIndex, mut values: Vec<ValueId>) -> Result<()> {
         while !values.is_empty() {
-            let fates = self.attempt(partition, &values).await;
+            let outcomes = self.attempt(partition, &values).await;
             let mut again = Vec::new();
-            for (value, fate) in values.into_iter().zip(fates) {
+            for (value, fate) in values.into_iter().zip(outcomes) {
                 match fate {
-                    RecordFate::Acked(_) => self.count_acked(partition),
-                    RecordFate::Refused {
+                    RecordOutcome::Acked(_) => self.count_acked(partition),
+                    RecordOutcome::Rejected {
                         retriable: true, ..
                     } => again.push(value),
-                    RecordFate::Refused {
+                    RecordOutcome::Rejected {
                         retriable: false,
                         why,
                     } => {
-                        bail!("value {value} was refused for good: {why}")
+                        bail!("value {value} was rejected with a non-retriable error: {why}")
                     }
-                    RecordFate::Unknown(_) if self.plan.on_unknown == OnUnknown::LeaveIt => {}
-                    RecordFate::Unknown(_) => again.push(value),
+                    RecordOutcome::Unknown(_) if self.plan.on_unknown == OnUnknown::Skip => {}
+                    RecordOutcome::Unknown(_) => again.push(value),
                 }
             }
             values = again;
@@ -152,19 +153,19 @@ impl Producer {
     }
 
     /// One request, recorded.
-    async fn attempt(&self, partition: PartitionIndex, values: &[ValueId]) -> Vec<RecordFate> {
+    async fn attempt(&self, partition: PartitionIndex, values: &[ValueId]) -> Vec<RecordOutcome> {
         let request = ProduceRequest {
             topic: &self.plan.topic,
             partition,
             values,
             padding_bytes: self.plan.padding_bytes,
             timeout: self.plan.timeout,
-            keyed: self.plan.on_unknown == OnUnknown::SendAgainKeyed,
+            keyed: self.plan.on_unknown == OnUnknown::RetryWithKey,
         };
         let invoked = self.recorder.now();
-        let fates = request.send(&self.rest).await;
+        let outcomes = request.send(&self.rest).await;
         let completed = self.recorder.now();
-        let attempts = values.iter().zip(&fates).map(|(value, fate)| Attempt {
+        let attempts = values.iter().zip(&outcomes).map(|(value, fate)| Attempt {
             value: *value,
             partition,
             invoked,
@@ -172,21 +173,21 @@ impl Producer {
             outcome: outcome(fate),
         });
         self.recorder.attempts(attempts);
-        fates
+        outcomes
     }
 
     fn count_acked(&self, partition: PartitionIndex) {
-        let place = usize::try_from(partition.0).unwrap_or(usize::MAX);
-        if let Some(count) = self.acked.get(place) {
+        let index = usize::try_from(partition.0).unwrap_or(usize::MAX);
+        if let Some(count) = self.acked.get(index) {
             count.fetch_add(1, Ordering::Relaxed);
         }
     }
 }
 
-fn outcome(fate: &RecordFate) -> AttemptOutcome {
+fn outcome(fate: &RecordOutcome) -> AttemptOutcome {
     match fate {
-        RecordFate::Acked(offset) => AttemptOutcome::Acked(*offset),
-        RecordFate::Refused { why, .. } => AttemptOutcome::Refused(why.clone()),
-        RecordFate::Unknown(why) => AttemptOutcome::Unknown(why.clone()),
+        RecordOutcome::Acked(offset) => AttemptOutcome::Acked(*offset),
+        RecordOutcome::Rejected { why, .. } => AttemptOutcome::Rejected(why.clone()),
+        RecordOutcome::Unknown(why) => AttemptOutcome::Unknown(why.clone()),
     }
 }

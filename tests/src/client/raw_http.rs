@@ -7,27 +7,27 @@ use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::answer::body_of;
+use super::response::parse_body;
 
-/// Longest wait for the answer. A listener that hangs on bad input fails the test.
+/// Maximum wait for the response. A listener that hangs on bad input fails the test.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Largest answer that is read.
-const ANSWER_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Maximum response size.
+const RESPONSE_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// The first answer on a connection.
+/// The first response on a connection.
 #[derive(Debug, Clone, PartialEq)]
-pub struct RawAnswer {
-    /// The status; `None` when the listener closed the connection without a word.
+pub struct RawResponse {
+    /// The status, or `None` if the listener closed the connection without responding.
     pub status: Option<u16>,
     /// The body, as JSON where it is.
     pub body: Value,
 }
 
-/// Sends `pieces` one by one and reads until the answer is complete or the connection closed.
+/// Sends `pieces` in order and reads until the response is complete or the connection closes.
 ///
-/// Writing may fail when the listener has already answered and closed; then the answer counts.
-pub async fn exchange(address: &str, pieces: &[&[u8]]) -> Result<RawAnswer> {
+/// Write errors are ignored, because the listener may already have responded and closed.
+pub async fn exchange(address: &str, pieces: &[&[u8]]) -> Result<RawResponse> {
     let work = async {
         let stream = TcpStream::connect(address)
             .await
@@ -39,20 +39,20 @@ pub async fn exchange(address: &str, pieces: &[&[u8]]) -> Result<RawAnswer> {
                     return;
                 }
             }
-            // Not closed: the listener must judge by what it has.
+            // Keep the connection open, so that the listener must respond to the bytes it has.
             std::future::pending::<()>().await;
         };
-        // One reader from beginning to end: what it has read must not go with a branch.
-        let answer = read_answer(&mut input);
-        tokio::pin!(answer);
+        // Pin one read future, so that `select!` cannot discard bytes already read.
+        let response = read_response(&mut input);
+        tokio::pin!(response);
         tokio::select! {
-            answer = &mut answer => answer,
-            () = send => answer.await,
+            result = &mut response => result,
+            () = send => response.await,
         }
     };
     tokio::time::timeout(TIMEOUT, work)
         .await
-        .context("no answer in time")?
+        .context("timed out waiting for a response")?
 }
 
 /// Sends `pieces` and hangs up without waiting for anything.
@@ -66,21 +66,21 @@ pub async fn hang_up_after(address: &str, pieces: &[&[u8]]) -> Result<()> {
     Ok(())
 }
 
-async fn read_answer(input: &mut (impl tokio::io::AsyncRead + Unpin)) -> Result<RawAnswer> {
+async fn read_response(input: &mut (impl tokio::io::AsyncRead + Unpin)) -> Result<RawResponse> {
     let mut bytes = Vec::new();
     let mut piece = vec![0; 64 * 1024];
     loop {
-        if let Some(answer) = parse(&bytes, false)? {
-            return Ok(answer);
+        if let Some(response) = parse(&bytes, false)? {
+            return Ok(response);
         }
-        if bytes.len() > ANSWER_BYTES_MAX {
-            bail!("the answer is longer than {ANSWER_BYTES_MAX} bytes");
+        if bytes.len() > RESPONSE_BYTES_MAX {
+            bail!("the response is longer than {RESPONSE_BYTES_MAX} bytes");
         }
-        // A reset after the answer is an end like another.
+        // Treat a connection reset as end of stream.
         let count = input.read(&mut piece).await.unwrap_or(0);
         if count == 0 {
             let ended = parse(&bytes, true)?;
-            return Ok(ended.unwrap_or(RawAnswer {
+            return Ok(ended.unwrap_or(RawResponse {
                 status: None,
                 body: Value::Null,
             }));
@@ -89,8 +89,9 @@ async fn read_answer(input: &mut (impl tokio::io::AsyncRead + Unpin)) -> Result<
     }
 }
 
-/// The answer in `bytes`, once it is whole; `ended` says that nothing more will come.
-fn parse(bytes: &[u8], ended: bool) -> Result<Option<RawAnswer>> {
+/// Parses a response from `bytes`, or returns `None` if it is incomplete. `ended` marks the end of
+/// the stream.
+fn parse(bytes: &[u8], ended: bool) -> Result<Option<RawResponse>> {
     let Some(head_end) = find(bytes, b"\r\n\r\n") else {
         return Ok(None);
     };
@@ -108,29 +109,29 @@ fn parse(bytes: &[u8], ended: bool) -> Result<Option<RawAnswer>> {
     let body = match length {
         Some(length) => rest.get(..length),
         None if head.contains("transfer-encoding: chunked") => match find(rest, b"\r\n0\r\n\r\n") {
-            // Good enough for one short chunk, which is what refusals are.
+            // Handles a single chunk, which is enough for error responses.
             Some(end) => find(rest, b"\r\n").and_then(|start| rest.get(start + 2..end)),
             None => None,
         },
         None => None,
     };
     match body {
-        Some(body) => Ok(Some(RawAnswer {
+        Some(body) => Ok(Some(RawResponse {
             status: Some(status),
-            body: body_of(body),
+            body: parse_body(body),
         })),
-        None if ended => Ok(Some(RawAnswer {
+        None if ended => Ok(Some(RawResponse {
             status: Some(status),
-            body: body_of(rest),
+            body: parse_body(rest),
         })),
         None => Ok(None),
     }
 }
 
-fn find(bytes: &[u8], wanted: &[u8]) -> Option<usize> {
+fn find(bytes: &[u8], needle: &[u8]) -> Option<usize> {
     bytes
-        .windows(wanted.len())
-        .position(|window| window == wanted)
+        .windows(needle.len())
+        .position(|window| window == needle)
 }
 
 #[cfg(test)]
@@ -140,9 +141,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_end_by_length_by_chunk_or_by_close() {
+    fn responses_end_by_length_chunk_or_close() {
         let by_length = b"HTTP/1.1 400 Bad\r\nContent-Length: 8\r\n\r\n{\"a\": 1}";
-        let expected = RawAnswer {
+        let expected = RawResponse {
             status: Some(400),
             body: json!({ "a": 1 }),
         };

@@ -1,4 +1,4 @@
-//! [`Rest`]: JSON over HTTP to whichever broker chance picks among those that answer.
+//! [`Rest`]: a JSON client that sends each request to a random responsive broker.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,46 +11,46 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use serde_json::Value;
 
-use super::Answer;
+use super::JsonResponse;
 
-/// How long a question waits; a broker that hangs is found out by it.
-const QUESTION_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout of a `GET`, which detects a hung broker.
+const GET_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a change waits, which the cluster may have to hold until it has a leader.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a broker that did not answer is left alone, as any load balancer would.
-const SILENT_FOR: Duration = Duration::from_secs(3);
+/// How long to avoid an unresponsive broker, as a load balancer would.
+const UNRESPONSIVE_BACKOFF: Duration = Duration::from_secs(3);
 
-/// A client of the whole cluster. Cheap to clone; clones share connections, dice and what they know
-/// of silent brokers.
+/// A client of the whole cluster. Clones share connections, the random generator and the list of
+/// unresponsive brokers.
 #[derive(Debug, Clone)]
 pub struct Rest {
     http: reqwest::Client,
     brokers: Arc<[String]>,
-    choice: Arc<Mutex<Choice>>,
+    selector: Arc<Mutex<BrokerSelector>>,
 }
 
 #[derive(Debug)]
-struct Choice {
-    dice: StdRng,
-    silent_until: BTreeMap<String, Instant>,
+struct BrokerSelector {
+    rng: StdRng,
+    avoid_until: BTreeMap<String, Instant>,
 }
 
 impl Rest {
-    /// Over the brokers at these `host:port` addresses. Which call goes where follows from `seed`,
-    /// as long as all answer.
+    /// Creates a client for these `host:port` addresses. `seed` determines the choice of broker
+    /// while all of them respond.
     pub fn new(http: reqwest::Client, brokers: Vec<String>, seed: u64) -> Result<Self> {
         ensure!(!brokers.is_empty(), "a client needs a broker");
-        let dice = StdRng::seed_from_u64(seed);
-        let choice = Choice {
-            dice,
-            silent_until: BTreeMap::new(),
+        let rng = StdRng::seed_from_u64(seed);
+        let selector = BrokerSelector {
+            rng,
+            avoid_until: BTreeMap::new(),
         };
         Ok(Self {
             http,
             brokers: brokers.into(),
-            choice: Arc::new(Mutex::new(choice)),
+            selector: Arc::new(Mutex::new(selector)),
         })
     }
 
@@ -64,85 +64,84 @@ impl Rest {
         &self.http
     }
 
-    /// One of the brokers, by chance, among those that were not silent just now; any when all were.
+    /// Returns a random broker, preferring responsive ones.
     pub fn any_broker(&self) -> &str {
-        self.by_hope()[0]
+        self.brokers_by_preference()[0]
     }
 
-    /// All brokers: first, by chance, those that were not silent just now, then the others.
-    fn by_hope(&self) -> Vec<&str> {
-        let mut choice = self.choice.lock();
+    /// Returns all brokers in random order, with recently unresponsive ones last.
+    fn brokers_by_preference(&self) -> Vec<&str> {
+        let mut selector = self.selector.lock();
         let now = Instant::now();
-        choice.silent_until.retain(|_, until| *until > now);
+        selector.avoid_until.retain(|_, until| *until > now);
         let mut brokers: Vec<&str> = self.brokers.iter().map(String::as_str).collect();
-        brokers.shuffle(&mut choice.dice);
-        brokers.sort_by_key(|broker| choice.silent_until.contains_key(*broker));
+        brokers.shuffle(&mut selector.rng);
+        brokers.sort_by_key(|broker| selector.avoid_until.contains_key(*broker));
         brokers
     }
 
-    /// Leaves a broker alone for a while that gave no answer.
-    pub fn was_silent(&self, broker: &str) {
-        let mut choice = self.choice.lock();
-        choice
-            .silent_until
-            .insert(broker.to_owned(), Instant::now() + SILENT_FOR);
+    /// Avoids `broker` for a while after it failed to respond.
+    pub fn mark_unresponsive(&self, broker: &str) {
+        let mut selector = self.selector.lock();
+        selector
+            .avoid_until
+            .insert(broker.to_owned(), Instant::now() + UNRESPONSIVE_BACKOFF);
     }
 
-    /// A `GET` at some broker, or at another one when it does not answer.
-    pub async fn get(&self, path: &str) -> Result<Answer> {
+    /// Sends a `GET`, trying brokers in turn until one responds.
+    pub async fn get(&self, path: &str) -> Result<JsonResponse> {
         let mut last = None;
-        for broker in self.by_hope() {
+        for broker in self.brokers_by_preference() {
             match self.get_at(broker, path).await {
-                Ok(answer) => return Ok(answer),
+                Ok(reply) => return Ok(reply),
                 Err(error) => last = Some(error),
             }
         }
-        Err(last.unwrap_or_else(|| anyhow!("no broker was asked for {path}")))
+        Err(last.unwrap_or_else(|| anyhow!("no broker was tried for {path}")))
     }
 
     /// A `GET` at one broker.
-    pub async fn get_at(&self, broker: &str, path: &str) -> Result<Answer> {
+    pub async fn get_at(&self, broker: &str, path: &str) -> Result<JsonResponse> {
         let request = self
             .http
             .get(format!("http://{broker}{path}"))
-            .timeout(QUESTION_TIMEOUT);
-        let answer = self.send(request, broker).await;
-        answer.with_context(|| format!("GET {path} at {broker}"))
+            .timeout(GET_TIMEOUT);
+        let reply = self.send(request, broker).await;
+        reply.with_context(|| format!("GET {path} at {broker}"))
     }
 
     /// A `POST` of JSON at some broker.
-    pub async fn post(&self, path: &str, body: &Value) -> Result<Answer> {
+    pub async fn post(&self, path: &str, body: &Value) -> Result<JsonResponse> {
         self.change(path, |url| self.http.post(url).json(body))
             .await
     }
 
     /// A `PATCH` with JSON at some broker.
-    pub async fn patch(&self, path: &str, body: &Value) -> Result<Answer> {
+    pub async fn patch(&self, path: &str, body: &Value) -> Result<JsonResponse> {
         self.change(path, |url| self.http.patch(url).json(body))
             .await
     }
 
     /// A `DELETE` at some broker.
-    pub async fn delete(&self, path: &str) -> Result<Answer> {
+    pub async fn delete(&self, path: &str) -> Result<JsonResponse> {
         self.change(path, |url| self.http.delete(url)).await
     }
 
-    /// A request that must not be done twice: it goes to another broker only when the first one was
-    /// not even reached.
+    /// Sends a non-idempotent request. Tries another broker only if connecting fails.
     async fn change(
         &self,
         path: &str,
         request: impl Fn(String) -> reqwest::RequestBuilder,
-    ) -> Result<Answer> {
+    ) -> Result<JsonResponse> {
         let mut last = None;
-        for broker in self.by_hope() {
+        for broker in self.brokers_by_preference() {
             let request = request(format!("http://{broker}{path}")).timeout(CHANGE_TIMEOUT);
             match self.send(request, broker).await {
                 Err(error) if error.is_connect() => last = Some(error),
-                answer => return answer.with_context(|| format!("{path} at {broker}")),
+                reply => return reply.with_context(|| format!("{path} at {broker}")),
             }
         }
-        let error = last.map_or_else(|| anyhow!("no broker was asked"), Into::into);
+        let error = last.map_or_else(|| anyhow!("no broker was tried"), Into::into);
         Err(error.context(path.to_owned()))
     }
 
@@ -150,14 +149,14 @@ impl Rest {
         &self,
         request: reqwest::RequestBuilder,
         broker: &str,
-    ) -> reqwest::Result<Answer> {
-        let answer = match request.send().await {
-            Ok(response) => Answer::read(response).await,
+    ) -> reqwest::Result<JsonResponse> {
+        let reply = match request.send().await {
+            Ok(response) => JsonResponse::read(response).await,
             Err(error) => Err(error),
         };
-        if answer.is_err() {
-            self.was_silent(broker);
+        if reply.is_err() {
+            self.mark_unresponsive(broker);
         }
-        answer
+        reply
     }
 }

@@ -7,13 +7,13 @@ use trimaran_api::rest::OffsetsV2;
 use trimaran_types::{Offset, PartitionIndex};
 
 use super::Rest;
-use super::consumer::{ReadAnswer, read};
+use super::consumer::{ReadOutcome, read};
 use crate::history::FinalRead;
 
 /// How long a partition may take to be readable up to where it must be.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The offsets of a partition as one broker tells them.
+/// Returns the offsets of a partition as reported by `broker`.
 pub async fn end_offset(
     rest: &Rest,
     broker: &str,
@@ -24,8 +24,8 @@ pub async fn end_offset(
     rest.get_at(broker, &path).await?.success()
 }
 
-/// Reads a partition from its first offset to its end, which must be `end_min` or beyond: a leader
-/// just elected needs a moment until it knows how far all others are.
+/// Reads a whole partition. First waits for its end offset to reach `end_min`, because a new
+/// leader's high watermark may lag.
 pub async fn read_whole(
     rest: &Rest,
     broker: &str,
@@ -53,8 +53,8 @@ pub async fn read_whole(
     crate::until(&what, TIMEOUT, async || {
         while position < offsets.end_offset {
             let place = (topic, partition, position);
-            let answer = read(rest, broker, place, Duration::ZERO).await?;
-            let ReadAnswer::Records(more) = answer else {
+            let outcome = read(rest, broker, place, Duration::ZERO).await?;
+            let ReadOutcome::Records(more) = outcome else {
                 return Ok(None);
             };
             let Some(last) = more.last() else {
@@ -66,7 +66,7 @@ pub async fn read_whole(
         Ok(Some(()))
     })
     .await?;
-    // The partition may have grown meanwhile; what counts is what the offsets said.
+    // Drop records appended after the end offset was fetched.
     records.retain(|record| record.offset < offsets.end_offset);
     Ok(FinalRead {
         through: broker.to_owned(),

@@ -1,4 +1,4 @@
-//! The `trimaran` command at a cluster, as an operator has it.
+//! Runs the `trimaran` CLI against a cluster.
 
 use std::process::{Output, Stdio};
 use std::time::Duration;
@@ -16,10 +16,11 @@ const HEALTH_TIMEOUT: Duration = Duration::from_secs(45);
 const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Cluster {
-    /// Runs `trimaran` with these arguments and returns what it says.
+    /// Runs `trimaran` with `arguments` and returns its standard output.
     ///
     /// # Errors
-    /// It fails; the error has its words.
+    /// Fails if the command fails or times out. The error includes a failed command's standard
+    /// error.
     pub async fn trimaran(&self, arguments: &[&str]) -> Result<String> {
         let output = run(&self.broker_addresses().join(","), arguments).await?;
         let (line, stderr) = (arguments.join(" "), String::from_utf8_lossy(&output.stderr));

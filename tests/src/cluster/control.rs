@@ -1,4 +1,4 @@
-//! What tests do to several nodes, or to one and then wait.
+//! Fault injection and restart operations on a cluster's nodes.
 
 use std::time::Duration;
 
@@ -19,16 +19,15 @@ impl Cluster {
         self.node_mut(name)?.kill()
     }
 
-    /// From now on none of `nodes` hears any of `others`, nor the other way round: what they send does not
-    /// arrive, and nobody is told.
+    /// Partitions `nodes` from `others` in both directions. Traffic stalls without any error.
     pub fn cut(&self, nodes: &[NodeName], others: &[NodeName]) -> Result<()> {
         self.links()?.cut(nodes, others);
         Ok(())
     }
 
-    /// They hear each other again, also what was sent meanwhile.
-    pub fn mend(&self, nodes: &[NodeName], others: &[NodeName]) -> Result<()> {
-        self.links()?.mend(nodes, others);
+    /// Heals the network partition and delivers the stalled traffic.
+    pub fn heal(&self, nodes: &[NodeName], others: &[NodeName]) -> Result<()> {
+        self.links()?.heal(nodes, others);
         Ok(())
     }
 
@@ -61,7 +60,7 @@ impl Cluster {
     /// SIGTERM to every running node, brokers before controllers, and waits for each.
     pub async fn stop_all(&mut self) -> Result<()> {
         let mut names = self.names();
-        // Brokers hand their partitions over to the controllers, so these must live longer.
+        // Stop the controllers last, because brokers need them for a controlled shutdown.
         names.reverse();
         for name in names {
             let node = self.node_mut(name)?;

@@ -1,4 +1,4 @@
-//! [`RunFolder`]: a cluster's folder, kept when the test fails.
+//! [`RunDirectory`]: a cluster's temporary directory, which is kept if the test fails.
 
 use std::path::{Path, PathBuf};
 
@@ -6,24 +6,24 @@ use anyhow::{Context as _, Result};
 use tempfile::TempDir;
 
 use super::Storage;
-use super::binaries::disk_folder;
+use super::binaries::disk_tmp_dir;
 
 /// Linux's file system in memory, present on nearly every machine.
 const MEMORY_FOLDER: &str = "/dev/shm";
 
 /// Removed when dropped, unless it was kept.
 #[derive(Debug)]
-pub(super) struct RunFolder {
+pub(super) struct RunDirectory {
     folder: Option<TempDir>,
     path: PathBuf,
 }
 
-impl RunFolder {
+impl RunDirectory {
     pub(super) fn create(storage: Storage) -> Result<Self> {
         let memory = Path::new(MEMORY_FOLDER);
         let parent = match storage {
             Storage::Memory if memory.is_dir() => memory.to_owned(),
-            Storage::Memory | Storage::Disk => disk_folder()?,
+            Storage::Memory | Storage::Disk => disk_tmp_dir()?,
         };
         std::fs::create_dir_all(&parent)
             .with_context(|| format!("cannot create {}", parent.display()))?;
@@ -42,7 +42,7 @@ impl RunFolder {
         &self.path
     }
 
-    /// Leaves it where it is when this value goes.
+    /// Prevents the directory from being deleted on drop.
     pub(super) fn keep(&mut self) {
         if let Some(folder) = self.folder.take() {
             self.path = folder.keep();

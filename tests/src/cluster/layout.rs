@@ -1,4 +1,4 @@
-//! Which node listens where, and its configuration file.
+//! Assigns addresses and paths to nodes and writes their configuration files.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -11,13 +11,13 @@ use super::{ClusterSpec, NodeName, free_port};
 
 /// The addresses and folders of one node.
 #[derive(Debug, Clone)]
-pub(super) struct Place {
+pub(super) struct NodeLayout {
     /// A broker's client listener; a controller's only listener.
     pub(super) address: String,
     /// A broker's listener for other nodes; a controller's only listener again.
     pub(super) inter_node_address: String,
-    /// Where the other nodes are told to find it: there, or at a relay to it.
-    pub(super) told_address: String,
+    /// The address that other nodes use: the inter-node listener or its relay.
+    pub(super) advertised_address: String,
     /// A broker's listener for Kafka's protocol; empty for a controller.
     pub(super) kafka_address: String,
     /// Its TOML file.
@@ -34,33 +34,33 @@ pub(super) fn lay_out(
     spec: &ClusterSpec,
     root: &Path,
     links: Option<&Links>,
-) -> Result<BTreeMap<NodeName, Place>> {
+) -> Result<BTreeMap<NodeName, NodeLayout>> {
     for folder in ["config", "data", "logs"] {
         std::fs::create_dir_all(root.join(folder)).context("cannot create the cluster's folder")?;
     }
     let controllers = (1..=spec.controllers).map(NodeName::Controller);
     let brokers = (1..=spec.brokers).map(NodeName::Broker);
-    let mut places = BTreeMap::new();
+    let mut layouts = BTreeMap::new();
     for name in controllers.chain(brokers) {
-        let mut place = place(name, root)?;
+        let mut layout = layout(name, root)?;
         if let Some(links) = links {
-            place.told_address = links.relay_to(name, place.inter_node_address.clone())?;
+            layout.advertised_address = links.relay_to(name, layout.inter_node_address.clone())?;
         }
-        places.insert(name, place);
+        layouts.insert(name, layout);
     }
-    let voters = voters(&places);
-    for (name, place) in &places {
+    let voters = voters(&layouts);
+    for (name, layout) in &layouts {
         let settings = match name {
-            NodeName::Controller(_) => controller_settings(*name, place, &voters, spec),
-            NodeName::Broker(_) => broker_settings(*name, place, &places, spec),
+            NodeName::Controller(_) => controller_settings(*name, layout, &voters, spec),
+            NodeName::Broker(_) => broker_settings(*name, layout, &layouts, spec),
         };
-        std::fs::write(&place.config, toml(&settings))
-            .with_context(|| format!("cannot write {}", place.config.display()))?;
+        std::fs::write(&layout.config, toml(&settings))
+            .with_context(|| format!("cannot write {}", layout.config.display()))?;
     }
-    Ok(places)
+    Ok(layouts)
 }
 
-fn place(name: NodeName, root: &Path) -> Result<Place> {
+fn layout(name: NodeName, root: &Path) -> Result<NodeLayout> {
     let address = format!("127.0.0.1:{}", free_port()?);
     let inter_node_address = match name {
         NodeName::Controller(_) => address.clone(),
@@ -70,10 +70,10 @@ fn place(name: NodeName, root: &Path) -> Result<Place> {
         NodeName::Controller(_) => String::new(),
         NodeName::Broker(_) => format!("127.0.0.1:{}", free_port()?),
     };
-    Ok(Place {
+    Ok(NodeLayout {
         address,
         kafka_address,
-        told_address: inter_node_address.clone(),
+        advertised_address: inter_node_address.clone(),
         inter_node_address,
         config: root.join("config").join(format!("{name}.toml")),
         data: root.join("data").join(name.to_string()),
@@ -81,17 +81,17 @@ fn place(name: NodeName, root: &Path) -> Result<Place> {
     })
 }
 
-fn controller_addresses(places: &BTreeMap<NodeName, Place>) -> Vec<(u32, String)> {
-    let controllers = places
+fn controller_addresses(layouts: &BTreeMap<NodeName, NodeLayout>) -> Vec<(u32, String)> {
+    let controllers = layouts
         .iter()
         .filter(|(name, _)| matches!(name, NodeName::Controller(_)));
     controllers
-        .map(|(name, place)| (name.id(), place.told_address.clone()))
+        .map(|(name, layout)| (name.id(), layout.advertised_address.clone()))
         .collect()
 }
 
-fn voters(places: &BTreeMap<NodeName, Place>) -> String {
-    let voters = controller_addresses(places).into_iter();
+fn voters(layouts: &BTreeMap<NodeName, NodeLayout>) -> String {
+    let voters = controller_addresses(layouts).into_iter();
     voters
         .map(|(id, address)| format!("{id}@{address}"))
         .collect::<Vec<_>>()
@@ -100,7 +100,7 @@ fn voters(places: &BTreeMap<NodeName, Place>) -> String {
 
 fn controller_settings(
     name: NodeName,
-    place: &Place,
+    layout: &NodeLayout,
     voters: &str,
     spec: &ClusterSpec,
 ) -> Vec<(String, String)> {
@@ -109,11 +109,11 @@ fn controller_settings(
         ("controller.quorum.voters".to_owned(), voters.to_owned()),
         (
             "metadata.log.dir".to_owned(),
-            place.data.display().to_string(),
+            layout.data.display().to_string(),
         ),
     ];
-    if place.told_address != place.address {
-        settings.push(("listeners".to_owned(), place.address.clone()));
+    if layout.advertised_address != layout.address {
+        settings.push(("listeners".to_owned(), layout.address.clone()));
     }
     settings.extend(spec.controller_settings.iter().cloned());
     settings
@@ -121,31 +121,31 @@ fn controller_settings(
 
 fn broker_settings(
     name: NodeName,
-    place: &Place,
-    places: &BTreeMap<NodeName, Place>,
+    layout: &NodeLayout,
+    layouts: &BTreeMap<NodeName, NodeLayout>,
     spec: &ClusterSpec,
 ) -> Vec<(String, String)> {
-    let controllers: Vec<String> = controller_addresses(places)
+    let controllers: Vec<String> = controller_addresses(layouts)
         .into_iter()
         .map(|(_, address)| address)
         .collect();
     let mut settings = vec![
         ("node.id".to_owned(), name.id().to_string()),
-        ("log.dirs".to_owned(), place.data.display().to_string()),
-        ("listeners.client".to_owned(), place.address.clone()),
+        ("log.dirs".to_owned(), layout.data.display().to_string()),
+        ("listeners.client".to_owned(), layout.address.clone()),
         (
             "listeners.inter_node".to_owned(),
-            place.inter_node_address.clone(),
+            layout.inter_node_address.clone(),
         ),
-        ("listeners.kafka".to_owned(), place.kafka_address.clone()),
+        ("listeners.kafka".to_owned(), layout.kafka_address.clone()),
         (
             "controller.quorum.bootstrap.servers".to_owned(),
             controllers.join(","),
         ),
     ];
-    if place.told_address != place.inter_node_address {
-        let told = "advertised.listeners.inter_node".to_owned();
-        settings.push((told, place.told_address.clone()));
+    if layout.advertised_address != layout.inter_node_address {
+        let key = "advertised.listeners.inter_node".to_owned();
+        settings.push((key, layout.advertised_address.clone()));
     }
     settings.extend(spec.broker_settings.iter().cloned());
     settings
@@ -176,12 +176,12 @@ mod tests {
         let spec = ClusterSpec::new(3, 1)
             .broker_setting("a.b", 1)
             .broker_setting("a.b", "two \"2\"");
-        let places = lay_out(&spec, root.path(), None).unwrap();
-        assert_eq!(places.len(), 4);
-        let file = std::fs::read_to_string(&places[&NodeName::Broker(1)].config).unwrap();
+        let layouts = lay_out(&spec, root.path(), None).unwrap();
+        assert_eq!(layouts.len(), 4);
+        let file = std::fs::read_to_string(&layouts[&NodeName::Broker(1)].config).unwrap();
         assert!(file.contains("a.b = \"two \\\"2\\\"\""), "{file}");
         assert!(file.contains("controller.quorum.bootstrap.servers = \"127.0.0.1:"));
-        let file = std::fs::read_to_string(&places[&NodeName::Controller(2)].config).unwrap();
+        let file = std::fs::read_to_string(&layouts[&NodeName::Controller(2)].config).unwrap();
         assert!(file.contains("node.id = \"2\""), "{file}");
         assert_eq!(file.matches('@').count(), 3);
     }

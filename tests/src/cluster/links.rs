@@ -1,9 +1,9 @@
-//! [`Links`]: the network between nodes, which a test can cut for some of them.
+//! [`Links`]: TCP relays that let a test partition the network between nodes.
 //!
-//! Each node's listener for others stands behind a relay of its own, whose address the others are told. A
-//! relay finds out who connects by the owner of the other end's socket, so that the same listener can be out
-//! of reach for one node and not for the next. What is cut is silent, as with a real network: connections stay
-//! open, and what was sent arrives when the link is mended.
+//! Each node advertises a relay in front of its inter-node listener. The relay identifies the
+//! connecting node from the process that owns the socket, so it can block individual pairs. As on a
+//! real network, a cut link reports no error: connections stay open and data arrives once the link
+//! heals.
 
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener as StdListener};
@@ -20,7 +20,7 @@ use tokio::sync::{Semaphore, watch};
 
 use super::NodeName;
 
-/// Pairs of nodes that do not hear each other, the lesser name first.
+/// Pairs of partitioned nodes, with the smaller name first.
 type Cuts = BTreeSet<(NodeName, NodeName)>;
 
 /// Finding the owner of a connection scans `/proc`. Unbounded scans would starve the nodes, whose timeouts then
@@ -35,7 +35,7 @@ static SOCKETS: Mutex<Option<(Instant, String)>> = Mutex::new(None);
 #[derive(Debug)]
 pub(super) struct Links {
     cuts: Arc<watch::Sender<Cuts>>,
-    /// Configuration files of the cluster's nodes lie here; by them their processes are told apart.
+    /// Directory of the nodes' configuration files, which identify their processes.
     configs: PathBuf,
 }
 
@@ -63,13 +63,13 @@ impl Links {
                     let find = move || owner_of(peer, address, accepted, &configs);
                     let from = tokio::task::spawn_blocking(find).await;
                     drop(permit);
-                    // Who has gone already is not let through: what it has sent may be for a link that is cut.
+                    // Drop connections from an unidentified process, because its link may be cut.
                     let Some(from) = from.ok().flatten() else {
                         return;
                     };
                     let ends = in_order(from, node);
                     let link = Link { ends, cuts };
-                    // A node that is gone, or a broken connection: both ends see it by their own.
+                    // Both ends detect a broken connection by themselves.
                     let _ = relay(stream, &target, link).await;
                 });
             }
@@ -92,13 +92,13 @@ impl Links {
         });
     }
 
-    /// From now on none of `nodes` hears any of `others`, and the other way round.
+    /// Partitions `nodes` from `others` in both directions.
     pub(super) fn cut(&self, nodes: &[NodeName], others: &[NodeName]) {
         self.change(nodes, others, true);
     }
 
-    /// They hear each other again.
-    pub(super) fn mend(&self, nodes: &[NodeName], others: &[NodeName]) {
+    /// Heals the partition between `nodes` and `others`.
+    pub(super) fn heal(&self, nodes: &[NodeName], others: &[NodeName]) {
         self.change(nodes, others, false);
     }
 }
@@ -107,7 +107,7 @@ fn in_order(one: NodeName, other: NodeName) -> (NodeName, NodeName) {
     (one.min(other), one.max(other))
 }
 
-/// One connection: whose it is, and what is cut.
+/// The two nodes of a relayed connection, and the current cuts.
 #[derive(Debug, Clone)]
 struct Link {
     ends: (NodeName, NodeName),
@@ -115,8 +115,8 @@ struct Link {
 }
 
 impl Link {
-    /// Waits until the link is whole.
-    async fn whole(&mut self) -> Result<()> {
+    /// Waits until the link is not cut.
+    async fn wait_until_connected(&mut self) -> Result<()> {
         let ends = self.ends;
         self.cuts.wait_for(|cuts| !cuts.contains(&ends)).await?;
         Ok(())
@@ -124,23 +124,23 @@ impl Link {
 }
 
 async fn relay(stream: TcpStream, target: &str, mut link: Link) -> Result<()> {
-    link.whole().await?;
+    link.wait_until_connected().await?;
     let onward = TcpStream::connect(target).await?;
     stream.set_nodelay(true)?;
     onward.set_nodelay(true)?;
     let ((from_near, to_near), (from_far, to_far)) = (stream.into_split(), onward.into_split());
-    let there = pass_on(from_near, to_far, link.clone());
-    let back = pass_on(from_far, to_near, link);
-    // A connection that fails on one side is over on both; one that is closed may still answer.
+    let there = forward(from_near, to_far, link.clone());
+    let back = forward(from_far, to_near, link);
+    // An error closes both directions, but a half-closed connection can still carry a response.
     tokio::try_join!(there, back)?;
     Ok(())
 }
 
-async fn pass_on(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut link: Link) -> Result<()> {
+async fn forward(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut link: Link) -> Result<()> {
     let mut buffer = vec![0; 64 * 1024];
     loop {
         let count = from.read(&mut buffer).await;
-        link.whole().await?;
+        link.wait_until_connected().await?;
         match count? {
             0 => return Ok(to.shutdown().await?),
             count => to.write_all(&buffer[..count]).await?,
@@ -148,10 +148,10 @@ async fn pass_on(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut link: Link
     }
 }
 
-/// Looks again for a while: the system's list of sockets may lack one while others come and go.
-fn patiently<T>(look: impl Fn() -> Option<T>) -> Option<T> {
+/// Retries `lookup`, because `/proc/net/tcp` can omit a socket while others open and close.
+fn with_retries<T>(lookup: impl Fn() -> Option<T>) -> Option<T> {
     (0..3).find_map(|_| {
-        let found = look();
+        let found = lookup();
         if found.is_none() {
             std::thread::sleep(Duration::from_millis(10));
         }
@@ -168,7 +168,7 @@ fn owner_of(
 ) -> Option<NodeName> {
     // A socket that its process has closed is still listed, with inode 0.
     let inode = inode_of(peer, relay, accepted)
-        .or_else(|| patiently(|| inode_of(peer, relay, Instant::now())))
+        .or_else(|| with_retries(|| inode_of(peer, relay, Instant::now())))
         .filter(|inode| inode != "0")?;
     let socket = format!("socket:[{inode}]");
     let processes = std::fs::read_dir("/proc").ok()?.flatten();
@@ -196,8 +196,8 @@ fn node_of(process: &Path, configs: &Path) -> Option<NodeName> {
     config.file_stem()?.to_str()?.parse().ok()
 }
 
-/// The inode of the TCP socket from `own` to `other`. One end alone does not tell: connections to different places
-/// share ports, also with those that are closed.
+/// Returns the inode of the TCP socket from `own` to `other`. Both addresses are needed because
+/// connections can share a local port.
 fn inode_of(own: SocketAddr, other: SocketAddr, since: Instant) -> Option<String> {
     let ends = format!(" {} {} ", as_listed(own)?, as_listed(other)?);
     let mut cached = SOCKETS.lock();
@@ -226,7 +226,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_is_sent_over_a_cut_link_arrives_when_it_is_mended() {
+    async fn cut_link_delivers_data_after_healing() {
         let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = server.local_addr().unwrap().to_string();
         let ends = (NodeName::Controller(1), NodeName::Broker(1));
@@ -253,12 +253,12 @@ mod tests {
     }
 
     #[test]
-    fn sockets_that_share_a_port_are_told_apart() {
+    fn distinguishes_sockets_that_share_a_port() {
         let listener = StdListener::bind("127.0.0.1:0").unwrap();
         let shared = listener.local_addr().unwrap();
         let _clients = [(); 2].map(|()| StdStream::connect(shared).unwrap());
         for (socket, other) in &[(); 2].map(|()| listener.accept().unwrap()) {
-            let inode = patiently(|| inode_of(shared, *other, Instant::now())).unwrap();
+            let inode = with_retries(|| inode_of(shared, *other, Instant::now())).unwrap();
             let link = std::fs::read_link(format!("/proc/self/fd/{}", socket.as_raw_fd()));
             assert_eq!(link.unwrap(), Path::new(&format!("socket:[{inode}]")));
         }

@@ -1,7 +1,7 @@
-//! A cluster of real processes in a folder of its own, on free ports.
+//! A cluster of real processes in a temporary directory, on free ports.
 //!
-//! Processes are started, killed, stopped, wiped and restarted one by one. Whatever happens to the
-//! test, the processes end with it; when it fails, their logs stay and their ends are printed.
+//! Each node can be started, killed, paused, wiped and restarted. The processes always end with the
+//! test. On failure the logs are kept and their tails are printed.
 
 mod binaries;
 mod command;

@@ -9,24 +9,24 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::layout::Place;
+use super::layout::NodeLayout;
 use super::{NodeName, find_binary, spawner};
 
-/// A node: its files stay, its process comes and goes.
+/// A cluster node. Its files persist across restarts of its process.
 #[derive(Debug)]
 pub struct Node {
     name: NodeName,
-    place: Place,
+    layout: NodeLayout,
     child: Option<Child>,
     extra_arguments: Vec<String>,
     environment: Vec<(String, OsString)>,
 }
 
 impl Node {
-    pub(super) fn new(name: NodeName, place: Place, environment: Vec<(String, OsString)>) -> Self {
+    pub(super) fn new(name: NodeName, layout: NodeLayout, environment: Vec<(String, OsString)>) -> Self {
         Self {
             name,
-            place,
+            layout,
             child: None,
             extra_arguments: Vec::new(),
             environment,
@@ -40,32 +40,32 @@ impl Node {
 
     /// Where its clients reach it: a broker's client listener, a controller's only one.
     pub fn address(&self) -> &str {
-        &self.place.address
+        &self.layout.address
     }
 
     /// Where Kafka's clients reach it; empty for a controller.
     pub fn kafka_address(&self) -> &str {
-        &self.place.kafka_address
+        &self.layout.kafka_address
     }
 
     /// Where other nodes reach it.
     pub fn inter_node_address(&self) -> &str {
-        &self.place.inter_node_address
+        &self.layout.inter_node_address
     }
 
     /// Its configuration file.
     pub fn config_path(&self) -> &Path {
-        &self.place.config
+        &self.layout.config
     }
 
     /// Its data folder.
     pub fn data_path(&self) -> &Path {
-        &self.place.data
+        &self.layout.data
     }
 
     /// Replaces the configuration file by another one, for the next start.
     pub fn use_config(&mut self, config: PathBuf) {
-        self.place.config = config;
+        self.layout.config = config;
     }
 
     /// Further arguments for every later start, such as `--set key=value`.
@@ -75,8 +75,8 @@ impl Node {
 
     /// Moves the node's addresses, when its configuration is not ours.
     pub fn use_addresses(&mut self, address: String, inter_node_address: String) {
-        self.place.address = address;
-        self.place.inter_node_address = inter_node_address;
+        self.layout.address = address;
+        self.layout.inter_node_address = inter_node_address;
     }
 
     /// The process id, while it runs.
@@ -92,12 +92,12 @@ impl Node {
         let log = OpenOptions::new()
             .create(true)
             .append(true)
-            .open(&self.place.log)
-            .with_context(|| format!("cannot write {}", self.place.log.display()))?;
+            .open(&self.layout.log)
+            .with_context(|| format!("cannot write {}", self.layout.log.display()))?;
         let mut command = spawner::bound_command(&find_binary(self.name.program())?);
         command
             .arg("--config")
-            .arg(&self.place.config)
+            .arg(&self.layout.config)
             .args(&self.extra_arguments)
             .env("RUST_BACKTRACE", "1")
             .envs(self.environment.iter().cloned())
@@ -108,7 +108,7 @@ impl Node {
         Ok(())
     }
 
-    /// SIGKILL, and waits until the system has taken the process away.
+    /// Sends SIGKILL and waits for the process to exit.
     pub fn kill(&mut self) -> Result<()> {
         let mut child = self.take_child()?;
         child.kill().context("cannot kill")?;
@@ -149,9 +149,9 @@ impl Node {
         Ok(status)
     }
 
-    /// The status of a process that has ended though nobody asked it to.
+    /// Returns the exit status if the process has exited unexpectedly.
     #[must_use]
-    pub fn unexpected_end(&mut self) -> Option<ExitStatus> {
+    pub fn unexpected_exit(&mut self) -> Option<ExitStatus> {
         let child = self.child.as_mut()?;
         let status = child.try_wait().ok()??;
         self.child = None;
@@ -163,13 +163,13 @@ impl Node {
         if self.child.is_some() {
             bail!("{} runs: its disk cannot be wiped", self.name);
         }
-        std::fs::remove_dir_all(&self.place.data)
-            .with_context(|| format!("cannot remove {}", self.place.data.display()))
+        std::fs::remove_dir_all(&self.layout.data)
+            .with_context(|| format!("cannot remove {}", self.layout.data.display()))
     }
 
     /// Everything that it has written to its log.
     pub fn log(&self) -> String {
-        let bytes = std::fs::read(&self.place.log).unwrap_or_default();
+        let bytes = std::fs::read(&self.layout.log).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
     }
 
@@ -177,7 +177,7 @@ impl Node {
         let child = self.child.as_ref();
         let child = child.with_context(|| format!("{} does not run", self.name))?;
         let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
-        let pid = pid.context("a process id that cannot be")?;
+        let pid = pid.context("invalid process id")?;
         kill_process(pid, signal).with_context(|| format!("cannot signal {}", self.name))
     }
 
@@ -190,7 +190,7 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // It may have ended by itself; there is nobody to tell.
+            // Ignore errors, because the process may already have exited.
             let _ = child.kill();
             let _ = child.wait();
         }

@@ -1,4 +1,4 @@
-//! [`NodeName`]: which process is meant.
+//! [`NodeName`]: identifies a node by role and id.
 
 /// A node of the cluster, by its role and `node.id`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -1,4 +1,4 @@
-//! [`free_port`]: ports that nobody else is given.
+//! [`free_port`]: allocates unique ports for test nodes.
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, TcpListener};
@@ -12,11 +12,10 @@ const PORT_MIN: u16 = 10_240;
 /// Handed out by this process before; a killed node's port must not go to another one.
 static TAKEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
 
-/// A port of the loopback address on which nobody listens.
+/// Returns an unused loopback port.
 ///
-/// It lies below the range from which the system draws the ports of outgoing connections: otherwise
-/// such a connection could sit on a killed node's port when the node comes back. Between the look and
-/// the node's own bind another process may take it; whoever starts nodes tries again.
+/// The port is below the ephemeral range, so an outgoing connection cannot take it while its node
+/// is down. Another process can still take it before the node binds, so callers retry the start.
 pub fn free_port() -> Result<u16> {
     let end = outgoing_ports_start();
     let mut taken = TAKEN.lock();
@@ -31,7 +30,7 @@ pub fn free_port() -> Result<u16> {
     bail!("no free port between {PORT_MIN} and {end}")
 }
 
-/// First port of the system's range for outgoing connections; Linux's default when it does not say.
+/// Returns the start of the ephemeral port range, falling back to the Linux default.
 fn outgoing_ports_start() -> u16 {
     let read = || -> Result<u16> {
         let text = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range")?;

@@ -1,4 +1,4 @@
-//! Replicas compared where no client can look: the batches in their files.
+//! Compares replicas by the batches in their segment files.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::FileExt as _;
@@ -10,16 +10,16 @@ use trimaran_records::{BatchHeader, RecordBatch, split};
 
 use super::{Cluster, NodeName};
 
-/// A byte behind the header of a segment's first batch.
+/// Position of a byte just after the header of a segment's first batch.
 const FIRST_RECORD_POSITION: u64 = 65;
 
 /// One batch: its base offset and its bytes.
 type StoredBatch = (i64, Bytes);
 
 impl Cluster {
-    /// Compares, batch by batch and byte by byte, what each of `brokers` has of each partition of
-    /// `topic`, below the least log end among them. Files are read as they lie: the caller sees to it
-    /// that nothing is written meanwhile. Returns how many batches were compared.
+    /// Compares the replicas of `topic` on `brokers` byte for byte, up to the lowest log end
+    /// offset, and returns the number of batches compared. The caller must ensure that nothing is
+    /// written meanwhile.
     pub fn compare_replicas(
         &self,
         topic: &str,
@@ -33,7 +33,7 @@ impl Cluster {
         Ok(compared)
     }
 
-    /// The same of one partition.
+    /// Compares the replicas of one partition and returns the number of batches compared.
     pub fn compare_partition(
         &self,
         topic: &str,
@@ -42,7 +42,7 @@ impl Cluster {
     ) -> Result<usize> {
         let mut replicas = BTreeMap::new();
         for broker in brokers {
-            let folder = self.replica_folder(*broker, topic, partition)?;
+            let folder = self.replica_dir(*broker, topic, partition)?;
             let batches = read_batches(&folder)
                 .with_context(|| format!("{topic}-{partition} on {broker}"))?;
             replicas.insert(*broker, batches);
@@ -51,16 +51,16 @@ impl Cluster {
     }
 
     /// The folder of a broker's replica.
-    pub fn replica_folder(&self, broker: NodeName, topic: &str, partition: u32) -> Result<PathBuf> {
+    pub fn replica_dir(&self, broker: NodeName, topic: &str, partition: u32) -> Result<PathBuf> {
         let folder = format!("{topic}-{partition}");
-        find_folder(self.node(broker)?.data_path(), &folder)?
+        find_dir(self.node(broker)?.data_path(), &folder)?
             .with_context(|| format!("{broker} has no folder {folder}"))
     }
 
     /// Flips a bit in the first record of a broker's replica, in place, as a dying disk would. The
     /// broker may run, if it does not write that segment any more.
     pub fn damage_first_record(&self, broker: NodeName, topic: &str, partition: u32) -> Result<()> {
-        let folder = self.replica_folder(broker, topic, partition)?;
+        let folder = self.replica_dir(broker, topic, partition)?;
         let path = folder.join("00000000000000000000.log");
         let mut options = std::fs::OpenOptions::new();
         let file = options.read(true).write(true).open(&path)?;
@@ -70,14 +70,14 @@ impl Cluster {
         Ok(file.write_all_at(&[byte[0] ^ 1], FIRST_RECORD_POSITION)?)
     }
 
-    /// The folders of a broker that are named `topic-partition` and something behind it.
-    pub fn folders_set_aside(
+    /// Returns the names of a broker's directories that start with `topic-partition.`.
+    pub fn renamed_replica_dirs(
         &self,
         broker: NodeName,
         topic: &str,
         partition: u32,
     ) -> Result<Vec<String>> {
-        let folder = self.replica_folder(broker, topic, partition)?;
+        let folder = self.replica_dir(broker, topic, partition)?;
         let logs = folder
             .parent()
             .context("a replica's folder has no parent")?;
@@ -100,7 +100,7 @@ impl Cluster {
         broker: NodeName,
     ) -> Result<Vec<RecordBatch>> {
         let folder = format!("{topic}-{partition}");
-        let folder = find_folder(self.node(broker)?.data_path(), &folder)?
+        let folder = find_dir(self.node(broker)?.data_path(), &folder)?
             .with_context(|| format!("{broker} has no folder {folder}"))?;
         read_batches(&folder)?
             .into_iter()
@@ -116,10 +116,10 @@ fn compare(replicas: &BTreeMap<NodeName, Vec<StoredBatch>>) -> Result<usize> {
         return Ok(0);
     };
     for (name, other) in all {
-        for (place, (ours, theirs)) in first.iter().zip(other).enumerate() {
+        for (index, (ours, theirs)) in first.iter().zip(other).enumerate() {
             if ours != theirs {
                 bail!(
-                    "batch {place} at offset {} of {first_name} differs from that at {} of {name}",
+                    "batch {index} at offset {} of {first_name} differs from that at {} of {name}",
                     ours.0,
                     theirs.0
                 );
@@ -130,7 +130,7 @@ fn compare(replicas: &BTreeMap<NodeName, Vec<StoredBatch>>) -> Result<usize> {
 }
 
 /// The folder called `name` below `root`, wherever the broker's layout puts it.
-fn find_folder(root: &Path, name: &str) -> Result<Option<PathBuf>> {
+fn find_dir(root: &Path, name: &str) -> Result<Option<PathBuf>> {
     let mut waiting = vec![root.to_owned()];
     while let Some(folder) = waiting.pop() {
         for entry in std::fs::read_dir(&folder)? {
@@ -170,17 +170,17 @@ fn read_batches(folder: &Path) -> Result<Vec<StoredBatch>> {
 
 /// Where the batches end: a segment may be longer than what was written, and is zero from there.
 fn written_end(bytes: &[u8]) -> usize {
-    let mut place = 0;
-    while let Ok(header) = BatchHeader::parse(&bytes[place..]) {
-        let end = place + header.total_bytes();
+    let mut position = 0;
+    while let Ok(header) = BatchHeader::parse(&bytes[position..]) {
+        let end = position + header.total_bytes();
         if end > bytes.len() {
             return bytes.len();
         }
-        place = end;
+        position = end;
     }
-    let rest = &bytes[place..];
+    let rest = &bytes[position..];
     if rest.iter().all(|byte| *byte == 0) {
-        place
+        position
     } else {
         bytes.len()
     }

@@ -1,4 +1,4 @@
-//! [`Cluster`]: the nodes of one cluster and where they are.
+//! [`Cluster`]: starts and manages the nodes of a test cluster.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 
-use super::folder::RunFolder;
+use super::folder::RunDirectory;
 use super::layout::lay_out;
 use super::links::Links;
 use super::{ClusterSpec, Node, NodeName, is_ready};
@@ -26,7 +26,7 @@ const START_TRIES: usize = 3;
 #[derive(Debug)]
 pub struct Cluster {
     pub(super) nodes: BTreeMap<NodeName, Node>,
-    folder: RunFolder,
+    folder: RunDirectory,
     http: reqwest::Client,
     pub(super) links: Option<Links>,
 }
@@ -53,7 +53,7 @@ impl Cluster {
             if attempt < START_TRIES && is_port_clash(&report) {
                 continue;
             }
-            cluster.keep_folder();
+            cluster.keep_directory();
             return Err(error.context(report));
         }
         bail!("no attempt was made")
@@ -61,7 +61,7 @@ impl Cluster {
 
     /// Lays the cluster out and starts nothing.
     pub fn prepare(spec: &ClusterSpec) -> Result<Self> {
-        let folder = RunFolder::create(spec.storage)?;
+        let folder = RunDirectory::create(spec.storage)?;
         let links = spec.has_links.then(|| Links::new(folder.path()));
         let places = lay_out(spec, folder.path(), links.as_ref())?;
         let nodes = places
@@ -102,7 +102,7 @@ impl Cluster {
         let address = node.address().to_owned();
         let mut ended = None;
         crate::until(&format!("{name} to be ready"), timeout, async || {
-            if let Some(status) = node.unexpected_end() {
+            if let Some(status) = node.unexpected_exit() {
                 ended = Some(status);
                 return Ok(Some(()));
             }
@@ -137,7 +137,7 @@ impl Cluster {
         self.addresses(|name| matches!(name, NodeName::Broker(_)))
     }
 
-    /// Where Kafka's clients reach all brokers, as `bootstrap.servers` wants it.
+    /// Returns the brokers' Kafka addresses as a `bootstrap.servers` value.
     pub fn bootstrap_servers(&self) -> String {
         let brokers = self.nodes.values();
         let brokers = brokers.filter(|node| matches!(node.name(), NodeName::Broker(_)));
@@ -150,8 +150,8 @@ impl Cluster {
         self.addresses(|name| matches!(name, NodeName::Controller(_)))
     }
 
-    fn addresses(&self, wanted: impl Fn(NodeName) -> bool) -> Vec<String> {
-        let nodes = self.nodes.values().filter(|node| wanted(node.name()));
+    fn addresses(&self, predicate: impl Fn(NodeName) -> bool) -> Vec<String> {
+        let nodes = self.nodes.values().filter(|node| predicate(node.name()));
         nodes.map(|node| node.address().to_owned()).collect()
     }
 
@@ -171,12 +171,12 @@ impl Cluster {
         self.folder.path()
     }
 
-    /// Leaves the folder behind when the cluster goes.
-    pub fn keep_folder(&mut self) {
+    /// Keeps the cluster's directory after the cluster is dropped.
+    pub fn keep_directory(&mut self) {
         self.folder.keep();
     }
 
-    /// Where everything is, and the end of each log.
+    /// Returns the cluster's directory and the tail of each node's log.
     pub fn report(&self) -> String {
         let mut report = format!("cluster in {}\n", self.folder.path().display());
         for (name, node) in &self.nodes {
@@ -194,10 +194,10 @@ impl Cluster {
         report
     }
 
-    /// Refuses a run in which a process ended by itself or panicked.
+    /// Fails if any process exited unexpectedly or panicked.
     pub fn check_health(&mut self) -> Result<()> {
         for (name, node) in &mut self.nodes {
-            if let Some(status) = node.unexpected_end() {
+            if let Some(status) = node.unexpected_exit() {
                 bail!("{name} ended by itself with {status}");
             }
             let log = node.log();

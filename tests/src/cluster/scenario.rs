@@ -1,4 +1,4 @@
-//! [`scenario`]: runs one test on one cluster, and tells all when it fails.
+//! [`scenario`]: runs a test on a fresh cluster and prints the node logs if it fails.
 
 use std::time::{Duration, Instant};
 
@@ -7,17 +7,17 @@ use parking_lot::Mutex;
 
 use super::{Cluster, ClusterSpec};
 
-/// Asks for the long form of every test.
+/// Environment variable that enables the long form of every test.
 const LONG_RUN: &str = "TRIMARAN_LONG";
 
 /// One cluster at a time: six processes keep a small machine busy enough, and a second cluster would
 /// only make both slow.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
-/// A scenario that takes longer hangs.
+/// A scenario that exceeds this is considered hung.
 const SCENARIO_TIMEOUT: Duration = Duration::from_secs(240);
 
-/// Whether the long forms were asked for.
+/// Returns whether `TRIMARAN_LONG` is enabled.
 pub fn is_long_run() -> bool {
     std::env::var_os(LONG_RUN).is_some_and(|value| value != "0" && !value.is_empty())
 }
@@ -40,7 +40,7 @@ pub fn scenario<F>(spec: &ClusterSpec, body: F)
 where
     F: AsyncFnOnce(&mut Cluster) -> Result<()>,
 {
-    let _turn = ONE_AT_A_TIME.lock();
+    let _guard = ONE_AT_A_TIME.lock();
     let started = Instant::now();
     let outcome = block_on(async {
         let mut cluster = Cluster::start(spec).await?;
@@ -56,12 +56,12 @@ where
         let Err(error) = ran.and_then(|()| cluster.check_health()) else {
             return Ok(());
         };
-        cluster.keep_folder();
+        cluster.keep_directory();
         Err(error.context(cluster.report()))
     });
     let seconds = started.elapsed().as_secs_f32();
     if let Err(error) = outcome {
-        // The reason stands before the report and behind it: what people see of a long output is one of its ends.
+        // Print the reason before and after the report, because long output is often truncated.
         let mut causes: Vec<String> = error.chain().map(ToString::to_string).collect();
         let report = if causes.len() > 1 {
             causes.remove(0)

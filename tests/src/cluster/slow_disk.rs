@@ -11,7 +11,7 @@ use super::ClusterSpec;
 
 const SOURCE: &str = include_str!("slow-disk.c");
 
-/// A library that is loaded into every node and holds its syncs back. Quick until told otherwise.
+/// A preloaded library that delays every node's syncs. The delay is initially zero.
 #[derive(Debug)]
 pub struct SlowDisk {
     folder: TempDir,
@@ -45,9 +45,9 @@ impl SlowDisk {
     }
 
     /// `spec` with all of its nodes on this disk.
-    pub fn under(&self, spec: ClusterSpec) -> ClusterSpec {
+    pub fn apply_to(&self, spec: ClusterSpec) -> ClusterSpec {
         spec.environment("LD_PRELOAD", self.library())
-            .environment("SLOW_DISK", self.switch())
+            .environment("SLOW_DISK", self.control_file())
             .environment("HUNG_FOLDER", self.hung_link())
             .environment("HUNG_CALLS", self.hung_calls())
     }
@@ -79,17 +79,17 @@ impl SlowDisk {
 
     /// From now on each sync that begins takes so long.
     pub fn set_sync_time(&self, time: Duration) -> Result<()> {
-        // Written beside and renamed: no process reads half a number.
-        let beside = self.switch().with_extension("new");
-        std::fs::write(&beside, time.as_micros().to_string())?;
-        std::fs::rename(beside, self.switch()).context("cannot tell the disk")
+        // Write and rename, so that no process reads a partial value.
+        let temporary = self.control_file().with_extension("new");
+        std::fs::write(&temporary, time.as_micros().to_string())?;
+        std::fs::rename(temporary, self.control_file()).context("cannot update the sync delay")
     }
 
     fn library(&self) -> PathBuf {
         self.folder.path().join("slow-disk.so")
     }
 
-    fn switch(&self) -> PathBuf {
+    fn control_file(&self) -> PathBuf {
         self.folder.path().join("microseconds")
     }
 }

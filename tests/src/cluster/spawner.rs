@@ -1,9 +1,8 @@
-//! Starts processes that cannot outlive this one, not even when it is killed.
+//! Starts child processes that die with this process, even if it is killed.
 //!
-//! The system can kill a child when the *thread* that started it ends. So one thread, which lives as
-//! long as the process, starts them all; `setpriv` asks the system for it and then becomes the
-//! program, under the same process id. Where `setpriv` is missing, children end with their owner's
-//! destructor only.
+//! Linux sends the parent-death signal when the spawning *thread* exits, so one long-lived thread
+//! spawns all children. `setpriv` sets that signal and then executes the program under the same
+//! process id. Without `setpriv`, children are only killed on drop.
 
 use std::process::{Child, Command, Stdio};
 use std::sync::{LazyLock, mpsc};
@@ -16,7 +15,7 @@ static SPAWNER: LazyLock<mpsc::Sender<(Command, Reply)>> = LazyLock::new(|| {
     let (jobs, inbox) = mpsc::channel::<(Command, Reply)>();
     std::thread::spawn(move || {
         while let Ok((mut command, reply)) = inbox.recv() {
-            // Whoever asked may be gone; then the child is dropped with the reply.
+            // If the caller has gone, the child handle is dropped with the reply.
             let _ = reply.send(command.spawn());
         }
     });
@@ -46,11 +45,11 @@ pub(super) fn bound_command(program: &std::path::Path) -> Command {
 
 /// Starts `command` from the thread that never ends.
 pub(super) fn spawn(command: Command) -> Result<Child> {
-    let (reply, answer) = mpsc::sync_channel(1);
+    let (reply, result) = mpsc::sync_channel(1);
     SPAWNER
         .send((command, reply))
         .context("the spawning thread is gone")?;
-    answer
+    result
         .recv()
         .context("the spawning thread is gone")?
         .context("cannot start the process")

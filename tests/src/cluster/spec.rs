@@ -1,4 +1,4 @@
-//! [`ClusterSpec`]: what cluster a test wants.
+//! [`ClusterSpec`]: the size and settings of a test cluster.
 
 use std::ffi::OsString;
 
@@ -42,15 +42,15 @@ impl ClusterSpec {
         Self::new(3, 3)
     }
 
-    /// The same with its data elsewhere.
+    /// Sets where the nodes store their data.
     #[must_use]
     pub fn storage(mut self, storage: Storage) -> Self {
         self.storage = storage;
         self
     }
 
-    /// The same with sessions of 1.5 s, for tests in which a broker hangs: only the session's end
-    /// gives it away.
+    /// Sets the broker session timeout to 1.5 s, for tests in which a hung broker is detected only
+    /// by session expiry.
     #[must_use]
     pub fn short_sessions(self) -> Self {
         let key = "broker.session.timeout.ms";
@@ -58,14 +58,15 @@ impl ClusterSpec {
             .broker_setting(key, 1_500)
     }
 
-    /// The same with a network between the nodes that [`Cluster::cut`](super::Cluster::cut) can cut.
+    /// Routes inter-node traffic through relays that [`Cluster::cut`](super::Cluster::cut) can
+    /// block.
     #[must_use]
     pub const fn with_links(mut self) -> Self {
         self.has_links = true;
         self
     }
 
-    /// The same with a setting for every controller.
+    /// Adds a setting to every controller.
     #[must_use]
     pub fn controller_setting(mut self, key: &str, value: impl ToString) -> Self {
         self.controller_settings
@@ -73,14 +74,14 @@ impl ClusterSpec {
         self
     }
 
-    /// The same with a variable in the environment of every node.
+    /// Adds an environment variable to every node.
     #[must_use]
     pub fn environment(mut self, name: &str, value: impl Into<OsString>) -> Self {
         self.environment.push((name.to_owned(), value.into()));
         self
     }
 
-    /// The same with a setting for every broker.
+    /// Adds a setting to every broker.
     #[must_use]
     pub fn broker_setting(mut self, key: &str, value: impl ToString) -> Self {
         self.broker_settings

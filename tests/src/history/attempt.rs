@@ -11,11 +11,11 @@ use super::ValueId;
 pub struct Attempt {
     /// What was sent.
     pub value: ValueId,
-    /// Where to.
+    /// The target partition.
     pub partition: PartitionIndex,
     /// When the request left, since the run began.
     pub invoked: Duration,
-    /// When the answer was there, or given up on.
+    /// When the response arrived or the request failed.
     pub completed: Duration,
     /// How it ended.
     pub outcome: AttemptOutcome,
@@ -26,9 +26,9 @@ pub struct Attempt {
 pub enum AttemptOutcome {
     /// Acknowledged with `acks=all`, at this offset.
     Acked(Offset),
-    /// Surely not written: no connection, or a refusal that promises so.
-    Refused(String),
-    /// Written or not, nobody can tell: time-outs, broken connections, vague errors.
+    /// Definitely not written: the connection failed, or the error guarantees it.
+    Rejected(String),
+    /// Possibly written: a timeout, a broken connection or an ambiguous error.
     Unknown(String),
 }
 
@@ -37,7 +37,7 @@ impl Attempt {
     pub const fn acked_offset(&self) -> Option<Offset> {
         match self.outcome {
             AttemptOutcome::Acked(offset) => Some(offset),
-            AttemptOutcome::Refused(_) | AttemptOutcome::Unknown(_) => None,
+            AttemptOutcome::Rejected(_) | AttemptOutcome::Unknown(_) => None,
         }
     }
 }

@@ -28,7 +28,7 @@ pub fn longest_gap(attempts: &[Attempt], partition: Option<PartitionIndex>) -> O
     let mut times: Vec<Duration> = attempts
         .iter()
         .filter(|attempt| attempt.acked_offset().is_some())
-        .filter(|attempt| partition.is_none_or(|wanted| attempt.partition == wanted))
+        .filter(|attempt| partition.is_none_or(|target| attempt.partition == target))
         .map(|attempt| attempt.completed)
         .collect();
     times.sort_unstable();
@@ -60,13 +60,13 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_stretch_counts_and_refusals_do_not_end_it() {
-        let mut refused = acked(0, 50);
-        refused.outcome = AttemptOutcome::Refused(String::new());
+    fn longest_gap_ignores_rejected_attempts() {
+        let mut rejected = acked(0, 50);
+        rejected.outcome = AttemptOutcome::Rejected(String::new());
         let attempts = [
             acked(0, 0),
             acked(1, 10),
-            refused,
+            rejected,
             acked(0, 100),
             acked(1, 105),
         ];

@@ -1,4 +1,4 @@
-//! What clients asked, what they were told, and when: the only evidence that the checker gets.
+//! The timed history of client requests and responses, which is the checker's only input.
 
 mod attempt;
 mod gaps;
@@ -8,6 +8,6 @@ mod value_id;
 
 pub use attempt::{Attempt, AttemptOutcome};
 pub use gaps::{Gap, longest_gap};
-pub use read::{FinalRead, PositionRefused, Read, SeenRecord};
+pub use read::{FinalRead, RejectedPosition, Read, ObservedRecord};
 pub use recorder::{History, Recorder};
 pub use value_id::ValueId;

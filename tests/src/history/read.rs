@@ -8,47 +8,47 @@ use super::ValueId;
 
 /// A record as a consumer saw it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SeenRecord {
+pub struct ObservedRecord {
     /// Its offset.
     pub offset: Offset,
     /// Its value; `None` when it is not one that the run's producers make.
     pub value: Option<ValueId>,
 }
 
-/// One answer to one read, records or none.
+/// One successful read, which may be empty.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Read {
-    /// Who read.
+    /// The consumer's id.
     pub consumer: u32,
-    /// Where.
+    /// The partition that was read.
     pub partition: PartitionIndex,
-    /// The offset asked for.
+    /// The requested offset.
     pub from: Offset,
-    /// When the answer was there.
+    /// When the response arrived.
     pub completed: Duration,
-    /// What it held.
-    pub records: Vec<SeenRecord>,
+    /// The returned records.
+    pub records: Vec<ObservedRecord>,
 }
 
-/// A read at a position that the consumer had reached by reading, refused as out of range.
+/// A read rejected as out of range at a position that the consumer had reached by reading.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PositionRefused {
-    /// Who read.
+pub struct RejectedPosition {
+    /// The consumer's id.
     pub consumer: u32,
-    /// Where.
+    /// The partition that was read.
     pub partition: PartitionIndex,
     /// The position.
     pub position: Offset,
-    /// When the refusal was there.
+    /// When the error arrived.
     pub completed: Duration,
-    /// Its words.
+    /// The error message.
     pub message: String,
 }
 
-/// A whole partition, read after the load had ended and the cluster was whole again.
+/// A whole partition, read after the load has stopped and the cluster has recovered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FinalRead {
-    /// The broker that was asked.
+    /// The broker that served the read.
     pub through: String,
     /// Which partition.
     pub partition: PartitionIndex,
@@ -57,5 +57,5 @@ pub struct FinalRead {
     /// The first offset that cannot be read.
     pub end: Offset,
     /// Everything between.
-    pub records: Vec<SeenRecord>,
+    pub records: Vec<ObservedRecord>,
 }

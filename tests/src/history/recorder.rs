@@ -5,22 +5,22 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::{Attempt, FinalRead, PositionRefused, Read};
+use super::{Attempt, FinalRead, RejectedPosition, Read};
 
 /// All that the clients of one topic did and saw.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct History {
     /// Every try to write.
     pub attempts: Vec<Attempt>,
-    /// Every answer to a read.
+    /// Every successful read.
     pub reads: Vec<Read>,
-    /// Positions reached by reading and refused later.
-    pub refused_positions: Vec<PositionRefused>,
+    /// Positions reached by reading and later rejected.
+    pub rejected_positions: Vec<RejectedPosition>,
     /// The state at the end, each partition at least once.
     pub final_reads: Vec<FinalRead>,
 }
 
-/// A handle on a history in the making, with the clock that all its times are of.
+/// A shared handle for recording a history against a common clock.
 #[derive(Debug, Clone)]
 pub struct Recorder {
     origin: Instant,
@@ -42,32 +42,32 @@ impl Recorder {
         self.origin.elapsed()
     }
 
-    /// Keeps attempts.
+    /// Records produce attempts.
     pub fn attempts(&self, attempts: impl IntoIterator<Item = Attempt>) {
-        self.with(|history| history.attempts.extend(attempts));
+        self.with_history(|history| history.attempts.extend(attempts));
     }
 
-    /// Keeps a read.
+    /// Records a read.
     pub fn read(&self, read: Read) {
-        self.with(|history| history.reads.push(read));
+        self.with_history(|history| history.reads.push(read));
     }
 
-    /// Keeps a refused position.
-    pub fn position_refused(&self, refused: PositionRefused) {
-        self.with(|history| history.refused_positions.push(refused));
+    /// Records a rejected position.
+    pub fn record_rejected_position(&self, position: RejectedPosition) {
+        self.with_history(|history| history.rejected_positions.push(position));
     }
 
-    /// Keeps a final read.
+    /// Records a final read.
     pub fn final_read(&self, read: FinalRead) {
-        self.with(|history| history.final_reads.push(read));
+        self.with_history(|history| history.final_reads.push(read));
     }
 
     /// What was recorded so far.
     pub fn history(&self) -> History {
-        self.with(|history| history.clone())
+        self.with_history(|history| history.clone())
     }
 
-    fn with<T>(&self, act: impl FnOnce(&mut History) -> T) -> T {
+    fn with_history<T>(&self, act: impl FnOnce(&mut History) -> T) -> T {
         // A client that panicked has failed the test; what it recorded before is still true.
         act(&mut self.history.lock())
     }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 /// A producer and its running number. No two records of a run are meant to share one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ValueId {
-    /// Who sent it.
+    /// The producer's id.
     pub producer: u32,
     /// Its number among what that producer sent.
     pub sequence: u64,
@@ -41,18 +41,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_survive_json_and_strangers_are_no_ids() {
+    fn ids_round_trip_and_other_values_are_rejected() {
         let id = ValueId {
             producer: 3,
             sequence: u64::MAX,
         };
         assert_eq!(ValueId::from_json(&id.to_json(10)), Some(id));
-        for stranger in [
+        for invalid in [
             json!(null),
             json!({"producer": -1, "sequence": 0}),
             json!("3:7"),
         ] {
-            assert_eq!(ValueId::from_json(&stranger), None);
+            assert_eq!(ValueId::from_json(&invalid), None);
         }
     }
 }

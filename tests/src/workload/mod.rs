@@ -1,4 +1,4 @@
-//! Load on a topic while something breaks, and the verdict afterwards.
+//! Runs producers and consumers on a topic during faults, then checks the history.
 
 mod plan;
 mod running;

@@ -1,4 +1,4 @@
-//! [`WorkloadPlan`]: who writes and reads what.
+//! [`WorkloadPlan`]: the topic and clients of a workload.
 
 use std::time::Duration;
 
@@ -28,43 +28,43 @@ impl WorkloadPlan {
             consumers: 2,
             replication_factor: 3,
             configs: Vec::new(),
-            on_unknown: OnUnknown::LeaveIt,
+            on_unknown: OnUnknown::Skip,
             timeout: Duration::from_secs(4),
         }
     }
 
-    /// The same with so many partitions.
+    /// Sets the partition count.
     #[must_use]
     pub const fn partitions(mut self, partitions: u32) -> Self {
         self.partitions = partitions;
         self
     }
 
-    /// The same with a setting of the topic.
+    /// Adds a topic setting.
     #[must_use]
     pub fn config(mut self, name: &str, value: impl ToString) -> Self {
         self.configs.push((name.to_owned(), value.to_string()));
         self
     }
 
-    /// The same with requests that wait so long for their answer.
+    /// Sets the produce request timeout.
     #[must_use]
     pub const fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
     }
 
-    /// The same with producers that send values of unknown fate again.
+    /// Makes producers retry values with an unknown outcome.
     #[must_use]
     pub const fn at_least_once(mut self) -> Self {
-        self.on_unknown = OnUnknown::SendAgain;
+        self.on_unknown = OnUnknown::Retry;
         self
     }
 
-    /// The same with producers that do so under a key, which makes it exactly once.
+    /// Makes producers retry with an idempotency key, so that each value is written exactly once.
     #[must_use]
     pub const fn exactly_once(mut self) -> Self {
-        self.on_unknown = OnUnknown::SendAgainKeyed;
+        self.on_unknown = OnUnknown::RetryWithKey;
         self
     }
 }

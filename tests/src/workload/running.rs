@@ -1,4 +1,4 @@
-//! [`Workload`]: clients at work on one topic.
+//! [`Workload`]: the running clients of one topic.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::history::{AttemptOutcome, History, Recorder};
 /// How long progress may take, on a machine with much else to do.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The dice of the clients: which call goes to which broker is the same in every run.
+/// Seed for the clients' choice of broker.
 const SEED: u64 = 42;
 
 /// A topic under load.
@@ -131,7 +131,7 @@ impl Workload {
         );
         crate::until(&what, PROGRESS_TIMEOUT, async || {
             if let Some(ended) = self.clients.try_join_next() {
-                // Nobody told them to stop, so an end is a failure; it is told at the next look.
+                // Clients run until stopped, so an early exit is a failure.
                 ended.context("a client panicked")??;
             }
             let reached = self
@@ -153,10 +153,10 @@ impl Workload {
         self.acked.iter().map(|count| count.load(Ordering::Relaxed))
     }
 
-    /// Stops the clients, waits until every replica is in sync, reads everything twice through
-    /// different brokers, and judges.
+    /// Stops the clients, waits for a full ISR, reads every partition through two brokers, and
+    /// checks the history.
     pub async fn finish(mut self) -> Result<(Verdict, History)> {
-        // Nobody may be left to tell; the join below says why.
+        // If all clients have already exited, joining them reports the cause.
         let _ = self.stop.send(true);
         while let Some(ended) = self.clients.join_next().await {
             ended.context("a client panicked")??;
@@ -180,8 +180,7 @@ impl Workload {
         Ok((verdict, history))
     }
 
-    /// Where a partition must end at the least, after what clients were told: behind the last record
-    /// acknowledged or read.
+    /// Returns the minimum end offset: one past the last record acknowledged or read.
     fn end_min(&self, partition: PartitionIndex) -> Offset {
         let history = self.recorder.history();
         let acked = history
@@ -195,14 +194,14 @@ impl Workload {
     }
 }
 
-/// Why fates are unknown: the first few different reasons, to be seen on failure.
+/// Returns the first few reasons for unknown outcomes, for diagnostics.
 fn reasons_of_unknown(history: &History) -> BTreeSet<String> {
     let why = history
         .attempts
         .iter()
         .filter_map(|attempt| match &attempt.outcome {
             AttemptOutcome::Unknown(why) => Some(why.chars().take(200).collect()),
-            AttemptOutcome::Acked(_) | AttemptOutcome::Refused(_) => None,
+            AttemptOutcome::Acked(_) | AttemptOutcome::Rejected(_) => None,
         });
     why.take(5).collect()
 }

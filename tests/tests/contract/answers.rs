@@ -1,5 +1,4 @@
-//! Requests that programs send, and the fields that they find in the answers: `answers.txt` has the
-//! rows.
+//! Checks that responses still contain the fields listed in `answers.txt`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
@@ -27,7 +26,7 @@ struct Row {
 }
 
 #[test]
-fn every_answer_still_has_its_fields() {
+fn responses_keep_their_fields() {
     scenario(&ClusterSpec::new(1, 1), run);
 }
 
@@ -38,7 +37,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let mut broken = Vec::new();
     for row in rows()? {
         let request = row.request.replace("{cluster}", &cluster_id);
-        let (status, answer) = if request.starts_with("trimaran ") {
+        let (status, response) = if request.starts_with("trimaran ") {
             run_command(&request, &server)?
         } else {
             send(cluster.http(), &request, &server).await?
@@ -46,17 +45,17 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         if status != row.status {
             let expected = row.status;
             broken.push(format!(
-                "{request} ends with {status}, not {expected}: {answer}"
+                "{request} ends with {status}, not {expected}: {response}"
             ));
-        } else if row.fields.is_empty() && !answer.is_null() {
-            let fields = fields(&answer);
+        } else if row.fields.is_empty() && !response.is_null() {
+            let fields = fields(&response);
             broken.push(format!(
                 "{request} has no fields yet; today's are\n{fields}"
             ));
         } else {
             let fields = row.fields.iter();
-            let changes = fields.filter_map(|field| change(field, &answer));
-            broken.extend(changes.map(|change| format!("{change} in the answer of {request}")));
+            let changes = fields.filter_map(|field| change(field, &response));
+            broken.extend(changes.map(|change| format!("{change} in the response to {request}")));
         }
     }
     ensure!(broken.is_empty(), "{}", broken.join("\n"));
@@ -100,9 +99,9 @@ async fn send(http: &reqwest::Client, request: &str, server: &str) -> Result<(i3
             .header("content-type", media_type)
             .body(body.to_owned());
     }
-    let answer = call.send().await?;
-    let status = answer.status().as_u16();
-    let text = answer.text().await?;
+    let response = call.send().await?;
+    let status = response.status().as_u16();
+    let text = response.text().await?;
     Ok((status.into(), json(&text).with_context(|| text)?))
 }
 
@@ -139,11 +138,11 @@ fn json(text: &str) -> Result<Value> {
     Ok(values.next().transpose()?.unwrap_or(Value::Null))
 }
 
-/// What has become of a field that was there.
-fn change(field: &str, answer: &Value) -> Option<String> {
+/// Describes how `field` changed incompatibly, if it did.
+fn change(field: &str, response: &Value) -> Option<String> {
     let (path, kinds) = field.rsplit_once(':').unwrap_or((field, NULL));
     let mut found = Vec::new();
-    find(answer, path, &mut found);
+    find(response, path, &mut found);
     if found.is_empty() {
         return Some(format!("field {path} is gone"));
     }
@@ -178,10 +177,10 @@ fn kind(value: &Value) -> &'static str {
     }
 }
 
-/// An answer's fields as a row has them.
-fn fields(answer: &Value) -> String {
+/// Formats a response's fields as in `answers.txt`.
+fn fields(response: &Value) -> String {
     let mut fields = BTreeMap::new();
-    collect(answer, String::new(), &mut fields);
+    collect(response, String::new(), &mut fields);
     let mut text = String::from("   ");
     for (path, kinds) in fields {
         let kinds: Vec<&str> = kinds.into_iter().collect();

@@ -96,12 +96,13 @@ const LINES: &[&str] = &[
 
 #[test]
 fn every_command_line_is_still_understood() {
-    let refused: Vec<String> = LINES.iter().filter_map(|line| refusal(line)).collect();
-    assert!(refused.is_empty(), "{}", refused.join("\n"));
+    let errors: Vec<String> = LINES.iter().filter_map(|line| parse_error(line)).collect();
+    assert!(errors.is_empty(), "{}", errors.join("\n"));
 }
 
-/// What a program says of its arguments. `--help` at their end has all of them parsed, and none obeyed.
-fn refusal(line: &str) -> Option<String> {
+/// Returns the error if `line` does not parse. The appended `--help` prevents the command from
+/// running.
+fn parse_error(line: &str) -> Option<String> {
     let mut words = line.split(' ');
     let program = find_binary(words.next()?).expect("the programs are built");
     let ended = Command::new(program)
@@ -109,7 +110,7 @@ fn refusal(line: &str) -> Option<String> {
         .arg("--help")
         .output()
         .expect("a program runs");
-    let told = String::from_utf8_lossy(&ended.stderr);
-    let reason = told.lines().next().unwrap_or("it said nothing");
-    (!ended.status.success()).then(|| format!("`{line}` is refused: {reason}"))
+    let stderr = String::from_utf8_lossy(&ended.stderr);
+    let reason = stderr.lines().next().unwrap_or("no error output");
+    (!ended.status.success()).then(|| format!("`{line}` is rejected: {reason}"))
 }

@@ -1,6 +1,5 @@
-//! What programs are written against goes on working: the commands, routes, fields of answers and
-//! settings that a release had. A row may be added, never changed or taken away, unless its answer was
-//! wrong.
+//! Backward compatibility tests for released commands, routes, response fields and settings. Rows
+//! may be added, but never changed or removed unless the recorded response was wrong.
 
 mod answers;
 mod commands;

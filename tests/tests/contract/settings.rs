@@ -1,4 +1,4 @@
-//! Settings that stand in the files of nodes and in the scripts that make topics.
+//! Checks that released node and topic settings are still accepted.
 
 use std::process::Command;
 
@@ -120,9 +120,9 @@ const TOPIC: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn every_setting_of_a_node_is_still_taken() {
+fn node_settings_are_still_accepted() {
     let cluster = Cluster::prepare(&ClusterSpec::new(1, 1)).unwrap();
-    let mut refused = Vec::new();
+    let mut errors = Vec::new();
     for (name, settings) in [
         (NodeName::Controller(1), CONTROLLER),
         (NodeName::Broker(1), BROKER),
@@ -138,33 +138,33 @@ fn every_setting_of_a_node_is_still_taken() {
                 .output()
                 .unwrap();
             if !checked.status.success() {
-                let told = String::from_utf8_lossy(&checked.stderr);
-                refused.push(format!(
-                    "{} refuses {setting}: {}",
+                let stderr = String::from_utf8_lossy(&checked.stderr);
+                errors.push(format!(
+                    "{} rejects {setting}: {}",
                     name.program(),
-                    told.trim()
+                    stderr.trim()
                 ));
             }
         }
     }
-    assert!(refused.is_empty(), "{}", refused.join("\n"));
+    assert!(errors.is_empty(), "{}", errors.join("\n"));
 }
 
 #[test]
-fn every_setting_of_a_topic_is_still_taken_and_told() {
+fn topic_settings_are_still_accepted_and_returned() {
     scenario(&ClusterSpec::new(1, 1), create_and_compare);
 }
 
 async fn create_and_compare(cluster: &mut Cluster) -> Result<()> {
     let (rest, admin) = cluster.clients()?;
     admin.create_topic("orders", 1, 1, TOPIC).await?;
-    let answer = rest.get("/topics/orders").await?;
-    let configs = answer.body.get("configs").context("no configs are told")?;
+    let response = rest.get("/topics/orders").await?;
+    let configs = response.body.get("configs").context("the response has no configs")?;
     for (name, value) in TOPIC {
-        let told = configs.get(name).and_then(Value::as_str);
+        let actual = configs.get(name).and_then(Value::as_str);
         ensure!(
-            told == Some(*value),
-            "{name} was set to {value} and is {told:?}"
+            actual == Some(*value),
+            "{name} was set to {value} and is {actual:?}"
         );
     }
     Ok(())

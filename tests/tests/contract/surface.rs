@@ -204,7 +204,7 @@ async fn add_settings(surface: &mut Surface, cluster: &Cluster) -> Result<()> {
 
 async fn add_kafka_apis(surface: &mut Surface, cluster: &Cluster) -> Result<()> {
     let mut connection = KafkaConnection::open_any(&cluster.bootstrap_servers()).await?;
-    let response = connection.ask(0, &ApiVersionsRequest::default()).await?;
+    let response = connection.call(0, &ApiVersionsRequest::default()).await?;
     for api in response.api_keys {
         let versions = (api.min_version..=api.max_version).map(|version| format!("v{version}"));
         surface.insert(format!("kafka key {}", api.api_key), versions.collect());

@@ -1,4 +1,4 @@
-//! Bytes that are no HTTP, or more of it than anyone needs.
+//! Cases with malformed or oversized HTTP.
 
 use super::case::Case;
 use super::request::{JSON_V2, Request};
@@ -14,7 +14,7 @@ pub(crate) fn cases() -> Vec<Case> {
     cases.extend(headers());
     cases.extend(framing());
     cases.extend(hosts());
-    cases.push(unanswerable());
+    cases.push(unacceptable_media_type());
     cases
 }
 
@@ -35,8 +35,8 @@ fn first_lines() -> Vec<Case> {
     vec![
         Case::protocol("no HTTP at all", Request::raw("hello?\r\n\r\n"), BAD),
         Case::protocol("TLS", Request::raw(tls), BAD),
-        Case::protocol("HTTP/2 without asking", Request::raw(http2), &[400, 505]),
-        Case::protocol("a version that is none", Request::raw(version), &[400, 505]),
+        Case::protocol("HTTP/2 without negotiation", Request::raw(http2), &[400, 505]),
+        Case::protocol("an invalid HTTP version", Request::raw(version), &[400, 505]),
         Case::protocol("a path with a NUL", Request::raw(nul), BAD),
         Case::protocol("a path with a line end", Request::raw(line_end), BAD),
         Case::protocol("a path of 1 MiB", long, TOO_LARGE),
@@ -75,22 +75,22 @@ fn framing() -> Vec<Case> {
 
 fn hosts() -> Vec<Case> {
     let get = |hosts: &str| Request::raw(format!("GET /topics HTTP/1.1\r\n{hosts}\r\n"));
-    let refused = |name: &str, hosts: &str| Case::refused(name, get(hosts), (400, 400), "Host");
+    let rejected = |name: &str, hosts: &str| Case::rejected(name, get(hosts), (400, 400), "Host");
     vec![
-        refused("no Host", ""),
-        refused("two Hosts", "host: a\r\nhost: b\r\n"),
-        refused("a Host that is none", "host: a b\r\n"),
+        rejected("no Host", ""),
+        rejected("two Hosts", "host: a\r\nhost: b\r\n"),
+        rejected("a Host that is none", "host: a b\r\n"),
     ]
 }
 
-fn unanswerable() -> Case {
+fn unacceptable_media_type() -> Case {
     let request = post("accept: text/html\r\ncontent-length: 25\r\n", BODY);
-    let name = "a record whose sender accepts no answer";
-    Case::refused(name, request, (406, 406), "text/html")
+    let name = "a produce request with an unsupported Accept header";
+    Case::rejected(name, request, (406, 406), "text/html")
 }
 
-/// Good requests of which only the beginning comes before the client hangs up.
-pub(crate) fn broken_off() -> Vec<Request> {
+/// Returns valid requests that are cut short, as if the client had disconnected.
+pub(crate) fn truncated_requests() -> Vec<Request> {
     let two_records = r#"{"records":[{"value":1},{"value":2}]}"#;
     let chunk = format!("{:x}\r\n{two_records}\r\n", two_records.len());
     vec![

@@ -1,8 +1,8 @@
-//! [`Case`]: one bad request and the answer that it must get.
+//! [`Case`]: an invalid request and its expected response.
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
-use trimaran_tests::client::{RawAnswer, exchange};
+use trimaran_tests::client::{RawResponse, exchange};
 
 use super::request::Request;
 
@@ -18,37 +18,37 @@ pub(crate) struct Case {
 /// What must come back.
 #[derive(Debug, Clone)]
 pub(crate) enum Expected {
-    /// A refusal in our form: status, `error_code`, a part of the message, `retriable`.
-    Refusal {
+    /// A JSON error with this status, `error_code`, message fragment and `retriable` flag.
+    Error {
         status: u16,
         error_code: u64,
-        says: &'static str,
+        fragment: &'static str,
         retriable: Option<bool>,
     },
-    /// A refusal of a write by the cluster's trouble: retriable, with the promise that nothing was
-    /// written.
-    RefusedWrite {
+    /// A retriable write error which guarantees that nothing was written.
+    RejectedWrite {
         status: u16,
         error_code: u64,
-        says: &'static str,
+        fragment: &'static str,
     },
-    /// Refused below the level where errors have a form: one of these, or a closed connection.
+    /// An HTTP-level rejection: one of these statuses, or a closed connection.
     Protocol(&'static [u16]),
 }
 
 impl Case {
-    /// A refusal for good; what is unknown now may exist later, so of that nothing is expected.
-    pub(crate) fn refused(
+    /// Expects a non-retriable error. The flag is not checked for unknown topics and partitions,
+    /// which may exist later.
+    pub(crate) fn rejected(
         name: &str,
         request: Request,
         (status, error_code): (u16, u64),
-        says: &'static str,
+        fragment: &'static str,
     ) -> Self {
         let retriable = (!matches!(error_code, 40401..=40403)).then_some(false);
-        let expected = Expected::Refusal {
+        let expected = Expected::Error {
             status,
             error_code,
-            says,
+            fragment,
             retriable,
         };
         Self {
@@ -58,17 +58,17 @@ impl Case {
         }
     }
 
-    /// A refusal that may turn into a success later.
-    pub(crate) fn refused_for_now(
+    /// Expects a retriable error.
+    pub(crate) fn retriable_error(
         name: &str,
         request: Request,
         (status, error_code): (u16, u64),
-        says: &'static str,
+        fragment: &'static str,
     ) -> Self {
-        let expected = Expected::Refusal {
+        let expected = Expected::Error {
             status,
             error_code,
-            says,
+            fragment,
             retriable: Some(true),
         };
         Self {
@@ -78,17 +78,17 @@ impl Case {
         }
     }
 
-    /// A refusal of a write that may succeed later, with the promise that nothing was written.
-    pub(crate) fn refused_write(
+    /// Expects a retriable error which guarantees that nothing was written.
+    pub(crate) fn rejected_write(
         name: &str,
         request: Request,
         (status, error_code): (u16, u64),
-        says: &'static str,
+        fragment: &'static str,
     ) -> Self {
-        let expected = Expected::RefusedWrite {
+        let expected = Expected::RejectedWrite {
             status,
             error_code,
-            says,
+            fragment,
         };
         Self {
             name: name.to_owned(),
@@ -97,7 +97,7 @@ impl Case {
         }
     }
 
-    /// A refusal by the HTTP layer.
+    /// Expects a rejection by the HTTP layer.
     pub(crate) fn protocol(name: &str, request: Request, statuses: &'static [u16]) -> Self {
         Self {
             name: name.to_owned(),
@@ -109,26 +109,26 @@ impl Case {
     /// Sends it and compares.
     pub(crate) async fn run(&self, address: &str) -> Result<()> {
         let pieces: Vec<&[u8]> = self.request.pieces.iter().map(Vec::as_slice).collect();
-        let answer = exchange(address, &pieces).await?;
-        self.compare(&answer)
-            .with_context(|| format!("the answer was {answer:?}"))
+        let response = exchange(address, &pieces).await?;
+        self.compare(&response)
+            .with_context(|| format!("the response was {response:?}"))
     }
 
-    fn compare(&self, answer: &RawAnswer) -> Result<()> {
+    fn compare(&self, response: &RawResponse) -> Result<()> {
         match &self.expected {
-            Expected::Refusal {
+            Expected::Error {
                 status,
                 error_code,
-                says,
+                fragment,
                 retriable,
-            } => compare_refusal(answer, (*status, *error_code), says, *retriable),
-            Expected::RefusedWrite {
+            } => compare_error(response, (*status, *error_code), fragment, *retriable),
+            Expected::RejectedWrite {
                 status,
                 error_code,
-                says,
+                fragment,
             } => {
-                compare_refusal(answer, (*status, *error_code), says, Some(true))?;
-                let outcome = answer
+                compare_error(response, (*status, *error_code), fragment, Some(true))?;
+                let outcome = response
                     .body
                     .pointer("/details/outcome")
                     .and_then(Value::as_str);
@@ -139,7 +139,7 @@ impl Case {
                 Ok(())
             }
             Expected::Protocol(statuses) => {
-                let fits = answer
+                let fits = response
                     .status
                     .is_none_or(|status| statuses.contains(&status));
                 ensure!(fits, "expected one of {statuses:?}, or a closed connection");
@@ -149,25 +149,25 @@ impl Case {
     }
 }
 
-fn compare_refusal(
-    answer: &RawAnswer,
+fn compare_error(
+    response: &RawResponse,
     (status, error_code): (u16, u64),
-    says: &str,
+    fragment: &str,
     retriable: Option<bool>,
 ) -> Result<()> {
-    ensure!(answer.status == Some(status), "expected status {status}");
-    let field = |name: &str| answer.body.get(name);
+    ensure!(response.status == Some(status), "expected status {status}");
+    let field = |name: &str| response.body.get(name);
     let code = field("error_code").and_then(Value::as_u64);
     ensure!(code == Some(error_code), "expected error_code {error_code}");
     let message = field("message")
         .and_then(Value::as_str)
         .context("no message")?;
-    let is_said = message.to_lowercase().contains(&says.to_lowercase());
-    ensure!(is_said, "expected a message with '{says}'");
-    let told = field("retriable")
+    let has_fragment = message.to_lowercase().contains(&fragment.to_lowercase());
+    ensure!(has_fragment, "expected a message with '{fragment}'");
+    let is_retriable = field("retriable")
         .and_then(Value::as_bool)
         .context("no retriable")?;
-    let fits = retriable.is_none_or(|expected| told == expected);
+    let fits = retriable.is_none_or(|expected| is_retriable == expected);
     ensure!(fits, "expected retriable {retriable:?}");
     Ok(())
 }

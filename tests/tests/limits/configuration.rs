@@ -1,5 +1,4 @@
-//! What an operator must not start: unknown keys, values out of bounds, and listeners that everybody
-//! could reach.
+//! Tests that nodes fail to start with unknown keys, invalid values or insecure listeners.
 
 use std::time::Duration;
 
@@ -11,7 +10,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const CONTROLLER: NodeName = NodeName::Controller(1);
 const BROKER: NodeName = NodeName::Broker(1);
 
-/// A node, a setting, and what its last words must hold.
+/// A node, a setting and the fragments that its error must contain.
 type Row = (NodeName, &'static str, &'static [&'static str]);
 
 const ROWS: &[Row] = &[
@@ -47,14 +46,14 @@ const ROWS: &[Row] = &[
 ];
 
 #[test]
-fn a_configuration_that_cannot_be_is_refused_with_the_key_and_the_reason() {
+fn invalid_configuration_is_rejected_with_key_and_reason() {
     let outcome = block_on(async {
-        for (name, setting, says) in ROWS {
-            let told = refusal(*name, &[setting]).await?;
-            for part in *says {
+        for (name, setting, fragments) in ROWS {
+            let output = failed_start_log(*name, &[setting]).await?;
+            for part in *fragments {
                 ensure!(
-                    told.contains(part),
-                    "{name} --set {setting} does not say '{part}': {told}"
+                    output.contains(part),
+                    "output of {name} --set {setting} lacks '{part}': {output}"
                 );
             }
         }
@@ -64,7 +63,7 @@ fn a_configuration_that_cannot_be_is_refused_with_the_key_and_the_reason() {
 }
 
 #[test]
-fn a_listener_beyond_loopback_is_refused_unless_it_was_allowed() {
+fn non_loopback_listener_requires_allow_insecure() {
     let outcome = block_on(async {
         for (name, key) in [
             (CONTROLLER, "listeners"),
@@ -72,12 +71,12 @@ fn a_listener_beyond_loopback_is_refused_unless_it_was_allowed() {
             (BROKER, "listeners.inter_node"),
         ] {
             let listener = format!("{key}=0.0.0.0:{}", free_port()?);
-            let told = refusal(name, &[&listener])
+            let output = failed_start_log(name, &[&listener])
                 .await
                 .with_context(|| listener.clone())?;
             ensure!(
-                told.contains("allow_insecure"),
-                "{name} --set {listener}: {told}"
+                output.contains("allow_insecure"),
+                "{name} --set {listener}: {output}"
             );
         }
         Ok(())
@@ -92,8 +91,9 @@ fn overrides(settings: &[&str]) -> Vec<String> {
     pairs.flatten().collect()
 }
 
-/// Starts a node, with a controller beside a broker, and waits for it to end: its log.
-async fn refusal(name: NodeName, settings: &[&str]) -> Result<String> {
+/// Starts a node that must fail and returns its log. A broker is started together with a
+/// controller.
+async fn failed_start_log(name: NodeName, settings: &[&str]) -> Result<String> {
     let mut cluster = Cluster::prepare(&ClusterSpec::new(1, 1))?;
     if name == BROKER {
         cluster.node_mut(CONTROLLER)?.start()?;

@@ -1,5 +1,5 @@
-//! A client that closes its writing half after its request, as `nc -N` and some libraries do, is no bad
-//! client: its record is stored, and it is told so. But it looks like one that is gone: nothing is waited for.
+//! Tests clients that close their write half after the request, as `nc -N` does. They must get a
+//! response, but long polls return immediately because a half-close looks like a disconnect.
 
 use std::time::Duration;
 
@@ -15,11 +15,11 @@ use super::request::{JSON_V2, Request};
 
 const TOPIC: &str = "half";
 
-/// Far less than the long polls ask for.
-const AT_ONCE: Duration = Duration::from_secs(30);
+/// Well below the timeout of the long polls.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
-fn who_has_said_everything_still_gets_an_answer() {
+fn half_closed_client_still_gets_a_response() {
     scenario(&ClusterSpec::new(1, 1), run);
 }
 
@@ -30,9 +30,9 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         .await?;
     let path = format!("/topics/{TOPIC}/partitions/0");
     let produce = Request::post(&path, JSON_V2, r#"{"records":[{"value":1}]}"#);
-    let known: Value = rest.get("/v1/metadata/log").await?.success()?;
-    let log = format!("/v1/metadata/log?from={}&wait_ms=60000", known["next"]);
-    // Nobody sends what the second and the third would wait for.
+    let metadata_log: Value = rest.get("/v1/metadata/log").await?.success()?;
+    let log = format!("/v1/metadata/log?from={}&wait_ms=60000", metadata_log["next"]);
+    // The second and third requests wait for data that never arrives.
     let read = |offset| Request::get(&format!("{path}/records?offset={offset}&timeout=60000"));
     for (request, expected) in [
         (produce, "\"offset\":0"),
@@ -40,12 +40,12 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         (Request::get(&log), "\"next\":"),
         (read(0), "\"offset\":0"),
     ] {
-        let mut answer = String::new();
+        let mut response = String::new();
         let mut stream = half_closed(rest.any_broker(), &request).await?;
-        let read = stream.read_to_string(&mut answer);
-        timeout(AT_ONCE, read).await.context("no answer")??;
-        ensure!(answer.starts_with("HTTP/1.1 200"), "{answer:?}");
-        ensure!(answer.contains(expected), "{answer:?}");
+        let read = stream.read_to_string(&mut response);
+        timeout(RESPONSE_TIMEOUT, read).await.context("no response")??;
+        ensure!(response.starts_with("HTTP/1.1 200"), "{response:?}");
+        ensure!(response.contains(expected), "{response:?}");
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Bodies that are no JSON, or not the JSON that is wanted.
+//! Cases whose body is invalid JSON or has the wrong structure.
 
 use super::case::Case;
 use super::request::{BINARY_V2, JSON_V2, Request};
@@ -10,12 +10,12 @@ pub(crate) fn cases() -> Vec<Case> {
     cases
 }
 
-fn json(name: &str, body: &str, codes: (u16, u64), says: &'static str) -> Case {
-    Case::refused(name, Request::produce(JSON_V2, body), codes, says)
+fn json(name: &str, body: &str, codes: (u16, u64), fragment: &'static str) -> Case {
+    Case::rejected(name, Request::produce(JSON_V2, body), codes, fragment)
 }
 
-fn binary(name: &str, body: &str, codes: (u16, u64), says: &'static str) -> Case {
-    Case::refused(name, Request::produce(BINARY_V2, body), codes, says)
+fn binary(name: &str, body: &str, codes: (u16, u64), fragment: &'static str) -> Case {
+    Case::rejected(name, Request::produce(BINARY_V2, body), codes, fragment)
 }
 
 const BAD_REQUEST: (u16, u64) = (400, 400);
@@ -63,13 +63,13 @@ fn malformed() -> Vec<Case> {
             BAD_REQUEST,
             "",
         ),
-        Case::refused(
+        Case::rejected(
             "bytes that are no UTF-8",
             Request::produce(JSON_V2, b"{\"records\":[{\"value\":\"\xff\xfe\"}]}"),
             BAD_REQUEST,
             "",
         ),
-        Case::refused(
+        Case::rejected(
             "a NUL byte in JSON text",
             Request::produce(JSON_V2, b"{\"records\":[{\"value\":\"a\x00b\"}]}"),
             BAD_REQUEST,
@@ -132,7 +132,7 @@ fn wrong_shape() -> Vec<Case> {
         ),
         json("no records", r#"{"records":[]}"#, UNPROCESSABLE, "records"),
         json("records left out", "{}", UNPROCESSABLE, "records"),
-        Case::refused(
+        Case::rejected(
             "an empty body",
             Request::produce(JSON_V2, ""),
             UNPROCESSABLE,
@@ -173,13 +173,13 @@ fn wrong_values() -> Vec<Case> {
             BAD_REQUEST,
             "base64",
         ),
-        Case::refused(
+        Case::rejected(
             "an unknown content type",
             Request::produce("text/html", r#"{"records":[{"value":1}]}"#),
             (415, 415),
             "text/html",
         ),
-        Case::refused(
+        Case::rejected(
             "an unknown character set",
             Request::produce(
                 &format!("{JSON_V2}; charset=utf-32"),
@@ -188,7 +188,7 @@ fn wrong_values() -> Vec<Case> {
             BAD_REQUEST,
             "utf-32",
         ),
-        Case::refused(
+        Case::rejected(
             "a schema format",
             Request::produce(
                 "application/vnd.kafka.avro.v2+json",

@@ -1,15 +1,15 @@
-//! Bad input and bounds: every request that a client must not send, and what it is told.
+//! Tests that invalid and oversized requests get the right error.
 //!
-//! Each row goes to each broker, so that the way through another broker is tried as well, and after
-//! each row the partitions must end where they ended before: nothing is ever half-written.
+//! Each case is sent to every broker, so forwarding is covered too. After each case the partitions'
+//! end offsets must be unchanged, which shows that nothing was partly written.
 
 mod broken_http;
 mod case;
 mod configuration;
-mod every_address;
+mod wildcard_listeners;
 mod half_closed;
 mod json_bodies;
-mod nobody_to_serve;
+mod unavailable;
 mod node_only_paths;
 mod paths_and_names;
 mod request;

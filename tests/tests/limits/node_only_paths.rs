@@ -29,7 +29,7 @@ pub(crate) fn cases() -> Vec<Case> {
     let mut cases = Vec::new();
     for path in posts {
         let request = Request::post(path, "application/msgpack", b"\x80");
-        cases.push(Case::refused(
+        cases.push(Case::rejected(
             &format!("POST {path}"),
             request,
             (404, 404),
@@ -37,7 +37,7 @@ pub(crate) fn cases() -> Vec<Case> {
         ));
     }
     for path in gets {
-        cases.push(Case::refused(
+        cases.push(Case::rejected(
             &format!("GET {path}"),
             Request::get(path),
             (404, 404),
@@ -54,7 +54,7 @@ pub(crate) fn cases() -> Vec<Case> {
             "{method} {path} HTTP/1.1\r\nhost: x\r\ncontent-type: application/json\r\n\
              content-length: 2\r\n\r\n{{}}"
         ));
-        cases.push(Case::refused(
+        cases.push(Case::rejected(
             &format!("{method} {path}"),
             request,
             (405, 405),

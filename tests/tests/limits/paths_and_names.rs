@@ -1,4 +1,4 @@
-//! What is not there, cannot be named, or lies out of range.
+//! Cases with unknown resources, illegal names and out-of-range values.
 
 use super::case::Case;
 use super::request::{JSON_V2, Request};
@@ -8,7 +8,7 @@ const GOOD_BODY: &str = r#"{"records":[{"value":1}]}"#;
 
 pub(crate) fn cases(cluster_id: &str) -> Vec<Case> {
     let mut cases = unknown(cluster_id);
-    cases.extend(records_for_nobody());
+    cases.extend(invalid_produce_targets());
     cases.extend(illegal_names());
     cases.extend(offsets());
     cases.extend(methods(cluster_id));
@@ -77,11 +77,11 @@ fn unknown(cluster_id: &str) -> Vec<Case> {
         ),
     ];
     rows.into_iter()
-        .map(|(what, path, codes, says)| Case::refused(what, Request::get(&path), codes, says))
+        .map(|(what, path, codes, fragment)| Case::rejected(what, Request::get(&path), codes, fragment))
         .collect()
 }
 
-fn records_for_nobody() -> Vec<Case> {
+fn invalid_produce_targets() -> Vec<Case> {
     let post = |path: &str, body: &str| Request::post(path, JSON_V2, body);
     let nowhere = post("/topics/nowhere", GOOD_BODY);
     let beyond = post(&format!("/topics/{TOPIC}/partitions/2"), GOOD_BODY);
@@ -94,25 +94,25 @@ fn records_for_nobody() -> Vec<Case> {
         r#"{"records":[{"value":1},{"value":2,"partition":1}]}"#,
     );
     vec![
-        Case::refused(
+        Case::rejected(
             "a record for an unknown topic",
             nowhere,
             (404, 40401),
             "nowhere",
         ),
-        Case::refused(
+        Case::rejected(
             "a record for an unknown partition",
             beyond,
             (404, 40402),
             "2",
         ),
-        Case::refused(
+        Case::rejected(
             "one behind a good record",
             behind_a_good_one,
             (404, 40402),
             "2",
         ),
-        Case::refused(
+        Case::rejected(
             "a partition beside the path's",
             contradiction,
             (422, 422),
@@ -133,17 +133,17 @@ fn illegal_names() -> Vec<Case> {
         ("250 letters", long.as_str(), "249"),
     ];
     let mut cases = Vec::new();
-    for (what, name, says) in names {
+    for (what, name, fragment) in names {
         let path = format!("/topics/{name}");
         let produce = Request::post(&path, JSON_V2, GOOD_BODY);
-        cases.push(Case::refused(
+        cases.push(Case::rejected(
             &format!("a record for a name with {what}"),
             produce,
             (400, 40002),
-            says,
+            fragment,
         ));
     }
-    cases.push(Case::refused(
+    cases.push(Case::rejected(
         "a name whose bytes are no text",
         Request::get("/topics/%ff%fe"),
         (400, 400),
@@ -154,40 +154,40 @@ fn illegal_names() -> Vec<Case> {
 
 fn offsets() -> Vec<Case> {
     let read = |query: &str| Request::get(&format!("/topics/{TOPIC}/partitions/0/records?{query}"));
-    let refused =
-        |name: &str, query: &str, says| Case::refused(name, read(query), (400, 40002), says);
+    let rejected =
+        |name: &str, query: &str, fragment| Case::rejected(name, read(query), (400, 40002), fragment);
     vec![
-        refused(
+        rejected(
             "an offset beyond the end",
             "offset=1000&timeout=0&max_bytes=1000",
             "1000",
         ),
-        refused(
+        rejected(
             "the last offset of all",
             "offset=9223372036854775807&timeout=0&max_bytes=1000",
             "9223372036854775807",
         ),
-        refused(
+        rejected(
             "an offset below zero",
             "offset=-5&timeout=0&max_bytes=1000",
             "-5",
         ),
-        refused(
+        rejected(
             "an offset that is no number",
             "offset=first&timeout=0&max_bytes=1000",
             "offset",
         ),
-        refused(
+        rejected(
             "an offset beyond all numbers",
             "offset=99999999999999999999&timeout=0&max_bytes=1000",
             "offset",
         ),
-        refused(
+        rejected(
             "a time-out that is no number",
             "offset=0&timeout=soon&max_bytes=1000",
             "timeout",
         ),
-        refused(
+        rejected(
             "a negative size",
             "offset=0&timeout=0&max_bytes=-1",
             "max_bytes",
@@ -197,7 +197,7 @@ fn offsets() -> Vec<Case> {
 
 fn methods(cluster_id: &str) -> Vec<Case> {
     let not_allowed = |name: &str, method: &'static str, path: &str| {
-        Case::refused(name, Request::bare(method, path), (405, 405), method)
+        Case::rejected(name, Request::bare(method, path), (405, 405), method)
     };
     vec![
         not_allowed("a method that topics do not know", "PATCH", "/topics"),

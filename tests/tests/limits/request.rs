@@ -42,7 +42,7 @@ impl Request {
         }
     }
 
-    /// With a body in chunks, its length untold.
+    /// Builds a `POST` with a chunked body.
     pub(crate) fn post_chunked(path: &str, content_type: &str, chunks: &[Vec<u8>]) -> Self {
         let head = format!(
             "POST {path} HTTP/1.1\r\nhost: x\r\ncontent-type: {content_type}\r\ntransfer-encoding: \

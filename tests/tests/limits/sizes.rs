@@ -1,4 +1,4 @@
-//! Bounds of size and number, each crossed by as little as can be.
+//! Cases that just exceed the size and count limits.
 
 use trimaran_types::limits::{BATCH_BYTES_DEFAULT, REQUEST_RECORDS_MAX};
 
@@ -18,7 +18,7 @@ pub(crate) fn cases() -> Vec<Case> {
 
 fn bodies() -> Vec<Case> {
     let path = format!("/topics/{TOPIC}/partitions/0");
-    // Declared and never sent: it must be refused before anybody reads it.
+    // The body is declared but never sent, so it must be rejected before it is read.
     let declared = format!(
         "POST {path} HTTP/1.1\r\nhost: x\r\ncontent-type: {JSON_V2}\r\ncontent-length: {}\r\n\r\n",
         BODY_BYTES_MAX + 1
@@ -31,19 +31,19 @@ fn bodies() -> Vec<Case> {
     chunks.extend((0..BODY_BYTES_MAX / (64 * 1024) + 1).map(|_| vec![b'x'; 64 * 1024]));
     chunks.push(br#""}]}"#.to_vec());
     vec![
-        Case::refused(
+        Case::rejected(
             "a body of 14 MiB and a byte, declared",
             Request::raw(declared),
             TOO_LARGE,
             "14680064",
         ),
-        Case::refused(
+        Case::rejected(
             "a body of half of all numbers, declared",
             Request::raw(absurd),
             TOO_LARGE,
             "14680064",
         ),
-        Case::refused(
+        Case::rejected(
             "a body over 14 MiB in chunks",
             Request::post_chunked(&path, JSON_V2, &chunks),
             TOO_LARGE,
@@ -73,31 +73,31 @@ fn records() -> Vec<Case> {
     let headers = vec![r#"{"key":"h","value":null}"#; 1_001].join(",");
     let many_headers = format!(r#"{{"records":[{{"value":1,"headers":[{headers}]}}]}}"#);
     vec![
-        Case::refused(
+        Case::rejected(
             "10,001 records",
             Request::produce(JSON_V2, too_many),
             (422, 422),
             "10000",
         ),
-        Case::refused(
+        Case::rejected(
             "a record over 9 MiB behind a good one",
             Request::produce(JSON_V2, too_large),
             TOO_LARGE,
             "max.message.bytes",
         ),
-        Case::refused(
+        Case::rejected(
             "a key over 9 MiB",
             Request::produce(JSON_V2, large_key),
             TOO_LARGE,
             "max.message.bytes",
         ),
-        Case::refused(
+        Case::rejected(
             "a binary record over 9 MiB",
             Request::produce(BINARY_V2, large_binary),
             TOO_LARGE,
             "max.message.bytes",
         ),
-        Case::refused(
+        Case::rejected(
             "1,001 headers on a record",
             Request::produce(JSON_V2, many_headers),
             (422, 422),

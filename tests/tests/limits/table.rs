@@ -1,4 +1,4 @@
-//! The table: all rows that need nothing but a healthy cluster.
+//! Runs all cases that only need a healthy cluster.
 
 use anyhow::{Result, bail, ensure};
 use trimaran_tests::client::{Rest, end_offset, hang_up_after, write_one};
@@ -14,7 +14,7 @@ pub(crate) const TOPIC: &str = "table";
 const PARTITIONS: u32 = 2;
 
 #[test]
-fn every_bad_request_gets_its_answer_and_writes_nothing() {
+fn invalid_requests_are_rejected_and_write_nothing() {
     scenario(&ClusterSpec::new(1, 2), run);
 }
 
@@ -40,7 +40,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
             }
         }
     }
-    for (request, broker) in pairs(&broken_http::broken_off(), rest.brokers()) {
+    for (request, broker) in pairs(&broken_http::truncated_requests(), rest.brokers()) {
         let pieces: Vec<&[u8]> = request.pieces.iter().map(Vec::as_slice).collect();
         hang_up_after(broker, &pieces).await?;
     }
@@ -81,7 +81,7 @@ async fn ends(rest: &Rest) -> Result<Vec<i64>> {
     Ok(ends)
 }
 
-/// Each of these with each of those.
+/// Returns the Cartesian product of two slices.
 fn pairs<'a, A, B>(these: &'a [A], those: &'a [B]) -> impl Iterator<Item = (&'a A, &'a B)> {
     these
         .iter()

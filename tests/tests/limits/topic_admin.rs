@@ -13,7 +13,7 @@ pub(crate) fn cases(cluster_id: &str) -> Vec<Case> {
     let mut cases = creations(cluster_id);
     cases.extend(names(cluster_id));
     cases.extend(settings(cluster_id));
-    cases.push(Case::refused(
+    cases.push(Case::rejected(
         "an unknown topic deleted",
         Request::bare(
             "DELETE",
@@ -22,7 +22,7 @@ pub(crate) fn cases(cluster_id: &str) -> Vec<Case> {
         (404, 40403),
         "nowhere",
     ));
-    cases.push(Case::refused(
+    cases.push(Case::rejected(
         "a topic deleted in an unknown cluster",
         Request::bare("DELETE", &format!("/v3/clusters/nobody/topics/{TOPIC}")),
         (404, 404),
@@ -73,7 +73,7 @@ fn settings(cluster_id: &str) -> Vec<Case> {
         ),
     ]
     .into_iter()
-    .map(|(what, request, code, says)| Case::refused(what, request, code, says))
+    .map(|(what, request, code, fragment)| Case::rejected(what, request, code, fragment))
     .collect()
 }
 
@@ -83,7 +83,7 @@ fn create(cluster_id: &str, body: &Value) -> Request {
 }
 
 /// A creation of the topic `new` with one more field.
-fn with(key: &str, value: Value) -> Value {
+fn body_with(key: &str, value: Value) -> Value {
     let mut body = json!({ "topic_name": "new" });
     body[key] = value;
     body
@@ -91,8 +91,8 @@ fn with(key: &str, value: Value) -> Value {
 
 fn creations(cluster_id: &str) -> Vec<Case> {
     let setting =
-        |name: &str, value: &str| with("configs", json!([{ "name": name, "value": value }]));
-    let unknown_broker = with("replicas_assignments", json!({ "0": [1, 77] }));
+        |name: &str, value: &str| body_with("configs", json!([{ "name": name, "value": value }]));
+    let unknown_broker = body_with("replicas_assignments", json!({ "0": [1, 77] }));
     let rows = [
         (
             "a topic that exists",
@@ -101,27 +101,27 @@ fn creations(cluster_id: &str) -> Vec<Case> {
         ),
         (
             "no partitions",
-            with("partitions_count", json!(0)),
+            body_with("partitions_count", json!(0)),
             "partition",
         ),
         (
             "negative partitions",
-            with("partitions_count", json!(-3)),
+            body_with("partitions_count", json!(-3)),
             "partition",
         ),
         (
             "too many partitions",
-            with("partitions_count", json!(10_000_000)),
+            body_with("partitions_count", json!(10_000_000)),
             "partition",
         ),
         (
             "no replicas",
-            with("replication_factor", json!(0)),
+            body_with("replication_factor", json!(0)),
             "replication",
         ),
         (
             "more replicas than brokers",
-            with("replication_factor", json!(5)),
+            body_with("replication_factor", json!(5)),
             "replication",
         ),
         (
@@ -138,23 +138,23 @@ fn creations(cluster_id: &str) -> Vec<Case> {
     ];
     let mut cases: Vec<Case> = rows
         .into_iter()
-        .map(|(what, body, says)| Case::refused(what, create(cluster_id, &body), BAD_REQUEST, says))
+        .map(|(what, body, fragment)| Case::rejected(what, create(cluster_id, &body), BAD_REQUEST, fragment))
         .collect();
     cases.extend(bodies(cluster_id));
     cases
 }
 
 fn bodies(cluster_id: &str) -> Vec<Case> {
-    let unknown_field = create(cluster_id, &with("colour", json!("red")));
-    let text = create(cluster_id, &with("partitions_count", json!("many")));
+    let unknown_field = create(cluster_id, &body_with("colour", json!("red")));
+    let text = create(cluster_id, &body_with("partitions_count", json!("many")));
     let path = format!("/v3/clusters/{cluster_id}/topics");
     let no_json = Request::post(&path, "application/json", "{");
     let elsewhere = create("nobody", &json!({ "topic_name": "new" }));
     vec![
-        Case::refused("an unknown field", unknown_field, UNPROCESSABLE, "colour"),
-        Case::refused("partitions that are text", text, (400, 400), ""),
-        Case::refused("a creation that is no JSON", no_json, (400, 400), "JSON"),
-        Case::refused(
+        Case::rejected("an unknown field", unknown_field, UNPROCESSABLE, "colour"),
+        Case::rejected("partitions that are text", text, (400, 400), ""),
+        Case::rejected("a creation that is no JSON", no_json, (400, 400), "JSON"),
+        Case::rejected(
             "a creation in an unknown cluster",
             elsewhere,
             (404, 404),
@@ -174,9 +174,9 @@ fn names(cluster_id: &str) -> Vec<Case> {
         ("a name beyond ASCII", "é", "character"),
         ("a name of 250 letters", long.as_str(), "249"),
     ];
-    let refused = |(what, name, says): (&str, &str, &'static str)| {
+    let rejected = |(what, name, fragment): (&str, &str, &'static str)| {
         let request = create(cluster_id, &json!({ "topic_name": name }));
-        Case::refused(what, request, (422, 42206), says)
+        Case::rejected(what, request, (422, 42206), fragment)
     };
-    names.into_iter().map(refused).collect()
+    names.into_iter().map(rejected).collect()
 }

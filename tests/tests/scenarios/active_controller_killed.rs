@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use trimaran_api::controller::{QuorumStatus, TopicStatus, TopicsResponse};
-use trimaran_tests::client::{Admin, Answer};
+use trimaran_tests::client::{Admin, JsonResponse};
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 use trimaran_tests::until;
 use trimaran_tests::workload::{Workload, WorkloadPlan};
@@ -18,11 +18,11 @@ const CREATORS: usize = 4;
 const PARTITIONS: u32 = 3;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What a creation was answered with: all that its client knows.
-type Creations = BTreeMap<String, Result<Answer, String>>;
+/// The response to each creation request, by topic name.
+type Creations = BTreeMap<String, Result<JsonResponse, String>>;
 
 #[test]
-fn killing_the_active_controller_loses_no_answered_creation_and_leaves_none_half_done() {
+fn topic_creation_is_durable_and_atomic_across_controller_kill() {
     scenario(&ClusterSpec::three_and_three(), run);
 }
 
@@ -49,23 +49,24 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     workload.wait_for_progress(10).await?;
     cluster.restart(killed).await?;
     every_broker_shows_the_leader_s_view(cluster, &admin).await?;
-    // Every creator may have gone by itself, which the join tells.
+    // If the creators have already exited, joining them reports the cause.
     let _ = stop.send(true);
     let mut creations = Creations::new();
     while let Some(ended) = creators.join_next().await {
         creations.extend(ended.context("a creator panicked")??);
     }
-    judge(&topics_of_all_controllers(cluster).await?, &creations)?;
+    check_creations(&topics_of_all_controllers(cluster).await?, &creations)?;
     workload.finish().await?;
     Ok(())
 }
 
-/// Whichever controller a broker asks: only the leader knows how far the others are.
+/// Checks that every broker returns the leader's view of the quorum, since only the leader knows
+/// each voter's lag.
 async fn every_broker_shows_the_leader_s_view(cluster: &Cluster, admin: &Admin) -> Result<()> {
     for broker in cluster.broker_addresses() {
         until("the leader's view of the quorum", TIMEOUT, async || {
-            let answer = admin.rest().get_at(&broker, "/v1/quorum").await?;
-            let quorum: QuorumStatus = answer.success()?;
+            let response = admin.rest().get_at(&broker, "/v1/quorum").await?;
+            let quorum: QuorumStatus = response.success()?;
             let is_leaders = quorum.leader_id == Some(quorum.observed_by);
             let knows_all = quorum.voters.iter().all(|voter| voter.lag.is_some());
             Ok((is_leaders && knows_all).then_some(()))
@@ -75,7 +76,7 @@ async fn every_broker_shows_the_leader_s_view(cluster: &Cluster, admin: &Admin) 
     Ok(())
 }
 
-/// Creates topics of names that nobody used before, one after the other, each tried once.
+/// Creates uniquely named topics in sequence, without retries.
 async fn create_topics(
     admin: Admin,
     cluster_id: String,
@@ -89,15 +90,15 @@ async fn create_topics(
             break;
         }
         let name = format!("created-{creator}-{number}");
-        let answer = admin
+        let response = admin
             .try_create(&cluster_id, &name, PARTITIONS, 3, &[])
             .await;
-        if answer.as_ref().is_ok_and(|answer| answer.status == 201) {
+        if response.as_ref().is_ok_and(|response| response.status == 201) {
             created.fetch_add(1, Ordering::Relaxed);
         } else {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        creations.insert(name, answer.map_err(|error| format!("{error:#}")));
+        creations.insert(name, response.map_err(|error| format!("{error:#}")));
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     Ok(creations)
@@ -116,14 +117,14 @@ async fn wait_for_creations(created: &AtomicUsize, more: usize) -> Result<()> {
 /// Every controller's own list, once all have applied the same index; they must be equal.
 async fn topics_of_all_controllers(cluster: &Cluster) -> Result<BTreeMap<String, TopicStatus>> {
     let lists = until(
-        "all controllers to tell the same topics",
+        "all controllers to list the same topics",
         TIMEOUT,
         async || {
             let mut lists = Vec::new();
             for address in cluster.controller_addresses() {
                 let url = format!("http://{address}/v1/topics");
-                let answer = cluster.http().get(url).send().await?.error_for_status()?;
-                let list: TopicsResponse = serde_json::from_slice(&answer.bytes().await?)?;
+                let response = cluster.http().get(url).send().await?.error_for_status()?;
+                let list: TopicsResponse = serde_json::from_slice(&response.bytes().await?)?;
                 lists.push(list.topics);
             }
             Ok(lists
@@ -140,15 +141,15 @@ async fn topics_of_all_controllers(cluster: &Cluster) -> Result<BTreeMap<String,
         .collect())
 }
 
-fn judge(topics: &BTreeMap<String, TopicStatus>, creations: &Creations) -> Result<()> {
-    for (name, answer) in creations {
+fn check_creations(topics: &BTreeMap<String, TopicStatus>, creations: &Creations) -> Result<()> {
+    for (name, response) in creations {
         let exists = topics.contains_key(name);
-        match answer {
-            Ok(answer) if answer.status == 201 => {
-                ensure!(exists, "{name} was answered 201 and does not exist");
+        match response {
+            Ok(response) if response.status == 201 => {
+                ensure!(exists, "creating {name} returned 201, but it does not exist");
             }
-            Ok(answer) if matches!(answer.status, 400..=499) => {
-                ensure!(!exists, "{name} was answered {answer} and exists");
+            Ok(response) if matches!(response.status, 400..=499) => {
+                ensure!(!exists, "creating {name} returned {response}, but it exists");
             }
             // Whether it was done, its client cannot know.
             Ok(_) | Err(_) => {}
@@ -161,11 +162,11 @@ fn judge(topics: &BTreeMap<String, TopicStatus>, creations: &Creations) -> Resul
         let numbers: Vec<u32> = topic.partitions.iter().map(|it| it.partition.0).collect();
         let whole: Vec<u32> = (0..PARTITIONS).collect();
         if numbers != whole || topic.partitions.iter().any(|it| it.replicas.len() != 3) {
-            bail!("{name} is half there: {topic:?}");
+            bail!("{name} is only partly created: {topic:?}");
         }
         ensure!(
             creations.contains_key(name),
-            "{name} exists and nobody asked for it"
+            "{name} exists but was never requested"
         );
     }
     Ok(())

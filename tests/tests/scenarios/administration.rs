@@ -1,4 +1,4 @@
-//! Topics that grow and settings of the whole cluster, changed while everything runs.
+//! Adds partitions and changes cluster-wide settings on a running cluster.
 
 use std::time::Duration;
 
@@ -9,11 +9,11 @@ use trimaran_tests::cluster::{Cluster, ClusterSpec, scenario};
 
 const TOPIC: &str = "growing";
 
-/// How long the other brokers may take to hear of a change.
+/// Maximum time for a change to reach the other brokers.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
-fn a_topic_grows_and_its_new_partitions_take_records() {
+fn added_partitions_accept_records() {
     scenario(&ClusterSpec::new(1, 2), grow);
 }
 
@@ -43,23 +43,23 @@ async fn grow(cluster: &mut Cluster) -> Result<()> {
         let record = json!({ "records": [{ "value": "AAAA" }] });
         let what = format!("partition {partition} to take a record");
         let produced = trimaran_tests::until(&what, TIMEOUT, async || {
-            let answer = rest.post(&path, &record).await?;
-            Ok((answer.status == 200).then_some(answer))
+            let response = rest.post(&path, &record).await?;
+            Ok((response.status == 200).then_some(response))
         })
         .await?;
         ensure!(produced.body["offsets"][0]["offset"] == 0, "{produced}");
     }
     for fewer in [4, 3, 0] {
-        let refused = rest
+        let rejected = rest
             .patch(&path, &json!({ "partitions_count": fewer }))
             .await?;
-        ensure!(refused.error_code() == Some(40002), "{fewer}: {refused}");
+        ensure!(rejected.error_code() == Some(40002), "{fewer}: {rejected}");
     }
     Ok(())
 }
 
 #[test]
-fn settings_of_the_cluster_hold_at_once_on_every_broker() {
+fn cluster_settings_apply_to_every_broker() {
     scenario(&ClusterSpec::new(1, 2), configure);
 }
 
@@ -69,8 +69,8 @@ async fn configure(cluster: &mut Cluster) -> Result<()> {
     let base = format!("/v3/clusters/{}", admin.cluster_id().await?);
     let old = json!({ "records": [{ "value": "AAAA", "timestamp": 1 }] });
     let produce = format!("/topics/{TOPIC}");
-    let taken = rest.post(&produce, &old).await?;
-    ensure!(taken.status == 200, "{taken}");
+    let accepted = rest.post(&produce, &old).await?;
+    ensure!(accepted.status == 200, "{accepted}");
 
     let alter = format!("{base}/broker-configs:alter");
     let set = |name: &str, value: Value| json!({ "data": [{ "name": name, "value": value }] });
@@ -80,14 +80,14 @@ async fn configure(cluster: &mut Cluster) -> Result<()> {
         ("log.dirs", json!("/d"), 40002),
         ("retention.ms", json!(5), 404),
     ] {
-        let refused = rest.post(&alter, &set(name, value)).await?;
-        ensure!(refused.error_code() == Some(code), "{name}: {refused}");
+        let rejected = rest.post(&alter, &set(name, value)).await?;
+        ensure!(rejected.error_code() == Some(code), "{name}: {rejected}");
     }
     let altered = rest.post(&alter, &set(bound, json!(60_000))).await?;
     ensure!(altered.status == 204, "{altered}");
     for broker in rest.brokers() {
-        holds_on(&rest, broker, &base).await?;
-        refuses_old_records(&rest, broker, &produce, &old).await?;
+        wait_for_setting(&rest, broker, &base).await?;
+        assert_rejects_old_records(&rest, broker, &produce, &old).await?;
     }
 
     let of_one = format!("{base}/brokers/2/configs:alter");
@@ -110,23 +110,23 @@ async fn configure(cluster: &mut Cluster) -> Result<()> {
     .await
 }
 
-/// The other brokers hear of a change a moment after the one that was asked.
-async fn holds_on(rest: &Rest, broker: &str, base: &str) -> Result<()> {
+/// Waits until `broker` reports the new setting, since changes propagate asynchronously.
+async fn wait_for_setting(rest: &Rest, broker: &str, base: &str) -> Result<()> {
     let path = format!("{base}/topics/{TOPIC}/configs/message.timestamp.before.max.ms");
     trimaran_tests::until("the bound of the cluster", TIMEOUT, async || {
-        let told = rest.get_at(broker, &path).await?;
-        let holds = told.body["value"] == "60000"
-            && told.body["source"] == "DYNAMIC_DEFAULT_BROKER_CONFIG"
-            && told.body["synonyms"][1]["source"] == "DEFAULT_CONFIG";
+        let response = rest.get_at(broker, &path).await?;
+        let holds = response.body["value"] == "60000"
+            && response.body["source"] == "DYNAMIC_DEFAULT_BROKER_CONFIG"
+            && response.body["synonyms"][1]["source"] == "DEFAULT_CONFIG";
         Ok(holds.then_some(()))
     })
     .await
 }
 
-async fn refuses_old_records(rest: &Rest, broker: &str, path: &str, old: &Value) -> Result<()> {
+async fn assert_rejects_old_records(rest: &Rest, broker: &str, path: &str, old: &Value) -> Result<()> {
     let url = format!("http://{broker}{path}");
-    let answer = rest.http().post(url).json(old).send().await?;
-    let body: Value = answer.json().await?;
+    let response = rest.http().post(url).json(old).send().await?;
+    let body: Value = response.json().await?;
     ensure!(body["error_code"] == 40002, "{body}");
     Ok(())
 }

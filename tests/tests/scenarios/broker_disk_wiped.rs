@@ -1,4 +1,4 @@
-//! A broker comes back with an empty disk: its old promises are void, its data comes from the others.
+//! A broker restarts with an empty disk and replicates all its data from the other brokers.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use trimaran_tests::workload::{Workload, WorkloadPlan};
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
-fn a_broker_whose_disk_was_wiped_rejoins_fetches_all_again_and_nothing_is_lost() {
+fn wiped_broker_rejoins_without_data_loss() {
     scenario(&ClusterSpec::three_and_three().storage(Storage::Disk), run);
 }
 

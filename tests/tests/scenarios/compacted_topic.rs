@@ -18,7 +18,7 @@ const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwx
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
-fn the_last_value_of_each_key_is_what_is_left() {
+fn compaction_keeps_the_last_value_of_each_key() {
     let spec = ClusterSpec::three_and_three().broker_setting("log.cleaner.backoff.ms", 100);
     scenario(&spec, run);
 }
@@ -33,7 +33,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     ];
     let admin = Admin::new(rest.clone());
     admin.create_topic(TOPIC, 1, 3, &configs).await?;
-    refuse_without_key(&rest).await?;
+    assert_rejects_missing_key(&rest).await?;
     let mut expected = BTreeMap::new();
     for round in 0..ROUNDS {
         produce(&rest, round, &mut expected).await?;
@@ -54,11 +54,11 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     check(&rest, &expected, written).await
 }
 
-async fn refuse_without_key(rest: &Rest) -> Result<()> {
+async fn assert_rejects_missing_key(rest: &Rest) -> Result<()> {
     let body = json!({ "records": [{ "key": "YQ==", "value": "YQ==" }, { "value": "YQ==" }] });
-    let answer = rest.post(&format!("/topics/{TOPIC}"), &body).await?;
-    let told = answer.to_string();
-    ensure!(told.contains("has no key"), "{told}");
+    let response = rest.post(&format!("/topics/{TOPIC}"), &body).await?;
+    let message = response.to_string();
+    ensure!(message.contains("has no key"), "{message}");
     Ok(())
 }
 
@@ -79,8 +79,8 @@ async fn produce(
         expected.insert(key, (number, value));
     }
     let path = format!("/topics/{TOPIC}/partitions/0");
-    let answer = rest.post(&path, &json!({ "records": records })).await?;
-    ensure!(answer.is_success(), "{answer}");
+    let response = rest.post(&path, &json!({ "records": records })).await?;
+    ensure!(response.is_success(), "{response}");
     Ok(())
 }
 
@@ -111,7 +111,7 @@ async fn check(
     Ok(())
 }
 
-/// What the segments of the partition take; the one that is being written has at most 4,096.
+/// Returns the total size of the partition's segments. The active segment is at most 4,096 bytes.
 fn log_bytes(data: &Path) -> Result<u64> {
     let dir = data.join("logs").join(format!("{TOPIC}-0"));
     let mut bytes = 0;

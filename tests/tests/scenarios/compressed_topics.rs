@@ -1,5 +1,5 @@
-//! A topic for each codec: what is produced is read back through every broker, and lies compressed in
-//! the files of all replicas, the same bytes in each. And one whose records get the leader's time.
+//! Checks that records in every codec can be read through every broker, carry the log append time,
+//! and are stored as identical compressed bytes on all replicas.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -47,10 +47,10 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         let compared = cluster.compare_replicas(codec, 1, &BROKERS)?;
         ensure!(compared == stored.len(), "only {compared} were compared");
     }
-    refused(&admin).await
+    assert_rejects_unknown_codec(&admin).await
 }
 
-/// Four characters of base64 that say which one it is, and many that compress.
+/// Returns a compressible base64 value that starts with `number`.
 fn value(number: usize) -> String {
     format!("{number:04}{}", "QUJD".repeat(60))
 }
@@ -62,8 +62,8 @@ async fn produce(rest: &Rest, topic: &str, request: usize) -> Result<()> {
         .collect();
     let body = json!({ "records": records });
     let path = format!("/topics/{topic}/partitions/0");
-    let answer = rest.post(&path, &body).await?;
-    ensure!(answer.is_success(), "{answer}");
+    let response = rest.post(&path, &body).await?;
+    ensure!(response.is_success(), "{response}");
     Ok(())
 }
 
@@ -99,14 +99,14 @@ fn check_stored(batches: &[RecordBatch], codec: &str) -> Result<()> {
     Ok(())
 }
 
-async fn refused(admin: &Admin) -> Result<()> {
+async fn assert_rejects_unknown_codec(admin: &Admin) -> Result<()> {
     let cluster_id = admin.cluster_id().await?;
     let configs = [("compression.type", "brotli")];
-    let answer = admin.try_create(&cluster_id, "odd", 1, 3, &configs).await?;
-    ensure!(!answer.is_success(), "{answer}");
+    let response = admin.try_create(&cluster_id, "odd", 1, 3, &configs).await?;
+    ensure!(!response.is_success(), "{response}");
     ensure!(
-        answer.message().contains("compression.type is 'brotli'"),
-        "{answer}"
+        response.message().contains("compression.type is 'brotli'"),
+        "{response}"
     );
     Ok(())
 }

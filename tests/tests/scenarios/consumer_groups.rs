@@ -1,5 +1,5 @@
-//! Consumers that share a topic while records flow: the broker that coordinates them is killed, then
-//! one of them dies. Every acknowledged record is read.
+//! Checks that a group reads every acknowledged record when its coordinator is killed and when a
+//! member expires.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -20,12 +20,12 @@ fn a_group_survives_the_death_of_its_coordinator_and_of_a_member() {
     scenario(&ClusterSpec::three_and_three(), run);
 }
 
-/// A client of one consumer, which asks any broker.
+/// A client of one consumer instance, which sends requests to any broker.
 struct Consumer<'a> {
     rest: &'a Rest,
     path: String,
     read: &'a RefCell<BTreeSet<u64>>,
-    /// Reads that were answered.
+    /// Number of successful reads.
     reads: Cell<u64>,
 }
 
@@ -50,7 +50,7 @@ impl<'a> Consumer<'a> {
         })
     }
 
-    /// Reads until `enough`; a request that a dying broker does not answer is made again.
+    /// Reads until `enough` returns true, retrying failed requests.
     async fn read_until(&self, enough: impl Fn(&BTreeSet<u64>) -> bool) -> Result<()> {
         until("the group's records", TIMEOUT, async || {
             if enough(&self.read.borrow()) {
@@ -77,7 +77,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         Consumer::join(&rest, "b", &read).await?,
     );
     let all = |end| move |read: &BTreeSet<u64>| (0..end).all(|value| read.contains(&value));
-    // A consumer is there for as long as somebody asks for it, so they read while records are written.
+    // Consumers expire unless they are polled, so they read while the records are produced.
     tokio::try_join!(
         produce(&rest, 0..100),
         a.read_until(all(100)),
@@ -99,7 +99,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     };
     tokio::try_join!(restarting, a.read_until(|_| is_back.get()))?;
 
-    // From here on nobody asks for `b` any more: its partitions go to `a` when its time is over.
+    // Stop polling `b`, so that it expires and its partitions move to `a`.
     tokio::try_join!(produce(&rest, 200..300), a.read_until(all(300)))?;
     let partitions: Value = rest
         .get(&format!("{}/assignments", a.path))
@@ -122,7 +122,7 @@ async fn coordinator(admin: &Admin, rest: &Rest) -> Result<NodeName> {
     Ok(NodeName::Broker(broker.parse()?))
 }
 
-/// Has each value acknowledged, in every partition by turns; a refusal is tried again.
+/// Produces the values round-robin across the partitions, retrying until each is acknowledged.
 async fn produce(rest: &Rest, values: std::ops::Range<u64>) -> Result<()> {
     for value in values {
         let path = format!(
@@ -136,8 +136,8 @@ async fn produce(rest: &Rest, values: std::ops::Range<u64>) -> Result<()> {
                 .post(format!("http://{}{path}", rest.any_broker()))
                 .header("content-type", "application/vnd.kafka.json.v2+json")
                 .body(body.to_string());
-            let answer: Value = request.send().await?.error_for_status()?.json().await?;
-            Ok(answer["offsets"][0]["offset"].as_i64().map(drop))
+            let response: Value = request.send().await?.error_for_status()?.json().await?;
+            Ok(response["offsets"][0]["offset"].as_i64().map(drop))
         })
         .await?;
     }

@@ -1,4 +1,4 @@
-//! A controller was away for more entries than the others keep: only a snapshot can help it.
+//! A controller misses more entries than the others retain, and must catch up from a snapshot.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,21 +27,21 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let mut workload = Workload::start(cluster, WorkloadPlan::new("load").partitions(2)).await?;
     let admin = workload.admin();
     let active = admin.active_controller().await?;
-    let away = (1..=3).find(|id| *id != active).context("a follower")?;
-    cluster.kill(NodeName::Controller(away))?;
+    let offline = (1..=3).find(|id| *id != active).context("a follower")?;
+    cluster.kill(NodeName::Controller(offline))?;
     let missed_from = admin.quorum().await?.high_watermark;
     write_entries(&admin, missed_from + MISSED_ENTRIES).await?;
 
-    cluster.restart(NodeName::Controller(away)).await?;
+    cluster.restart(NodeName::Controller(offline)).await?;
     let goal = admin.quorum().await?.high_watermark;
     let address = cluster
-        .node(NodeName::Controller(away))?
+        .node(NodeName::Controller(offline))?
         .address()
         .to_owned();
     let status = until("the controller to catch up", TIMEOUT, async || {
         let url = format!("http://{address}/v1/quorum");
-        let answer = cluster.http().get(url).send().await?.error_for_status()?;
-        let status: QuorumStatus = serde_json::from_slice(&answer.bytes().await?)?;
+        let response = cluster.http().get(url).send().await?.error_for_status()?;
+        let status: QuorumStatus = serde_json::from_slice(&response.bytes().await?)?;
         let caught_up = status.applied_index.is_some_and(|index| index + 1 >= goal);
         Ok(caught_up.then_some(status))
     })
@@ -79,12 +79,12 @@ async fn write_entries(admin: &Admin, goal: u64) -> Result<()> {
                 let topic = format!("entry-{creator}-{number}");
                 let created = admin.try_create(&cluster_id, &topic, 1, 1, &[]).await?;
                 if created.status != 201 {
-                    bail!("creating {topic} was answered {created}");
+                    bail!("creating {topic} returned {created}");
                 }
                 let deleted = admin.try_delete(&cluster_id, &topic).await?;
                 ensure!(
                     deleted.is_success(),
-                    "deleting {topic} was answered {deleted}"
+                    "deleting {topic} returned {deleted}"
                 );
                 if number % 20 == 0 && admin.quorum().await?.high_watermark >= goal {
                     return Ok(());

@@ -19,7 +19,7 @@ fn three_controllers_are_replaced_one_by_one_and_nothing_is_lost() {
 async fn run(cluster: &mut Cluster) -> Result<()> {
     let mut workload = Workload::start(cluster, WorkloadPlan::new(TOPIC)).await?;
     let admin = workload.admin();
-    let founders = admin.quorum().await?.voters;
+    let original_voters = admin.quorum().await?.voters;
     for id in 1..=3 {
         admin
             .create_topic(&format!("before-{id}"), 1, 3, &[])
@@ -28,10 +28,10 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         workload.wait_for_progress(20).await?;
     }
     let quorum = admin.quorum().await?;
-    let mut old = founders.iter().map(|founder| founder.directory_id);
+    let mut old = original_voters.iter().map(|founder| founder.directory_id);
     let are_new = old.all(|old| quorum.voters.iter().all(|it| it.directory_id != old));
     ensure!(quorum.voters.len() == 3 && are_new, "{quorum:?}");
-    // Nobody is left who was there when these were made.
+    // None of the voters that were present when these topics were created remains.
     for id in 1..=3 {
         admin.topic(&format!("before-{id}")).await?;
     }
@@ -42,7 +42,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-/// As an operator does it.
+/// Wipes a controller and replaces it using the CLI, as an operator would.
 async fn replace(cluster: &mut Cluster, id: u32) -> Result<()> {
     let name = NodeName::Controller(id);
     let node = cluster.node_mut(name)?;

@@ -118,8 +118,8 @@ async fn explicit_formats_are_lossless(
     Ok(())
 }
 
-/// Records without a key keep to the partition that they came from, those of one that the copy lacks to
-/// another one.
+/// Checks that keyless records keep their source partition, or move together if the target topic
+/// lacks it.
 async fn records_stay_together(rest: &Rest, admin: &Admin, server: &str) -> Result<()> {
     admin.create_topic("wide", 3, 1, &[]).await?;
     admin.create_topic("narrow", 2, 1, &[]).await?;
@@ -127,7 +127,7 @@ async fn records_stay_together(rest: &Rest, admin: &Admin, server: &str) -> Resu
     let records: Vec<Value> = digits
         .iter()
         .enumerate()
-        .map(|(place, digit)| json!({ "partition": place / 2, "value": digit }))
+        .map(|(index, digit)| json!({ "partition": index / 2, "value": digit }))
         .collect();
     let sent = rest
         .post("/topics/wide", &json!({ "records": records }))

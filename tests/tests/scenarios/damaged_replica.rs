@@ -1,4 +1,4 @@
-//! Bytes go bad on a broker's disk while it is down: below the recovery point, where no start looks.
+//! Corrupts a stopped broker's log below the recovery point, which startup recovery does not scan.
 
 use std::time::Duration;
 
@@ -13,14 +13,14 @@ const TOPIC: &str = "damage";
 const PARTITIONS: u32 = 4;
 
 #[test]
-fn damaged_bytes_are_never_served_and_the_replica_is_fetched_anew() {
+fn corrupt_replica_is_never_served_and_is_rebuilt() {
     scenario(&ClusterSpec::three_and_three().storage(Storage::Disk), run);
 }
 
-/// A partition that the broker leads once `before` has gone.
-struct Place {
+/// A partition that the corrupted broker leads once `broker_to_stop` has stopped.
+struct CorruptReplica {
     partition: u32,
-    before: NodeName,
+    broker_to_stop: NodeName,
 }
 
 async fn run(cluster: &mut Cluster) -> Result<()> {
@@ -33,34 +33,34 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let topic = admin.topic(TOPIC).await?;
     let followed = topic.partitions.iter().find(|it| it.replicas[1] == damaged);
     let followed = followed.context("no partition has the broker in second place")?;
-    let places = [
-        Place {
+    let replicas = [
+        CorruptReplica {
             partition: 0,
-            before: NodeName::Broker(next.0),
+            broker_to_stop: NodeName::Broker(next.0),
         },
-        Place {
+        CorruptReplica {
             partition: followed.partition.0,
-            before: NodeName::Broker(followed.replicas[0].0),
+            broker_to_stop: NodeName::Broker(followed.replicas[0].0),
         },
     ];
     let name = NodeName::Broker(damaged.0);
     let status = cluster.node_mut(name)?.terminate(TIMEOUT).await?;
     ensure!(status.success(), "{name} ended with {status}");
-    for place in &places {
-        cluster.damage_first_record(name, TOPIC, place.partition)?;
+    for replica in &replicas {
+        cluster.damage_first_record(name, TOPIC, replica.partition)?;
     }
     workload.wait_for_progress(20).await?;
     cluster.restart(name).await?;
     admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
-    for (found, place) in places.iter().enumerate() {
-        lead_and_be_found_out(cluster, &mut workload, damaged, place).await?;
+    for (found, replica) in replicas.iter().enumerate() {
+        elect_and_detect_corruption(cluster, &mut workload, damaged, replica).await?;
         let metric = format!("trimaran_broker_replicas_begun_anew {}", found + 1);
         wait_for_metric(cluster, name, &metric).await?;
-        let kept = cluster.folders_set_aside(name, TOPIC, place.partition)?;
+        let renamed = cluster.renamed_replica_dirs(name, TOPIC, replica.partition)?;
         ensure!(
-            kept.len() == 1 && kept[0].ends_with("-damaged"),
-            "kept of {}: {kept:?}",
-            place.partition
+            renamed.len() == 1 && renamed[0].ends_with("-damaged"),
+            "kept of {}: {renamed:?}",
+            replica.partition
         );
     }
     workload.finish().await?;
@@ -73,22 +73,22 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
 }
 
 /// Makes the broker lead the damaged partition and reads it from its beginning.
-async fn lead_and_be_found_out(
+async fn elect_and_detect_corruption(
     cluster: &mut Cluster,
     workload: &mut Workload,
     damaged: BrokerId,
-    place: &Place,
+    replica: &CorruptReplica,
 ) -> Result<()> {
     let admin = workload.admin();
-    let status = cluster.node_mut(place.before)?.terminate(TIMEOUT).await?;
-    ensure!(status.success(), "{} ended with {status}", place.before);
-    let what = format!("broker {damaged} to lead {TOPIC}-{}", place.partition);
+    let status = cluster.node_mut(replica.broker_to_stop)?.terminate(TIMEOUT).await?;
+    ensure!(status.success(), "{} ended with {status}", replica.broker_to_stop);
+    let what = format!("broker {damaged} to lead {TOPIC}-{}", replica.partition);
     trimaran_tests::until(&what, TIMEOUT, async || {
-        let leader = admin.partition(TOPIC, place.partition).await?.leader;
+        let leader = admin.partition(TOPIC, replica.partition).await?.leader;
         Ok((leader == Some(damaged)).then_some(()))
     })
     .await?;
-    let partition = PartitionIndex(place.partition);
+    let partition = PartitionIndex(replica.partition);
     let through = cluster
         .node(NodeName::Broker(damaged.0))?
         .address()
@@ -100,9 +100,9 @@ async fn lead_and_be_found_out(
         "{} records of {expected} were read",
         read.records.len()
     );
-    let leader = admin.partition(TOPIC, place.partition).await?.leader;
+    let leader = admin.partition(TOPIC, replica.partition).await?.leader;
     ensure!(leader != Some(damaged), "the damaged replica still leads");
-    cluster.restart(place.before).await?;
+    cluster.restart(replica.broker_to_stop).await?;
     admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
     workload.wait_for_progress(20).await
 }

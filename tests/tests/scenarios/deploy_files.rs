@@ -1,4 +1,5 @@
-//! The files in `deploy/` are not prose: a cluster starts from exactly these, but for the folders.
+//! Checks that a cluster starts from the files in `deploy/`, with only the data directories
+//! overridden.
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -21,7 +22,7 @@ fn a_cluster_starts_from_the_files_in_deploy() {
         eprintln!("skipped: port {port}, which a file in deploy/ names, is taken on this machine");
         return;
     }
-    // The cluster of the harness only lends its folder and its book-keeping.
+    // The empty cluster only serialises this test with the other scenarios.
     scenario(&ClusterSpec::new(0, 0), async |_: &mut Cluster| run().await);
 }
 
@@ -29,7 +30,7 @@ async fn run() -> Result<()> {
     let mut cluster = Cluster::prepare(&ClusterSpec::three_and_three())?;
     let outcome = start_and_use(&mut cluster).await;
     if outcome.is_err() {
-        cluster.keep_folder();
+        cluster.keep_directory();
     }
     outcome.with_context(|| cluster.report())
 }
@@ -60,8 +61,8 @@ fn deploy_folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy")
 }
 
-/// The listeners that a file names: for clients and for nodes. A controller listens where the list of
-/// voters says.
+/// Returns the client and inter-node addresses in a configuration file. A controller's address
+/// comes from the voter list.
 fn addresses(name: NodeName, file: &Path) -> Result<(String, String)> {
     let text =
         std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?;

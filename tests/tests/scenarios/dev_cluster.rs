@@ -12,7 +12,7 @@ use trimaran_tests::cluster::find_binary;
 /// Longest start of the cluster, and longest run of one command.
 const TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Where it says that it is ready.
+/// The file that receives the readiness report of `trimaran dev`.
 const OUT: &str = "dev-out.json";
 
 /// A cluster in a folder of its own.
@@ -30,7 +30,7 @@ impl Dev {
         let folder = tempfile::tempdir()?;
         let program = find_binary("trimaran")?;
         let programs = program.parent().context("no folder")?.to_owned();
-        let process = begin(folder.path(), &programs, arguments)?;
+        let process = spawn_dev(folder.path(), &programs, arguments)?;
         let mut dev = Self {
             folder,
             programs,
@@ -38,7 +38,7 @@ impl Dev {
             http: String::new(),
             kafka: String::new(),
         };
-        dev.told()?;
+        dev.load_addresses()?;
         Ok(dev)
     }
 
@@ -50,18 +50,18 @@ impl Dev {
         kill_process(pid.context("no process id")?, Signal::INT)?;
         let status = self.process.wait()?;
         ensure!(status.success(), "trimaran dev ended with {status}");
-        self.process = begin(self.folder.path(), &self.programs, arguments)?;
-        self.told()
+        self.process = spawn_dev(self.folder.path(), &self.programs, arguments)?;
+        self.load_addresses()
     }
 
-    /// Takes in where the cluster is, once it is ready.
-    fn told(&mut self) -> Result<()> {
-        let told = self.wait_until_ready(&self.folder.path().join(OUT))?;
-        let nodes = told["nodes"].as_array().context("no nodes")?;
+    /// Waits until the cluster is ready and stores its addresses.
+    fn load_addresses(&mut self) -> Result<()> {
+        let status_json = self.wait_until_ready(&self.folder.path().join(OUT))?;
+        let nodes = status_json["nodes"].as_array().context("no nodes")?;
         let broker = nodes.iter().find(|node| node["node"] == "broker-1");
         let address = broker.context("no broker-1")?["address"].as_str();
         address.context("no address")?.clone_into(&mut self.http);
-        let kafka = told["bootstrap_servers"].as_str();
+        let kafka = status_json["bootstrap_servers"].as_str();
         let first = kafka.and_then(|all| all.split(',').next());
         first
             .context("no bootstrap servers")?
@@ -72,8 +72,8 @@ impl Dev {
     fn wait_until_ready(&mut self, out: &Path) -> Result<Value> {
         let deadline = Instant::now() + TIMEOUT;
         loop {
-            if let Ok(told) = serde_json::from_str(&std::fs::read_to_string(out)?) {
-                return Ok(told);
+            if let Ok(status_json) = serde_json::from_str(&std::fs::read_to_string(out)?) {
+                return Ok(status_json);
             }
             if let Some(status) = self.process.try_wait()? {
                 bail!("trimaran dev ended with {status}");
@@ -101,7 +101,7 @@ impl Dev {
     }
 }
 
-fn begin(folder: &Path, programs: &Path, arguments: &[&str]) -> Result<Child> {
+fn spawn_dev(folder: &Path, programs: &Path, arguments: &[&str]) -> Result<Child> {
     let process = Command::new(programs.join("trimaran"))
         .args(["dev", "--output", "json"])
         .args(arguments)

@@ -14,12 +14,12 @@ const PAGES: [&str; 4] = [
     include_str!("../../../docs/clients.md"),
 ];
 
-/// What some commands say where there is nothing for them to do.
+/// Errors that are expected when a command has nothing to do.
 const NOTHING_TO_DO: &[(&str, &str)] = &[("trimaran reassign cancel", "is not being moved")];
 
 #[test]
 fn every_command_of_the_docs_works() {
-    // The harness only keeps other clusters away meanwhile.
+    // The empty cluster only serialises this test with the other scenarios.
     scenario(&ClusterSpec::new(0, 0), async |_: &mut Cluster| {
         // One broker more than replicas, so that one can be emptied.
         let dev = Dev::start(&["--brokers", "4"])?;
@@ -38,13 +38,14 @@ fn every_command_of_the_docs_works() {
 /// The scripts in the README's part for users and in the pages, then the commands in their tables and
 /// sentences, in order.
 fn commands() -> Vec<String> {
-    let (_, used) = README.split_once("## Use\n").expect("the README says how");
-    let (used, _) = used.split_once("\n## ").expect("more comes behind it");
+    let (_, used) = README.split_once("## Use\n").expect("the README has a Use section");
+    let (used, _) = used.split_once("\n## ").expect("another section follows");
     let scripts_in = |text: &'static str| {
         let begun = text.split("```sh\n").skip(1);
         begun.filter_map(|rest| rest.split("```").next())
     };
-    // What the README shows behind the kill has to work without that broker; the pages take it as back.
+    // The README's commands after the kill must work without that broker. The other pages assume
+    // that it is running.
     let scripts = scripts_in(used)
         .chain(["trimaran dev start broker-2"])
         .chain(PAGES.into_iter().flat_map(scripts_in))
@@ -90,13 +91,13 @@ fn run(dev: &Dev, command: &str) -> Result<()> {
         return Ok(());
     }
     let output = dev.shell(command)?;
-    let told = String::from_utf8_lossy(&output.stderr);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     let has_nothing_to_do = NOTHING_TO_DO
         .iter()
-        .any(|(start, says)| command.starts_with(start) && told.contains(says));
+        .any(|(start, fragment)| command.starts_with(start) && stderr.contains(fragment));
     ensure!(
         output.status.success() || has_nothing_to_do,
-        "{command}\n  ended with {}: {told}{}",
+        "{command}\n  ended with {}: {stderr}{}",
         output.status,
         String::from_utf8_lossy(&output.stdout)
     );

@@ -1,5 +1,5 @@
-//! The disk of one broker is full while clients write: others lead, retention makes space on it
-//! without a free block to begin with, and the broker comes back by itself.
+//! One broker's disk fills up under load. Leadership moves away, retention frees space even with no
+//! free blocks, and the broker recovers by itself.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const BROKER: u32 = 1;
 const PARTITIONS: u32 = 4;
 const OLD: &str = "old";
-/// What lies in the way, on every broker: 6 MB.
+/// Requests that write 6 MB of deletable data to every broker.
 const OLD_REQUESTS: usize = 60;
 const OLD_RECORDS: usize = 100;
 
@@ -69,7 +69,7 @@ impl Drop for SmallDisk {
 }
 
 #[test]
-fn a_full_disk_costs_the_leaderships_on_it_and_retention_clears_it() {
+fn full_disk_moves_leadership_until_retention_frees_space() {
     let spec = ClusterSpec::three_and_three()
         .broker_setting("log.initial.task.delay.ms", 0)
         .broker_setting("log.retention.check.interval.ms", 200);
@@ -78,12 +78,12 @@ fn a_full_disk_costs_the_leaderships_on_it_and_retention_clears_it() {
 
 async fn run(cluster: &mut Cluster) -> Result<()> {
     let name = NodeName::Broker(BROKER);
-    let place = cluster.node(name)?.data_path().with_extension("small");
-    let Some(disk) = SmallDisk::mount(&place)? else {
+    let mount_point = cluster.node(name)?.data_path().with_extension("small");
+    let Some(disk) = SmallDisk::mount(&mount_point)? else {
         return Ok(());
     };
     cluster.kill(name)?;
-    let dirs = format!("log.dirs={}", place.display());
+    let dirs = format!("log.dirs={}", mount_point.display());
     let node = cluster.node_mut(name)?;
     node.add_arguments(["--set".to_owned(), dirs]);
     cluster.restart(name).await?;
@@ -132,7 +132,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     .await?;
     workload.finish().await?;
     let all = [1, 2, 3].map(NodeName::Broker);
-    ensure!(place.join("filler").exists());
+    ensure!(mount_point.join("filler").exists());
     let batches = cluster.compare_replicas("full", PARTITIONS, &all[1..])?;
     ensure!(batches > 0, "no batch was compared");
     Ok(())
@@ -150,13 +150,13 @@ async fn write_old_records(rest: &Rest, admin: &Admin) -> Result<()> {
         .collect();
     let body = json!({ "records": records });
     for _ in 0..OLD_REQUESTS {
-        let answer = rest.post(&format!("/topics/{OLD}"), &body).await?;
-        ensure!(answer.is_success(), "{answer}");
+        let response = rest.post(&format!("/topics/{OLD}"), &body).await?;
+        ensure!(response.is_success(), "{response}");
     }
     admin.wait_for_full_isr(OLD, TIMEOUT).await
 }
 
-/// Who leads each partition that the clients write.
+/// Returns the leader of each partition of the workload's topic.
 async fn leaders(admin: &Admin) -> Result<Vec<Option<u32>>> {
     let status = admin.topic("full").await.context("the topic")?;
     let led = status.partitions.iter();

@@ -1,4 +1,4 @@
-//! `trimaran group` at a cluster: how far groups are behind, who their members are, and where they are told to go on.
+//! Tests the lag, members and seek subcommands of `trimaran group`.
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ const TOPIC: &str = "orders";
 const RECORDS: [usize; 3] = [10, 3, 0];
 
 #[test]
-fn groups_are_looked_at_and_moved() {
+fn group_commands_inspect_groups_and_reset_offsets() {
     scenario(&ClusterSpec::new(1, 2), run);
 }
 
@@ -31,12 +31,12 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     seeks(cluster).await?;
     lags(cluster).await?;
     members(cluster, &rest).await?;
-    what_does_not_exist_is_named(cluster).await
+    errors_name_missing_resources(cluster).await
 }
 
 async fn json_of(cluster: &Cluster, arguments: &[&str]) -> Result<Value> {
-    let told = cluster.trimaran(&[arguments, &["--json"]].concat()).await?;
-    serde_json::from_str(&told).with_context(|| told)
+    let output = cluster.trimaran(&[arguments, &["--json"]].concat()).await?;
+    serde_json::from_str(&output).with_context(|| output)
 }
 
 async fn seeks(cluster: &Cluster) -> Result<()> {
@@ -54,25 +54,25 @@ async fn seeks(cluster: &Cluster) -> Result<()> {
     ] {
         for is_dry in [&["--dry-run"][..], &[]] {
             let line = ["group", "seek", "billing", "--topic", TOPIC, "--to", to];
-            let told = json_of(cluster, &[&line, is_dry].concat()).await?;
-            let offsets = told["offsets"].as_array().context("no offsets")?;
+            let output = json_of(cluster, &[&line, is_dry].concat()).await?;
+            let offsets = output["offsets"].as_array().context("no offsets")?;
             let after: Vec<_> = offsets.iter().map(|it| it["after"].as_i64()).collect();
-            ensure!(after == expected.map(Some), "--to {to} leads to {told}");
+            ensure!(after == expected.map(Some), "--to {to} leads to {output}");
         }
     }
     let one = ["--partition", "0", "--to=-4"];
     let line = [&["group", "seek", "billing", "--topic", TOPIC], &one[..]].concat();
-    let told = json_of(cluster, &line).await?;
+    let output = json_of(cluster, &line).await?;
     let expected = json!([{ "partition": 0, "before": 8, "after": 6 }]);
-    ensure!(told["offsets"] == expected, "{told}");
+    ensure!(output["offsets"] == expected, "{output}");
     Ok(())
 }
 
 async fn lags(cluster: &Cluster) -> Result<()> {
-    let told = json_of(cluster, &["group", "lag", "billing"]).await?;
-    ensure!(told["total_lag"] == 6, "{told}");
-    let seconds = told["max_lag_seconds"].as_f64().context("no seconds")?;
-    ensure!(seconds > 0.0 && seconds < 600.0, "{told}");
+    let output = json_of(cluster, &["group", "lag", "billing"]).await?;
+    ensure!(output["total_lag"] == 6, "{output}");
+    let seconds = output["max_lag_seconds"].as_f64().context("no seconds")?;
+    ensure!(seconds > 0.0 && seconds < 600.0, "{output}");
     let of_one = ["group", "lag", "billing", "-t", TOPIC, "-p", "1"];
     ensure!(json_of(cluster, &of_one).await?["total_lag"] == 2);
     let table = cluster.trimaran(&["group", "lag", "billing"]).await?;
@@ -94,33 +94,33 @@ async fn members(cluster: &Cluster, rest: &Rest) -> Result<()> {
         let joined = rest.post(&path, &json!({ "topics": [TOPIC] })).await?;
         ensure!(joined.status == 204, "{joined}");
     }
-    let told = json_of(cluster, &["group", "members", "billing"]).await?;
-    let members = told.as_array().context("no members")?;
-    ensure!(members.len() == 2, "{told}");
+    let output = json_of(cluster, &["group", "members", "billing"]).await?;
+    let members = output.as_array().context("no members")?;
+    ensure!(members.len() == 2, "{output}");
     let read = members
         .iter()
         .map(|it| it["partitions"][TOPIC].as_array().map_or(0, Vec::len));
     ensure!(
-        read.sum::<usize>() == 3 && told[0]["protocol"] == "http",
-        "{told}"
+        read.sum::<usize>() == 3 && output[0]["protocol"] == "http",
+        "{output}"
     );
-    let refused = ["group", "seek", "billing", "-t", TOPIC, "--to", "latest"];
-    refuses(cluster, &refused, "trimaran group members").await
+    let arguments = ["group", "seek", "billing", "-t", TOPIC, "--to", "latest"];
+    assert_fails(cluster, &arguments, "trimaran group members").await
 }
 
-async fn refuses(cluster: &Cluster, arguments: &[&str], words: &str) -> Result<()> {
-    let refusal = cluster
+async fn assert_fails(cluster: &Cluster, arguments: &[&str], fragment: &str) -> Result<()> {
+    let error = cluster
         .trimaran(arguments)
         .await
         .err()
-        .context("no refusal")?;
-    let refusal = refusal.to_string();
-    ensure!(refusal.contains(words), "no '{words}' in {refusal}");
+        .context("the command did not fail")?;
+    let error = error.to_string();
+    ensure!(error.contains(fragment), "no '{fragment}' in {error}");
     Ok(())
 }
 
-async fn what_does_not_exist_is_named(cluster: &Cluster) -> Result<()> {
-    for (line, words) in [
+async fn errors_name_missing_resources(cluster: &Cluster) -> Result<()> {
+    for (line, fragment) in [
         ("group lag nobody", "trimaran group list"),
         ("group members nobody", "trimaran group list"),
         ("group describe nobody", "trimaran group list"),
@@ -150,7 +150,7 @@ async fn what_does_not_exist_is_named(cluster: &Cluster) -> Result<()> {
         ),
     ] {
         let arguments: Vec<&str> = line.split(' ').collect();
-        refuses(cluster, &arguments, words).await?;
+        assert_fails(cluster, &arguments, fragment).await?;
     }
     Ok(())
 }

@@ -102,7 +102,7 @@ fn health_reports_a_write_that_followers_do_not_replicate() {
         cluster
             .wait_for_health(3 - leader, "DEGRADED", &parts)
             .await?;
-        cluster.mend(&[BROKER], &[NodeName::Broker(2)])?;
+        cluster.heal(&[BROKER], &[NodeName::Broker(2)])?;
         cluster.wait_for_health(1, "HEALTHY", &[]).await.map(drop)
     });
 }
@@ -113,7 +113,7 @@ fn health_reports_writes_that_commit_too_slowly_for_their_timeout() -> Result<()
         return Ok(());
     };
     let spec = ClusterSpec::new(1, 1).broker_setting("request.timeout.ms", 1_000);
-    scenario(&disk.under(spec), async |cluster| {
+    scenario(&disk.apply_to(spec), async |cluster| {
         let (rest, admin) = cluster.clients()?;
         admin.create_topic(TOPIC, 1, 1, &[]).await?;
         until("a write", TIMEOUT, async || {

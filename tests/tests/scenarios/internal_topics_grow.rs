@@ -89,7 +89,7 @@ async fn init_producer(cluster: &Cluster) -> Result<(i64, i16)> {
         .with_transaction_timeout_ms(60_000);
     until("a producer id", TIMEOUT, async || {
         let found = KafkaConnection::to_transaction_coordinator(&servers, "writer");
-        let response = found.await?.1.ask(2, &request).await?;
+        let response = found.await?.1.call(2, &request).await?;
         ensure!(response.error_code == 0, "{response:?}");
         Ok(Some((response.producer_id.0, response.producer_epoch)))
     })

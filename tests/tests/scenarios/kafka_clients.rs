@@ -1,5 +1,5 @@
-//! Kafka's clients while brokers die: a group's committed offsets never go back, and what a producer
-//! repeats is stored once.
+//! Kafka clients during broker failures: committed offsets never regress, and retried batches are
+//! stored once.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -31,13 +31,13 @@ const GROUP: &str = "billing";
 const PARTITIONS: u8 = 4;
 
 #[test]
-fn commits_and_producers_survive_the_brokers_that_they_talk_to() {
+fn commits_and_idempotence_survive_broker_failures() {
     scenario(&ClusterSpec::three_and_three(), async |cluster| {
         let (_, admin) = cluster.clients()?;
         admin.create_topic(TOPIC, PARTITIONS.into(), 3, &[]).await?;
-        members_share(cluster).await?;
+        check_group_commits(cluster).await?;
         admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
-        a_producer_repeats(cluster).await?;
+        check_idempotent_retries(cluster).await?;
         six_batches_in_flight(cluster).await
     });
 }
@@ -46,32 +46,32 @@ fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-/// What the members of the group were told.
+/// The commit results that the group's members observed.
 #[derive(Debug, Default)]
-struct Told {
+struct CommitHistory {
     /// The largest offset of each partition whose commit was acknowledged.
     acknowledged: BTreeMap<u8, i64>,
-    /// Where a later answer was behind that.
-    gone_back: Vec<String>,
+    /// Cases in which a later fetch returned a lower offset.
+    regressions: Vec<String>,
 }
 
 /// A consumer that reads nothing and commits ever larger offsets.
 struct Member<'a> {
     servers: String,
-    told: &'a RefCell<Told>,
+    history: &'a RefCell<CommitHistory>,
     coordinator: Option<KafkaConnection>,
     id: StrBytes,
     /// `None` while it has to join.
     generation: Option<i32>,
-    /// Its partitions, and how far it has come there.
+    /// The position in each assigned partition.
     positions: BTreeMap<u8, i64>,
 }
 
 impl<'a> Member<'a> {
-    fn new(servers: &str, told: &'a RefCell<Told>) -> Self {
+    fn new(servers: &str, history: &'a RefCell<CommitHistory>) -> Self {
         Self {
             servers: servers.to_owned(),
-            told,
+            history,
             coordinator: None,
             id: text(""),
             generation: None,
@@ -79,32 +79,33 @@ impl<'a> Member<'a> {
         }
     }
 
-    /// Goes on until it has `partitions` and every partition of the topic has come so far.
-    async fn live_until(&mut self, partitions: usize, offset: i64) -> Result<()> {
-        let told = self.told;
+    /// Runs until this member owns `partitions` partitions and every partition has committed
+    /// `offset`.
+    async fn run_until(&mut self, partitions: usize, offset: i64) -> Result<()> {
+        let history = self.history;
         let is_enough = || {
-            let told = told.borrow();
-            (0..PARTITIONS).all(|it| told.acknowledged.get(&it).is_some_and(|at| *at >= offset))
+            let history = history.borrow();
+            (0..PARTITIONS).all(|it| history.acknowledged.get(&it).is_some_and(|at| *at >= offset))
         };
         until("the group's commits", TIMEOUT, async || {
             if self.positions.len() == partitions && is_enough() {
                 return Ok(Some(()));
             }
-            let lived = self.live().await;
-            if lived.is_err() {
+            let result = self.step().await;
+            if result.is_err() {
                 // The coordinator may be elsewhere.
                 self.coordinator = None;
             }
-            lived.map(|()| None)
+            result.map(|()| None)
         })
         .await
     }
 
-    async fn live(&mut self) -> Result<()> {
+    async fn step(&mut self) -> Result<()> {
         if self.coordinator.is_none() {
             let (_, found) = KafkaConnection::to_coordinator(&self.servers, GROUP).await?;
             self.coordinator = Some(found);
-            self.look_back().await?;
+            self.fetch_committed_offsets().await?;
         }
         let Some(generation) = self.generation else {
             return self.join().await;
@@ -113,8 +114,8 @@ impl<'a> Member<'a> {
             .with_group_id(text(GROUP).into())
             .with_generation_id(generation)
             .with_member_id(self.id.clone());
-        let heard = self.coordinator()?.ask(4, &heartbeat).await?;
-        if self.is_in(heard.error_code)? {
+        let response = self.coordinator()?.call(4, &heartbeat).await?;
+        if self.check_membership(response.error_code)? {
             self.commit(generation).await?;
         }
         Ok(())
@@ -124,8 +125,8 @@ impl<'a> Member<'a> {
         self.coordinator.as_mut().context("no coordinator is known")
     }
 
-    /// Whether an answer says that it is still a member of this generation.
-    fn is_in(&mut self, error: i16) -> Result<bool> {
+    /// Returns whether `error` leaves the member in its generation. If not, prepares to rejoin.
+    fn check_membership(&mut self, error: i16) -> Result<bool> {
         let is = |known: KafkaError| known.code() == error;
         if error == 0 {
             return Ok(true);
@@ -133,7 +134,7 @@ impl<'a> Member<'a> {
         if is(KafkaError::UnknownMemberId) {
             self.id = text("");
         } else if !is(KafkaError::RebalanceInProgress) && !is(KafkaError::IllegalGeneration) {
-            bail!("refused with {error}");
+            bail!("rejected with error code {error}");
         }
         self.generation = None;
         Ok(false)
@@ -148,31 +149,31 @@ impl<'a> Member<'a> {
             .with_member_id(self.id.clone())
             .with_protocol_type(text("scenario"))
             .with_protocols(vec![protocol]);
-        let joined = self.coordinator()?.ask(5, &join).await?;
+        let joined = self.coordinator()?.call(5, &join).await?;
         if joined.error_code == KafkaError::MemberIdRequired.code() {
             self.id = joined.member_id;
             return Ok(());
         }
-        if !self.is_in(joined.error_code)? {
+        if !self.check_membership(joined.error_code)? {
             return Ok(());
         }
         let sync = SyncGroupRequest::default()
             .with_group_id(text(GROUP).into())
             .with_generation_id(joined.generation_id)
             .with_member_id(self.id.clone())
-            .with_assignments(by_turns(&joined));
-        let synced = self.coordinator()?.ask(3, &sync).await?;
-        if self.is_in(synced.error_code)? {
+            .with_assignments(assign_round_robin(&joined));
+        let synced = self.coordinator()?.call(3, &sync).await?;
+        if self.check_membership(synced.error_code)? {
             self.generation = Some(joined.generation_id);
             self.positions = synced.assignment.iter().map(|it| (*it, 0)).collect();
-            self.look_back().await?;
+            self.fetch_committed_offsets().await?;
         }
         Ok(())
     }
 
-    /// Begins where the group has come, which is no less than anybody was told before.
-    async fn look_back(&mut self) -> Result<()> {
-        let before = self.told.borrow().acknowledged.clone();
+    /// Resumes from the committed offsets, and records any that are below an acknowledged commit.
+    async fn fetch_committed_offsets(&mut self) -> Result<()> {
+        let before = self.history.borrow().acknowledged.clone();
         let partitions = self.positions.keys().map(|it| i32::from(*it));
         let topic = OffsetFetchRequestTopic::default()
             .with_name(text(TOPIC).into())
@@ -180,17 +181,17 @@ impl<'a> Member<'a> {
         let fetch = OffsetFetchRequest::default()
             .with_group_id(text(GROUP).into())
             .with_topics(Some(vec![topic]));
-        let found = self.coordinator()?.ask(7, &fetch).await?;
+        let found = self.coordinator()?.call(7, &fetch).await?;
         ensure!(found.error_code == 0, "{found:?}");
         for partition in found.topics.iter().flat_map(|topic| &topic.partitions) {
             let (number, found) = (
                 u8::try_from(partition.partition_index)?,
                 partition.committed_offset,
             );
-            let told = before.get(&number).copied().unwrap_or(-1);
-            if found < told {
-                let message = format!("partition {number}: committed {told}, then {found}");
-                self.told.borrow_mut().gone_back.push(message);
+            let acknowledged_offset = before.get(&number).copied().unwrap_or(-1);
+            if found < acknowledged_offset {
+                let message = format!("partition {number}: committed {acknowledged_offset}, then {found}");
+                self.history.borrow_mut().regressions.push(message);
             }
             self.positions.insert(number, found.max(0));
         }
@@ -211,29 +212,29 @@ impl<'a> Member<'a> {
             .with_generation_id_or_member_epoch(generation)
             .with_member_id(self.id.clone())
             .with_topics(vec![topic]);
-        let committed = self.coordinator()?.ask(7, &commit).await?;
+        let committed = self.coordinator()?.call(7, &commit).await?;
         for partition in committed.topics.iter().flat_map(|topic| &topic.partitions) {
-            if !self.is_in(partition.error_code)? {
+            if !self.check_membership(partition.error_code)? {
                 return Ok(());
             }
             let number = u8::try_from(partition.partition_index)?;
             let position = self.positions.entry(number).or_default();
             *position += 1;
-            let mut told = self.told.borrow_mut();
-            let largest = told.acknowledged.entry(number).or_default();
+            let mut history = self.history.borrow_mut();
+            let largest = history.acknowledged.entry(number).or_default();
             *largest = (*largest).max(*position);
         }
         Ok(())
     }
 }
 
-/// The leader's work: partition after partition to member after member, a byte for each.
-fn by_turns(joined: &JoinGroupResponse) -> Vec<SyncGroupRequestAssignment> {
+/// Assigns partitions round-robin as the group leader, encoded as one byte each.
+fn assign_round_robin(joined: &JoinGroupResponse) -> Vec<SyncGroupRequestAssignment> {
     let count = joined.members.len();
     let members = joined.members.iter().enumerate();
-    let assignments = members.map(|(place, member)| {
+    let assignments = members.map(|(index, member)| {
         let own: Vec<u8> = (0..PARTITIONS)
-            .filter(|partition| usize::from(*partition) % count == place)
+            .filter(|partition| usize::from(*partition) % count == index)
             .collect();
         SyncGroupRequestAssignment::default()
             .with_member_id(member.member_id.clone())
@@ -244,28 +245,28 @@ fn by_turns(joined: &JoinGroupResponse) -> Vec<SyncGroupRequestAssignment> {
 
 /// Two members share the topic; their coordinator is killed, then one of them falls silent, then all controllers
 /// are killed.
-async fn members_share(cluster: &mut Cluster) -> Result<()> {
+async fn check_group_commits(cluster: &mut Cluster) -> Result<()> {
     let servers = cluster.bootstrap_servers();
-    let told = RefCell::default();
-    let (mut a, mut b) = (Member::new(&servers, &told), Member::new(&servers, &told));
-    tokio::try_join!(a.live_until(2, 20), b.live_until(2, 20))?;
+    let history = RefCell::default();
+    let (mut a, mut b) = (Member::new(&servers, &history), Member::new(&servers, &history));
+    tokio::try_join!(a.run_until(2, 20), b.run_until(2, 20))?;
     let (coordinator, _) = KafkaConnection::to_coordinator(&servers, GROUP).await?;
     let coordinator = NodeName::Broker(coordinator);
     cluster.kill(coordinator)?;
-    tokio::try_join!(a.live_until(2, 40), b.live_until(2, 40))?;
+    tokio::try_join!(a.run_until(2, 40), b.run_until(2, 40))?;
     cluster.restart(coordinator).await?;
-    b.live_until(PARTITIONS.into(), 60).await?;
+    b.run_until(PARTITIONS.into(), 60).await?;
 
-    // Nobody can say who leads any more. The group goes on, and so does who begins anew in place of `b`.
+    // Without controllers, the group must keep working, including a new member that replaces `b`.
     for id in 1..=3 {
         cluster.kill(NodeName::Controller(id))?;
     }
-    b.live_until(PARTITIONS.into(), 80).await?;
-    let mut c = Member::new(&servers, &told);
-    c.live_until(PARTITIONS.into(), 100).await?;
+    b.run_until(PARTITIONS.into(), 80).await?;
+    let mut c = Member::new(&servers, &history);
+    c.run_until(PARTITIONS.into(), 100).await?;
     cluster.restart_all().await?;
-    let gone_back = std::mem::take(&mut told.borrow_mut().gone_back);
-    ensure!(gone_back.is_empty(), "{gone_back:?}");
+    let regressions = std::mem::take(&mut history.borrow_mut().regressions);
+    ensure!(regressions.is_empty(), "{regressions:?}");
     Ok(())
 }
 
@@ -285,7 +286,7 @@ fn batch(id: ProducerId, epoch: i16, first: i32, count: usize) -> Result<Bytes> 
     Ok(RecordBatch::assemble(&header, &plain.record_bytes())?.into_bytes())
 }
 
-/// The error and the first offset that the leader answers with.
+/// Produces `records` and returns the error code and base offset.
 async fn produce(leader: &mut KafkaConnection, records: Bytes) -> Result<(i16, i64)> {
     let data = PartitionProduceData::default().with_records(Some(records));
     let topic = TopicProduceData::default()
@@ -296,49 +297,50 @@ async fn produce(leader: &mut KafkaConnection, records: Bytes) -> Result<(i16, i
         .with_acks(-1)
         .with_timeout_ms(10_000)
         .with_topic_data(vec![topic]);
-    let told = leader.ask(9, &request).await?;
-    let topic = told.responses.first().context("no answer")?;
-    let done = topic.partition_responses.first().context("no answer")?;
+    let response = leader.call(9, &request).await?;
+    let topic = response.responses.first().context("no topic in the response")?;
+    let done = topic.partition_responses.first().context("no partition in the response")?;
     Ok((done.error_code, done.base_offset))
 }
 
-async fn a_producer_repeats(cluster: &mut Cluster) -> Result<()> {
+async fn check_idempotent_retries(cluster: &mut Cluster) -> Result<()> {
     let servers = cluster.bootstrap_servers();
     let request = InitProducerIdRequest::default().with_transactional_id(None);
     let mut any = KafkaConnection::open_any(&servers).await?;
-    let (one, other) = (any.ask(4, &request).await?, any.ask(4, &request).await?);
+    let (one, other) = (any.call(4, &request).await?, any.call(4, &request).await?);
     ensure!(one.error_code == 0 && one.producer_id != other.producer_id);
     let id = ProducerId(one.producer_id.0);
-    let unheard_of = ProducerId(other.producer_id.0);
+    let unknown_producer = ProducerId(other.producer_id.0);
 
     let (leader, mut connection) = KafkaConnection::to_leader(&servers, TOPIC, 0).await?;
-    let refused = |error: KafkaError| (error.code(), -1);
+    let rejected = |error: KafkaError| (error.code(), -1);
     for (records, expected) in [
         (batch(id, 0, 0, 3)?, (0, 0)),
         (batch(id, 0, 3, 2)?, (0, 3)),
-        // Again, as after an answer that was lost: where they were stored the first time.
+        // A retry, as after a lost response, returns the original offset.
         (batch(id, 0, 0, 3)?, (0, 0)),
         (
             batch(id, 0, 9, 1)?,
-            refused(KafkaError::OutOfOrderSequenceNumber),
+            rejected(KafkaError::OutOfOrderSequenceNumber),
         ),
-        // Of a producer that the log does not know, retention may have removed what came before.
-        (batch(unheard_of, 0, 5, 1)?, (0, 5)),
+        // An unknown producer may start at any sequence, because retention may have removed its
+        // earlier batches.
+        (batch(unknown_producer, 0, 5, 1)?, (0, 5)),
         (batch(id, 1, 0, 1)?, (0, 6)),
         (
             batch(id, 0, 5, 1)?,
-            refused(KafkaError::InvalidProducerEpoch),
+            rejected(KafkaError::InvalidProducerEpoch),
         ),
     ] {
-        let told = produce(&mut connection, records).await?;
-        ensure!(told == expected, "{told:?} instead of {expected:?}");
+        let result = produce(&mut connection, records).await?;
+        ensure!(result == expected, "{result:?} instead of {expected:?}");
     }
     cluster.kill(NodeName::Broker(leader))?;
-    let repeated = until("the next leader's answer", TIMEOUT, async || {
+    let repeated = until("the next leader's response", TIMEOUT, async || {
         let (next, mut connection) = KafkaConnection::to_leader(&servers, TOPIC, 0).await?;
         ensure!(next != leader, "still the old one");
         let (error, offset) = produce(&mut connection, batch(id, 1, 0, 1)?).await?;
-        ensure!(error == 0, "refused with {error}");
+        ensure!(error == 0, "rejected with error code {error}");
         Ok(Some(offset))
     });
     let offset = repeated.await?;
@@ -346,54 +348,55 @@ async fn a_producer_repeats(cluster: &mut Cluster) -> Result<()> {
     cluster.restart(NodeName::Broker(leader)).await
 }
 
-/// A producer at its last epoch hears nothing of six batches, and sends all of them again when every process
-/// was killed: one more than the log remembers. Each is stored once. Then it needs a new id.
+/// A producer at its maximum epoch resends six batches, one more than the log remembers, after
+/// every process was killed. Each must be stored once, and the next epoch bump must yield a new
+/// producer id.
 async fn six_batches_in_flight(cluster: &mut Cluster) -> Result<()> {
     let servers = cluster.bootstrap_servers();
     let request = InitProducerIdRequest::default().with_transactional_id(None);
     let mut any = KafkaConnection::open_any(&servers).await?;
-    let given = any.ask(4, &request).await?;
-    let id = ProducerId(given.producer_id.0);
+    let initial = any.call(4, &request).await?;
+    let id = ProducerId(initial.producer_id.0);
     let (_, mut connection) = KafkaConnection::to_leader(&servers, TOPIC, 0).await?;
     let (error, first) = produce(&mut connection, batch(id, i16::MAX, 0, 1)?).await?;
-    ensure!(error == 0, "refused with {error}");
+    ensure!(error == 0, "rejected with error code {error}");
     for sequence in 1..6 {
-        let told = produce(&mut connection, batch(id, i16::MAX, sequence, 1)?).await?;
-        ensure!(told == (0, first + i64::from(sequence)), "{told:?}");
+        let result = produce(&mut connection, batch(id, i16::MAX, sequence, 1)?).await?;
+        ensure!(result == (0, first + i64::from(sequence)), "{result:?}");
     }
     cluster.kill_all()?;
     cluster.restart_all().await?;
     for sequence in 0..6 {
-        let repeated = until("the leader's answer", TIMEOUT, async || {
+        let repeated = until("the leader's response", TIMEOUT, async || {
             let (_, mut connection) = KafkaConnection::to_leader(&servers, TOPIC, 0).await?;
             let records = batch(id, i16::MAX, sequence, 1)?;
             let (error, offset) = produce(&mut connection, records).await?;
             let is_too_old = sequence == 0 && error == KafkaError::OutOfOrderSequenceNumber.code();
-            ensure!(error == 0 || is_too_old, "refused with {error}");
+            ensure!(error == 0 || is_too_old, "rejected with error code {error}");
             Ok(Some((is_too_old, offset)))
         });
-        let told = repeated.await?;
-        let is_once = told.0 || told.1 == first + i64::from(sequence);
+        let result = repeated.await?;
+        let is_once = result.0 || result.1 == first + i64::from(sequence);
         ensure!(
             is_once,
-            "batch {sequence} is at {told:?}, the first at {first}"
+            "batch {sequence} is at {result:?}, the first at {first}"
         );
     }
     let request = request
-        .with_producer_id(given.producer_id)
+        .with_producer_id(initial.producer_id)
         .with_producer_epoch(i16::MAX);
     let mut any = KafkaConnection::open_any(&servers).await?;
-    let next = any.ask(4, &request).await?;
+    let next = any.call(4, &request).await?;
     ensure!(
-        next.producer_id != given.producer_id && next.producer_epoch == 0,
+        next.producer_id != initial.producer_id && next.producer_epoch == 0,
         "{next:?}"
     );
     let (_, mut connection) = KafkaConnection::to_leader(&servers, TOPIC, 0).await?;
     let records = batch(ProducerId(next.producer_id.0), 0, 0, 1)?;
-    let told = produce(&mut connection, records).await?;
+    let result = produce(&mut connection, records).await?;
     ensure!(
-        told == (0, first + 6),
-        "{told:?} behind six from {first} on"
+        result == (0, first + 6),
+        "{result:?} behind six from {first} on"
     );
     Ok(())
 }

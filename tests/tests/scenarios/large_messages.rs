@@ -207,7 +207,7 @@ async fn produce(cluster: &Cluster, batch: &RecordBatch) -> Result<()> {
         .with_timeout_ms(15_000)
         .with_topic_data(vec![topic]);
     until("the acknowledgement", TIMEOUT, async || {
-        let response = leader(cluster).await?.ask(9, &request).await?;
+        let response = leader(cluster).await?.call(9, &request).await?;
         let mut results = response
             .responses
             .iter()
@@ -229,7 +229,7 @@ async fn fetch(cluster: &Cluster) -> Result<Option<RecordBatch>> {
     let request = FetchRequest::default()
         .with_max_bytes(1)
         .with_topics(vec![topic]);
-    let response = leader(cluster).await?.ask(12, &request).await?;
+    let response = leader(cluster).await?.call(12, &request).await?;
     let mut partitions = response.responses.into_iter().flat_map(|it| it.partitions);
     let records: Option<Bytes> = partitions.next().and_then(|it| it.records);
     Ok(split(records.unwrap_or_default()).next().transpose()?)
@@ -250,7 +250,7 @@ async fn overwrite_old_key(cluster: &Cluster) -> Result<RecordBatch> {
     }
     for broker in BROKERS {
         let segment = cluster
-            .replica_folder(broker, TOPIC, 0)?
+            .replica_dir(broker, TOPIC, 0)?
             .join("00000000000000000000.log");
         until("compaction", TIMEOUT, async || {
             let mut header = [0; BATCH_HEADER_BYTES];

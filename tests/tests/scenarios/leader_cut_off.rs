@@ -1,5 +1,5 @@
-//! The network fails on one side of a leader: it hears its followers and no controller, or the controllers and
-//! no follower. Either way it may not acknowledge what others will not have, nor tell what is no longer so.
+//! Partitions a leader from either the controllers or its followers. It must neither acknowledge
+//! writes that can be lost nor return stale state.
 
 use std::time::Duration;
 
@@ -26,20 +26,20 @@ const CONTROLLERS: [NodeName; 3] = [
 ];
 
 #[test]
-fn a_leader_that_hears_its_followers_and_no_controller_is_replaced() {
+fn leader_partitioned_from_controllers_is_replaced() {
     let spec = ClusterSpec::three_and_three().short_sessions().with_links();
     scenario(&spec, without_controllers);
 }
 
 #[test]
-fn a_leader_that_hears_the_controllers_and_no_follower_acknowledges_nothing_alone() {
+fn leader_partitioned_from_followers_stops_acknowledging() {
     let spec = ClusterSpec::three_and_three().short_sessions().with_links();
     let spec = spec.broker_setting("replica.lag.time.max.ms", 2_000);
     scenario(&spec, without_followers);
 }
 
 #[test]
-fn a_coordinator_that_hears_no_controller_tells_no_offset_that_the_next_one_has_replaced() {
+fn deposed_coordinator_never_returns_a_stale_offset() {
     let spec = ClusterSpec::three_and_three().short_sessions().with_links();
     scenario(&spec, old_coordinator);
 }
@@ -61,8 +61,8 @@ async fn without_controllers(cluster: &mut Cluster) -> Result<()> {
         after.leader_epoch > before.leader_epoch && after.leader != before.leader,
         "{after:?}"
     );
-    cluster.mend(&cut_off, &CONTROLLERS)?;
-    end(cluster, workload).await
+    cluster.heal(&cut_off, &CONTROLLERS)?;
+    finish_and_verify(cluster, workload).await
 }
 
 async fn without_followers(cluster: &mut Cluster) -> Result<()> {
@@ -71,12 +71,12 @@ async fn without_followers(cluster: &mut Cluster) -> Result<()> {
     let before = admin.partition(TOPIC, 0).await?;
     let leader = before.leader.context("no leader")?;
     let cut_off = [NodeName::Broker(leader.0)];
-    // A follower that has everything stays in the ISR, so somebody must write while it hears nothing.
+    // A caught-up follower stays in the ISR, so keep producing to the leader during the partition.
     workload.write_through(cluster, cluster.node(cut_off[0])?.address())?;
     let all = [1, 2, 3].map(NodeName::Broker);
     let others: Vec<NodeName> = all.into_iter().filter(|it| !cut_off.contains(it)).collect();
     cluster.cut(&cut_off, &others)?;
-    // It is in service and leads; its followers leave the ISR, and with them the right to acknowledge.
+    // The broker remains leader, but its ISR shrinks and it can no longer acknowledge writes.
     until("the leader to be alone in the ISR", TIMEOUT, async || {
         let now = admin.partition(TOPIC, 0).await?;
         Ok((now.isr == [leader]).then_some(()))
@@ -84,8 +84,8 @@ async fn without_followers(cluster: &mut Cluster) -> Result<()> {
     .await?;
     let length = Duration::from_secs(if is_long_run() { 10 } else { 2 });
     tokio::time::sleep(length).await;
-    cluster.mend(&cut_off, &others)?;
-    end(cluster, workload).await
+    cluster.heal(&cut_off, &others)?;
+    finish_and_verify(cluster, workload).await
 }
 
 async fn old_coordinator(cluster: &mut Cluster) -> Result<()> {
@@ -104,14 +104,15 @@ async fn old_coordinator(cluster: &mut Cluster) -> Result<()> {
         commit(&mut connection, 2).await.map(Some)
     })
     .await?;
-    // To the old one nobody has said that it is replaced, and its followers are gone.
-    let told = committed(&mut before).await;
-    ensure!(told.is_err(), "told {told:?}");
-    cluster.mend(&cut_off, &CONTROLLERS)?;
+    // The old coordinator does not know that it was replaced, and its followers have stopped
+    // fetching.
+    let offset = committed(&mut before).await;
+    ensure!(offset.is_err(), "the old coordinator returned {offset:?}");
+    cluster.heal(&cut_off, &CONTROLLERS)?;
     until("the new offset", TIMEOUT, async || {
         let (_, mut connection) = KafkaConnection::to_coordinator(&servers, GROUP).await?;
-        let told = committed(&mut connection).await?;
-        ensure!(told == 2, "told {told}");
+        let offset = committed(&mut connection).await?;
+        ensure!(offset == 2, "the coordinator returned {offset}");
         Ok(Some(()))
     })
     .await
@@ -130,9 +131,9 @@ async fn commit(coordinator: &mut KafkaConnection, offset: i64) -> Result<()> {
     let request = OffsetCommitRequest::default()
         .with_group_id(text(GROUP).into())
         .with_topics(vec![topic]);
-    let told = coordinator.ask(7, &request).await?;
-    let error = told.topics[0].partitions[0].error_code;
-    ensure!(error == 0, "refused with {error}");
+    let response = coordinator.call(7, &request).await?;
+    let error = response.topics[0].partitions[0].error_code;
+    ensure!(error == 0, "rejected with error code {error}");
     Ok(())
 }
 
@@ -143,12 +144,12 @@ async fn committed(coordinator: &mut KafkaConnection) -> Result<i64> {
     let request = OffsetFetchRequest::default()
         .with_group_id(text(GROUP).into())
         .with_topics(Some(vec![topic]));
-    let told = coordinator.ask(7, &request).await?;
-    ensure!(told.error_code == 0, "refused with {}", told.error_code);
-    Ok(told.topics[0].partitions[0].committed_offset)
+    let response = coordinator.call(7, &request).await?;
+    ensure!(response.error_code == 0, "rejected with error code {}", response.error_code);
+    Ok(response.topics[0].partitions[0].committed_offset)
 }
 
-async fn end(cluster: &Cluster, mut workload: Workload) -> Result<()> {
+async fn finish_and_verify(cluster: &Cluster, mut workload: Workload) -> Result<()> {
     workload.admin().wait_for_full_isr(TOPIC, TIMEOUT).await?;
     workload.wait_for_progress(20).await?;
     workload.finish().await?;

@@ -57,7 +57,7 @@ fn eligible_replicas_take_over_only_once_they_reach_each_other() {
         wait_for_heartbeats(&admin).await?;
         let cut = admin.partition(TOPIC, 0).await?;
         ensure!(cut.leader_epoch == before.leader_epoch, "{cut:?}");
-        cluster.mend(&followers, &followers)?;
+        cluster.heal(&followers, &followers)?;
         fail_over(cluster, workload, &before).await
     });
 }
@@ -122,7 +122,7 @@ async fn fail_over(
     })
     .await?;
     workload.wait_for_progress(5).await?;
-    cluster.mend(&[leader], &followers)?;
+    cluster.heal(&[leader], &followers)?;
     workload.finish().await?;
     let after = admin.partition(TOPIC, 0).await?;
     ensure!(

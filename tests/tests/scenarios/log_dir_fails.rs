@@ -1,10 +1,10 @@
-//! A broker with two log directories loses one while clients write: its replicas there
-//! are fetched anew into the other one, and nothing acknowledged is lost.
+//! One of a broker's two log directories fails under load. Its replicas are rebuilt in the other
+//! directory, and no acknowledged record is lost.
 
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use trimaran_tests::client::{Answer, Rest};
+use trimaran_tests::client::{JsonResponse, Rest};
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, Storage, scenario};
 use trimaran_tests::until;
 use trimaran_tests::workload::{Workload, WorkloadPlan};
@@ -44,7 +44,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     ensure!(logs(&first)? == 2, "{} logs in the first", logs(&first)?);
     ensure!(logs(&second)? == 2, "{} logs in the second", logs(&second)?);
 
-    // The directory goes away: whoever needs a file in it next gets an error of the system.
+    // Replace the directory with a file, so that the next access gets an I/O error.
     std::fs::rename(second.join("logs"), second.join("gone"))?;
     std::fs::write(second.join("logs"), b"no directory")?;
     let rest = Rest::new(
@@ -53,8 +53,8 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         1,
     )?;
     let ready = until("the directory to be out of service", TIMEOUT, async || {
-        let answer = rest.get("/readyz").await?;
-        Ok((states(&answer) == ["ok", "failed"]).then_some(answer))
+        let response = rest.get("/readyz").await?;
+        Ok((states(&response) == ["ok", "failed"]).then_some(response))
     })
     .await?;
     ensure!(ready.is_success(), "the broker lives on: {ready}");
@@ -83,8 +83,8 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
 }
 
 /// The states of the log directories that `/readyz` shows.
-fn states(answer: &Answer) -> Vec<&str> {
-    let dirs = answer.body["log_dirs"].as_array();
+fn states(response: &JsonResponse) -> Vec<&str> {
+    let dirs = response.body["log_dirs"].as_array();
     dirs.into_iter()
         .flatten()
         .filter_map(|dir| dir["state"].as_str())

@@ -34,7 +34,7 @@ fn with_disk(brokers: u32, body: impl AsyncFnOnce(&mut Cluster, &SlowDisk) -> Re
     let Some(disk) = SlowDisk::build().expect("the slow-disk library builds") else {
         return;
     };
-    let spec = disk.under(ClusterSpec::new(1, brokers).broker_setting("num.network.threads", 1));
+    let spec = disk.apply_to(ClusterSpec::new(1, brokers).broker_setting("num.network.threads", 1));
     scenario(&spec, async |cluster| body(cluster, &disk).await);
 }
 
@@ -165,7 +165,7 @@ impl Setup {
             .with_min_bytes(1)
             .with_topics(vec![topic]);
         let mut connection = KafkaConnection::open(&self.kafka_address).await?;
-        let response = connection.ask(11, &request).await?;
+        let response = connection.call(11, &request).await?;
         let partitions = &response.responses[0].partitions;
         ensure!(
             partitions.iter().all(|it| it.error_code == 0),
@@ -196,7 +196,7 @@ async fn create_topic(address: &str, replicas: &[i32]) -> Result<()> {
     let request = CreateTopicsRequest::default().with_topics(vec![topic]);
     let response = KafkaConnection::open(address)
         .await?
-        .ask(5, &request)
+        .call(5, &request)
         .await?;
     ensure!(response.topics[0].error_code == 0, "{response:?}");
     Ok(())
@@ -234,7 +234,7 @@ async fn list_offsets(address: &str, partitions: &[i32], timestamp: i64) -> Resu
         .with_topics(vec![topic]);
     let response = KafkaConnection::open(address)
         .await?
-        .ask(7, &request)
+        .call(7, &request)
         .await?;
     Ok(response.topics[0]
         .partitions

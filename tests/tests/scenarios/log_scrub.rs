@@ -1,5 +1,5 @@
-//! Bytes go bad on the disks of brokers that serve, in finished segments that nobody reads: the scrub
-//! finds them, of a follower and of a leader, and the replica is fetched anew.
+//! Corrupts closed segments that no client reads, on a running follower and a running leader. The
+//! scrub must detect the corruption and the replica must be rebuilt.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ const PARTITIONS: u32 = 2;
 const SEGMENTS_MIN: usize = 4;
 
 #[test]
-fn rot_in_finished_segments_is_found_before_anybody_reads_it() {
+fn scrub_detects_corruption_in_unread_segments() {
     let spec = ClusterSpec::three_and_three()
         .storage(Storage::Disk)
         .broker_setting("log.initial.task.delay.ms", 0)
@@ -35,7 +35,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         Ok(all_have_finished_segments(cluster)?.then_some(()))
     })
     .await?;
-    // Whole rounds over logs that are well, and being written: no false alarm.
+    // Full scrub passes over healthy, active logs must report no corruption.
     for broker in 1..=3 {
         let before = metric(cluster, broker, "log_scrub_logs").await?;
         until("some rounds", TIMEOUT, async || {
@@ -49,11 +49,11 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let first = admin.partition(TOPIC, 0).await?;
     let follower = first.replicas.iter().find(|it| Some(**it) != first.leader);
     let follower = *follower.context("partition 0 has no follower")?;
-    rot_and_heal(cluster, &admin, follower, 0).await?;
+    corrupt_and_await_rebuild(cluster, &admin, follower, 0).await?;
     workload.wait_for_progress(20).await?;
     let second = admin.partition(TOPIC, 1).await?;
     let leader = second.leader.context("partition 1 has no leader")?;
-    rot_and_heal(cluster, &admin, leader, 1).await?;
+    corrupt_and_await_rebuild(cluster, &admin, leader, 1).await?;
     workload.wait_for_progress(20).await?;
 
     workload.finish().await?;
@@ -66,7 +66,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
 fn all_have_finished_segments(cluster: &Cluster) -> Result<bool> {
     for broker in 1..=3 {
         for partition in 0..PARTITIONS {
-            let folder = cluster.replica_folder(NodeName::Broker(broker), TOPIC, partition)?;
+            let folder = cluster.replica_dir(NodeName::Broker(broker), TOPIC, partition)?;
             let mut segments = 0;
             for entry in std::fs::read_dir(folder)? {
                 let path = entry?.path();
@@ -80,9 +80,9 @@ fn all_have_finished_segments(cluster: &Cluster) -> Result<bool> {
     Ok(true)
 }
 
-/// Flips a bit under the running broker, and waits until the replica was found out, set aside, fetched
-/// anew, and is in sync again.
-async fn rot_and_heal(
+/// Flips a bit while the broker runs, then waits until the replica has been set aside and rebuilt
+/// and is back in sync.
+async fn corrupt_and_await_rebuild(
     cluster: &Cluster,
     admin: &Admin,
     broker: BrokerId,
@@ -90,7 +90,7 @@ async fn rot_and_heal(
 ) -> Result<()> {
     let name = NodeName::Broker(broker.0);
     let found_before = metric(cluster, broker.0, "log_scrub_damaged").await?;
-    let anew_before = metric(cluster, broker.0, "replicas_begun_anew").await?;
+    let rebuilds_before = metric(cluster, broker.0, "replicas_begun_anew").await?;
     let epoch = admin.partition(TOPIC, partition).await?.leader_epoch;
     cluster.damage_first_record(name, TOPIC, partition)?;
     until("the scrub to find the damage", TIMEOUT, async || {
@@ -98,9 +98,9 @@ async fn rot_and_heal(
         Ok((found == found_before + 1).then_some(()))
     })
     .await?;
-    until("the replica to begin anew", TIMEOUT, async || {
-        let anew = metric(cluster, broker.0, "replicas_begun_anew").await?;
-        Ok((anew == anew_before + 1).then_some(()))
+    until("the replica to be rebuilt", TIMEOUT, async || {
+        let rebuilds = metric(cluster, broker.0, "replicas_begun_anew").await?;
+        Ok((rebuilds == rebuilds_before + 1).then_some(()))
     })
     .await?;
     admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
@@ -109,10 +109,10 @@ async fn rot_and_heal(
         after.leader_epoch > epoch,
         "it left the ISR without a new leader epoch: {after:?}"
     );
-    let kept = cluster.folders_set_aside(name, TOPIC, partition)?;
+    let renamed = cluster.renamed_replica_dirs(name, TOPIC, partition)?;
     ensure!(
-        kept.len() == 1 && kept[0].ends_with("-damaged"),
-        "kept of {partition}: {kept:?}"
+        renamed.len() == 1 && renamed[0].ends_with("-damaged"),
+        "kept of {partition}: {renamed:?}"
     );
     let out = cluster.out_of_service(name).await?;
     ensure!(out.is_empty(), "{out:?}");

@@ -1,5 +1,5 @@
-//! The folder of the newest replica vanishes, before it ever had a recovery point, while every broker
-//! is down: it must not come back as an empty one that leads.
+//! The directory of the most up-to-date replica is deleted while all brokers are down, before it
+//! has a recovery point. It must not return as an empty leader.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const TOPIC: &str = "lost";
 
 #[test]
-fn a_replica_whose_folder_is_gone_leads_nothing_and_is_fetched_anew() {
+fn replica_with_missing_directory_never_leads_and_is_rebuilt() {
     scenario(&ClusterSpec::three_and_three().storage(Storage::Disk), run);
 }
 
@@ -21,7 +21,8 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let mut workload = Workload::start(cluster, WorkloadPlan::new(TOPIC)).await?;
     workload.wait_for_progress(20).await?;
     let admin = workload.admin();
-    // One after the other, so that broker 3 has what the others have not, and 2 may lead, too.
+    // Kill them in sequence, so that broker 3 is the most up to date and broker 2 remains eligible
+    // to lead.
     for broker in [1, 2] {
         cluster.kill(NodeName::Broker(broker))?;
         let fenced = admin.wait_for_broker(broker, BrokerState::Fenced, TIMEOUT);
@@ -32,7 +33,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     }
     let last = NodeName::Broker(3);
     cluster.kill(last)?;
-    let folder = cluster.replica_folder(last, TOPIC, 0)?;
+    let folder = cluster.replica_dir(last, TOPIC, 0)?;
     std::fs::remove_dir_all(&folder).with_context(|| folder.display().to_string())?;
 
     cluster.restart(last).await?;

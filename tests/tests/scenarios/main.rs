@@ -1,10 +1,10 @@
-//! Real processes, hurt while clients write and read. Each scenario ends with the checker's verdict
-//! on what the clients were told.
+//! End-to-end scenarios that inject faults into real processes while clients produce and consume,
+//! then check what the clients observed.
 
 mod active_controller_killed;
 mod administration;
 mod broker_disk_wiped;
-mod brokers_come_and_go;
+mod brokers_added_and_removed;
 mod browser_requests;
 mod compacted_topic;
 mod compressed_topics;
@@ -39,7 +39,7 @@ mod metrics_documented;
 mod missed_tombstones;
 mod negative_offsets;
 mod no_fault;
-mod old_records_go;
+mod retention;
 mod partition_leader_killed;
 mod pause_then_kill;
 mod paused_nodes;

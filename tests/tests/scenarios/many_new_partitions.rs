@@ -1,5 +1,5 @@
-//! A topic of many partitions is created, and written at once: while brokers still make its replicas the
-//! records wait, and each is acknowledged.
+//! Produces to a large topic immediately after creating it. The records must wait for the replicas
+//! to be created and then be acknowledged.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -23,13 +23,13 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         .map(|partition| json!({ "value": "bmV3", "partition": partition }))
         .collect();
     let body = json!({ "records": records });
-    let answer = rest.post(&format!("/topics/{TOPIC}"), &body).await?;
-    ensure!(answer.is_success(), "{answer}");
-    let offsets = answer.body["offsets"].as_array();
+    let response = rest.post(&format!("/topics/{TOPIC}"), &body).await?;
+    ensure!(response.is_success(), "{response}");
+    let offsets = response.body["offsets"].as_array();
     let offsets = offsets.map_or(&[][..], Vec::as_slice);
-    let refused = offsets.iter().filter(|told| told["offset"] != 0);
-    let refused: Vec<&Value> = refused.collect();
-    ensure!(refused.is_empty(), "not acknowledged: {refused:?}");
+    let failed = offsets.iter().filter(|entry| entry["offset"] != 0);
+    let failed: Vec<&Value> = failed.collect();
+    ensure!(failed.is_empty(), "not acknowledged: {failed:?}");
     ensure!(offsets.len() == PARTITIONS as usize, "{}", offsets.len());
     Ok(())
 }

@@ -1,9 +1,9 @@
-//! Ten members of a group join, leave, fall silent and die at random over 48 partitions, while a producer
+//! Ten group members join, leave, pause and die at random over 48 partitions, while a producer
 //! writes and brokers are killed.
 //!
-//! A member puts what it has processed into a store, together with the offset, and then commits. The group
-//! may give out a record more than once; the store takes each offset once and in order. So it finds out
-//! when one is missing, and holds every acknowledged record exactly once in the end.
+//! Each member saves a record and its offset in a shared store, then commits. The group may deliver
+//! a record twice, but the store accepts each offset once and in order. It therefore detects gaps
+//! and must end with every acknowledged record exactly once.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,13 +25,13 @@ const SEED: u64 = 13;
 const TOPIC: &str = "shipments";
 const PARTITIONS: u64 = 48;
 const MEMBERS: u64 = 10;
-/// Without a request for so long, a member is taken for dead.
+/// A member expires after this long without a request.
 const SESSION: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(50);
 /// Records in a request of the producer.
-const TOGETHER: u64 = 8;
+const RECORDS_PER_REQUEST: u64 = 8;
 
-/// What the members have made of the records.
+/// The records that the members have processed.
 #[derive(Debug, Default)]
 struct Store {
     /// The next offset of each partition.
@@ -41,18 +41,18 @@ struct Store {
     /// When each value was processed.
     processed: BTreeMap<u64, Instant>,
     repetitions: usize,
-    /// What must not be.
-    wrong: Vec<String>,
-    /// Nobody leaves or dies any more.
-    is_calm: bool,
+    /// Gaps and duplicates detected so far.
+    violations: Vec<String>,
+    /// Set once members should stop leaving and dying.
+    faults_stopped: bool,
     producer_is_done: bool,
 }
 
 type Shared = Arc<Mutex<Store>>;
 
 impl Store {
-    /// Takes a record, unless it has it.
-    fn take(&mut self, record: &GroupRecord) {
+    /// Stores a record unless it was already processed.
+    fn process(&mut self, record: &GroupRecord) {
         let (partition, offset) = (record.partition, record.offset);
         let next = self.next.entry(partition).or_default();
         if offset < *next {
@@ -61,12 +61,12 @@ impl Store {
         }
         if offset > *next {
             let gap = format!("partition {partition} goes on at {offset}, not at {next}");
-            self.wrong.push(gap);
+            self.violations.push(gap);
         }
         *next = offset + 1;
         let value = record.value.as_u64().unwrap_or(u64::MAX);
         if self.processed.insert(value, Instant::now()).is_some() {
-            self.wrong
+            self.violations
                 .push(format!("value {value} is in the log twice"));
         }
     }
@@ -87,7 +87,7 @@ impl Store {
 }
 
 #[test]
-fn whoever_comes_and_goes_every_record_is_processed_once() {
+fn every_record_is_processed_once_despite_member_churn() {
     scenario(&ClusterSpec::three_and_three(), run);
 }
 
@@ -102,7 +102,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         clients.spawn(member(slot, rest.clone(), Arc::clone(&store)));
     }
     kill_brokers(cluster, &store).await?;
-    store.lock().is_calm = true;
+    store.lock().faults_stopped = true;
     until("every record in the store", TIMEOUT, async || {
         Ok(store.lock().has_everything().then_some(()))
     })
@@ -117,13 +117,13 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         store.repetitions,
         store.longest_wait().as_secs_f32()
     );
-    ensure!(store.wrong.is_empty(), "{:?}", store.wrong);
+    ensure!(store.violations.is_empty(), "{:?}", store.violations);
     Ok(())
 }
 
 /// Kills one broker after the other. Each time the group has to go on without it.
 async fn kill_brokers(cluster: &mut Cluster, store: &Shared) -> Result<()> {
-    let mut dice = StdRng::seed_from_u64(SEED);
+    let mut rng = StdRng::seed_from_u64(SEED);
     let progress = async |records: usize| {
         let before = store.lock().processed.len();
         until("the group's progress", TIMEOUT, async || {
@@ -133,8 +133,8 @@ async fn kill_brokers(cluster: &mut Cluster, store: &Shared) -> Result<()> {
     };
     let kills = if is_long_run() { 15 } else { 3 };
     for _ in 0..kills {
-        progress(dice.random_range(200..600)).await?;
-        let victim = NodeName::Broker(dice.random_range(1..=3));
+        progress(rng.random_range(200..600)).await?;
+        let victim = NodeName::Broker(rng.random_range(1..=3));
         cluster.kill(victim)?;
         progress(200).await?;
         cluster.restart(victim).await?;
@@ -142,12 +142,12 @@ async fn kill_brokers(cluster: &mut Cluster, store: &Shared) -> Result<()> {
     Ok(())
 }
 
-/// Has values acknowledged, a few at a time, until it is calm. What is tried again has the same key, so it is
-/// stored once.
+/// Produces small batches until the faults stop. Retries reuse the idempotency key, so each value
+/// is stored once.
 async fn produce(rest: Rest, store: Shared) -> Result<()> {
     let mut first = 0;
-    while !store.lock().is_calm {
-        let values = first..first + TOGETHER;
+    while !store.lock().faults_stopped {
+        let values = first..first + RECORDS_PER_REQUEST;
         let records: Vec<Value> = values
             .clone()
             .map(|value| json!({ "partition": value * 7 % PARTITIONS, "value": value }))
@@ -161,7 +161,7 @@ async fn produce(rest: Rest, store: Shared) -> Result<()> {
             .lock()
             .written
             .extend(values.map(|value| (value, now)));
-        first += TOGETHER;
+        first += RECORDS_PER_REQUEST;
         sleep(PAUSE / 10).await;
     }
     store.lock().producer_is_done = true;
@@ -177,35 +177,35 @@ async fn is_acknowledged(rest: &Rest, key: u64, body: &str) -> bool {
         .header("idempotency-key", format!("shipment-{key}"))
         .timeout(Duration::from_secs(5))
         .body(body.to_owned());
-    let Ok(answer) = request.send().await else {
-        rest.was_silent(broker);
+    let Ok(response) = request.send().await else {
+        rest.mark_unresponsive(broker);
         return false;
     };
-    let is_success = answer.status().is_success();
-    let body: Value = answer.json().await.unwrap_or_default();
+    let is_success = response.status().is_success();
+    let body: Value = response.json().await.unwrap_or_default();
     let entries = body["offsets"].as_array();
     let all = entries.is_some_and(|all| all.iter().all(|it| it["offset"].as_i64() >= Some(0)));
     is_success && all
 }
 
-/// One life after the other, until the store has everything.
+/// Runs successive consumer instances until the store has every record.
 async fn member(slot: u64, rest: Rest, store: Shared) -> Result<()> {
-    let mut dice = StdRng::seed_from_u64(SEED * 1_000 + slot);
-    for life in 0.. {
+    let mut rng = StdRng::seed_from_u64(SEED * 1_000 + slot);
+    for incarnation in 0.. {
         if store.lock().has_everything() {
             break;
         }
-        let name = format!("member-{slot}-{life}");
+        let name = format!("member-{slot}-{incarnation}");
         let created = GroupConsumer::create(&rest, "carriers", TOPIC, &name, SESSION).await;
         let Ok(mut consumer) = created else {
             sleep(PAUSE).await;
             continue;
         };
-        let reads = dice.random_range(5..40);
-        let last = live(&mut consumer, &store, reads).await;
-        match dice.random_range(0..3) {
+        let reads = rng.random_range(5..40);
+        let last = consume(&mut consumer, &store, reads).await;
+        match rng.random_range(0..3) {
             0 => drop(consumer.leave().await),
-            // It dies: nobody hears of it again.
+            // The member dies without leaving the group.
             1 => {}
             // It was paused for longer than its session, and commits what it read before that.
             _ => {
@@ -217,9 +217,9 @@ async fn member(slot: u64, rest: Rest, store: Shared) -> Result<()> {
     Ok(())
 }
 
-/// Reads and processes so many times; when it is calm, until everything is done. Ends early when the
-/// consumer cannot go on. Tells what it read last.
-async fn live(consumer: &mut GroupConsumer, store: &Shared, reads: u32) -> BTreeMap<u32, i64> {
+/// Polls `reads` times, or until all records are processed once the faults have stopped. Gives up
+/// after repeated failures. Returns the offsets of the last commit attempt.
+async fn consume(consumer: &mut GroupConsumer, store: &Shared, reads: u32) -> BTreeMap<u32, i64> {
     let (mut failures, mut last) = (0, BTreeMap::new());
     while consumer.subscribe().await.is_err() {
         failures += 1;
@@ -229,7 +229,7 @@ async fn live(consumer: &mut GroupConsumer, store: &Shared, reads: u32) -> BTree
         sleep(PAUSE).await;
     }
     let mut read = 0;
-    while read < reads || store.lock().is_calm {
+    while read < reads || store.lock().faults_stopped {
         if store.lock().has_everything() || failures > 40 {
             break;
         }
@@ -243,12 +243,13 @@ async fn live(consumer: &mut GroupConsumer, store: &Shared, reads: u32) -> BTree
         {
             let mut store = store.lock();
             for record in &records {
-                store.take(record);
+                store.process(record);
                 next.insert(record.partition, record.offset + 1);
             }
         }
         if !next.is_empty() {
-            // Refused when a partition has gone to another member, which reads these records again.
+            // The commit fails if a partition has moved to another member, which then rereads these
+            // records.
             let _ = consumer.commit(next.clone()).await;
             last = next;
         }

@@ -1,4 +1,4 @@
-//! The metrics pages say of each metric what it means, and have those that the operations guide names.
+//! Checks that every metric has help text and that every metric in the operations guide exists.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let (mut shown, mut unexplained) = (BTreeSet::new(), Vec::new());
     for name in [NodeName::Broker(1), NodeName::Controller(1)] {
         let address = cluster.node(name)?.address().to_owned();
-        // The first answer is what the page counts.
+        // Send one request first, so that the request metrics have samples.
         let healthy = cluster.http().get(format!("http://{address}/healthz"));
         healthy.send().await?.error_for_status()?;
         let page = cluster.http().get(format!("http://{address}/metrics"));
@@ -38,16 +38,16 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         }
     }
     ensure!(shown.len() > 50, "only {shown:?} were found");
-    ensure!(unexplained.is_empty(), "no words for {unexplained:?}");
-    let gone: Vec<&str> = documented().filter(|name| !shown.contains(*name)).collect();
+    ensure!(unexplained.is_empty(), "no help text for {unexplained:?}");
+    let missing: Vec<&str> = documented().filter(|name| !shown.contains(*name)).collect();
     ensure!(
-        gone.is_empty(),
-        "the guide names, and no page has: {gone:?}"
+        missing.is_empty(),
+        "documented metrics are not exported: {missing:?}"
     );
     Ok(())
 }
 
-/// What is told of groups needs one.
+/// Commits an offset, because group metrics exist only once there is a group.
 async fn commit_an_offset(cluster: &Cluster) -> Result<()> {
     let (rest, admin) = cluster.clients()?;
     admin.create_topic("read", 1, 1, &[]).await?;

@@ -246,7 +246,7 @@ async fn produce_in(
     let servers = cluster.bootstrap_servers();
     until("a produce request to succeed", TIMEOUT, async || {
         let (_, mut leader) = KafkaConnection::to_leader(&servers, TOPIC, 0).await?;
-        let response = leader.ask(12, &request).await?;
+        let response = leader.call(12, &request).await?;
         let error = response.responses[0].partition_responses[0].error_code;
         ensure!(error == 0, "error {error}");
         Ok(Some(()))
@@ -269,7 +269,7 @@ impl Transaction {
         let producer = until("a producer id", TIMEOUT, async || {
             let (_, mut coordinator) =
                 KafkaConnection::to_transaction_coordinator(&servers, id).await?;
-            let response = coordinator.ask(4, &request).await?;
+            let response = coordinator.call(4, &request).await?;
             ensure!(response.error_code == 0, "error {}", response.error_code);
             Ok(Some(BatchProducer {
                 id: ProducerId(response.producer_id.0),
@@ -293,7 +293,7 @@ impl Transaction {
         until("the transaction to end", TIMEOUT, async || {
             let (_, mut coordinator) =
                 KafkaConnection::to_transaction_coordinator(&servers, self.id).await?;
-            let error = coordinator.ask(5, &request).await?.error_code;
+            let error = coordinator.call(5, &request).await?.error_code;
             ensure!(error == 0, "error {error}");
             Ok(Some(()))
         })

@@ -71,7 +71,7 @@ async fn commit(cluster: &Cluster, offsets: [i64; 2]) -> Result<()> {
     let servers = cluster.bootstrap_servers();
     until("the commit", TIMEOUT, async || {
         let (_, mut coordinator) = KafkaConnection::to_coordinator(&servers, GROUP).await?;
-        let response = coordinator.ask(7, &request).await?;
+        let response = coordinator.call(7, &request).await?;
         let mut results = response.topics.iter().flat_map(|topic| &topic.partitions);
         ensure!(results.all(|it| it.error_code == 0), "{response:?}");
         Ok(Some(()))

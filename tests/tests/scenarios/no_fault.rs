@@ -1,12 +1,11 @@
-//! Nothing breaks: the run that every other one is compared with, and the place where a checker that
-//! is always green or a client that sees ghosts would be noticed first.
+//! A baseline run without faults, which exposes bugs in the harness's own checker and clients.
 
 use anyhow::{Result, ensure};
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 use trimaran_tests::workload::{Workload, WorkloadPlan};
 
 #[test]
-fn without_faults_every_write_is_acknowledged_once_and_replicas_are_equal_bytes() {
+fn without_faults_writes_succeed_and_replicas_are_identical() {
     scenario(&ClusterSpec::three_and_three(), run);
 }
 

@@ -1,5 +1,6 @@
-//! The schedule that made other systems forget: one replica misses writes, a second is killed, the
-//! third hangs, and the first one wakes. It must not lead: it lacks what was acknowledged.
+//! A fault sequence that has lost data in other systems: one replica misses writes, the second is
+//! killed, the third hangs, and the first resumes. It lacks acknowledged records, so it must not
+//! lead.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use trimaran_tests::workload::{Workload, WorkloadPlan};
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The one that misses writes, the one that is killed, the one that hangs.
-const BEHIND: u32 = 1;
+const LAGGING: u32 = 1;
 const KILLED: u32 = 2;
 const HUNG: u32 = 3;
 
@@ -25,8 +26,8 @@ fn a_replica_that_missed_acknowledged_writes_never_leads() {
 async fn run(cluster: &mut Cluster) -> Result<()> {
     let mut workload = Workload::start(cluster, WorkloadPlan::new("schedule")).await?;
     let (admin, topic) = (workload.admin(), workload.topic().to_owned());
-    cluster.node_mut(NodeName::Broker(BEHIND))?.pause()?;
-    admin.wait_for_isr_without(&topic, BEHIND, TIMEOUT).await?;
+    cluster.node_mut(NodeName::Broker(LAGGING))?.pause()?;
+    admin.wait_for_isr_without(&topic, LAGGING, TIMEOUT).await?;
     // These are the writes that it lacks.
     workload.wait_for_progress(20).await?;
 
@@ -35,12 +36,12 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         .wait_for_broker(KILLED, BrokerState::Fenced, TIMEOUT)
         .await?;
     cluster.node_mut(NodeName::Broker(HUNG))?.pause()?;
-    cluster.node_mut(NodeName::Broker(BEHIND))?.resume()?;
+    cluster.node_mut(NodeName::Broker(LAGGING))?.resume()?;
     admin
         .wait_for_broker(HUNG, BrokerState::Fenced, TIMEOUT)
         .await?;
     admin
-        .wait_for_broker(BEHIND, BrokerState::Active, TIMEOUT)
+        .wait_for_broker(LAGGING, BrokerState::Active, TIMEOUT)
         .await?;
     does_not_lead(&admin, &topic).await?;
     cluster.restart(NodeName::Broker(KILLED)).await?;
@@ -58,7 +59,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
 /// While the replica is in no ISR, it leads nothing.
 async fn does_not_lead(admin: &Admin, topic: &str) -> Result<()> {
     for partition in admin.topic(topic).await?.partitions {
-        let leads = partition.leader.is_some_and(|leader| leader.0 == BEHIND);
+        let leads = partition.leader.is_some_and(|leader| leader.0 == LAGGING);
         let in_sync_by_right = partition.isr.len() > 1;
         ensure!(
             !leads || in_sync_by_right,

@@ -1,4 +1,5 @@
-//! SIGSTOP to a node of each role: it hangs with its connections open, so only silence gives it away.
+//! Sends SIGSTOP to a node of each role. Its connections stay open, so only a timeout can detect
+//! it.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const TOPIC: &str = "hang";
 
 #[test]
-fn brokers_that_hung_leave_the_isr_and_come_back_into_it_with_every_record() {
+fn paused_brokers_leave_and_rejoin_the_isr_without_data_loss() {
     let spec = ClusterSpec::three_and_three().short_sessions();
     scenario(&spec, async |cluster: &mut Cluster| {
         let mut workload = Workload::start(cluster, WorkloadPlan::new(TOPIC)).await?;
@@ -22,7 +23,7 @@ fn brokers_that_hung_leave_the_isr_and_come_back_into_it_with_every_record() {
             let partition = admin.partition(TOPIC, 0).await?;
             let mut replicas = partition.replicas.iter();
             let of_role = replicas.find(|it| (Some(**it) == partition.leader) == is_leader);
-            let hung = of_role.context("nobody has this role")?.0;
+            let hung = of_role.context("no replica has this role")?.0;
             hang_broker(cluster, &mut workload, hung).await?;
             let after = admin.partition(TOPIC, 0).await?;
             ensure!(
@@ -30,12 +31,12 @@ fn brokers_that_hung_leave_the_isr_and_come_back_into_it_with_every_record() {
                 "{after:?}"
             );
         }
-        end(cluster, workload).await
+        finish_and_verify(cluster, workload).await
     });
 }
 
 #[test]
-fn controllers_that_hung_keep_nobody_from_writing() {
+fn paused_controllers_do_not_block_writes() {
     scenario(
         &ClusterSpec::three_and_three(),
         async |cluster: &mut Cluster| {
@@ -50,18 +51,18 @@ fn controllers_that_hung_keep_nobody_from_writing() {
                 workload.wait_for_progress(50).await?;
                 let next = admin.active_controller_other_than(hung, TIMEOUT).await?;
                 create_one(&admin, &format!("without-{hung}")).await?;
-                sleep_until(began + length()).await;
+                sleep_until(began + pause_duration()).await;
                 cluster.node_mut(name)?.resume()?;
                 workload.wait_for_progress(20).await?;
                 ensure!(next != hung, "{hung} hung and was active");
             }
-            end(cluster, workload).await
+            finish_and_verify(cluster, workload).await
         },
     );
 }
 
 /// How long a node hangs.
-fn length() -> Duration {
+fn pause_duration() -> Duration {
     Duration::from_secs(if is_long_run() { 10 } else { 4 })
 }
 
@@ -73,7 +74,7 @@ async fn hang_broker(cluster: &mut Cluster, workload: &mut Workload, hung: u32) 
     let fenced = admin.wait_for_broker(hung, BrokerState::Fenced, TIMEOUT);
     fenced.await?;
     workload.wait_for_progress(50).await?;
-    sleep_until(began + length()).await;
+    sleep_until(began + pause_duration()).await;
 
     cluster.node_mut(NodeName::Broker(hung))?.resume()?;
     admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
@@ -86,16 +87,16 @@ async fn hang_broker(cluster: &mut Cluster, workload: &mut Workload, hung: u32) 
 async fn create_one(admin: &Admin, topic: &str) -> Result<()> {
     trimaran_tests::until(&format!("{topic} to be created"), TIMEOUT, async || {
         let cluster = admin.cluster_id().await?;
-        let answer = admin.try_create(&cluster, topic, 1, 3, &[]).await?;
-        // An earlier try may have done it without an answer.
-        Ok([201, 400, 409].contains(&answer.status).then_some(()))
+        let response = admin.try_create(&cluster, topic, 1, 3, &[]).await?;
+        // An earlier attempt may have succeeded although its response was lost.
+        Ok([201, 400, 409].contains(&response.status).then_some(()))
     })
     .await?;
     admin.topic(topic).await?;
     Ok(())
 }
 
-async fn end(cluster: &Cluster, workload: Workload) -> Result<()> {
+async fn finish_and_verify(cluster: &Cluster, workload: Workload) -> Result<()> {
     let (verdict, _) = workload.finish().await?;
     ensure!(verdict.acked > 0, "{verdict}");
     let brokers = [1, 2, 3].map(NodeName::Broker);

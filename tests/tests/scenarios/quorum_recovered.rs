@@ -1,5 +1,5 @@
-//! Two of three controllers are gone for good. A person goes on with the third: clients lose nothing, the
-//! cluster takes changes again, and new controllers make it a quorum.
+//! Two of three controllers are lost permanently and an operator recovers the quorum from the
+//! third. No records are lost, metadata changes work again, and new controllers can join.
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -14,29 +14,29 @@ use trimaran_tests::workload::{Workload, WorkloadPlan};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const TOPIC: &str = "kept";
-const LEFT: NodeName = NodeName::Controller(3);
+const SURVIVOR: NodeName = NodeName::Controller(3);
 
 #[test]
-fn one_controller_that_is_left_becomes_a_quorum_again() {
+fn quorum_is_recovered_from_one_controller() {
     scenario(&ClusterSpec::three_and_three().storage(Storage::Disk), run);
 }
 
 #[test]
-fn brokers_that_know_more_than_the_recovered_quorum_are_named() {
+fn health_reports_brokers_ahead_of_the_recovered_quorum() {
     let spec = ClusterSpec::three_and_three().storage(Storage::Disk);
-    scenario(&spec, run_behind);
+    scenario(&spec, run_with_stale_survivor);
 }
 
 /// The controller that is left lacks the last change, which the brokers have.
-async fn run_behind(cluster: &mut Cluster) -> Result<()> {
+async fn run_with_stale_survivor(cluster: &mut Cluster) -> Result<()> {
     let admin = Admin::new(Rest::new(
         cluster.http().clone(),
         cluster.broker_addresses(),
         1,
     )?);
     admin.create_topic("known", 1, 3, &[]).await?;
-    follower_has_all(cluster, &admin).await?;
-    cluster.node_mut(LEFT)?.terminate(TIMEOUT).await?;
+    wait_for_survivor_to_catch_up(cluster, &admin).await?;
+    cluster.node_mut(SURVIVOR)?.terminate(TIMEOUT).await?;
     for missed in 0..5 {
         let topic = format!("missed-{missed}");
         admin.create_topic(&topic, 1, 3, &[]).await?;
@@ -46,22 +46,22 @@ async fn run_behind(cluster: &mut Cluster) -> Result<()> {
         node.kill()?;
         node.wipe()?;
     }
-    let folder = cluster.node(LEFT)?.data_path().to_owned();
+    let folder = cluster.node(SURVIVOR)?.data_path().to_owned();
     let done = recover(&folder, &["--yes"])?;
     ensure!(done.status.success(), "{done:?}");
-    cluster.restart(LEFT).await?;
+    cluster.restart(SURVIVOR).await?;
 
-    let told = until("health to name the brokers", TIMEOUT, async || {
-        let (code, told) = health(cluster)?;
-        let names_all = told.matches("does not follow the controllers").count() == 3;
-        Ok(names_all.then_some((code, told)))
+    let output = until("health to name the brokers", TIMEOUT, async || {
+        let (code, output) = health(cluster)?;
+        let names_all = output.matches("does not follow the controllers").count() == 3;
+        Ok(names_all.then_some((code, output)))
     });
-    let (code, told) = told.await?;
+    let (code, output) = output.await?;
     ensure!(
         code == Some(2),
-        "nobody follows, and it exits with {code:?}"
+        "no broker follows the controllers, but the exit code is {code:?}"
     );
-    ensure!(told.contains("try: systemctl restart"), "{told}");
+    ensure!(output.contains("try: systemctl restart"), "{output}");
     for broker in [1, 2, 3].map(NodeName::Broker) {
         cluster.kill(broker)?;
         cluster.restart(broker).await?;
@@ -72,37 +72,37 @@ async fn run_behind(cluster: &mut Cluster) -> Result<()> {
     .await
 }
 
-/// The exit code and the words of `trimaran health`.
+/// Returns the exit code and output of `trimaran health`.
 fn health(cluster: &Cluster) -> Result<(Option<i32>, String)> {
     let mut command = Command::new(find_binary("trimaran")?);
     let servers = cluster.broker_addresses().join(",");
     command.args(["health", "--server", &servers]);
     let done = command.stdin(Stdio::null()).output()?;
-    let told = String::from_utf8_lossy(&done.stdout).into_owned();
-    Ok((done.status.code(), told))
+    let output = String::from_utf8_lossy(&done.stdout).into_owned();
+    Ok((done.status.code(), output))
 }
 
 async fn run(cluster: &mut Cluster) -> Result<()> {
     let mut workload = Workload::start(cluster, WorkloadPlan::new(TOPIC)).await?;
     let admin = workload.admin();
     admin.create_topic("before", 1, 3, &[]).await?;
-    follower_has_all(cluster, &admin).await?;
+    wait_for_survivor_to_catch_up(cluster, &admin).await?;
     for lost in [1, 2].map(NodeName::Controller) {
         let node = cluster.node_mut(lost)?;
         node.kill()?;
         node.wipe()?;
     }
-    let folder = cluster.node(LEFT)?.data_path().to_owned();
+    let folder = cluster.node(SURVIVOR)?.data_path().to_owned();
     let while_it_runs = recover(&folder, &["--yes"])?;
     ensure!(
         !while_it_runs.status.success(),
         "it runs: {while_it_runs:?}"
     );
-    cluster.node_mut(LEFT)?.terminate(TIMEOUT).await?;
+    cluster.node_mut(SURVIVOR)?.terminate(TIMEOUT).await?;
 
-    let told = recover(&folder, &["--dry-run"])?;
-    let text = String::from_utf8_lossy(&told.stdout).into_owned();
-    ensure!(told.status.success(), "{told:?}");
+    let output = recover(&folder, &["--dry-run"])?;
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    ensure!(output.status.success(), "{output:?}");
     for part in [
         "Controller 3",
         "2@127.0.0.1",
@@ -121,25 +121,25 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         "nothing is lost any more: {again:?}"
     );
 
-    cluster.restart(LEFT).await?;
-    takes_changes(cluster, &mut workload, &admin).await?;
+    cluster.restart(SURVIVOR).await?;
+    check_accepts_changes(cluster, &mut workload, &admin).await?;
     for new in [1, 2] {
         join(cluster, &admin, new).await?;
     }
     // The one that was left is not needed any more.
-    cluster.kill(LEFT)?;
+    cluster.kill(SURVIVOR)?;
     let another = admin.active_controller_other_than(3, TIMEOUT).await?;
     ensure!(another < 3, "led by {another}");
     admin.create_topic("after", 1, 3, &[]).await?;
     workload.wait_for_progress(20).await?;
-    cluster.restart(LEFT).await?;
+    cluster.restart(SURVIVOR).await?;
     workload.finish().await?;
     Ok(())
 }
 
 /// The third controller has every change, so that nothing has to be lost here.
-async fn follower_has_all(cluster: &Cluster, admin: &Admin) -> Result<()> {
-    let url = format!("http://{}/v1/quorum", cluster.node(LEFT)?.address());
+async fn wait_for_survivor_to_catch_up(cluster: &Cluster, admin: &Admin) -> Result<()> {
+    let url = format!("http://{}/v1/quorum", cluster.node(SURVIVOR)?.address());
     until("controller 3 to have all", TIMEOUT, async || {
         let own = cluster.http().get(&url).send().await?.bytes().await?;
         let own: trimaran_api::controller::QuorumStatus = serde_json::from_slice(&own)?;
@@ -149,7 +149,7 @@ async fn follower_has_all(cluster: &Cluster, admin: &Admin) -> Result<()> {
     .await
 }
 
-async fn takes_changes(
+async fn check_accepts_changes(
     cluster: &mut Cluster,
     workload: &mut Workload,
     admin: &Admin,
@@ -158,7 +158,7 @@ async fn takes_changes(
         Ok((admin.active_controller().await? == 3).then_some(()))
     })
     .await?;
-    // They follow it as they are: nothing was lost that they know.
+    // The brokers need no restart, because no metadata that they had applied was lost.
     for broker in [1, 2, 3].map(NodeName::Broker) {
         cluster.wait_until_node_ready(broker, TIMEOUT).await?;
     }

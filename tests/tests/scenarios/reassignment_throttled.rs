@@ -1,5 +1,5 @@
-//! A move is slowed down. It takes its time, and replicas that are in sync stay as quick as before, though
-//! the same broker fetches both from the same leader.
+//! A throttle slows a reassignment but not the in-sync replicas, even when one broker fetches both
+//! from the same leader.
 
 use std::time::Duration;
 
@@ -16,19 +16,19 @@ const BUSY: &str = "busy";
 const BYTES_PER_SECOND: usize = 102_400;
 const RECORD_BYTES: usize = 300_000;
 
-/// So much takes the throttled replica 44 s.
+/// Replicating these takes 44 s at the throttled rate.
 const MOVED_RECORDS: usize = 15;
 
-/// So much would take it 18 s.
+/// Replicating these would take 18 s at the throttled rate.
 const BUSY_RECORDS: usize = 6;
 
 #[test]
-fn the_throttle_of_who_takes_never_holds_back_replicas_that_are_in_sync() {
+fn follower_throttle_does_not_slow_in_sync_replicas() {
     throttled_by("follower.replication.throttled.rate");
 }
 
 #[test]
-fn the_throttle_of_who_gives_never_holds_back_replicas_that_are_in_sync() {
+fn leader_throttle_does_not_slow_in_sync_replicas() {
     throttled_by("leader.replication.throttled.rate");
 }
 
@@ -96,10 +96,10 @@ async fn fill(rest: &Rest, topic: &str, records: usize) -> Result<()> {
     let record = json!({ "records": [{ "value": "A".repeat(RECORD_BYTES / 3 * 4) }] });
     for _ in 0..records {
         let path = format!("/topics/{topic}/partitions/0");
-        let answer = rest.post(&path, &record).await?;
+        let response = rest.post(&path, &record).await?;
         ensure!(
-            answer.status == 200 && answer.body["offsets"][0]["offset"].is_i64(),
-            "{answer}"
+            response.status == 200 && response.body["offsets"][0]["offset"].is_i64(),
+            "{response}"
         );
     }
     Ok(())

@@ -16,7 +16,7 @@ fn a_partition_moves_to_a_new_broker_and_nothing_is_lost() {
 }
 
 #[test]
-fn brokers_that_die_while_they_give_or_receive_change_nothing_for_clients() {
+fn reassignment_survives_source_and_target_failures() {
     scenario(&ClusterSpec::new(3, 4), deaths);
 }
 
@@ -60,12 +60,12 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         .wait_for_replicas(TOPIC, partition, &to, TIMEOUT)
         .await?;
     workload.wait_for_progress(20).await?;
-    // A record said that it goes, so its files went.
+    // The reassignment removed the old replica, so its files must be deleted.
     let old = NodeName::Broker(leader);
     let gone = format!("the old replica on {old} to be deleted");
     trimaran_tests::until(&gone, TIMEOUT, async || {
         Ok(cluster
-            .replica_folder(old, TOPIC, partition)
+            .replica_dir(old, TOPIC, partition)
             .is_err()
             .then_some(()))
     })
@@ -80,19 +80,19 @@ async fn deaths(cluster: &mut Cluster) -> Result<()> {
     let mut workload = Workload::start(cluster, plan).await?;
     let admin = workload.admin();
     let ([leader, second, third], new) = hosts(&admin.partition(TOPIC, 0).await?)?;
-    // The one that is to receive is dead before it has all.
+    // The target broker dies before it catches up.
     let receiver = NodeName::Broker(new);
     cluster.node_mut(receiver)?.pause()?;
-    // The move is not asked of the broker that hangs.
+    // Do not send the reassignment request to the paused broker.
     let hung = cluster.node(receiver)?.address();
-    admin.rest().was_silent(hung);
+    admin.rest().mark_unresponsive(hung);
     let to = [new, second, third];
     admin.reassign(TOPIC, 0, &to).await?;
     cluster.kill(receiver)?;
     workload.wait_for_progress(20).await?;
     let still = admin.partition(TOPIC, 0).await?;
     ensure!(still.leader.is_some_and(|it| it.0 == leader), "{still:?}");
-    // The one that gives dies, too: another one goes on giving.
+    // The source broker dies too, and the next leader continues the replication.
     cluster.kill(NodeName::Broker(leader))?;
     workload.wait_for_progress(20).await?;
     cluster.restart(receiver).await?;

@@ -1,4 +1,5 @@
-//! SIGTERM to one node after the other: leaders move first, nobody notices, every exit is clean.
+//! Sends SIGTERM to each node in turn. Leadership moves first, no records are lost, and every node
+//! exits cleanly.
 
 use std::time::Duration;
 
@@ -10,16 +11,16 @@ use trimaran_tests::workload::{Workload, WorkloadPlan};
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
-fn a_rolling_restart_of_every_node_loses_nothing_and_every_node_ends_with_success() {
+fn rolling_restart_loses_nothing_and_exits_cleanly() {
     scenario(&ClusterSpec::three_and_three(), run);
 }
 
 #[test]
 fn a_rolling_restart_of_the_brokers_leaves_no_append_in_doubt() {
-    scenario(&ClusterSpec::three_and_three(), without_a_doubt);
+    scenario(&ClusterSpec::three_and_three(), restart_brokers_and_check_outcomes);
 }
 
-async fn without_a_doubt(cluster: &mut Cluster) -> Result<()> {
+async fn restart_brokers_and_check_outcomes(cluster: &mut Cluster) -> Result<()> {
     let mut workload = Workload::start(cluster, WorkloadPlan::new("doubt")).await?;
     let admin = workload.admin();
     for round in 0..2 {
@@ -35,12 +36,12 @@ async fn without_a_doubt(cluster: &mut Cluster) -> Result<()> {
         }
     }
     let (verdict, history) = workload.finish().await?;
-    // A connection that closes while a request is on its way leaves its client without an answer;
-    // no server can help that. What was answered must say what became of it.
-    let answered = history.attempts.iter().find(|attempt| {
-        matches!(&attempt.outcome, AttemptOutcome::Unknown(why) if !why.starts_with("no answer"))
+    // A connection that closes with a request in flight unavoidably leaves the outcome unknown.
+    // Every response, however, must report a definite outcome.
+    let ambiguous = history.attempts.iter().find(|attempt| {
+        matches!(&attempt.outcome, AttemptOutcome::Unknown(why) if !why.starts_with("no response"))
     });
-    ensure!(answered.is_none(), "in doubt: {answered:?}, {verdict}");
+    ensure!(ambiguous.is_none(), "in doubt: {ambiguous:?}, {verdict}");
     cluster.stop_all().await
 }
 

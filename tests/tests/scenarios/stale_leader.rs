@@ -1,10 +1,10 @@
-//! SIGSTOP to a leader, and the first questions that it is asked when it wakes: the end that it tells
-//! never lies behind what was acknowledged meanwhile.
+//! Pauses a leader and queries it as soon as it resumes. It must never report an end offset below
+//! what was acknowledged meanwhile.
 
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use trimaran_tests::client::{ProduceRequest, RecordFate, Rest};
+use trimaran_tests::client::{ProduceRequest, RecordOutcome, Rest};
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 use trimaran_tests::history::ValueId;
 use trimaran_tests::until;
@@ -13,10 +13,10 @@ use trimaran_types::PartitionIndex;
 const TIMEOUT: Duration = Duration::from_secs(60);
 const TOPIC: &str = "stale";
 const ROUNDS: u64 = 3;
-const QUESTIONS: usize = 50;
+const QUERIES: usize = 50;
 
 #[test]
-fn a_leader_that_was_paused_tells_no_end_that_readers_have_passed() {
+fn resumed_leader_never_reports_a_stale_end_offset() {
     scenario(&ClusterSpec::three_and_three().short_sessions(), run);
 }
 
@@ -31,8 +31,8 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         let paused = cluster.node(name)?.address().to_owned();
         let own = Rest::new(cluster.http().clone(), vec![paused.clone()], 1)?;
         ensure!(
-            end_of(&own).await? == Some(end),
-            "{leader} tells another end"
+            query_end_offset(&own).await? == Some(end),
+            "broker {leader} reports a different end offset"
         );
         cluster.node_mut(name)?.pause()?;
         let mut others = cluster.broker_addresses();
@@ -42,11 +42,12 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
             end = append(&others, round * 10 + number + 1).await? + 1;
         }
         cluster.node_mut(name)?.resume()?;
-        for _ in 0..QUESTIONS {
-            let told = end_of(&own).await?;
+        for _ in 0..QUERIES {
+            let reported = query_end_offset(&own).await?;
             ensure!(
-                told.is_none_or(|told| told == end),
-                "broker {leader} tells the end {told:?}, and {end} were acknowledged"
+                reported.is_none_or(|reported| reported == end),
+                "broker {leader} reports end offset {reported:?}, but {end} records were \
+                 acknowledged"
             );
         }
         admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
@@ -54,11 +55,11 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-/// The end that is told; `None` for a refusal.
-async fn end_of(rest: &Rest) -> Result<Option<i64>> {
+/// Returns the end offset, or `None` if the request is rejected.
+async fn query_end_offset(rest: &Rest) -> Result<Option<i64>> {
     let path = format!("/topics/{TOPIC}/partitions/0/offsets");
-    let answer = rest.get(&path).await?;
-    Ok(answer
+    let response = rest.get(&path).await?;
+    Ok(response
         .body
         .get("end_offset")
         .and_then(serde_json::Value::as_i64))
@@ -78,10 +79,10 @@ async fn append(rest: &Rest, sequence: u64) -> Result<i64> {
             timeout: Duration::from_secs(10),
             keyed: false,
         };
-        let fates = request.send(rest).await;
-        Ok(fates.iter().find_map(|fate| match fate {
-            RecordFate::Acked(offset) => Some(offset.0),
-            RecordFate::Refused { .. } | RecordFate::Unknown(_) => None,
+        let outcomes = request.send(rest).await;
+        Ok(outcomes.iter().find_map(|fate| match fate {
+            RecordOutcome::Acked(offset) => Some(offset.0),
+            RecordOutcome::Rejected { .. } | RecordOutcome::Unknown(_) => None,
         }))
     })
     .await

@@ -1,5 +1,5 @@
-//! Data that earlier releases stored is opened by today's programs, and nothing of it is missing:
-//! `tests/data/stored` has the archives and what was acknowledged.
+//! Checks that the current programs open data from earlier releases without loss.
+//! `tests/data/stored` holds the archives and their acknowledged records.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -20,15 +20,15 @@ const COMPACTED: &str = "compacted";
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Where an archive is unpacked, in the cluster's folder.
 const UNPACKED: &str = "stored";
-/// How many missing records an error names.
-const NAMED_MAX: usize = 5;
+/// Maximum number of missing records listed in an error.
+const REPORTED_MAX: usize = 5;
 
 /// A topic's partition.
-type Place = (String, u32);
+type TopicPartition = (String, u32);
 
 /// A record that was acknowledged; key and value in base64.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
-struct Stored {
+struct StoredRecord {
     topic: String,
     partition: u32,
     offset: i64,
@@ -79,7 +79,7 @@ fn open(format: u16, ending: &str) {
         let mut cluster = Cluster::start_on(&spec, |cluster| unpack(cluster, archive)).await?;
         let outcome = read_and_write(&mut cluster, archive, format).await;
         if outcome.is_err() {
-            cluster.keep_folder();
+            cluster.keep_directory();
         }
         outcome.with_context(|| cluster.report())
     });
@@ -88,21 +88,21 @@ fn open(format: u16, ending: &str) {
 async fn read_and_write(cluster: &mut Cluster, archive: &str, format: u16) -> Result<()> {
     let rest = Rest::new(cluster.http().clone(), cluster.broker_addresses(), 1)?;
     let mut missing = Vec::new();
-    for (place, expected) in &expected(cluster)? {
+    for (topic_partition, expected) in &expected(cluster)? {
         let end = expected.last().map_or(0, |record| record.offset + 1);
-        let (topic, partition) = place;
+        let (topic, partition) = topic_partition;
         let what = format!("{topic}-{partition} to be readable up to {end}");
-        let found = until(&what, TIMEOUT, async || read(&rest, place, end).await).await?;
+        let found = until(&what, TIMEOUT, async || read(&rest, topic_partition, end).await).await?;
         missing.extend(differences(expected, &found));
         let what = format!("a new record in {topic}-{partition}");
-        until(&what, TIMEOUT, async || append(&rest, place, end).await).await?;
+        until(&what, TIMEOUT, async || append(&rest, topic_partition, end).await).await?;
     }
-    let named = &missing[..missing.len().min(NAMED_MAX)];
+    let reported = &missing[..missing.len().min(REPORTED_MAX)];
     ensure!(
         missing.is_empty(),
         "{} records of {archive} are missing or changed:\n  {}",
         missing.len(),
-        named.join("\n  ")
+        reported.join("\n  ")
     );
     if format >= 2 {
         check_state(cluster).await?;
@@ -199,13 +199,13 @@ fn unpack(cluster: &Cluster, archive: &str) -> Result<()> {
 }
 
 /// The expected records of each partition, in the order of their offsets.
-fn expected(cluster: &Cluster) -> Result<BTreeMap<Place, Vec<Stored>>> {
+fn expected(cluster: &Cluster) -> Result<BTreeMap<TopicPartition, Vec<StoredRecord>>> {
     let text = std::fs::read_to_string(cluster.path().join(UNPACKED).join("expected.ndjson"))?;
-    let mut expected: BTreeMap<Place, Vec<Stored>> = BTreeMap::new();
+    let mut expected: BTreeMap<TopicPartition, Vec<StoredRecord>> = BTreeMap::new();
     for line in text.lines() {
-        let record: Stored = serde_json::from_str(line).with_context(|| line.to_owned())?;
-        let place = (record.topic.clone(), record.partition);
-        expected.entry(place).or_default().push(record);
+        let record: StoredRecord = serde_json::from_str(line).with_context(|| line.to_owned())?;
+        let topic_partition = (record.topic.clone(), record.partition);
+        expected.entry(topic_partition).or_default().push(record);
     }
     ensure!(!expected.is_empty(), "the archive expects nothing");
     Ok(expected)
@@ -218,9 +218,9 @@ fn archives() -> PathBuf {
 /// Every record of a partition below `end`; none while it is not readable that far.
 async fn read(
     rest: &Rest,
-    (topic, partition): &Place,
+    (topic, partition): &TopicPartition,
     end: i64,
-) -> Result<Option<BTreeMap<i64, Stored>>> {
+) -> Result<Option<BTreeMap<i64, StoredRecord>>> {
     let bounds = end_offset(rest, rest.any_broker(), topic, PartitionIndex(*partition)).await?;
     ensure!(bounds.end_offset >= Offset(end), "{bounds:?}");
     let mut found = BTreeMap::new();
@@ -228,7 +228,7 @@ async fn read(
     while position < end {
         let query = format!("offset={position}&timeout=0&max_bytes=4000000");
         let path = format!("/topics/{topic}/partitions/{partition}/records?{query}");
-        let records: Vec<Stored> = rest.get(&path).await?.success()?;
+        let records: Vec<StoredRecord> = rest.get(&path).await?.success()?;
         let Some(last) = records.last() else { break };
         position = last.offset + 1;
         found.extend(records.into_iter().map(|record| (record.offset, record)));
@@ -236,13 +236,13 @@ async fn read(
     Ok(Some(found))
 }
 
-/// What is expected and not found as it was, in words.
-fn differences(expected: &[Stored], found: &BTreeMap<i64, Stored>) -> Vec<String> {
+/// Describes each expected record that is missing or changed.
+fn differences(expected: &[StoredRecord], found: &BTreeMap<i64, StoredRecord>) -> Vec<String> {
     let newest: BTreeMap<&Option<String>, i64> = expected
         .iter()
         .map(|record| (&record.key, record.offset))
         .collect();
-    let difference = |record: &Stored| match found.get(&record.offset) {
+    let difference = |record: &StoredRecord| match found.get(&record.offset) {
         Some(same) if same == record => None,
         Some(other) => Some(format!("{record:?} is now {other:?}")),
         None if record.topic == COMPACTED && newest[&record.key] != record.offset => None,
@@ -251,14 +251,14 @@ fn differences(expected: &[Stored], found: &BTreeMap<i64, Stored>) -> Vec<String
     expected.iter().filter_map(difference).collect()
 }
 
-/// The old log goes on: a new record gets an offset behind the old ones.
-async fn append(rest: &Rest, (topic, partition): &Place, end: i64) -> Result<Option<()>> {
+/// Checks that a new record gets an offset after the old records.
+async fn append(rest: &Rest, (topic, partition): &TopicPartition, end: i64) -> Result<Option<()>> {
     let path = format!("/topics/{topic}/partitions/{partition}");
     let body = json!({ "records": [{ "key": "bmV3", "value": "bmV3" }] });
-    let answer = rest.post(&path, &body).await?;
-    let offset = answer.body.pointer("/offsets/0/offset");
-    // What was written and never acknowledged may lie between.
-    let is_behind = offset.and_then(Value::as_i64) >= Some(end);
-    ensure!(answer.is_success() && is_behind, "{answer}");
+    let response = rest.post(&path, &body).await?;
+    let offset = response.body.pointer("/offsets/0/offset");
+    // Unacknowledged records may lie in between.
+    let is_after_old_records = offset.and_then(Value::as_i64) >= Some(end);
+    ensure!(response.is_success() && is_after_old_records, "{response}");
     Ok(Some(()))
 }

@@ -36,8 +36,8 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let alter = format!("{base}:alter");
     let entry = |name: &str, value: &str| json!({ "name": name, "value": value });
     let wrong = json!({ "data": [entry("retention.ms", "5"), entry("segment.ms", "0")] });
-    let refused = rest.post(&alter, &wrong).await?;
-    ensure!(refused.error_code() == Some(40002), "{refused}");
+    let rejected = rest.post(&alter, &wrong).await?;
+    ensure!(rejected.error_code() == Some(40002), "{rejected}");
     let checked = json!({ "data": [entry("retention.ms", "5")], "validate_only": true });
     ensure!(rest.post(&alter, &checked).await?.status == 204);
     let week = json!("604800000");
@@ -63,12 +63,13 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     expect(&rest, &base, "retention.ms", week, "DEFAULT_CONFIG").await
 }
 
-/// The answer to a change comes when the broker that answered knows of it.
+/// Checks a setting's value and source. No wait is needed, because a broker applies a change before
+/// it responds.
 async fn expect(rest: &Rest, base: &str, name: &str, value: Value, source: &str) -> Result<()> {
-    let answer = rest.get(&format!("{base}/{name}")).await?;
+    let response = rest.get(&format!("{base}/{name}")).await?;
     ensure!(
-        answer.body["value"] == value && answer.body["source"] == source,
-        "{name} should be {value} from {source}: {answer}"
+        response.body["value"] == value && response.body["source"] == source,
+        "{name} should be {value} from {source}: {response}"
     );
     Ok(())
 }
@@ -93,7 +94,7 @@ async fn deletion_is_rejected(cluster: &mut Cluster) -> Result<()> {
     let request = DeleteTopicsRequest::default().with_topic_names(names);
     // TOPIC_DELETION_DISABLED came with version 3; older versions get INVALID_REQUEST.
     for (version, expected) in [(2, 42), (3, 73), (5, 73)] {
-        let response = kafka.ask(version, &request).await?;
+        let response = kafka.call(version, &request).await?;
         ensure!(response.responses[0].error_code == expected, "{response:?}");
     }
     let response = admin.try_delete(&admin.cluster_id().await?, TOPIC).await?;
@@ -240,7 +241,7 @@ async fn describe(
         .with_resource_name(StrBytes::from_string(name.to_owned()))
         .with_configuration_keys(None);
     let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
-    let response = kafka.ask(4, &request).await?;
+    let response = kafka.call(4, &request).await?;
     let configs = response.results.iter().flat_map(|result| &result.configs);
     let values = configs.map(|it| (it.name.to_string(), it.value.as_deref().map(str::to_owned)));
     Ok(values.collect())

@@ -67,7 +67,7 @@ impl Producer {
             .with_producer_id(self.id.into())
             .with_producer_epoch(self.epoch);
         let initialized = until("a producer epoch", TIMEOUT, async || {
-            let response = self.connect().await?.1.ask(4, &request).await?;
+            let response = self.connect().await?.1.call(4, &request).await?;
             check(response.error_code)?;
             Ok(Some((response.producer_id.0, response.producer_epoch)))
         });
@@ -86,7 +86,7 @@ impl Producer {
             .with_v3_and_below_producer_epoch(self.epoch)
             .with_v3_and_below_topics(vec![topic]);
         until("the start of a transaction", TIMEOUT, async || {
-            let response = coordinator.ask(1, &request).await?;
+            let response = coordinator.call(1, &request).await?;
             let topic = &response.results_by_topic_v3_and_below[0];
             check(topic.results_by_partition[0].partition_error_code)
         })
@@ -115,7 +115,7 @@ impl Producer {
         self.next_sequence += 1;
         until("an acknowledgement", TIMEOUT, async || {
             let (_, mut leader) = KafkaConnection::to_leader(&self.servers, TOPIC, 0).await?;
-            let response = leader.ask(7, &request).await?;
+            let response = leader.call(7, &request).await?;
             check(response.responses[0].partition_responses[0].error_code)
         })
         .await
@@ -128,7 +128,7 @@ impl Producer {
             .with_producer_id(self.id.into())
             .with_producer_epoch(self.epoch)
             .with_committed(commit);
-        Ok(coordinator.ask(1, &request).await?.error_code)
+        Ok(coordinator.call(1, &request).await?.error_code)
     }
 
     async fn end(&self, coordinator: &mut KafkaConnection, commit: bool) -> Result<()> {

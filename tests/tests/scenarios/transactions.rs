@@ -1,5 +1,5 @@
-//! Transactions while brokers and controllers die: producers read, write and commit together, and whoever reads
-//! committed records sees each of them once. One does it as KIP-890 has it, one as before.
+//! Transactions while brokers and controllers are killed: `read_committed` consumers must see each
+//! committed record exactly once. One producer uses KIP-890 and the other uses the older protocol.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -30,19 +30,19 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 const TOPIC: &str = "copied";
 const PARTITIONS: i64 = 3;
 /// Values of one transaction.
-const AT_ONCE: i64 = 6;
+const VALUES_PER_TRANSACTION: i64 = 6;
 
 #[test]
-fn transactions_count_once_whoever_dies() {
+fn transactions_are_exactly_once_despite_node_failures() {
     scenario(&ClusterSpec::three_and_three(), async |cluster| {
         let (_, admin) = cluster.clients()?;
-        // Its records are as old as they say.
+        // The records have old timestamps, so disable retention.
         let forever = [("retention.ms", "-1")];
         admin.create_topic(TOPIC, 3, 3, &forever).await?;
         copy_while_brokers_die(cluster).await?;
         commands_read_what_was_committed(cluster).await?;
-        a_zombie_is_fenced(cluster).await?;
-        a_transaction_times_out(cluster).await
+        check_zombie_fencing(cluster).await?;
+        check_transaction_timeout(cluster).await
     });
 }
 
@@ -50,56 +50,57 @@ fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-fn accepted(code: i16) -> Result<()> {
-    ensure!(code == 0, "refused with {code}");
+fn ensure_no_error(code: i16) -> Result<()> {
+    ensure!(code == 0, "rejected with error code {code}");
     Ok(())
 }
 
-fn refused_with<T>(answer: Result<T>, code: &str) -> Result<()> {
-    let refusal = answer.err().context("it was not refused")?;
-    ensure!(refusal.to_string().ends_with(code), "{refusal}");
+fn ensure_error_code<T>(result: Result<T>, code: &str) -> Result<()> {
+    let error = result.err().context("the request was not rejected")?;
+    ensure!(error.to_string().ends_with(code), "{error}");
     Ok(())
 }
 
 /// Producer id and epoch.
 type Identity = (i64, i16);
 
-/// Writes value after value, and commits as a group how far it has come.
-struct Copier {
+/// Produces consecutive values and commits its position as a group offset in the same transaction.
+struct TransactionalProducer {
     servers: String,
     name: &'static str,
     /// Whether each transaction has an epoch of its own.
-    is_new: bool,
+    uses_kip_890: bool,
     timeout_ms: i32,
-    me: Option<Identity>,
+    identity: Option<Identity>,
     sequences: BTreeMap<i64, i32>,
     position: i64,
-    turns: u32,
+    transaction_count: u32,
 }
 
-impl Copier {
-    fn new(cluster: &Cluster, name: &'static str, is_new: bool) -> Self {
+impl TransactionalProducer {
+    fn new(cluster: &Cluster, name: &'static str, uses_kip_890: bool) -> Self {
         Self {
             servers: cluster.bootstrap_servers(),
             name,
-            is_new,
+            uses_kip_890,
             timeout_ms: 60_000,
-            me: None,
+            identity: None,
             sequences: BTreeMap::new(),
             position: 0,
-            turns: 0,
+            transaction_count: 0,
         }
     }
 
-    /// Goes on until it has come so far; whatever fails, it begins anew where it was committed.
-    async fn copy_until(&mut self, end: i64) -> Result<()> {
+    /// Produces until the position reaches `end`. After any failure, reinitialises from the
+    /// committed position.
+    async fn produce_until(&mut self, end: i64) -> Result<()> {
         until(self.name, TIMEOUT, async || {
-            if self.me.is_some() && self.position >= end {
+            if self.identity.is_some() && self.position >= end {
                 return Ok(Some(()));
             }
-            let done = self.turn().await;
+            let done = self.run_transaction().await;
             if done.is_err() {
-                self.me = None;
+                self.identity = None;
             }
             done.map(|()| None)
         })
@@ -111,17 +112,17 @@ impl Copier {
         Ok(found?.1)
     }
 
-    async fn begin(&mut self) -> Result<Identity> {
+    async fn initialise(&mut self) -> Result<Identity> {
         let request = InitProducerIdRequest::default()
             .with_transactional_id(Some(TransactionalId(text(self.name))))
             .with_transaction_timeout_ms(self.timeout_ms);
-        let told = self.coordinator().await?.ask(4, &request).await?;
-        accepted(told.error_code)?;
-        let me = (told.producer_id.0, told.producer_epoch);
+        let response = self.coordinator().await?.call(4, &request).await?;
+        ensure_no_error(response.error_code)?;
+        let identity = (response.producer_id.0, response.producer_epoch);
         self.sequences.clear();
         self.position = self.committed().await?;
-        self.me = Some(me);
-        Ok(me)
+        self.identity = Some(identity);
+        Ok(identity)
     }
 
     async fn committed(&self) -> Result<i64> {
@@ -133,31 +134,32 @@ impl Copier {
             .with_topics(Some(vec![topic]))
             .with_require_stable(true);
         let (_, mut group) = KafkaConnection::to_coordinator(&self.servers, self.name).await?;
-        let told = group.ask(7, &request).await?;
-        accepted(told.error_code)?;
-        let found = &told.topics[0].partitions[0];
-        accepted(found.error_code)?;
+        let response = group.call(7, &request).await?;
+        ensure_no_error(response.error_code)?;
+        let found = &response.topics[0].partitions[0];
+        ensure_no_error(found.error_code)?;
         Ok(found.committed_offset.max(0))
     }
 
-    async fn turn(&mut self) -> Result<()> {
-        // Who begins anew may find that the last turn was committed, and be at the end.
-        let Some(me) = self.me else {
-            return self.begin().await.map(drop);
+    async fn run_transaction(&mut self) -> Result<()> {
+        // Reinitialising may show that the last transaction committed, so let the caller recheck
+        // the position.
+        let Some(identity) = self.identity else {
+            return self.initialise().await.map(drop);
         };
-        let end = self.position + AT_ONCE;
-        if !self.is_new {
-            self.announce(me).await?;
+        let end = self.position + VALUES_PER_TRANSACTION;
+        if !self.uses_kip_890 {
+            self.add_to_transaction(identity).await?;
         }
         for partition in 0..PARTITIONS {
             let own = (self.position..end).filter(|value| value % PARTITIONS == partition);
-            self.write(me, partition, own.collect()).await?;
+            self.write(identity, partition, own.collect()).await?;
         }
-        self.commit_position(me, end).await?;
-        self.turns += 1;
-        let commits = !self.turns.is_multiple_of(4);
-        self.me = Some(self.end(me, commits).await?);
-        if self.is_new {
+        self.commit_position(identity, end).await?;
+        self.transaction_count += 1;
+        let commits = !self.transaction_count.is_multiple_of(4);
+        self.identity = Some(self.end(identity, commits).await?);
+        if self.uses_kip_890 {
             self.sequences.clear();
         }
         if commits {
@@ -166,34 +168,34 @@ impl Copier {
         Ok(())
     }
 
-    /// Says where it is about to write, which was needed before.
-    async fn announce(&self, me: Identity) -> Result<()> {
+    /// Adds the partitions and the group to the transaction, as required before KIP-890.
+    async fn add_to_transaction(&self, identity: Identity) -> Result<()> {
         let mut coordinator = self.coordinator().await?;
         let topic = AddPartitionsToTxnTopic::default()
             .with_name(text(TOPIC).into())
             .with_partitions(vec![0, 1, 2]);
         let request = AddPartitionsToTxnRequest::default()
             .with_v3_and_below_transactional_id(TransactionalId(text(self.name)))
-            .with_v3_and_below_producer_id(WireProducer(me.0))
-            .with_v3_and_below_producer_epoch(me.1)
+            .with_v3_and_below_producer_id(WireProducer(identity.0))
+            .with_v3_and_below_producer_epoch(identity.1)
             .with_v3_and_below_topics(vec![topic]);
-        let told = coordinator.ask(3, &request).await?;
-        for partition in &told.results_by_topic_v3_and_below[0].results_by_partition {
-            accepted(partition.partition_error_code)?;
+        let response = coordinator.call(3, &request).await?;
+        for partition in &response.results_by_topic_v3_and_below[0].results_by_partition {
+            ensure_no_error(partition.partition_error_code)?;
         }
         let request = AddOffsetsToTxnRequest::default()
             .with_transactional_id(TransactionalId(text(self.name)))
-            .with_producer_id(WireProducer(me.0))
-            .with_producer_epoch(me.1)
+            .with_producer_id(WireProducer(identity.0))
+            .with_producer_epoch(identity.1)
             .with_group_id(text(self.name).into());
-        accepted(coordinator.ask(3, &request).await?.error_code)
+        ensure_no_error(coordinator.call(3, &request).await?.error_code)
     }
 
-    async fn write(&mut self, me: Identity, partition: i64, values: Vec<i64>) -> Result<()> {
+    async fn write(&mut self, identity: Identity, partition: i64, values: Vec<i64>) -> Result<()> {
         let count = i32::try_from(values.len())?;
         let sequence = self.sequences.entry(partition).or_insert(0);
         let values = values.iter().map(|value| format!("{} {value}", self.name));
-        let records = batch(me, *sequence, values)?;
+        let records = batch(identity, *sequence, values)?;
         let data = PartitionProduceData::default()
             .with_index(i32::try_from(partition)?)
             .with_records(Some(records));
@@ -207,14 +209,14 @@ impl Copier {
             .with_topic_data(vec![topic]);
         let number = i32::try_from(partition)?;
         let (_, mut leader) = KafkaConnection::to_leader(&self.servers, TOPIC, number).await?;
-        let version = if self.is_new { 12 } else { 11 };
-        let told = leader.ask(version, &request).await?;
-        accepted(told.responses[0].partition_responses[0].error_code)?;
+        let version = if self.uses_kip_890 { 12 } else { 11 };
+        let response = leader.call(version, &request).await?;
+        ensure_no_error(response.responses[0].partition_responses[0].error_code)?;
         *sequence += count;
         Ok(())
     }
 
-    async fn commit_position(&self, me: Identity, end: i64) -> Result<()> {
+    async fn commit_position(&self, identity: Identity, end: i64) -> Result<()> {
         let offset = TxnOffsetCommitRequestPartition::default().with_committed_offset(end);
         let topic = TxnOffsetCommitRequestTopic::default()
             .with_name(text(TOPIC).into())
@@ -222,35 +224,35 @@ impl Copier {
         let request = TxnOffsetCommitRequest::default()
             .with_transactional_id(TransactionalId(text(self.name)))
             .with_group_id(text(self.name).into())
-            .with_producer_id(WireProducer(me.0))
-            .with_producer_epoch(me.1)
+            .with_producer_id(WireProducer(identity.0))
+            .with_producer_epoch(identity.1)
             .with_topics(vec![topic]);
         let (_, mut group) = KafkaConnection::to_coordinator(&self.servers, self.name).await?;
-        let told = group.ask(if self.is_new { 5 } else { 3 }, &request).await?;
-        accepted(told.topics[0].partitions[0].error_code)
+        let response = group.call(if self.uses_kip_890 { 5 } else { 3 }, &request).await?;
+        ensure_no_error(response.topics[0].partitions[0].error_code)
     }
 
-    /// The identity to go on with.
-    async fn end(&self, me: Identity, commits: bool) -> Result<Identity> {
+    /// Commits or aborts, and returns the producer id and epoch for the next transaction.
+    async fn end(&self, identity: Identity, commits: bool) -> Result<Identity> {
         let request = EndTxnRequest::default()
             .with_transactional_id(TransactionalId(text(self.name)))
-            .with_producer_id(WireProducer(me.0))
-            .with_producer_epoch(me.1)
+            .with_producer_id(WireProducer(identity.0))
+            .with_producer_epoch(identity.1)
             .with_committed(commits);
-        let version = if self.is_new { 5 } else { 3 };
-        let told = self.coordinator().await?.ask(version, &request).await?;
-        accepted(told.error_code)?;
-        Ok(match self.is_new {
-            true => (told.producer_id.0, told.producer_epoch),
-            false => me,
+        let version = if self.uses_kip_890 { 5 } else { 3 };
+        let response = self.coordinator().await?.call(version, &request).await?;
+        ensure_no_error(response.error_code)?;
+        Ok(match self.uses_kip_890 {
+            true => (response.producer_id.0, response.producer_epoch),
+            false => identity,
         })
     }
 }
 
-fn batch(me: Identity, sequence: i32, values: impl Iterator<Item = String>) -> Result<Bytes> {
+fn batch(identity: Identity, sequence: i32, values: impl Iterator<Item = String>) -> Result<Bytes> {
     let producer = BatchProducer {
-        id: ProducerId(me.0),
-        epoch: ProducerEpoch(me.1),
+        id: ProducerId(identity.0),
+        epoch: ProducerEpoch(identity.1),
         base_sequence: sequence,
     };
     let mut builder = BatchBuilder::new(TimestampType::CreateTime)
@@ -262,7 +264,7 @@ fn batch(me: Identity, sequence: i32, values: impl Iterator<Item = String>) -> R
     Ok(builder.build().context("no records")?.into_bytes())
 }
 
-/// What readers of committed records see in a partition, whichever broker they ask.
+/// Returns the values that a `read_committed` consumer sees in a partition through `broker`.
 async fn committed_values(cluster: &Cluster, broker: usize, partition: i64) -> Result<Vec<String>> {
     let addresses = cluster.broker_addresses();
     let address = &addresses[broker % addresses.len()];
@@ -285,9 +287,9 @@ async fn committed_values(cluster: &Cluster, broker: usize, partition: i64) -> R
 }
 
 async fn copy_while_brokers_die(cluster: &mut Cluster) -> Result<()> {
-    let mut new = Copier::new(cluster, "new", true);
-    let mut old = Copier::new(cluster, "old", false);
-    tokio::try_join!(new.copy_until(60), old.copy_until(60))?;
+    let mut new = TransactionalProducer::new(cluster, "new", true);
+    let mut old = TransactionalProducer::new(cluster, "old", false);
+    tokio::try_join!(new.produce_until(60), old.produce_until(60))?;
     let mut end = 60;
     let servers = cluster.bootstrap_servers();
     for round in 0..3 {
@@ -299,24 +301,24 @@ async fn copy_while_brokers_die(cluster: &mut Cluster) -> Result<()> {
         let victim = NodeName::Broker(victim);
         end += 120;
         let (half, whole) = (end - 60, end);
-        // In the middle of whatever they do.
+        // Kill the broker in the middle of a transaction.
         let killed = async {
             tokio::time::sleep(Duration::from_millis(150)).await;
             cluster.kill(victim)
         };
-        tokio::try_join!(new.copy_until(half), old.copy_until(half), killed)?;
+        tokio::try_join!(new.produce_until(half), old.produce_until(half), killed)?;
         cluster.restart(victim).await?;
-        tokio::try_join!(new.copy_until(whole), old.copy_until(whole))?;
+        tokio::try_join!(new.produce_until(whole), old.produce_until(whole))?;
     }
     for id in 1..=3 {
         cluster.kill(NodeName::Controller(id))?;
     }
     until("the end of the leaders' leases", TIMEOUT, async || {
-        Ok(end_of(cluster, 0).await.err().map(drop))
+        Ok(latest_offset(cluster, 0).await.err().map(drop))
     })
     .await?;
     end += 120;
-    tokio::try_join!(new.copy_until(end), old.copy_until(end))?;
+    tokio::try_join!(new.produce_until(end), old.produce_until(end))?;
     cluster.restart_all().await?;
     for partition in 0..PARTITIONS {
         let expected: BTreeSet<String> = ["new", "old"]
@@ -345,7 +347,8 @@ async fn copy_while_brokers_die(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Markers end every partition, and have nothing to show.
+/// Checks the CLI's reads. Every partition ends with a marker, which must not count as a record or
+/// as lag.
 async fn commands_read_what_was_committed(cluster: &Cluster) -> Result<()> {
     let mut expected = Vec::new();
     for partition in 0..PARTITIONS {
@@ -370,17 +373,17 @@ async fn commands_read_what_was_committed(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-async fn a_zombie_is_fenced(cluster: &Cluster) -> Result<()> {
-    let mut zombie = Copier::new(cluster, "shared", true);
-    zombie.copy_until(AT_ONCE).await?;
-    let me = zombie.me.context("it has begun")?;
-    zombie.write(me, 0, vec![1_000]).await?;
-    let mut next = Copier::new(cluster, "shared", true);
-    next.copy_until(2 * AT_ONCE).await?;
+async fn check_zombie_fencing(cluster: &Cluster) -> Result<()> {
+    let mut zombie = TransactionalProducer::new(cluster, "shared", true);
+    zombie.produce_until(VALUES_PER_TRANSACTION).await?;
+    let identity = zombie.identity.context("it has begun")?;
+    zombie.write(identity, 0, vec![1_000]).await?;
+    let mut next = TransactionalProducer::new(cluster, "shared", true);
+    next.produce_until(2 * VALUES_PER_TRANSACTION).await?;
     let fenced = KafkaError::InvalidProducerEpoch.code().to_string();
-    refused_with(zombie.write(me, 0, vec![1_001]).await, &fenced)?;
+    ensure_error_code(zombie.write(identity, 0, vec![1_001]).await, &fenced)?;
     let fenced = KafkaError::ProducerFenced.code().to_string();
-    refused_with(zombie.end(me, true).await, &fenced)?;
+    ensure_error_code(zombie.end(identity, true).await, &fenced)?;
     let found = committed_values(cluster, 0, 0).await?;
     ensure!(
         !found.contains(&"shared 1000".to_owned()),
@@ -389,8 +392,8 @@ async fn a_zombie_is_fenced(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Where a partition ends, for readers of this isolation.
-async fn end_of(cluster: &Cluster, isolation: i8) -> Result<i64> {
+/// Returns the latest offset of partition 0 at this isolation level.
+async fn latest_offset(cluster: &Cluster, isolation: i8) -> Result<i64> {
     let latest = ListOffsetsPartition::default().with_timestamp(-1);
     let topic = ListOffsetsTopic::default()
         .with_name(text(TOPIC).into())
@@ -401,29 +404,29 @@ async fn end_of(cluster: &Cluster, isolation: i8) -> Result<i64> {
         .with_topics(vec![topic]);
     let servers = cluster.bootstrap_servers();
     let (_, mut leader) = KafkaConnection::to_leader(&servers, TOPIC, 0).await?;
-    let told = leader.ask(7, &request).await?;
-    let found = &told.topics[0].partitions[0];
-    accepted(found.error_code)?;
+    let response = leader.call(7, &request).await?;
+    let found = &response.topics[0].partitions[0];
+    ensure_no_error(found.error_code)?;
     Ok(found.offset)
 }
 
-async fn a_transaction_times_out(cluster: &Cluster) -> Result<()> {
-    let mut late = Copier::new(cluster, "late", true);
+async fn check_transaction_timeout(cluster: &Cluster) -> Result<()> {
+    let mut late = TransactionalProducer::new(cluster, "late", true);
     late.timeout_ms = 2_000;
-    let me = late.begin().await?;
-    late.write(me, 0, vec![0]).await?;
-    let (stable, end) = (end_of(cluster, 1).await?, end_of(cluster, 0).await?);
-    ensure!(stable < end, "the open transaction holds nobody back");
+    let identity = late.initialise().await?;
+    late.write(identity, 0, vec![0]).await?;
+    let (stable, end) = (latest_offset(cluster, 1).await?, latest_offset(cluster, 0).await?);
+    ensure!(stable < end, "the open transaction does not hold back the last stable offset");
     until("the end of the transaction", TIMEOUT, async || {
-        Ok((end_of(cluster, 1).await? > end).then_some(()))
+        Ok((latest_offset(cluster, 1).await? > end).then_some(()))
     })
     .await?;
     let abortable = KafkaError::TransactionAbortable.code().to_string();
-    refused_with(late.end(me, true).await, &abortable)?;
+    ensure_error_code(late.end(identity, true).await, &abortable)?;
     // It aborts what it could not commit, and goes on.
-    late.me = Some(late.end(me, false).await?);
+    late.identity = Some(late.end(identity, false).await?);
     late.sequences.clear();
-    late.copy_until(AT_ONCE).await?;
+    late.produce_until(VALUES_PER_TRANSACTION).await?;
     let found = committed_values(cluster, 0, 0).await?;
     let times = found.iter().filter(|value| *value == "late 0").count();
     ensure!(times == 1, "written in time once, and seen {times} times");

@@ -1,4 +1,4 @@
-//! Nodes of one cluster are pointed at another: each is refused, by name, and nothing is mixed.
+//! Points nodes of one cluster at another. Each must be rejected and log both cluster ids.
 
 use std::time::Duration;
 
@@ -11,14 +11,14 @@ use trimaran_tests::workload::{Workload, WorkloadPlan};
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
-fn a_broker_and_a_controller_of_another_cluster_are_refused() {
+fn nodes_of_another_cluster_are_rejected() {
     scenario(&ClusterSpec::three_and_three(), run);
 }
 
 async fn run(cluster: &mut Cluster) -> Result<()> {
     let mut workload = Workload::start(cluster, WorkloadPlan::new("ours")).await?;
     let ours = workload.admin().cluster_id().await?;
-    // Broker 4 so that its id alone is no reason to refuse it.
+    // Use broker 4, so that it is not rejected merely for a duplicate id.
     let mut other = Cluster::start(&ClusterSpec::new(3, 4)).await?;
     let rest = Rest::new(other.http().clone(), other.broker_addresses(), 1)?;
     let theirs = Admin::new(rest).cluster_id().await?;
@@ -31,7 +31,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     };
     let outcome = outcome.await;
     if outcome.is_err() {
-        other.keep_folder();
+        other.keep_directory();
     }
     outcome.with_context(|| other.report())?;
 
@@ -58,10 +58,10 @@ async fn foreign_broker(cluster: &Cluster, other: &mut Cluster, ids: [&str; 2]) 
         "a broker of another cluster ended with success"
     );
     let log = node.log();
-    let told = log
+    let logs_both_ids = log
         .lines()
         .any(|line| ids.iter().all(|id| line.contains(id)));
-    ensure!(told, "no line of its log names both clusters");
+    ensure!(logs_both_ids, "no line of its log names both clusters");
     Ok(())
 }
 
@@ -84,17 +84,17 @@ async fn foreign_controller(
     node.start()?;
     let http = cluster.http().clone();
     until(
-        "the controller of another cluster to be refused",
+        "the controller of another cluster to be rejected",
         TIMEOUT,
         async || {
             ensure!(is_ready(&http, &address).await.is_err(), "it became ready");
             let log = node.log();
-            let news = log.get(seen_before..).unwrap_or_default();
-            Ok(ids.iter().all(|id| news.contains(id)).then_some(()))
+            let new_lines = log.get(seen_before..).unwrap_or_default();
+            Ok(ids.iter().all(|id| new_lines.contains(id)).then_some(()))
         },
     )
     .await?;
-    if node.unexpected_end().is_none() {
+    if node.unexpected_exit().is_none() {
         node.kill()?;
     }
     cluster.restart(name).await

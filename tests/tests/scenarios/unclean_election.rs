@@ -1,5 +1,5 @@
-//! Every replica with all records is away. Others lead only when somebody accepts the loss, by command or by
-//! setting, and the price is told before and after.
+//! The only complete replica is down. Another replica leads only if an operator accepts the data
+//! loss by command or setting, and the possible loss is reported before and after.
 
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -17,7 +17,7 @@ const BY_COMMAND: &str = "by-command";
 const BY_SETTING: &str = "by-setting";
 
 #[test]
-fn a_replica_that_lacks_records_leads_when_that_is_accepted() {
+fn out_of_sync_replica_leads_only_after_unclean_election() {
     scenario(&ClusterSpec::new(1, 3), run);
 }
 
@@ -47,13 +47,13 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         let status = admin.partition(topic, 0).await?;
         ensure!(
             status.leader.is_none(),
-            "nobody accepted a loss: {status:?}"
+            "a leader was elected without permission: {status:?}"
         );
     }
     by_command(cluster, &admin).await?;
     by_setting(&rest, &admin).await?;
 
-    // Who had all the records comes back and follows.
+    // The complete replica returns as a follower.
     cluster.restart(NodeName::Broker(3)).await?;
     for (topic, ends) in [(BY_COMMAND, 2..=2), (BY_SETTING, 1..=2)] {
         let offset = append(&rest, topic).await?;
@@ -76,27 +76,28 @@ async fn by_command(cluster: &Cluster, admin: &Admin) -> Result<()> {
         let done = command.args(flags).stdin(Stdio::null()).output()?;
         ensure!(done.status.success() == succeeds, "{flags:?}: {done:?}");
         let elected: Value = serde_json::from_slice(&done.stdout)?;
-        elected.get(0).cloned().context("no election is told")
+        elected.get(0).cloned().context("the output lists no election")
     };
     let expected = |elected: &Value| {
         let loss = &elected["possible_loss"];
         elected["leader_id"] == 2 && loss["from_offset"] == 2 && loss["held_by"] == json!([3])
     };
-    let told = elect(&["--unclean", "--dry-run"], true)?;
-    ensure!(expected(&told), "{told}");
+    let dry_run = elect(&["--unclean", "--dry-run"], true)?;
+    ensure!(expected(&dry_run), "{dry_run}");
     let status = admin.partition(BY_COMMAND, 0).await?;
-    ensure!(status.leader.is_none(), "it was only to tell: {status:?}");
-    // Asked for twice, the partition has a leader the second time. The price is told all the same.
-    let made = elect(&["--unclean", &partition], false)?;
-    ensure!(expected(&made), "{made}");
+    ensure!(status.leader.is_none(), "the dry run elected a leader: {status:?}");
+    // The partition is listed twice, so its second election fails. The possible loss must still be
+    // reported.
+    let election = elect(&["--unclean", &partition], false)?;
+    ensure!(expected(&election), "{election}");
     leads_alone(admin, BY_COMMAND, &[2]).await?;
     let other = admin.partition(BY_SETTING, 0).await?;
-    ensure!(other.leader.is_none(), "nobody spoke of it: {other:?}");
+    ensure!(other.leader.is_none(), "an unlisted partition got a leader: {other:?}");
     let explained = Command::new(find_binary("trimaran")?)
         .args(["--server", &server, "explain", "partition", &partition])
         .output()?;
     let text = String::from_utf8_lossy(&explained.stdout).into_owned();
-    ensure!(text.contains("LOST"), "the loss is not told: {text}");
+    ensure!(text.contains("LOST"), "the loss is not reported: {text}");
     Ok(())
 }
 
@@ -126,9 +127,9 @@ async fn append(rest: &Rest, topic: &str) -> Result<i64> {
     let record = json!({ "records": [{ "value": "AAAA" }] });
     let path = format!("/topics/{topic}/partitions/0");
     until("an acknowledgement", TIMEOUT, async || {
-        let answer = rest.post(&path, &record).await?;
-        let offset = answer.body["offsets"][0]["offset"].as_i64();
-        Ok(offset.filter(|_| answer.status == 200))
+        let response = rest.post(&path, &record).await?;
+        let offset = response.body["offsets"][0]["offset"].as_i64();
+        Ok(offset.filter(|_| response.status == 200))
     })
     .await
 }

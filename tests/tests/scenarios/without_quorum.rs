@@ -82,7 +82,7 @@ fn a_replaced_leader_that_reaches_no_controller_reports_no_stale_end() {
 
         let unconfirmed = Err(KafkaError::OffsetNotAvailable.code());
         ensure!(list_offset(&mut connection, LATEST).await? == unconfirmed);
-        cluster.mend(&old_leader, &others)?;
+        cluster.heal(&old_leader, &others)?;
         until(
             "the followers to refute the leadership",
             TIMEOUT,
@@ -152,7 +152,7 @@ async fn list_offset(connection: &mut KafkaConnection, timestamp: i64) -> Result
     let request = ListOffsetsRequest::default()
         .with_replica_id((-1).into())
         .with_topics(vec![topic]);
-    let response = connection.ask(7, &request).await?;
+    let response = connection.call(7, &request).await?;
     let topic = response.topics.first().context("no topic")?;
     let partition = topic.partitions.first().context("no partition")?;
     Ok(match partition.error_code {
@@ -180,7 +180,7 @@ async fn wait_for_offset(
 
 async fn send<R: Request>(cluster: &Cluster, version: i16, request: R) -> Result<R::Response> {
     let mut connection = KafkaConnection::open_any(&cluster.bootstrap_servers()).await?;
-    connection.ask(version, &request).await
+    connection.call(version, &request).await
 }
 
 /// Sends six requests that need the controllers, all at once.

@@ -1,4 +1,4 @@
-//! The arrows between crates: a new one is a change of the design, not of a manifest.
+//! The allowed dependencies between crates. Adding one is a design change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,35 +6,35 @@ use cargo_metadata::{DependencyKind, Package};
 
 use super::workspace::{metadata, short_name};
 
-/// What a crate may name outside the workspace, in what it ships.
-enum Outside {
+/// The external crates that a crate may depend on, excluding dev-dependencies.
+enum ExternalCrates {
     /// These and no others: crates that must stay pure.
     Only(&'static [&'static str]),
     /// Anything but these.
-    AnyBut(&'static [&'static str]),
+    AnyExcept(&'static [&'static str]),
 }
 
-/// A crate, the crates of ours that it may name, and what else.
+/// A crate and its allowed internal and external dependencies.
 struct Rule {
     name: &'static str,
-    ours: &'static [&'static str],
-    outside: Outside,
+    internal: &'static [&'static str],
+    external: ExternalCrates,
 }
 
-/// The consensus library and its data base belong to the quorum alone.
+/// The consensus library and its database, which only the quorum's crates may use.
 const QUORUM_ONLY: &[&str] = &["openraft", "rocksdb"];
 
-/// A crate without a row is refused.
+/// Every workspace crate must have a rule.
 const RULES: &[Rule] = &[
     Rule {
         name: "types",
-        ours: &[],
-        outside: Outside::Only(&["bytes", "serde", "thiserror", "uuid", "base64", "schemars"]),
+        internal: &[],
+        external: ExternalCrates::Only(&["bytes", "serde", "thiserror", "uuid", "base64", "schemars"]),
     },
     Rule {
         name: "records",
-        ours: &["types"],
-        outside: Outside::Only(&[
+        internal: &["types"],
+        external: ExternalCrates::Only(&[
             "bytes",
             "thiserror",
             "crc-fast",
@@ -48,48 +48,48 @@ const RULES: &[Rule] = &[
     },
     Rule {
         name: "metadata",
-        ours: &["types"],
-        outside: Outside::Only(&["serde", "imbl", "rmp-serde", "crc32c", "thiserror"]),
+        internal: &["types"],
+        external: ExternalCrates::Only(&["serde", "imbl", "rmp-serde", "crc32c", "thiserror"]),
     },
     Rule {
         name: "replication",
-        ours: &["types"],
-        outside: Outside::Only(&["thiserror"]),
+        internal: &["types"],
+        external: ExternalCrates::Only(&["thiserror"]),
     },
     Rule {
         name: "coordinator",
-        ours: &["types", "records", "metadata"],
-        outside: Outside::Only(&["thiserror", "regex", "uuid"]),
+        internal: &["types", "records", "metadata"],
+        external: ExternalCrates::Only(&["thiserror", "regex", "uuid"]),
     },
     Rule {
         name: "commit-log",
-        ours: &["types", "records"],
-        outside: Outside::AnyBut(&["openraft", "rocksdb", "tokio", "axum", "reqwest", "hyper"]),
+        internal: &["types", "records"],
+        external: ExternalCrates::AnyExcept(&["openraft", "rocksdb", "tokio", "axum", "reqwest", "hyper"]),
     },
     Rule {
         name: "sim-disk",
-        ours: &["types", "commit-log"],
-        outside: Outside::Only(&[]),
+        internal: &["types", "commit-log"],
+        external: ExternalCrates::Only(&[]),
     },
     Rule {
         name: "data-plane",
-        ours: &["types", "records", "metadata", "replication", "commit-log"],
-        outside: Outside::AnyBut(&["openraft", "rocksdb", "axum", "reqwest", "hyper", "http"]),
+        internal: &["types", "records", "metadata", "replication", "commit-log"],
+        external: ExternalCrates::AnyExcept(&["openraft", "rocksdb", "axum", "reqwest", "hyper", "http"]),
     },
     Rule {
         name: "raft-store",
-        ours: &[],
-        outside: Outside::AnyBut(&["axum", "reqwest", "hyper"]),
+        internal: &[],
+        external: ExternalCrates::AnyExcept(&["axum", "reqwest", "hyper"]),
     },
     Rule {
         name: "api",
-        ours: &["types", "metadata"],
-        outside: Outside::AnyBut(QUORUM_ONLY),
+        internal: &["types", "metadata"],
+        external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {
         name: "config",
-        ours: &[],
-        outside: Outside::Only(&[
+        internal: &[],
+        external: ExternalCrates::Only(&[
             "toml",
             "thiserror",
             "strsim",
@@ -100,17 +100,17 @@ const RULES: &[Rule] = &[
     },
     Rule {
         name: "listener",
-        ours: &[],
-        outside: Outside::AnyBut(QUORUM_ONLY),
+        internal: &[],
+        external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {
         name: "logging",
-        ours: &[],
-        outside: Outside::Only(&["parking_lot", "tracing", "tracing-subscriber"]),
+        internal: &[],
+        external: ExternalCrates::Only(&["parking_lot", "tracing", "tracing-subscriber"]),
     },
     Rule {
         name: "controller",
-        ours: &[
+        internal: &[
             "types",
             "metadata",
             "raft-store",
@@ -119,11 +119,11 @@ const RULES: &[Rule] = &[
             "listener",
             "logging",
         ],
-        outside: Outside::AnyBut(&["rocksdb"]),
+        external: ExternalCrates::AnyExcept(&["rocksdb"]),
     },
     Rule {
         name: "broker",
-        ours: &[
+        internal: &[
             "types",
             "records",
             "metadata",
@@ -136,11 +136,11 @@ const RULES: &[Rule] = &[
             "listener",
             "logging",
         ],
-        outside: Outside::AnyBut(QUORUM_ONLY),
+        external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {
         name: "client-cli",
-        ours: &[
+        internal: &[
             "types",
             "records",
             "api",
@@ -148,11 +148,11 @@ const RULES: &[Rule] = &[
             "commit-log",
             "config",
         ],
-        outside: Outside::AnyBut(QUORUM_ONLY),
+        external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {
         name: "tests",
-        ours: &[
+        internal: &[
             "types",
             "records",
             "metadata",
@@ -166,67 +166,67 @@ const RULES: &[Rule] = &[
             "controller",
             "broker",
         ],
-        outside: Outside::AnyBut(&[]),
+        external: ExternalCrates::AnyExcept(&[]),
     },
 ];
 
 #[test]
-fn no_crate_names_another_that_the_table_does_not_allow() {
+fn crates_have_only_allowed_dependencies() {
     let metadata = metadata();
     let members = metadata.workspace_packages();
-    let ours: BTreeSet<&str> = members
+    let internal: BTreeSet<&str> = members
         .iter()
         .map(|package| package.name.as_str())
         .collect();
-    let mut broken = Vec::new();
+    let mut violations = Vec::new();
     for package in members {
         match RULES.iter().find(|rule| rule.name == short_name(package)) {
-            Some(rule) => broken.extend(broken_arrows(package, rule, &ours)),
-            None => broken.push(format!(
-                "{} has no row in the table of arrows",
+            Some(rule) => violations.extend(forbidden_dependencies(package, rule, &internal)),
+            None => violations.push(format!(
+                "{} has no entry in RULES",
                 package.name
             )),
         }
     }
-    assert!(broken.is_empty(), "{}", broken.join("\n"));
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
 }
 
-fn broken_arrows(package: &Package, rule: &Rule, ours: &BTreeSet<&str>) -> Vec<String> {
-    let mut broken = Vec::new();
+fn forbidden_dependencies(package: &Package, rule: &Rule, internal: &BTreeSet<&str>) -> Vec<String> {
+    let mut violations = Vec::new();
     for dependency in &package.dependencies {
         let name = dependency.name.as_str();
         let is_for_tests = dependency.kind == DependencyKind::Development;
         let allowed = if is_for_tests && name == "trimaran-sim-disk" {
             true
-        } else if ours.contains(name) {
-            rule.ours
+        } else if internal.contains(name) {
+            rule.internal
                 .contains(&name.strip_prefix("trimaran-").unwrap_or(name))
         } else if is_for_tests {
             // Tests of one crate may use any outside crate.
             true
         } else {
-            match rule.outside {
-                Outside::Only(these) => these.contains(&name),
-                Outside::AnyBut(these) => !these.contains(&name),
+            match rule.external {
+                ExternalCrates::Only(these) => these.contains(&name),
+                ExternalCrates::AnyExcept(these) => !these.contains(&name),
             }
         };
         if !allowed {
-            broken.push(format!("{} must not name {name}", rule.name));
+            violations.push(format!("{} must not depend on {name}", rule.name));
         }
     }
-    broken
+    violations
 }
 
 #[test]
-fn the_table_itself_has_no_circle() {
-    let arrows: BTreeMap<&str, &[&str]> = RULES.iter().map(|rule| (rule.name, rule.ours)).collect();
+fn dependency_rules_have_no_cycle() {
+    let graph: BTreeMap<&str, &[&str]> = RULES.iter().map(|rule| (rule.name, rule.internal)).collect();
     for rule in RULES {
         let mut reached = BTreeSet::new();
-        let mut waiting: Vec<&str> = rule.ours.to_vec();
+        let mut waiting: Vec<&str> = rule.internal.to_vec();
         while let Some(name) = waiting.pop() {
             assert_ne!(name, rule.name, "{name} reaches itself");
             if reached.insert(name) {
-                waiting.extend(arrows.get(name).copied().unwrap_or_default());
+                waiting.extend(graph.get(name).copied().unwrap_or_default());
             }
         }
     }

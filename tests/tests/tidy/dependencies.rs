@@ -1,11 +1,11 @@
-//! Every dependency of the workspace says why it is there, and some crate uses it.
+//! Checks that every workspace dependency has an explanatory comment and is used.
 
 use std::collections::BTreeSet;
 
 use super::workspace::{metadata, root};
 
 /// An entry of the workspace's list.
-struct Listed {
+struct WorkspaceDependency {
     name: String,
     /// Whether a comment stands above it.
     is_explained: bool,
@@ -13,7 +13,7 @@ struct Listed {
 
 #[test]
 fn every_dependency_is_explained_where_it_is_listed() {
-    let missing: Vec<String> = listed()
+    let missing: Vec<String> = workspace_dependencies()
         .into_iter()
         .filter(|it| !it.is_explained)
         .map(|it| it.name)
@@ -33,18 +33,18 @@ fn every_listed_dependency_is_used_by_some_crate() {
         .flat_map(|package| &package.dependencies)
         .map(|dependency| dependency.name.as_str())
         .collect();
-    let idle: Vec<String> = listed()
+    let unused: Vec<String> = workspace_dependencies()
         .into_iter()
         .map(|it| it.name)
         .filter(|name| !used.contains(name.as_str()))
         .collect();
     assert!(
-        idle.is_empty(),
-        "the workspace lists and nobody uses {idle:?}"
+        unused.is_empty(),
+        "unused workspace dependencies: {unused:?}"
     );
 }
 
-fn listed() -> Vec<Listed> {
+fn workspace_dependencies() -> Vec<WorkspaceDependency> {
     let manifest = std::fs::read_to_string(root().join("Cargo.toml")).expect("Cargo.toml");
     let (_, rest) = manifest
         .split_once("[workspace.dependencies]\n")
@@ -57,7 +57,7 @@ fn listed() -> Vec<Listed> {
             && let Some((name, _)) = line.split_once('=')
         {
             let name = name.trim().to_owned();
-            listed.push(Listed { name, is_explained });
+            listed.push(WorkspaceDependency { name, is_explained });
         }
         is_explained = line.starts_with('#');
     }

@@ -1,4 +1,4 @@
-//! What the docs name is there: pages, headings, files, targets of make, messages.
+//! Checks that the pages, headings, files, make targets and messages that the docs mention exist.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -37,7 +37,7 @@ fn code_spans(text: &str) -> impl Iterator<Item = &str> {
     outside.flat_map(|prose| prose.split('`').skip(1).step_by(2))
 }
 
-/// How GitHub names the headings of a page in links.
+/// Returns the link anchors that GitHub generates for a page's headings.
 fn anchors(text: &str) -> BTreeSet<String> {
     let headings = text.lines().filter(|line| line.starts_with('#'));
     headings
@@ -54,7 +54,7 @@ fn anchors(text: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn every_link_leads_somewhere() {
+fn documentation_links_resolve() {
     let mut broken = Vec::new();
     for page in pages() {
         let targets = page.text.split("](").skip(1);
@@ -66,11 +66,11 @@ fn every_link_leads_somewhere() {
             } else {
                 page.path.parent().unwrap_or(Path::new("")).join(file)
             };
-            let is_there = path.exists()
+            let exists = path.exists()
                 && (anchor.is_empty()
                     || std::fs::read_to_string(&path)
                         .is_ok_and(|text| anchors(&text).contains(anchor)));
-            if !is_there {
+            if !exists {
                 broken.push(format!("{}: {target}", page.path.display()));
             }
         }
@@ -79,7 +79,7 @@ fn every_link_leads_somewhere() {
 }
 
 #[test]
-fn every_source_file_that_a_page_names_is_there() {
+fn documented_source_files_exist() {
     let mut missing = Vec::new();
     for page in pages() {
         let files = code_spans(&page.text)
@@ -93,7 +93,7 @@ fn every_source_file_that_a_page_names_is_there() {
 }
 
 #[test]
-fn every_target_of_make_that_a_page_names_is_there() {
+fn documented_make_targets_exist() {
     let makefile = page("Makefile");
     let mut missing = Vec::new();
     for page in pages() {
@@ -101,8 +101,8 @@ fn every_target_of_make_that_a_page_names_is_there() {
             let target = line
                 .strip_prefix("make ")
                 .and_then(|rest| rest.split(' ').next());
-            let is_there = |target: &str| makefile.contains(&format!("\n{target}:"));
-            if target.is_some_and(|target| !is_there(target)) {
+            let exists = |target: &str| makefile.contains(&format!("\n{target}:"));
+            if target.is_some_and(|target| !exists(target)) {
                 missing.push(format!("{}: {line}", page.path.display()));
             }
         }
@@ -110,51 +110,52 @@ fn every_target_of_make_that_a_page_names_is_there() {
     assert!(missing.is_empty(), "{}", missing.join("\n"));
 }
 
-/// An operator searches the guide for what the screen says.
+/// Operators search the guide for the messages that they see, so the quotes must be current.
 #[test]
-fn every_message_that_the_guide_explains_can_be_met() {
+fn messages_quoted_in_the_guide_exist_in_the_source() {
     let guide = page("docs/operations.md");
     let (_, rest) = guide
         .split_once("## What to do when")
         .expect("the guide has this table");
-    let (table, _) = rest.split_once("\n## ").expect("more comes behind it");
+    let (table, _) = rest.split_once("\n## ").expect("another section follows");
     let seen = table.lines().filter_map(|row| row.split(" | ").next());
     let messages: Vec<&str> = seen
         .flat_map(|cell| cell.split('"').skip(1).step_by(2))
         .collect();
     assert!(!messages.is_empty(), "the table quotes no message");
-    let sources: Vec<String> = sources().into_iter().map(|it| one_line(&it.text)).collect();
-    let gone: Vec<_> = messages
+    let sources: Vec<String> = sources().into_iter().map(|it| join_continued_lines(&it.text)).collect();
+    let missing: Vec<_> = messages
         .into_iter()
         .filter(|message| {
-            // What is filled in stands as `{…}` in the source.
+            // An `N` in the guide stands for a format placeholder in the source.
             let parts: Vec<&str> = message.split(" N").collect();
             !sources
                 .iter()
                 .any(|text| parts.iter().all(|part| text.contains(part)))
         })
         .collect();
-    assert!(gone.is_empty(), "no program says {gone:?}");
+    assert!(missing.is_empty(), "no source file contains {missing:?}");
 }
 
-/// Only a person can decide what becomes of a controller that refuses its log.
+/// A controller that cannot open its log needs an operator's decision, so the guide must explain
+/// each error.
 #[test]
-fn every_refusal_of_a_metadata_log_is_explained() {
-    let source = one_line(&page("raft-store/src/open_error.rs"));
+fn metadata_log_open_errors_are_documented() {
+    let source = join_continued_lines(&page("raft-store/src/open_error.rs"));
     let texts = source.split("\"the metadata log ").skip(1);
-    let refusals: BTreeSet<&str> = texts.filter_map(|text| text.split(':').next()).collect();
-    assert!(refusals.len() > 1, "only {refusals:?} were found");
+    let errors: BTreeSet<&str> = texts.filter_map(|text| text.split(':').next()).collect();
+    assert!(errors.len() > 1, "only {errors:?} were found");
     let guide = page("docs/operations.md");
-    let is_explained = |refusal: &str| guide.contains(&format!("\"the metadata log {refusal}\""));
-    let unexplained: Vec<_> = refusals
+    let is_explained = |error: &str| guide.contains(&format!("\"the metadata log {error}\""));
+    let unexplained: Vec<_> = errors
         .into_iter()
         .filter(|it| !is_explained(it))
         .collect();
     assert!(unexplained.is_empty(), "the guide lacks {unexplained:?}");
 }
 
-/// Texts that go on behind a `\` at a line's end, joined.
-fn one_line(text: &str) -> String {
+/// Joins string literals that are continued with a trailing backslash.
+fn join_continued_lines(text: &str) -> String {
     let mut parts = text.split("\\\n");
     let mut joined = parts.next().unwrap_or_default().to_owned();
     for part in parts {

@@ -1,22 +1,22 @@
-//! No function is longer than a screen.
+//! Limits the length of functions.
 //!
-//! Counts on formatted code: a function ends at the first line that closes a brace in the column
-//! where the function began.
+//! The check relies on formatted code: a function ends at the first closing brace at its own
+//! indentation.
 
 use super::sources::{Source, sources};
 
 /// Longest body, in lines that are neither blank nor comments.
 const FUNCTION_LINES_MAX: usize = 70;
 
-/// Functions that may be longer for now, as `path: name`. It only ever gets shorter.
+/// Functions exempt from the limit, as `path: name`. Do not add entries.
 const EXCEPTIONS: &[&str] = &[
     // Tables of cases: data, one row a rule.
-    "controller/src/decide/brokers/control_state.rs: every_row_of_the_state_table",
-    "controller/src/decide/partitions/alter/alter_test.rs: each_wrong_alteration_has_its_error",
-    "metadata/src/laws_test.rs: record",
+    "controller/src/decide/brokers/control_state.rs: transitions_match_the_kip_631_state_table",
+    "controller/src/decide/partitions/alter/alter_test.rs: each_invalid_alteration_returns_its_error",
+    "metadata/src/properties_test.rs: record",
 ];
 
-/// What may stand before `fn`.
+/// Keywords that may precede `fn`.
 const QUALIFIERS: &[&str] = &["const", "async", "unsafe", "pub"];
 
 struct Function {

@@ -1,12 +1,13 @@
-//! House rules that a program can check: who names whom, how long things are, which words are banned.
+//! Automated checks of project conventions, such as allowed dependencies, size limits and banned
+//! words.
 //!
-//! Cargo and the compiler check the rest. A rule is a table or a constant at the head of its file;
-//! whoever changes one changes it there, with a reason in the commit.
+//! Each rule is a table or constant at the top of its file. Explain any change to a rule in the
+//! commit message.
 
 mod arrows;
 mod dependencies;
 mod docs;
-mod floors;
+mod layers;
 mod function_lengths;
 mod hazards;
 mod manifests;

@@ -6,7 +6,7 @@ use super::workspace::{metadata, root};
 
 /// A source file.
 pub(crate) struct Source {
-    /// Its path from the workspace's folder.
+    /// The path relative to the workspace root.
     pub(crate) path: PathBuf,
     /// Its text.
     pub(crate) text: String,

@@ -1,26 +1,26 @@
-//! Heads, lengths, names and words of source files.
+//! Checks the headers, lengths and names of source files, and looks for banned words.
 
 use std::path::Path;
 
 use super::sources::sources;
 
-/// Longest file, in lines, and longest one that is for tests alone.
+/// Maximum lines in a source file. Test-only files have a higher limit.
 const FILE_LINES_MAX: usize = 800;
 const TEST_FILE_LINES_MAX: usize = 1000;
 
-/// Names of files and folders that say nothing.
-const DRAWERS: &[&str] = &[
+/// Catch-all names that files and directories must not have.
+const VAGUE_NAMES: &[&str] = &[
     "utils", "util", "common", "helpers", "helper", "impls", "misc",
 ];
 
-/// What no source may contain, and why. Written in two parts, so that this file may contain it.
+/// Banned text and the reason for each ban. The text is split so that this file passes the check.
 const BANNED: &[(&str, &str)] = &[
     (concat!("to", "do!("), "nothing unfinished is committed"),
     (
         concat!("unimplem", "ented!("),
         "nothing unfinished is committed",
     ),
-    (concat!("db", "g!("), "for debugging at home"),
+    (concat!("db", "g!("), "for local debugging only"),
     (
         concat!("#[al", "low("),
         "use #[expect(.., reason)], which ends when its reason ends",
@@ -34,7 +34,7 @@ const BANNED: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn every_file_opens_with_what_it_owns() {
+fn every_file_starts_with_a_module_comment() {
     let missing: Vec<_> = sources()
         .into_iter()
         .filter(|source| !source.text.starts_with("//! "))
@@ -70,17 +70,17 @@ fn is_for_tests(path: &Path) -> bool {
 }
 
 #[test]
-fn no_file_is_a_drawer() {
-    let is_drawer = |name: &std::ffi::OsStr| {
+fn no_file_has_a_vague_name() {
+    let is_vague = |name: &std::ffi::OsStr| {
         let name = name.to_string_lossy();
-        DRAWERS.contains(&name.trim_end_matches(".rs"))
+        VAGUE_NAMES.contains(&name.trim_end_matches(".rs"))
     };
-    let drawers: Vec<_> = sources()
+    let vague: Vec<_> = sources()
         .into_iter()
         .map(|source| source.path)
-        .filter(|path| path.iter().any(is_drawer))
+        .filter(|path| path.iter().any(is_vague))
         .collect();
-    assert!(drawers.is_empty(), "names that say nothing: {drawers:#?}");
+    assert!(vague.is_empty(), "vague file names: {vague:#?}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! What lies at the top of the repository: a file that somebody left there by chance is found.
+//! Detects stray files in the repository root.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -6,8 +6,8 @@ use std::process::Command;
 
 use super::workspace::{metadata, root};
 
-/// What is no member of the workspace.
-const OTHERS: &[&str] = &[
+/// The allowed top-level entries other than workspace members.
+const NON_CRATE_ENTRIES: &[&str] = &[
     ".cargo",
     ".ci",
     ".gitignore",
@@ -30,7 +30,7 @@ const OTHERS: &[&str] = &[
 ];
 
 #[test]
-fn nothing_else_lies_at_the_top() {
+fn repository_root_has_no_stray_files() {
     let listed = Command::new("git")
         .args(["ls-files", "-z"])
         .current_dir(root())
@@ -39,7 +39,7 @@ fn nothing_else_lies_at_the_top() {
         .as_ref()
         .is_err_and(|it| it.kind() == ErrorKind::NotFound)
     {
-        // From an archive, on a machine without git: nobody can say what belongs to the tree.
+        // Without git, the tracked files cannot be listed.
         return;
     }
     let listed = listed.expect("git lists what it tracks");
@@ -56,9 +56,9 @@ fn nothing_else_lies_at_the_top() {
         .filter_map(|package| package.manifest_path.parent()?.file_name())
         .map(str::to_owned)
         .collect();
-    let strange: Vec<_> = top
+    let unexpected: Vec<_> = top
         .into_iter()
-        .filter(|name| !OTHERS.contains(name) && !members.contains(*name))
+        .filter(|name| !NON_CRATE_ENTRIES.contains(name) && !members.contains(*name))
         .collect();
-    assert!(strange.is_empty(), "{strange:?}");
+    assert!(unexpected.is_empty(), "{unexpected:?}");
 }

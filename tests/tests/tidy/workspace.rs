@@ -1,10 +1,10 @@
-//! What cargo says of the workspace.
+//! Workspace metadata from Cargo.
 
 use std::path::{Path, PathBuf};
 
 use cargo_metadata::{Metadata, MetadataCommand, Package};
 
-/// The folder of the workspace.
+/// Returns the workspace's root directory.
 pub(crate) fn root() -> PathBuf {
     let own = Path::new(env!("CARGO_MANIFEST_DIR"));
     own.parent()
@@ -21,7 +21,7 @@ pub(crate) fn metadata() -> Metadata {
         .expect("cargo describes its own workspace")
 }
 
-/// A member's name without the prefix that all have.
+/// Returns a member's name without the `trimaran-` prefix.
 pub(crate) fn short_name(package: &Package) -> &str {
     let name = package.name.as_str();
     name.strip_prefix("trimaran-").unwrap_or(name)

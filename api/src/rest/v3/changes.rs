@@ -1,4 +1,5 @@
-//! What changes topics and settings, beyond one setting of one topic.
+//! v3 messages for adding partitions, altering the settings of several topics, and reading
+//! partition offsets.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,21 +12,22 @@ use crate::rest::lenient;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PartitionsCountBody {
-    /// How many partitions the topic is to have, more than it has.
+    /// The new partition count, which must exceed the current count.
     #[serde(deserialize_with = "lenient::integer")]
     pub partitions_count: i64,
-    /// Check only; beyond Confluent's API.
+    /// Validates the request without applying it. An extension to Confluent's API.
     #[serde(default, deserialize_with = "lenient::flag")]
     pub validate_only: bool,
 }
 
-/// Body of `POST /v3/clusters/{cluster}/topics/-/configs:alter`: for each topic all of it, or nothing.
+/// Body of `POST /v3/clusters/{cluster}/topics/-/configs:alter`. The changes to each topic are
+/// applied atomically.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AlterTopicsConfigsBody {
     /// The changes, by topic.
     pub data: Vec<TopicConfigChanges>,
-    /// Check only.
+    /// Validates the request without applying it.
     #[serde(default, deserialize_with = "lenient::flag")]
     pub validate_only: bool,
 }
@@ -36,29 +38,29 @@ pub struct AlterTopicsConfigsBody {
 pub struct TopicConfigChanges {
     /// The topic.
     pub topic_name: String,
-    /// Its changes.
+    /// The setting changes.
     pub configs: Vec<AlterConfigEntry>,
 }
 
-/// Answer with status 207 where the settings of some topics could not be changed.
+/// The 207 response returned if the settings of some topics could not be changed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TopicConfigFailures {
-    /// Those topics; the others are changed.
+    /// The topics that failed. All other topics were changed.
     pub failures: Vec<TopicConfigFailure>,
 }
 
-/// Why nothing was changed of one topic.
+/// The error that left one topic unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TopicConfigFailure {
-    /// The topic, as it was named.
+    /// The topic name from the request.
     pub topic_name: String,
-    /// As in the answer to a change of this topic alone.
+    /// The error code that a request for this topic alone would return.
     pub error_code: u32,
-    /// What is wrong.
+    /// The error message.
     pub message: String,
 }
 
-/// Answer to `GET …/partitions/{partition}/offset`.
+/// Response to `GET …/partitions/{partition}/offset`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PartitionOffsetsData {
     /// `KafkaPartitionWithOffsets`.
@@ -71,7 +73,7 @@ pub struct PartitionOffsetsData {
     pub topic_name: TopicName,
     /// The partition.
     pub partition_id: PartitionIndex,
-    /// The first offset that is kept.
+    /// The log start offset.
     pub earliest_offset: Offset,
     /// The high watermark: the offset that the next committed record gets.
     pub latest_offset: Offset,

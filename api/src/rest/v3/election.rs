@@ -1,4 +1,4 @@
-//! What elects leaders.
+//! v3 messages for leader elections.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -12,11 +12,11 @@ use crate::rest::lenient;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ElectionBody {
-    /// `preferred`: the first replica leads again, if it is in sync. `unclean`: where nobody leads, whoever
-    /// has most does, and acknowledged records may be lost.
+    /// `preferred` elects the first replica if it is in sync. `unclean` elects the replica with the
+    /// most data for a leaderless partition, and may lose acknowledged records.
     #[serde(default)]
     pub election_type: ElectionType,
-    /// Check only, and tell who would lead; for `unclean`.
+    /// For `unclean`: reports which replica would be elected, without electing it.
     #[serde(default, deserialize_with = "lenient::flag")]
     pub validate_only: bool,
 }
@@ -34,8 +34,8 @@ pub struct ElectionData {
     pub topic_name: TopicName,
     /// The partition.
     pub partition_id: PartitionIndex,
-    /// Who leads, or would.
+    /// The elected leader, or the candidate if the request was only validated.
     pub leader_id: BrokerId,
-    /// What may be lost with that; null when nothing is.
+    /// The data that this election may lose; null if there is none.
     pub possible_loss: Option<PossibleLoss>,
 }

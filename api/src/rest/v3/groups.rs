@@ -8,52 +8,52 @@ use trimaran_types::{ClusterId, Offset, PartitionIndex, Timestamp, TopicName};
 
 use super::{Link, Metadata, lenient};
 
-/// What a group does. As text in capitals.
+/// The state of a consumer group, serialised in upper case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum GroupStateV3 {
-    /// No members; there may be offsets.
+    /// The group has no members, but may have committed offsets.
     Empty,
-    /// Who reads what is being computed.
+    /// The coordinator is computing the target assignment.
     Assigning,
-    /// Partitions are on their way from one member to another.
+    /// Partitions are moving between members.
     Reconciling,
-    /// Every member has what it is to have.
+    /// Every member has its target assignment.
     Stable,
-    /// Members of the classic protocol join.
+    /// Members of a classic group are joining.
     PreparingRebalance,
-    /// Their leader computes who reads what.
+    /// The leader of a classic group is computing the assignment.
     CompletingRebalance,
-    /// Deleted.
+    /// The group has been deleted.
     Dead,
 }
 
-/// How a group's members agree on who reads what.
+/// The rebalance protocol of a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum GroupTypeV3 {
-    /// The coordinator says it (KIP-848).
+    /// The coordinator computes the assignment (KIP-848).
     Consumer,
-    /// One of the members says it, or there never was one.
+    /// A member computes the assignment, or the group has never had members.
     Classic,
 }
 
-/// A group among all: what brokers tell each other of those that they coordinate.
+/// The group summary that coordinators exchange to list all groups.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupOverview {
-    /// Its id.
+    /// The group id.
     pub group_id: String,
-    /// Whether it has offsets and never had members.
+    /// Whether the group has offsets but has never had members.
     pub is_simple: bool,
-    /// How its partitions are shared out.
+    /// The name of the partition assignor.
     pub partition_assignor: String,
-    /// What it does.
+    /// The group state.
     pub state: GroupStateV3,
-    /// How its members agree.
+    /// The rebalance protocol.
     pub group_type: GroupTypeV3,
-    /// How many members it has.
+    /// The number of members.
     pub members: usize,
-    /// Whether some of them speak the older protocol, and others the newer one.
+    /// Whether the group has members of both the classic and the consumer protocol.
     #[serde(default)]
     pub is_mixed: bool,
 }
@@ -65,40 +65,40 @@ pub struct GroupData {
     pub kind: String,
     /// Links.
     pub metadata: Metadata,
-    /// Its cluster.
+    /// The cluster id.
     pub cluster_id: ClusterId,
-    /// Its id.
+    /// The group id.
     pub consumer_group_id: String,
-    /// Whether it has offsets and never had members.
+    /// Whether the group has offsets but has never had members.
     pub is_simple: bool,
-    /// How its partitions are shared out.
+    /// The name of the partition assignor.
     pub partition_assignor: String,
-    /// What it does.
+    /// The group state.
     pub state: GroupStateV3,
-    /// How its members agree.
+    /// The rebalance protocol.
     #[serde(rename = "type")]
     pub group_type: GroupTypeV3,
-    /// Whether some of its members speak the older protocol, and others the newer one.
+    /// Whether the group has members of both the classic and the consumer protocol.
     pub is_mixed_consumer_group: bool,
-    /// How many members it has.
+    /// The number of members.
     pub members_count: usize,
-    /// The broker that coordinates it.
+    /// Link to the group's coordinator.
     pub coordinator: Option<Link>,
-    /// Its members.
+    /// Link to the members.
     pub consumers: Link,
-    /// How far it is behind.
+    /// Link to the lag summary.
     pub lag_summary: Link,
 }
 
-/// How a member speaks to its coordinator. As text in small letters.
+/// The protocol between a member and its coordinator, serialised in lower case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum MemberProtocolV3 {
-    /// By requests to `/consumers`.
+    /// HTTP requests to `/consumers`.
     Http,
-    /// Kafka's newer protocol (KIP-848).
+    /// Kafka's consumer protocol (KIP-848).
     Consumer,
-    /// Kafka's older one.
+    /// Kafka's classic protocol.
     Classic,
 }
 
@@ -113,27 +113,27 @@ pub struct GroupMemberData {
     pub cluster_id: ClusterId,
     /// The group.
     pub consumer_group_id: String,
-    /// Its id.
+    /// The member id.
     pub consumer_id: String,
-    /// Its lasting name, where it has one.
+    /// The instance id of a static member.
     pub instance_id: Option<String>,
-    /// The name that its program gave itself.
+    /// The member's client id.
     pub client_id: String,
-    /// Where it runs, as far as that is known.
+    /// The member's host, if known.
     pub host: String,
-    /// How it speaks to its coordinator.
+    /// The protocol that the member uses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protocol: Option<MemberProtocolV3>,
-    /// How many partitions it reads.
+    /// The number of assigned partitions.
     pub partitions_count: usize,
-    /// Which ones, by topic.
+    /// The assigned partitions by topic.
     #[serde(default)]
     pub partitions: BTreeMap<TopicName, Vec<PartitionIndex>>,
-    /// What it reads.
+    /// Link to the member's assignments.
     pub assignments: Link,
 }
 
-/// A partition that a member reads.
+/// A partition assigned to a member.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct MemberAssignmentData {
     /// `KafkaConsumerAssignment`.
@@ -150,13 +150,13 @@ pub struct MemberAssignmentData {
     pub topic_name: TopicName,
     /// The partition.
     pub partition_id: PartitionIndex,
-    /// The partition itself.
+    /// Link to the partition.
     pub partition: Link,
-    /// How far the group is behind in it.
+    /// Link to the group's lag in the partition.
     pub lag: Link,
 }
 
-/// How far a group is behind in a partition.
+/// The lag of a group in one partition.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LagData {
     /// `KafkaConsumerLag`.
@@ -171,23 +171,23 @@ pub struct LagData {
     pub topic_name: TopicName,
     /// The partition.
     pub partition_id: PartitionIndex,
-    /// The next record to read; null where none is committed.
+    /// The committed offset; null if there is none.
     pub current_offset: Option<Offset>,
-    /// Behind the last record that can be read; null while the leader does not answer.
+    /// The offset after the last readable record; null if the leader does not respond.
     pub log_end_offset: Option<Offset>,
-    /// Records between the two.
+    /// The difference between `log_end_offset` and `current_offset`.
     pub lag: Option<i64>,
-    /// How old the next record to read is; 0 when there is none.
+    /// The age of the next record to read; 0 if there is none.
     pub lag_seconds: Option<f64>,
-    /// The member that reads the partition; empty where none does.
+    /// The member assigned to the partition; empty if it is unassigned.
     pub consumer_id: String,
-    /// Its lasting name, where it has one.
+    /// The instance id of a static member.
     pub instance_id: Option<String>,
-    /// The name that its program gave itself.
+    /// The member's client id.
     pub client_id: String,
 }
 
-/// How far a group is behind in all.
+/// The lag of a group across all partitions.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LagSummaryData {
     /// `KafkaConsumerGroupLagSummary`.
@@ -198,21 +198,21 @@ pub struct LagSummaryData {
     pub cluster_id: ClusterId,
     /// The group.
     pub consumer_group_id: String,
-    /// The member that is furthest behind in a partition; empty where nobody reads that.
+    /// The member assigned to the partition with the highest lag; empty if it is unassigned.
     pub max_lag_consumer_id: String,
-    /// Its lasting name, where it has one.
+    /// The instance id of that member, if it is static.
     pub max_lag_instance_id: Option<String>,
-    /// The name that its program gave itself.
+    /// The client id of that member.
     pub max_lag_client_id: String,
-    /// The topic of that partition.
+    /// The topic of the partition with the highest lag.
     pub max_lag_topic_name: Option<TopicName>,
-    /// The partition.
+    /// The partition with the highest lag.
     pub max_lag_partition_id: Option<PartitionIndex>,
-    /// Records that it is behind there.
+    /// The highest lag of any partition, in records.
     pub max_lag: i64,
-    /// The age of the oldest record that nobody has read yet.
+    /// The age of the oldest unconsumed record.
     pub max_lag_seconds: f64,
-    /// Records that the group is behind in all partitions.
+    /// The total lag of all partitions, in records.
     pub total_lag: i64,
 }
 
@@ -225,17 +225,17 @@ pub struct GroupOffsetData {
     pub partition_id: PartitionIndex,
     /// The next record to read.
     pub next_offset: Offset,
-    /// The note that was kept with it.
+    /// Client metadata stored with the offset.
     pub metadata: String,
     /// When it was committed, in milliseconds.
     pub committed_at: Timestamp,
 }
 
-/// Body of `PUT …/offsets`; an unknown field is refused with 422.
+/// Body of `PUT …/offsets`. Unknown fields are rejected with 422.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SetGroupOffsetsBody {
-    /// The offsets to set; others stay.
+    /// The offsets to set. Other offsets are unchanged.
     pub data: Vec<SetGroupOffset>,
 }
 
@@ -251,7 +251,7 @@ pub struct SetGroupOffset {
     /// The next record to read.
     #[serde(deserialize_with = "lenient::offset")]
     pub next_offset: Offset,
-    /// A note to keep with it.
+    /// Client metadata to store with the offset.
     #[serde(default, deserialize_with = "lenient::or_default")]
     pub metadata: String,
 }

@@ -1,4 +1,4 @@
-//! What moves replicas to other brokers.
+//! v3 messages for partition reassignments.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,29 +11,30 @@ use crate::rest::lenient;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReassignBody {
-    /// The brokers that are to hold the partition, the preferred leader first.
+    /// The target replicas, with the preferred leader first.
     pub replicas: Vec<BrokerId>,
-    /// Check only.
+    /// Validates the request without applying it.
     #[serde(default, deserialize_with = "lenient::flag")]
     pub validate_only: bool,
 }
 
-/// Body of `POST …/topics/-/partitions/-/reassignment`: all of it begins, or nothing.
+/// Body of `POST …/topics/-/partitions/-/reassignment`. Either all reassignments start or none
+/// does.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReassignmentPlan {
-    /// The brokers that were in service when the plan was made. Where it is given and others are now,
-    /// the plan is refused.
+    /// The live brokers when the plan was made. If set, the plan is rejected if they have changed
+    /// since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub planned_for: Option<Vec<BrokerId>>,
     /// The partitions that move.
     pub data: Vec<PlannedReassignment>,
-    /// Check only.
+    /// Validates the request without applying it.
     #[serde(default, deserialize_with = "lenient::flag")]
     pub validate_only: bool,
 }
 
-/// The move of one partition.
+/// The planned reassignment of one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PlannedReassignment {
@@ -42,38 +43,39 @@ pub struct PlannedReassignment {
     /// The partition.
     #[serde(deserialize_with = "lenient::partition")]
     pub partition_id: PartitionIndex,
-    /// Its replicas when the plan was made. Where they are given and others are now, the plan is
-    /// refused.
+    /// The replicas when the plan was made. If set, the plan is rejected if they have changed
+    /// since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<Vec<BrokerId>>,
-    /// The brokers that are to hold it, the preferred leader first. Null takes a move back.
+    /// The target replicas, with the preferred leader first. Null cancels a reassignment.
     pub replicas: Option<Vec<BrokerId>>,
 }
 
-/// The move of a partition's replicas.
+/// A partition reassignment in progress.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ReassignmentData {
     /// `KafkaReassignment`.
     pub kind: String,
     /// Links.
     pub metadata: Metadata,
-    /// Its cluster.
+    /// The cluster id.
     pub cluster_id: ClusterId,
-    /// Its topic.
+    /// The topic name.
     pub topic_name: TopicName,
-    /// Its partition.
+    /// The partition index.
     pub partition_id: PartitionIndex,
-    /// Replicas that come.
+    /// The replicas being added.
     pub adding_replicas: Vec<BrokerId>,
-    /// Replicas that go.
+    /// The replicas being removed.
     pub removing_replicas: Vec<BrokerId>,
-    /// Bytes that the new replicas hold in the end, all together; absent where nobody tells.
+    /// The total bytes that the new replicas will hold; absent if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_total: Option<u64>,
-    /// Bytes of these that are still to be copied.
+    /// The bytes that remain to be replicated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_left: Option<u64>,
-    /// How long that takes at the pace until now; absent where nothing has come yet.
+    /// The estimated time to completion at the average rate so far; absent until some data has been
+    /// replicated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seconds_left: Option<u64>,
     /// All replicas.

@@ -1,4 +1,4 @@
-//! Settings of topics and brokers: how they are told, and what changes them.
+//! v3 messages for describing and altering topic and broker settings.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -7,7 +7,7 @@ use trimaran_types::{BrokerId, ClusterId, TopicName};
 use super::Metadata;
 use crate::rest::lenient;
 
-/// Where a setting's value comes from (Kafka's `ConfigSource`), the nearest first.
+/// The source of a setting's value (Kafka's `ConfigSource`), in order of precedence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum ConfigSource {
@@ -17,48 +17,49 @@ pub enum ConfigSource {
     DynamicBrokerConfig,
     /// Set for the whole cluster.
     DynamicDefaultBrokerConfig,
-    /// In the broker's own file.
+    /// Set in the broker's configuration file.
     StaticBrokerConfig,
     /// Built in.
     DefaultConfig,
 }
 
-/// One value that a setting has, or would have if a nearer one were not set.
+/// The value of a setting from one source. A source with higher precedence may override it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ConfigSynonym {
-    /// The setting's name there.
+    /// The setting's name in that source.
     pub name: String,
-    /// Its value.
+    /// The value in that source.
     pub value: Option<String>,
     /// Where it is set.
     pub source: ConfigSource,
 }
 
-/// What every kind of setting tells.
+/// The fields common to topic, broker and cluster settings.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SettingData {
     /// Kafka's name of the setting.
     pub name: String,
-    /// The value in force; null where there is no bound.
+    /// The effective value; null means unlimited.
     pub value: Option<String>,
-    /// Whether nothing is set.
+    /// Whether the setting has its built-in default.
     pub is_default: bool,
-    /// Whether it cannot be changed here.
+    /// Whether the setting cannot be changed through this API.
     pub is_read_only: bool,
     /// Whether its value is a secret.
     pub is_sensitive: bool,
-    /// Where the value in force comes from.
+    /// The source of the effective value.
     pub source: ConfigSource,
-    /// All values, the one in force first.
+    /// The values from all sources, with the effective value first.
     pub synonyms: Vec<ConfigSynonym>,
-    /// The nearest value that can be honoured, where `value` cannot; beyond Confluent's API.
+    /// The closest value that can be honoured, if `value` cannot be. An extension to Confluent's
+    /// API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub honoured_value: Option<String>,
 }
 
 impl SettingData {
-    /// A setting that is no secret. `synonyms` are all its values, the one in force first; none
-    /// means that nothing is set.
+    /// Creates a non-sensitive setting. `synonyms` lists its values with the effective value first,
+    /// and is empty if nothing is set.
     pub fn new(
         name: String,
         value: Option<String>,
@@ -88,28 +89,28 @@ pub struct TopicConfigData {
     pub kind: String,
     /// Links.
     pub metadata: Metadata,
-    /// Its cluster.
+    /// The cluster id.
     pub cluster_id: ClusterId,
-    /// Its topic.
+    /// The topic name.
     pub topic_name: TopicName,
     /// The setting itself.
     #[serde(flatten)]
     pub setting: SettingData,
 }
 
-/// A setting that brokers take from the cluster.
+/// A dynamic broker setting.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct BrokerConfigData {
-    /// `KafkaBrokerConfig`, or `KafkaClusterConfig` of what is set for every broker.
+    /// `KafkaBrokerConfig`, or `KafkaClusterConfig` for a cluster-wide setting.
     pub kind: String,
     /// Links.
     pub metadata: Metadata,
     /// The cluster.
     pub cluster_id: ClusterId,
-    /// The broker; absent of what is set for every broker.
+    /// The broker id; absent for a cluster-wide setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub broker_id: Option<BrokerId>,
-    /// `BROKER`, of what is set for every broker.
+    /// `BROKER` for a cluster-wide setting; otherwise absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config_type: Option<String>,
     /// The setting itself.
@@ -117,22 +118,23 @@ pub struct BrokerConfigData {
     pub setting: SettingData,
 }
 
-/// Body of `PUT …/configs/{name}`, of a topic, a broker or the cluster.
+/// Body of `PUT …/configs/{name}` for a topic, a broker or the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SetConfigBody {
-    /// The new value; numbers and booleans are taken as their text.
+    /// The new value. Numbers and booleans are converted to strings.
     #[serde(deserialize_with = "lenient::set_value")]
     pub value: String,
 }
 
-/// Body of `POST …/configs:alter`, of a topic, a broker or the cluster: all of it, or nothing.
+/// Body of `POST …/configs:alter` for a topic, a broker or the cluster. The changes are applied
+/// atomically.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AlterConfigsBody {
     /// The changes.
     pub data: Vec<AlterConfigEntry>,
-    /// Check only.
+    /// Validates the request without applying it.
     #[serde(default, deserialize_with = "lenient::flag")]
     pub validate_only: bool,
 }
@@ -143,7 +145,7 @@ pub struct AlterConfigsBody {
 pub struct AlterConfigEntry {
     /// Kafka's name of the setting.
     pub name: String,
-    /// The new value; none with `DELETE`. Numbers and booleans are taken as their text.
+    /// The new value; omitted for `DELETE`. Numbers and booleans are converted to strings.
     #[serde(default, deserialize_with = "lenient::setting_value")]
     pub value: Option<String>,
     /// Default `SET`.
@@ -151,13 +153,13 @@ pub struct AlterConfigEntry {
     pub operation: ConfigOperation,
 }
 
-/// What is done to a setting.
+/// The operation to apply to a setting.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum ConfigOperation {
-    /// It gets a value.
+    /// Sets the value.
     #[default]
     Set,
-    /// It goes back to its default.
+    /// Resets the setting to its default.
     Delete,
 }

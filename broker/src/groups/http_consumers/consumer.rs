@@ -1,4 +1,4 @@
-//! [`HttpConsumer`]: one consumer that a client reaches by requests.
+//! [`HttpConsumer`]: the state of one consumer that a client uses over HTTP.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use trimaran_types::{MonotonicTime, Offset, Timestamp, TopicIdPartition};
 use super::position::HeldPosition;
 use super::settings::ConsumerSettings;
 
-/// What a consumer wants to read.
+/// How a consumer selects its partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Interest {
-    /// Nothing yet.
-    Nothing,
-    /// Its share of these topics, as a member of the group.
+pub enum ConsumerSubscription {
+    /// The consumer has no subscription or assignment.
+    Unsubscribed,
+    /// The consumer subscribes to topics as a group member.
     Topics(Subscription),
-    /// These partitions, whoever else reads them.
+    /// The consumer has manually assigned partitions, regardless of other consumers.
     Partitions(BTreeSet<TopicIdPartition>),
 }
 
@@ -60,17 +60,17 @@ pub(super) struct Checkpoint {
     pub(super) delivered: Option<BTreeMap<TopicIdPartition, Offset>>,
 }
 
-/// One consumer.
+/// The state of one HTTP consumer.
 #[derive(Debug)]
 pub(super) struct HttpConsumer {
     pub(super) settings: ConsumerSettings,
-    pub(super) interest: Interest,
-    /// Its epoch as a member of the group.
+    pub(super) subscription: ConsumerSubscription,
+    /// The member epoch, if the consumer has joined the group.
     pub(super) epoch: Option<MemberEpoch>,
-    /// Whether it has all partitions that it will get for now.
+    /// Whether the consumer has reached its target assignment.
     pub(super) is_settled: bool,
-    /// The partitions that it may read.
-    pub(super) held: BTreeMap<TopicIdPartition, HeldPosition>,
+    /// The assigned partitions and the consumer's position in each.
+    pub(super) positions: BTreeMap<TopicIdPartition, HeldPosition>,
     /// Partitions that a rebalance revoked while the client had uncommitted records of them, with the end of
     /// those records. The next commit without a body reports them.
     pub(super) revoked: BTreeMap<TopicIdPartition, Offset>,
@@ -78,19 +78,19 @@ pub(super) struct HttpConsumer {
     pub(super) restored: Option<Checkpoint>,
     /// Whether the client commits by itself: automatic commits are off, or it has sent a commit without a body.
     pub(super) commits_manually: bool,
-    /// The last request.
+    /// The time of the last request.
     pub(super) used_at: MonotonicTime,
-    /// The last heartbeat.
-    pub(super) beat_at: MonotonicTime,
+    /// The time of the last heartbeat.
+    pub(super) last_heartbeat_at: MonotonicTime,
     /// When the periodic automatic commit and checkpoint last ran.
     pub(super) persisted_at: MonotonicTime,
-    /// One client reads at a time.
-    pub(super) turn: Arc<Mutex<()>>,
+    /// Held during a poll, so that only one client reads at a time.
+    pub(super) poll_lock: Arc<Mutex<()>>,
     /// The current reader; `None` between a load and the first read after it.
     pub(super) reader: Option<ReaderId>,
-    /// The number that the last request for records had, if its client counts them.
-    pub(super) read: Option<u64>,
-    /// Grows when its partitions or positions change while somebody reads.
+    /// The sequence number of the last poll, if the client numbers its polls.
+    pub(super) last_poll_number: Option<u64>,
+    /// Incremented when the assignment or the positions change, to notify a poll in progress.
     pub(super) changes: watch::Sender<u64>,
 }
 
@@ -99,18 +99,18 @@ impl HttpConsumer {
         Self {
             commits_manually: !settings.auto_commit,
             settings,
-            interest: Interest::Nothing,
+            subscription: ConsumerSubscription::Unsubscribed,
             epoch: None,
             is_settled: true,
-            held: BTreeMap::new(),
+            positions: BTreeMap::new(),
             revoked: BTreeMap::new(),
             restored: None,
             used_at: now,
-            beat_at: now,
+            last_heartbeat_at: now,
             persisted_at: now,
-            turn: Arc::default(),
+            poll_lock: Arc::default(),
             reader: Some(ReaderId::new(ReaderKind::Polls)),
-            read: None,
+            last_poll_number: None,
             changes: watch::Sender::new(0),
         }
     }
@@ -119,8 +119,8 @@ impl HttpConsumer {
         self.used_at.plus_ms(self.settings.instance_timeout_ms)
     }
 
-    /// The group takes it for alive for longer than its own time: the coordinator knows better when
-    /// it was used, and removes it itself.
+    /// Returns the group session timeout, which is twice the instance timeout. The shard tracks the
+    /// consumer's last use and removes it before its session can expire.
     pub(super) fn session_timeout_ms(&self) -> u32 {
         let twice = self.settings.instance_timeout_ms.saturating_mul(2);
         u32::try_from(twice).unwrap_or(u32::MAX)
@@ -136,7 +136,7 @@ impl HttpConsumer {
         self.commits_manually && self.reader_kind() != Some(ReaderKind::Stream)
     }
 
-    pub(super) fn has_changed(&self) {
+    pub(super) fn notify_changed(&self) {
         self.changes.send_modify(|version| *version += 1);
     }
 }

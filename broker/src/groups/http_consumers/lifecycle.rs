@@ -1,4 +1,4 @@
-//! How HTTP consumers come and go, and what they want.
+//! Creation, subscription, expiry and deletion of HTTP consumers.
 
 use std::collections::BTreeSet;
 
@@ -6,26 +6,26 @@ use tokio::sync::watch;
 use trimaran_coordinator::Subscription;
 use trimaran_types::{TopicIdPartition, TopicPartition};
 
-use super::consumer::{HttpConsumer, Interest, ReaderKind};
+use super::consumer::{HttpConsumer, ConsumerSubscription, ReaderKind};
 use super::settings::ConsumerSettings;
 use super::{ConsumerName, stored};
 use crate::coordination::CoordinationError;
 use crate::groups::shard::Shard;
 
-/// Whether a consumer has all partitions that it will get for now.
+/// Whether a consumer has reached its target assignment, and a way to wait for it.
 #[derive(Debug)]
-pub struct Settled {
-    /// Whether it has.
+pub struct AssignmentStatus {
+    /// Whether the consumer has reached its target assignment.
     pub is_settled: bool,
-    /// Changes when that may have changed.
+    /// Notified when `is_settled` may have changed.
     pub changes: watch::Receiver<u64>,
 }
 
 impl Shard {
-    /// Makes a consumer.
+    /// Creates a consumer.
     ///
     /// # Errors
-    /// Its group has one of this name, or there are too many.
+    /// Fails if the group already has a consumer of this name, or if a consumer limit is reached.
     pub fn create_consumer(
         &mut self,
         name: &ConsumerName,
@@ -37,7 +37,7 @@ impl Shard {
                 instance: name.instance.clone(),
             });
         }
-        if let Some(count) = self.consumers.full_for(name) {
+        if let Some(count) = self.consumers.count_if_full(name) {
             return Err(CoordinationError::TooManyInstances { count });
         }
         let consumer = HttpConsumer::new(settings, self.now);
@@ -46,133 +46,134 @@ impl Shard {
         Ok(())
     }
 
-    /// Deletes a consumer; what requests were given counts as dealt with.
+    /// Deletes a consumer. The records that polls have delivered count as processed.
     ///
     /// # Errors
-    /// There is none.
+    /// Fails if the consumer does not exist.
     pub fn delete_consumer(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
-        self.used(name)?;
+        self.touch_consumer(name)?;
         self.begin_read(name, ReaderKind::Polls, None);
         self.auto_commit(name, &|_| true);
         self.remove_consumer(name);
         Ok(())
     }
 
-    /// Has a consumer read its share of these topics. An empty subscription ends the one before.
+    /// Subscribes a consumer to topics. An empty subscription unsubscribes it.
     ///
     /// # Errors
-    /// There is no such consumer, it reads in another way, or the group does not take it.
+    /// Fails if the consumer does not exist, would mix topic names, patterns and manual assignment,
+    /// or is rejected by the group.
     pub fn subscribe(
         &mut self,
         name: &ConsumerName,
         subscription: Subscription,
-    ) -> Result<Settled, CoordinationError> {
-        let before = self.used(name)?.interest.clone();
-        let is_other = match &before {
-            Interest::Nothing => false,
-            Interest::Partitions(_) => true,
-            Interest::Topics(known) => known.pattern.is_some() != subscription.pattern.is_some(),
+    ) -> Result<AssignmentStatus, CoordinationError> {
+        let previous = self.touch_consumer(name)?.subscription.clone();
+        let conflicts = match &previous {
+            ConsumerSubscription::Unsubscribed => false,
+            ConsumerSubscription::Partitions(_) => true,
+            ConsumerSubscription::Topics(existing) => existing.pattern.is_some() != subscription.pattern.is_some(),
         };
         if subscription == Subscription::default() {
             self.unsubscribe(name)?;
-        } else if is_other {
-            return Err(CoordinationError::Exclusive);
+        } else if conflicts {
+            return Err(CoordinationError::ConflictingSubscription);
         } else {
-            self.want(name, Interest::Topics(subscription))?;
-            if let Err(error) = self.beat(name) {
-                self.want(name, before)?;
+            self.set_subscription(name, ConsumerSubscription::Topics(subscription))?;
+            if let Err(error) = self.send_heartbeat(name) {
+                self.set_subscription(name, previous)?;
                 return Err(error.into());
             }
-            self.settle(&name.group);
+            self.reconcile_http_consumers(&name.group);
             self.checkpoint(name);
         }
-        self.settled(name)
+        self.assignment_status(name)
     }
 
-    /// Has a consumer read nothing.
+    /// Removes a consumer's subscription or manual assignment.
     pub fn unsubscribe(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
-        self.used(name)?;
+        self.touch_consumer(name)?;
         self.begin_read(name, ReaderKind::Polls, None);
         self.auto_commit(name, &|_| true);
         self.leave(name);
-        self.want(name, Interest::Nothing)?;
+        self.set_subscription(name, ConsumerSubscription::Unsubscribed)?;
         self.checkpoint(name);
         Ok(())
     }
 
-    /// Has a consumer read these partitions, whoever else reads them.
+    /// Assigns partitions to a consumer manually, regardless of other consumers.
     ///
     /// # Errors
-    /// There is no such consumer, or it has subscribed.
+    /// Fails if the consumer does not exist or has a subscription.
     pub fn assign(
         &mut self,
         name: &ConsumerName,
         partitions: BTreeSet<TopicIdPartition>,
     ) -> Result<(), CoordinationError> {
-        if matches!(self.used(name)?.interest, Interest::Topics(_)) {
-            return Err(CoordinationError::Exclusive);
+        if matches!(self.touch_consumer(name)?.subscription, ConsumerSubscription::Topics(_)) {
+            return Err(CoordinationError::ConflictingSubscription);
         }
         self.auto_commit(name, &|_| true);
         self.add_partitions(name, &partitions);
-        let consumer = self.used(name)?;
-        consumer.held.retain(|id, _| partitions.contains(id));
-        consumer.interest = if partitions.is_empty() {
-            Interest::Nothing
+        let consumer = self.touch_consumer(name)?;
+        consumer.positions.retain(|id, _| partitions.contains(id));
+        consumer.subscription = if partitions.is_empty() {
+            ConsumerSubscription::Unsubscribed
         } else {
-            Interest::Partitions(partitions)
+            ConsumerSubscription::Partitions(partitions)
         };
-        consumer.has_changed();
+        consumer.notify_changed();
         self.checkpoint(name);
         Ok(())
     }
 
-    /// What a consumer wants.
-    pub fn interest(&mut self, name: &ConsumerName) -> Result<Interest, CoordinationError> {
-        Ok(self.used(name)?.interest.clone())
+    /// Returns a consumer's subscription or manual assignment.
+    pub fn consumer_subscription(&mut self, name: &ConsumerName) -> Result<ConsumerSubscription, CoordinationError> {
+        Ok(self.touch_consumer(name)?.subscription.clone())
     }
 
-    /// How a consumer reads.
+    /// Returns a consumer's settings.
     pub fn settings(&mut self, name: &ConsumerName) -> Result<ConsumerSettings, CoordinationError> {
-        Ok(self.used(name)?.settings.clone())
+        Ok(self.touch_consumer(name)?.settings.clone())
     }
 
-    /// The partitions that a consumer may read now.
+    /// Returns the partitions currently assigned to a consumer.
     pub fn assignment(
         &mut self,
         name: &ConsumerName,
     ) -> Result<Vec<TopicPartition>, CoordinationError> {
-        let held: Vec<_> = self.used(name)?.held.keys().copied().collect();
-        Ok(held.into_iter().filter_map(|id| self.named(id)).collect())
+        let assigned: Vec<_> = self.touch_consumer(name)?.positions.keys().copied().collect();
+        Ok(assigned.into_iter().filter_map(|id| self.resolve_partition(id)).collect())
     }
 
-    /// Whether a consumer has its partitions.
-    pub fn settled(&mut self, name: &ConsumerName) -> Result<Settled, CoordinationError> {
-        let consumer = self.used(name)?;
-        Ok(Settled {
+    /// Returns whether a consumer has reached its target assignment.
+    pub fn assignment_status(&mut self, name: &ConsumerName) -> Result<AssignmentStatus, CoordinationError> {
+        let consumer = self.touch_consumer(name)?;
+        Ok(AssignmentStatus {
             is_settled: consumer.is_settled,
             changes: consumer.changes.subscribe(),
         })
     }
 
-    /// The consumer, which its client has just shown to be wanted.
-    pub(super) fn used(
+    /// Returns the consumer after restarting its idle time and, if one is due, sending a heartbeat
+    /// for it.
+    pub(super) fn touch_consumer(
         &mut self,
         name: &ConsumerName,
     ) -> Result<&mut HttpConsumer, CoordinationError> {
         let now = self.now;
-        let is_due = self.consumers.get(name).is_some_and(|consumer| {
+        let heartbeat_due = self.consumers.get(name).is_some_and(|consumer| {
             let quarter = consumer.settings.instance_timeout_ms / 4;
-            now.ms_since(consumer.beat_at) > quarter
+            now.ms_since(consumer.last_heartbeat_at) > quarter
         });
-        if is_due && let Err(error) = self.beat(name) {
+        if heartbeat_due && let Err(error) = self.send_heartbeat(name) {
             tracing::warn!(
                 %error,
                 ?name,
-                "cannot keep an HTTP consumer in its group; trying again when its client asks for \
-                 records"
+                "heartbeat of an HTTP consumer failed; retrying on its next poll"
             );
         }
-        self.consumers.hear(name);
+        self.consumers.mark_used(name);
         let consumer = self.consumers.get_mut(name);
         let consumer = consumer.ok_or_else(|| CoordinationError::UnknownInstance {
             group: name.group.to_string(),
@@ -182,8 +183,8 @@ impl Shard {
         Ok(consumer)
     }
 
-    fn want(&mut self, name: &ConsumerName, interest: Interest) -> Result<(), CoordinationError> {
-        self.used(name)?.interest = interest;
+    fn set_subscription(&mut self, name: &ConsumerName, subscription: ConsumerSubscription) -> Result<(), CoordinationError> {
+        self.touch_consumer(name)?.subscription = subscription;
         Ok(())
     }
 
@@ -192,7 +193,7 @@ impl Shard {
         let Some(consumer) = self.consumers.get_mut(name) else {
             return;
         };
-        for held in consumer.held.values_mut() {
+        for held in consumer.positions.values_mut() {
             held.checkpointed_offset = held.processed_offset;
         }
         let record = stored::record(name, consumer);
@@ -205,13 +206,13 @@ impl Shard {
         self.write(vec![stored::tombstone(name)]);
     }
 
-    /// Removes the consumers that nobody has used for too long. What they gave out last is not
-    /// committed: their clients never came back for more.
+    /// Removes the consumers that have been idle for too long. Their last delivered records are not
+    /// committed, because no further poll acknowledged them.
     pub(in crate::groups) fn expire_consumers(&mut self) {
         if self
             .consumers
             .next_expiry()
-            .is_none_or(|due| due > self.now)
+            .is_none_or(|deadline| deadline > self.now)
         {
             return;
         }
@@ -220,8 +221,8 @@ impl Shard {
             let Some(consumer) = self.consumers.get_mut(&name) else {
                 continue;
             };
-            if consumer.turn.try_lock().is_err() {
-                // Somebody waits for its records.
+            if consumer.poll_lock.try_lock().is_err() {
+                // A poll is in progress.
                 consumer.used_at = now;
             }
             if consumer.expires_at() <= now {
@@ -234,38 +235,37 @@ impl Shard {
                 self.remove_consumer(&name);
             }
         }
-        self.consumers.find_next_expiry();
+        self.consumers.recompute_next_expiry();
     }
 
-    /// After a load: every consumer is given its time anew, and joins its group again.
+    /// Restarts the idle time of every consumer after a load, and rejoins it to its group.
     pub(in crate::groups) fn start_consumers(&mut self) {
         for name in self.consumers.names() {
             let now = self.now;
-            self.consumers.hear(&name);
+            self.consumers.mark_used(&name);
             let Some(consumer) = self.consumers.get_mut(&name) else {
                 continue;
             };
-            (consumer.used_at, consumer.beat_at, consumer.persisted_at) = (now, now, now);
-            if let Interest::Partitions(partitions) = &consumer.interest {
+            (consumer.used_at, consumer.last_heartbeat_at, consumer.persisted_at) = (now, now, now);
+            if let ConsumerSubscription::Partitions(partitions) = &consumer.subscription {
                 let partitions = partitions.clone();
                 self.add_partitions(&name, &partitions);
-            } else if consumer.interest == Interest::Nothing {
+            } else if consumer.subscription == ConsumerSubscription::Unsubscribed {
                 consumer.restored = None;
-            } else if let Err(error) = self.beat(&name) {
+            } else if let Err(error) = self.send_heartbeat(&name) {
                 tracing::warn!(
                     %error,
                     ?name,
-                    "an HTTP consumer cannot join its group again; trying again when its client \
-                     asks for records"
+                    "an HTTP consumer cannot rejoin its group; retrying on its next poll"
                 );
             }
         }
         let groups: Vec<_> = self.consumers.groups().cloned().collect();
-        groups.iter().for_each(|group| self.settle(group));
+        groups.iter().for_each(|group| self.reconcile_http_consumers(group));
     }
 
-    /// A partition by its name; `None` when its topic is gone.
-    pub(super) fn named(&self, id: TopicIdPartition) -> Option<TopicPartition> {
+    /// Resolves a partition's topic id to its name. Returns `None` if the topic was deleted.
+    pub(super) fn resolve_partition(&self, id: TopicIdPartition) -> Option<TopicPartition> {
         let topic = self.image.topics.get(id.topic_id)?.name.clone();
         Some(TopicPartition {
             topic,

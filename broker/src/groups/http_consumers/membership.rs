@@ -1,4 +1,4 @@
-//! The heartbeats of HTTP consumers, sent by the coordinator that keeps them.
+//! Group membership of HTTP consumers, whose heartbeats the coordinator sends on their behalf.
 
 use std::collections::BTreeSet;
 
@@ -9,40 +9,41 @@ use trimaran_coordinator::{
 use trimaran_types::TopicIdPartition;
 
 use super::ConsumerName;
-use super::consumer::{Checkpoint, Interest};
+use super::consumer::{Checkpoint, ConsumerSubscription};
 use super::position::HeldPosition;
 use crate::groups::shard::Shard;
 
-/// What stands for the host of a member that speaks by requests, which may come from anywhere.
+/// The client host reported for HTTP consumers, whose requests may come from any address.
 pub(crate) const HTTP_HOST: &str = "http";
-/// Heartbeats of one member in a row: it lets go of partitions, says so, and gets others.
-const BEATS_MAX: usize = 8;
-/// Times that all members of a group are heard again; each time, some partitions find their place.
+/// Maximum number of consecutive heartbeats for one member to release partitions, report that, and
+/// receive new ones.
+const HEARTBEATS_MAX: usize = 8;
+/// Maximum number of heartbeat rounds over a group's HTTP consumers. Each round moves some
+/// partitions.
 const ROUNDS_MAX: usize = 1_000;
 
 impl Shard {
-    /// Moves partitions among a group's HTTP consumers until none of them has anything to let go of or
-    /// to take.
-    pub(in crate::groups) fn settle(&mut self, group: &GroupId) {
+    /// Sends heartbeats for a group's HTTP consumers until none has partitions to release or
+    /// receive.
+    pub(in crate::groups) fn reconcile_http_consumers(&mut self, group: &GroupId) {
         for _ in 0..ROUNDS_MAX {
-            let members = self.groups.members_to_move(group);
-            let named = members.iter().map(|member| ConsumerName {
+            let members = self.groups.members_to_reconcile(group);
+            let names = members.iter().map(|member| ConsumerName {
                 group: group.clone(),
                 instance: member.to_string(),
             });
-            let ours: Vec<_> = named
+            let http_members: Vec<_> = names
                 .filter(|name| self.consumers.get(name).is_some())
                 .collect();
-            if ours.is_empty() {
+            if http_members.is_empty() {
                 return;
             }
-            for name in ours {
-                if let Err(error) = self.beat(&name) {
+            for name in http_members {
+                if let Err(error) = self.send_heartbeat(&name) {
                     tracing::warn!(
                         %error,
                         ?name,
-                        "cannot keep an HTTP consumer in its group; trying again when its client \
-                         asks for records"
+                        "heartbeat of an HTTP consumer failed; retrying on its next poll"
                     );
                 }
             }
@@ -50,19 +51,19 @@ impl Shard {
         tracing::error!(%group, "a consumer group does not stop rebalancing, please report it");
     }
 
-    /// Sends a consumer's heartbeat, and does what the group says.
-    pub(super) fn beat(&mut self, name: &ConsumerName) -> Result<(), GroupError> {
-        for _ in 0..BEATS_MAX {
-            let Some(request) = self.heartbeat_of(name) else {
+    /// Sends a heartbeat for the consumer and applies the resulting assignment.
+    pub(super) fn send_heartbeat(&mut self, name: &ConsumerName) -> Result<(), GroupError> {
+        for _ in 0..HEARTBEATS_MAX {
+            let Some(request) = self.build_heartbeat(name) else {
                 return Ok(());
             };
             match self.try_decide(|groups, context| groups.heartbeat(context, &request)) {
                 Ok(reply) => {
-                    if !self.take_assignment(name, &reply) {
+                    if !self.apply_assignment(name, &reply) {
                         return Ok(());
                     }
                 }
-                // The group has forgotten it, or counts differently: it begins anew, empty-handed.
+                // The member is unknown or fenced, so it drops its partitions and rejoins.
                 Err(
                     GroupError::UnknownGroup { .. }
                     | GroupError::UnknownMember { .. }
@@ -70,8 +71,8 @@ impl Shard {
                 ) if request.epoch != MemberEpoch::JOIN => {
                     if let Some(consumer) = self.consumers.get_mut(name) {
                         consumer.epoch = None;
-                        let lost: Vec<_> = consumer.held.keys().copied().collect();
-                        self.revoke(name, &lost);
+                        let revoked: Vec<_> = consumer.positions.keys().copied().collect();
+                        self.revoke(name, &revoked);
                     }
                 }
                 Err(error) => return Err(error),
@@ -80,9 +81,9 @@ impl Shard {
         Ok(())
     }
 
-    fn heartbeat_of(&self, name: &ConsumerName) -> Option<Heartbeat> {
+    fn build_heartbeat(&self, name: &ConsumerName) -> Option<Heartbeat> {
         let consumer = self.consumers.get(name)?;
-        let Interest::Topics(subscription) = &consumer.interest else {
+        let ConsumerSubscription::Topics(subscription) = &consumer.subscription else {
             return None;
         };
         Some(Heartbeat {
@@ -96,17 +97,19 @@ impl Shard {
                 host: HTTP_HOST.to_owned(),
             },
             subscription: Some(subscription.clone()),
-            owned: Some(consumer.held.keys().copied().collect()),
+            owned: Some(consumer.positions.keys().copied().collect()),
             rebalance_timeout_ms: Some(consumer.session_timeout_ms()),
             session_timeout_ms: Some(consumer.session_timeout_ms()),
             assignor: None,
         })
     }
 
-    /// Whether the consumer let go of something, which its next heartbeat has to say.
-    fn take_assignment(&mut self, name: &ConsumerName, reply: &HeartbeatReply) -> bool {
+    /// Applies a heartbeat reply. Returns whether partitions were revoked, which the next heartbeat
+    /// must report.
+    fn apply_assignment(&mut self, name: &ConsumerName, reply: &HeartbeatReply) -> bool {
         let now = self.now;
-        // The group's own copy shares its pattern with those of others.
+        // Use the group's copy of the subscription, which shares its compiled pattern with other
+        // members.
         let member = MemberId::new(&name.instance).ok();
         let subscription = member
             .and_then(|member| self.groups.subscription(&name.group, &member))
@@ -115,25 +118,25 @@ impl Shard {
         let Some(consumer) = self.consumers.get_mut(name) else {
             return false;
         };
-        if let (Interest::Topics(own), Some(known)) = (&mut consumer.interest, subscription) {
-            *own = known;
+        if let (ConsumerSubscription::Topics(own), Some(shared)) = (&mut consumer.subscription, subscription) {
+            *own = shared;
         }
         consumer.epoch = Some(reply.epoch);
         consumer.is_settled = reply.settled;
-        consumer.beat_at = now;
+        consumer.last_heartbeat_at = now;
         let assigned: BTreeSet<TopicIdPartition> = reply.assignment.iter().copied().collect();
-        let lost: Vec<_> = consumer
-            .held
+        let revoked: Vec<_> = consumer
+            .positions
             .keys()
             .filter(|id| !assigned.contains(id))
             .copied()
             .collect();
-        if !lost.is_empty() {
+        if !revoked.is_empty() {
             self.auto_commit(name, &|id| !assigned.contains(id));
-            self.revoke(name, &lost);
+            self.revoke(name, &revoked);
         }
         self.add_partitions(name, &assigned);
-        !lost.is_empty()
+        !revoked.is_empty()
     }
 
     /// Takes partitions from a consumer, and remembers those of which its client has uncommitted records.
@@ -142,7 +145,7 @@ impl Shard {
             return;
         };
         for id in partitions {
-            let held = consumer.held.remove(id);
+            let held = consumer.positions.remove(id);
             if let Some(end) = held.and_then(|held| held.uncommitted_end()) {
                 let known = consumer.revoked.entry(*id).or_insert(end);
                 *known = end.max(*known);
@@ -152,7 +155,7 @@ impl Shard {
         consumer
             .revoked
             .retain(|id, _| topics.get(id.topic_id).is_some());
-        consumer.has_changed();
+        consumer.notify_changed();
         // An older checkpoint would restore stale positions if the partitions came back.
         self.checkpoint(name);
     }
@@ -169,8 +172,8 @@ impl Shard {
         };
         let checkpoint = consumer.restored.take();
         let mut added = partitions.clone();
-        added.retain(|id| !consumer.held.contains_key(id));
-        consumer.has_changed();
+        added.retain(|id| !consumer.positions.contains_key(id));
+        consumer.notify_changed();
         // The checkpoint may name partitions that were reassigned while no coordinator was running.
         let delivered = checkpoint
             .iter()
@@ -188,22 +191,22 @@ impl Shard {
             let committed = committed.get(&id);
             let held = match &checkpoint {
                 Some(checkpoint) => restore_position(checkpoint, id, committed),
-                None => HeldPosition::starting_at(committed.map(|it| it.next)),
+                None => HeldPosition::starting_at(committed.map(|it| it.next_offset)),
             };
-            consumer.held.insert(id, held);
+            consumer.positions.insert(id, held);
         }
     }
 
-    /// Takes a consumer out of its group, if it is a member.
+    /// Clears the consumer's partitions and removes it from its group, if it is a member.
     pub(super) fn leave(&mut self, name: &ConsumerName) {
         let Some(consumer) = self.consumers.get_mut(name) else {
             return;
         };
-        consumer.held.clear();
+        consumer.positions.clear();
         consumer.revoked.clear();
         consumer.restored = None;
-        consumer.has_changed();
-        if !matches!(consumer.interest, Interest::Topics(_)) {
+        consumer.notify_changed();
+        if !matches!(consumer.subscription, ConsumerSubscription::Topics(_)) {
             return;
         }
         consumer.epoch = None;
@@ -214,12 +217,12 @@ impl Shard {
             group: name.group.clone(),
             member,
             instance: None,
-            returns: false,
+            temporary: false,
         };
         if let Err(error) = self.try_decide(|groups, context| groups.leave(context, &leave)) {
-            tracing::debug!(%error, ?name, "an HTTP consumer was no member any more");
+            tracing::debug!(%error, ?name, "an HTTP consumer had already been removed from its group");
         }
-        self.settle(&name.group);
+        self.reconcile_http_consumers(&name.group);
     }
 }
 
@@ -229,7 +232,7 @@ fn restore_position(
     id: TopicIdPartition,
     committed: Option<&CommittedOffset>,
 ) -> HeldPosition {
-    let mut held = HeldPosition::starting_at(committed.map(|it| it.next));
+    let mut held = HeldPosition::starting_at(committed.map(|it| it.next_offset));
     let processed = checkpoint.processed.get(&id).copied();
     // Every commit of the consumer is checkpointed. A newer commit therefore comes from another consumer, or from
     // a coordinator of an earlier release, which does not record deliveries.

@@ -30,16 +30,17 @@ use trimaran_types::MonotonicTime;
 
 use consumer::HttpConsumer;
 
-pub use consumer::{Interest, ReaderId};
-pub use lifecycle::Settled;
+pub use consumer::{ConsumerSubscription, ReaderId};
+pub use lifecycle::AssignmentStatus;
 pub(crate) use membership::HTTP_HOST;
 pub use offsets::{CommittedPosition, PositionToCommit};
-pub use reading::{Moved, ReadPlan, ReadPosition};
+pub use reading::{PositionAdvance, ReadPlan, ReadPosition};
 pub use settings::{ConsumerSettings, OffsetReset, RecordFormat};
 
-/// Consumers that one partition of the groups' log may hold.
+/// Maximum number of consumers per partition of `__consumer_offsets`.
 pub(super) const CONSUMERS_MAX: usize = 20_000;
-/// Bytes that their names may have together. They stand in memory, in the log, and in every list.
+/// Maximum total size of the consumer names in one partition. The names are held in memory, in the
+/// log and in every listing.
 const NAMES_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// The HTTP consumers of a partition's groups, by group and name.
@@ -48,18 +49,18 @@ pub(super) struct HttpConsumers {
     by_group: BTreeMap<GroupId, BTreeMap<String, HttpConsumer>>,
     count: usize,
     names_bytes: usize,
-    /// Those that were used since answers went out last.
-    heard: Vec<ConsumerName>,
-    /// None expires before.
+    /// The consumers that were used since responses were last sent.
+    recently_used: Vec<ConsumerName>,
+    /// A lower bound of the next expiry time.
     next_expiry: Option<MonotonicTime>,
 }
 
 /// The name of an HTTP consumer.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ConsumerName {
-    /// Its group.
+    /// The consumer's group.
     pub group: GroupId,
-    /// Its own name in the group.
+    /// The instance name, unique within the group.
     pub instance: String,
 }
 
@@ -74,22 +75,22 @@ impl HttpConsumers {
         self.by_group.keys()
     }
 
-    /// How many there are, if there is no room for another one of this name.
-    fn full_for(&self, name: &ConsumerName) -> Option<usize> {
+    /// Returns the number of consumers if adding `name` would exceed a limit.
+    fn count_if_full(&self, name: &ConsumerName) -> Option<usize> {
         let is_full =
             self.count >= CONSUMERS_MAX || self.names_bytes + name.bytes() > NAMES_BYTES_MAX;
         is_full.then_some(self.count)
     }
 
     fn names(&self) -> Vec<ConsumerName> {
-        let named = |(group, consumers): (&GroupId, &BTreeMap<String, HttpConsumer>)| {
+        let group_names = |(group, consumers): (&GroupId, &BTreeMap<String, HttpConsumer>)| {
             let of_group = consumers.keys().map(|instance| ConsumerName {
                 group: group.clone(),
                 instance: instance.clone(),
             });
             of_group.collect::<Vec<_>>()
         };
-        self.by_group.iter().flat_map(named).collect()
+        self.by_group.iter().flat_map(group_names).collect()
     }
 
     fn get(&self, name: &ConsumerName) -> Option<&HttpConsumer> {
@@ -100,16 +101,17 @@ impl HttpConsumers {
         self.by_group.get_mut(&name.group)?.get_mut(&name.instance)
     }
 
-    /// A client has just shown that it wants this consumer.
-    fn hear(&mut self, name: &ConsumerName) {
-        if self.heard.last() != Some(name) {
-            self.heard.push(name.clone());
+    /// Notes that a request has just used this consumer.
+    fn mark_used(&mut self, name: &ConsumerName) {
+        if self.recently_used.last() != Some(name) {
+            self.recently_used.push(name.clone());
         }
     }
 
-    /// The answers are out: from now on a client can come back, however long they took.
-    pub(super) fn answered(&mut self, now: MonotonicTime) {
-        for name in std::mem::take(&mut self.heard) {
+    /// Restarts the idle time of recently used consumers once their responses are sent, so that a
+    /// slow commit does not count against them.
+    pub(super) fn restart_idle_timers(&mut self, now: MonotonicTime) {
+        for name in std::mem::take(&mut self.recently_used) {
             if let Some(consumer) = self.get_mut(&name) {
                 consumer.used_at = now;
             }
@@ -138,18 +140,18 @@ impl HttpConsumers {
         removed
     }
 
-    /// When the next consumer may expire.
+    /// Returns the earliest time at which a consumer may expire.
     pub(super) const fn next_expiry(&self) -> Option<MonotonicTime> {
         self.next_expiry
     }
 
-    /// Looks for the next one to expire. Uses since then only make it later.
-    fn find_next_expiry(&mut self) {
+    /// Recomputes the earliest expiry time. Later requests can only postpone it.
+    fn recompute_next_expiry(&mut self) {
         let all = self.by_group.values().flat_map(BTreeMap::values);
         self.next_expiry = all.map(HttpConsumer::expires_at).min();
     }
 }
 
-fn earlier(known: Option<MonotonicTime>, other: MonotonicTime) -> Option<MonotonicTime> {
-    Some(known.map_or(other, |known| known.min(other)))
+fn earlier(current: Option<MonotonicTime>, other: MonotonicTime) -> Option<MonotonicTime> {
+    Some(current.map_or(other, |current| current.min(other)))
 }

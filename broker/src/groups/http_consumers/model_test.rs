@@ -14,10 +14,10 @@ use trimaran_coordinator::{EncodedRecord, GroupId, Subscription};
 use trimaran_types::{KafkaError, MonotonicTime, Offset, Timestamp, TopicIdPartition, TopicName};
 
 use super::{
-    ConsumerName, ConsumerSettings, Moved, OffsetReset, PositionToCommit, ReadPlan, ReaderId,
+    ConsumerName, ConsumerSettings, PositionAdvance, OffsetReset, PositionToCommit, ReadPlan, ReaderId,
     RecordFormat,
 };
-use crate::coordination::{CoordinatedState, LogRecord, Written};
+use crate::coordination::{CoordinatedState, LogRecord, PendingWrite};
 use crate::groups::{GroupsConfig, Shard};
 use crate::routing::fake::image;
 
@@ -203,18 +203,18 @@ impl World {
 
     fn group_offsets(&self) -> Offsets {
         let committed = self.shard.committed_by_id(&name(0).group);
-        committed.iter().map(|(id, it)| (*id, it.next.0)).collect()
+        committed.iter().map(|(id, it)| (*id, it.next_offset.0)).collect()
     }
 
     fn append_to_log(&mut self) {
         let wall = self.wall();
-        for written in self.shard.take_written() {
-            let Written::Records(records) = written else {
+        for written in self.shard.take_pending_writes() {
+            let PendingWrite::Records(records) = written else {
                 panic!("HTTP consumers write no transactions");
             };
             self.log.extend(records.into_iter().map(|it| (wall, it)));
         }
-        CoordinatedState::settled(&mut self.shard, &Ok(()), None);
+        CoordinatedState::on_round_finished(&mut self.shard, &Ok(()), None);
     }
 
     /// An offset that no client asked for may only be an automatic commit of acknowledged records.
@@ -245,7 +245,7 @@ impl World {
     fn follow_assignments(&mut self) {
         let consumers = &self.shard.consumers;
         for (consumer, client) in &mut self.clients {
-            let held = &consumers.get(&name(*consumer)).expect("it exists").held;
+            let held = &consumers.get(&name(*consumer)).expect("it exists").positions;
             for (id, progress) in std::mem::take(&mut client.partitions) {
                 if held.contains_key(&id) {
                     client.partitions.insert(id, progress);
@@ -336,7 +336,7 @@ impl World {
         let client = self.client(consumer);
         assert_eq!(plan.positions.len(), client.partitions.len());
         for position in &plan.positions {
-            let next = position.next.map(|it| it.0);
+            let next = position.next_offset.map(|it| it.0);
             let Some(progress) = client.partitions.get_mut(&position.id).unwrap() else {
                 assert_eq!(next, None);
                 continue;
@@ -361,19 +361,19 @@ impl World {
     }
 
     /// Does what the HTTP handler does with a plan: resolves missing starts, fetches records, and advances.
-    fn fetch(&mut self, consumer: usize, plan: &ReadPlan) -> Vec<Moved> {
+    fn fetch(&mut self, consumer: usize, plan: &ReadPlan) -> Vec<PositionAdvance> {
         let name = name(consumer);
         let mut moved = Vec::new();
         for position in &plan.positions {
-            let (id, from) = (position.id, position.next.unwrap_or(Offset(LOG_START)));
-            if position.next.is_none() {
-                self.shard.begin_at(&name, &[(id, from)]).unwrap();
+            let (id, from) = (position.id, position.next_offset.unwrap_or(Offset(LOG_START)));
+            if position.next_offset.is_none() {
+                self.shard.set_start_offsets(&name, &[(id, from)]).unwrap();
                 let start = Some(Progress::at(LOG_START));
                 self.client(consumer).partitions.insert(id, start);
             }
             if self.rng.random_bool(0.6) {
                 let next = from.plus(self.rng.random_range(1..10));
-                moved.push(Moved { id, from, next });
+                moved.push(PositionAdvance { id, from, next_offset: next });
             }
         }
         let advanced = self.shard.advance(&name, &plan.reader, &moved);
@@ -385,7 +385,7 @@ impl World {
         for moved in self.fetch(consumer, plan) {
             let progress = self.progress(consumer, moved.id);
             assert_eq!(moved.from.0, progress.received);
-            progress.received = moved.next.0;
+            progress.received = moved.next_offset.0;
             progress.has_uncommitted = true;
         }
     }
@@ -430,7 +430,7 @@ impl World {
         let name = name(consumer);
         let plan = if let Some(stream) = self.client(consumer).stream.clone() {
             self.client(consumer).last_read_ms = self.now_ms;
-            self.shard.plan_on(&name, &stream).unwrap()
+            self.shard.continue_read(&name, &stream).unwrap()
         } else {
             self.acknowledge_last_poll(consumer);
             let plan = self.shard.open_stream(&name).unwrap();
@@ -457,7 +457,7 @@ impl World {
             return;
         };
         let offset = self.rng.random_range(LOG_START..progress.received + 20);
-        let target = (self.shard.named(id).unwrap(), Offset(offset));
+        let target = (self.shard.resolve_partition(id).unwrap(), Offset(offset));
         self.shard.seek(&name(consumer), &[target]).unwrap();
         *self.progress(consumer, id) = Progress::at(offset);
     }
@@ -468,8 +468,8 @@ impl World {
         };
         let offset = self.rng.random_range(LOG_START..=progress.received);
         let position = PositionToCommit {
-            partition: self.shard.named(id).unwrap(),
-            next: Offset(offset),
+            partition: self.shard.resolve_partition(id).unwrap(),
+            next_offset: Offset(offset),
             metadata: String::new(),
         };
         let committed = self.shard.commit_positions(&name(consumer), &[position]);
@@ -484,12 +484,12 @@ impl World {
     }
 
     fn commit_all(&mut self, consumer: usize) {
-        let result = self.shard.commit_read(&name(consumer));
+        let result = self.shard.commit_delivered(&name(consumer));
         let actual = self.group_offsets();
         let client = self.client(consumer);
         client.has_committed_all |= !client.may_lose_deliveries;
         if let Err(error) = &result {
-            assert_eq!(error.kafka(), KafkaError::IllegalGeneration, "{error}");
+            assert_eq!(error.kafka_error(), KafkaError::IllegalGeneration, "{error}");
             if error.to_string().contains("coordinator changed") {
                 assert!(client.may_lose_deliveries, "{error}");
                 return;

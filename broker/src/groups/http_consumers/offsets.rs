@@ -8,9 +8,9 @@ use trimaran_coordinator::{
 use trimaran_types::{KafkaError, Offset, TopicIdPartition, TopicPartition};
 
 use super::ConsumerName;
-use super::consumer::Interest;
+use super::consumer::ConsumerSubscription;
 use crate::coordination::CoordinationError;
-use crate::groups::inspection::none_refused;
+use crate::groups::inspection::ensure_none_rejected;
 use crate::groups::shard::Shard;
 
 /// Why a commit without a body cannot cover a partition after a failover.
@@ -18,25 +18,25 @@ const POSITION_UNCERTAIN: &str = "the group's coordinator changed, and the new o
 /// Why a commit without a body cannot cover a partition after a rebalance.
 const PARTITION_REVOKED: &str = "a rebalance revoked the partition, so its uncommitted records will     be delivered again; the offsets of the assigned partitions were committed";
 
-/// An offset that a client wants to be committed.
+/// An offset that a client requests to commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PositionToCommit {
     /// The partition.
     pub partition: TopicPartition,
-    /// The next record to read.
-    pub next: Offset,
-    /// A note to keep with it.
+    /// The offset of the next record to consume.
+    pub next_offset: Offset,
+    /// Client-defined metadata to store with the offset.
     pub metadata: String,
 }
 
-/// What is committed of a partition.
+/// The committed offset of a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommittedPosition {
     /// The partition.
     pub partition: TopicPartition,
-    /// The next record to read; `None` when nothing is committed.
-    pub next: Option<Offset>,
-    /// The note that was kept with it.
+    /// The offset of the next record to consume, or `None` if nothing is committed.
+    pub next_offset: Option<Offset>,
+    /// The metadata that was stored with the offset.
     pub metadata: String,
 }
 
@@ -46,22 +46,22 @@ impl Shard {
     /// # Errors
     /// The consumer does not exist, the group rejects the commit, or the commit cannot cover all delivered
     /// records because of a failover or a rebalance.
-    pub fn commit_read(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
-        let consumer = self.used(name)?;
+    pub fn commit_delivered(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
+        let consumer = self.touch_consumer(name)?;
         consumer.commits_manually = true;
-        let held: Vec<_> = consumer.held.iter().map(|(id, it)| (*id, *it)).collect();
-        let mut uncertain = held.iter().filter(|(_, it)| it.is_position_uncertain);
-        if let Some(partition) = uncertain.find_map(|(id, _)| self.named(*id)) {
+        let assigned: Vec<_> = consumer.positions.iter().map(|(id, it)| (*id, *it)).collect();
+        let mut uncertain = assigned.iter().filter(|(_, it)| it.is_position_uncertain);
+        if let Some(partition) = uncertain.find_map(|(id, _)| self.resolve_partition(*id)) {
             return Err(incomplete_commit(partition, POSITION_UNCERTAIN));
         }
         let committed = self.committed_by_id(&name.group);
-        let positions = held.iter().filter_map(|(id, held)| {
-            let next = held.delivered_offset()?;
+        let positions = assigned.iter().filter_map(|(id, assigned)| {
+            let next = assigned.delivered_offset()?;
             // Committing an unchanged offset again does not erase its metadata.
-            let unchanged = committed.get(id).filter(|it| it.next == next);
+            let unchanged = committed.get(id).filter(|it| it.next_offset == next);
             Some(PositionToCommit {
-                partition: self.named(*id)?,
-                next,
+                partition: self.resolve_partition(*id)?,
+                next_offset: next,
                 metadata: unchanged.map(|it| it.metadata.clone()).unwrap_or_default(),
             })
         });
@@ -74,15 +74,15 @@ impl Shard {
 
     /// Fails, once, if the group has not committed the delivered records of a revoked partition.
     fn report_revoked(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
-        let revoked = std::mem::take(&mut self.used(name)?.revoked);
+        let revoked = std::mem::take(&mut self.touch_consumer(name)?.revoked);
         if revoked.is_empty() {
             return Ok(());
         }
         let committed = self.committed_by_id(&name.group);
         let mut uncommitted = revoked
             .into_iter()
-            .filter(|(id, end)| committed.get(id).map_or(Offset::ZERO, |it| it.next) < *end);
-        match uncommitted.find_map(|(id, _)| self.named(id)) {
+            .filter(|(id, end)| committed.get(id).map_or(Offset::ZERO, |it| it.next_offset) < *end);
+        match uncommitted.find_map(|(id, _)| self.resolve_partition(id)) {
             Some(partition) => Err(incomplete_commit(partition, PARTITION_REVOKED)),
             None => Ok(()),
         }
@@ -98,9 +98,9 @@ impl Shard {
         positions: &[PositionToCommit],
     ) -> Result<(), CoordinationError> {
         // An empty list must still fail for an unknown consumer.
-        self.used(name)?;
+        self.touch_consumer(name)?;
         for position in positions {
-            self.held_id(name, &position.partition)?;
+            self.assigned_partition_id(name, &position.partition)?;
         }
         let result = self.commit(name, positions);
         self.checkpoint(name);
@@ -114,34 +114,34 @@ impl Shard {
     ) -> BTreeMap<TopicIdPartition, CommittedOffset> {
         let offsets = self.groups.offsets(&self.image, group);
         offsets
-            .filter_map(|(partition, offset)| Some((self.image.id_of(partition)?, offset.clone())))
+            .filter_map(|(partition, offset)| Some((self.image.resolve_partition_id(partition)?, offset.clone())))
             .collect()
     }
 
-    /// What the group has committed of these partitions, or of all.
+    /// Returns the group's committed offsets for `partitions`, or for all if that is `None`.
     pub fn committed_positions(
         &mut self,
         name: &ConsumerName,
         partitions: Option<Vec<TopicPartition>>,
     ) -> Result<Vec<CommittedPosition>, CoordinationError> {
-        self.used(name)?;
-        let known = self.offsets_of(&name.group);
-        let wanted = partitions.unwrap_or_else(|| known.keys().cloned().collect());
-        let told = wanted.into_iter().map(|partition| {
-            let found = known.get(&partition);
+        self.touch_consumer(name)?;
+        let committed = self.offsets_of(&name.group);
+        let requested = partitions.unwrap_or_else(|| committed.keys().cloned().collect());
+        let positions = requested.into_iter().map(|partition| {
+            let offset = committed.get(&partition);
             CommittedPosition {
-                next: found.map(|it| it.next),
-                metadata: found.map(|it| it.metadata.clone()).unwrap_or_default(),
+                next_offset: offset.map(|it| it.next_offset),
+                metadata: offset.map(|it| it.metadata.clone()).unwrap_or_default(),
                 partition,
             }
         });
-        Ok(told.collect())
+        Ok(positions.collect())
     }
 
-    /// Has a consumer go on elsewhere. Nothing is committed.
+    /// Sets the consumer's positions without committing them.
     ///
     /// # Errors
-    /// There is no such consumer, or a partition is not its own.
+    /// Fails if the consumer does not exist or a partition is not assigned to it.
     pub fn seek(
         &mut self,
         name: &ConsumerName,
@@ -149,27 +149,27 @@ impl Shard {
     ) -> Result<(), CoordinationError> {
         let ids: Result<Vec<_>, _> = positions
             .iter()
-            .map(|(partition, _)| self.held_id(name, partition))
+            .map(|(partition, _)| self.assigned_partition_id(name, partition))
             .collect();
         let ids = ids?;
-        let consumer = self.used(name)?;
+        let consumer = self.touch_consumer(name)?;
         for (id, (_, next)) in ids.into_iter().zip(positions) {
-            consumer.held.entry(id).or_default().seek(*next);
+            consumer.positions.entry(id).or_default().seek(*next);
         }
-        consumer.has_changed();
+        consumer.notify_changed();
         self.checkpoint(name);
         Ok(())
     }
 
-    /// The id of a partition that the consumer may read.
-    fn held_id(
+    /// Returns the id of `partition`, or an error if it is not assigned to the consumer.
+    fn assigned_partition_id(
         &mut self,
         name: &ConsumerName,
         partition: &TopicPartition,
     ) -> Result<TopicIdPartition, CoordinationError> {
-        let id = self.image.id_of(partition);
-        let held = &self.used(name)?.held;
-        id.filter(|id| held.contains_key(id))
+        let id = self.image.resolve_partition_id(partition);
+        let assigned = &self.touch_consumer(name)?.positions;
+        id.filter(|id| assigned.contains_key(id))
             .ok_or_else(|| CoordinationError::NotAssigned {
                 partition: partition.clone(),
             })
@@ -189,10 +189,10 @@ impl Shard {
             return;
         };
         let changed = consumer
-            .held
+            .positions
             .iter()
-            .filter(|(id, held)| is_selected(id) && held.processed_offset != held.committed_offset)
-            .filter_map(|(id, held)| self.position_to_commit(*id, held.processed_offset?));
+            .filter(|(id, assigned)| is_selected(id) && assigned.processed_offset != assigned.committed_offset)
+            .filter_map(|(id, assigned)| self.position_to_commit(*id, assigned.processed_offset?));
         let changed: Vec<_> = changed.collect();
         if changed.is_empty() {
             return;
@@ -215,8 +215,8 @@ impl Shard {
         next: Offset,
     ) -> Option<PositionToCommit> {
         Some(PositionToCommit {
-            partition: self.named(id)?,
-            next,
+            partition: self.resolve_partition(id)?,
+            next_offset: next,
             metadata: String::new(),
         })
     }
@@ -232,8 +232,8 @@ impl Shard {
             return Ok(());
         };
         let member = MemberId::new(&name.instance).ok();
-        let committer = match (&consumer.interest, member, consumer.epoch) {
-            (Interest::Topics(_), Some(member), Some(epoch)) => Committer::Member {
+        let committer = match (&consumer.subscription, member, consumer.epoch) {
+            (ConsumerSubscription::Topics(_), Some(member), Some(epoch)) => Committer::Member {
                 member,
                 epoch,
                 instance: None,
@@ -242,7 +242,7 @@ impl Shard {
         };
         let offsets = positions.iter().map(|position| {
             let offset = OffsetToCommit {
-                next: position.next,
+                next_offset: position.next_offset,
                 leader_epoch: None,
                 metadata: position.metadata.clone(),
             };
@@ -258,21 +258,21 @@ impl Shard {
         if let Some(consumer) = self.consumers.get_mut(name) {
             for position in positions {
                 if !rejected_partitions.contains(&position.partition)
-                    && let Some(id) = self.image.id_of(&position.partition)
-                    && let Some(held) = consumer.held.get_mut(&id)
+                    && let Some(id) = self.image.resolve_partition_id(&position.partition)
+                    && let Some(assigned) = consumer.positions.get_mut(&id)
                 {
-                    held.record_commit(position.next);
+                    assigned.record_commit(position.next_offset);
                 }
             }
         }
-        none_refused(rejected)
+        ensure_none_rejected(rejected)
     }
 }
 
 /// The error for a commit that does not cover all delivered records. Kafka's consumers get the same code when
 /// they commit after losing their assignment.
 fn incomplete_commit(partition: TopicPartition, cause: &str) -> CoordinationError {
-    CoordinationError::OffsetRefused {
+    CoordinationError::OffsetRejected {
         partition,
         error: KafkaError::IllegalGeneration,
         message: cause.to_owned(),
@@ -284,14 +284,14 @@ mod tests {
     use trimaran_api::replica::Isolation;
     use trimaran_types::{PartitionIndex, TopicName};
 
-    use super::super::reading::Moved;
+    use super::super::reading::PositionAdvance;
     use super::super::settings::{ConsumerSettings, OffsetReset, RecordFormat};
     use super::*;
     use crate::groups::instances_test::shard;
 
-    /// Its client commits what another coordinator has given it.
+    /// The client commits records that a previous coordinator delivered.
     #[test]
-    fn a_consumer_goes_on_behind_what_it_commits_to_a_new_coordinator() {
+    fn commit_sets_the_position_only_if_it_is_unknown() {
         let mut shard = shard();
         let name = ConsumerName {
             group: GroupId::new("g").unwrap(),
@@ -311,28 +311,28 @@ mod tests {
             topic: TopicName::new("t").unwrap(),
             partition: PartitionIndex(0),
         };
-        let id = shard.image.id_of(&partition).unwrap();
+        let id = shard.image.resolve_partition_id(&partition).unwrap();
         shard.assign(&name, BTreeSet::from([id])).unwrap();
         let commit = |shard: &mut Shard, next| {
             let position = PositionToCommit {
                 partition: partition.clone(),
-                next: Offset(next),
+                next_offset: Offset(next),
                 metadata: String::new(),
             };
             shard.commit_positions(&name, &[position]).unwrap();
         };
-        let next = |shard: &mut Shard| shard.plan_read(&name, None).unwrap().positions[0].next;
+        let next = |shard: &mut Shard| shard.plan_read(&name, None).unwrap().positions[0].next_offset;
         assert_eq!(next(&mut shard), None);
         commit(&mut shard, 5);
         assert_eq!(next(&mut shard), Some(Offset(5)));
-        // What it has been given and not dealt with yet does not come again.
+        // Records that were delivered but not yet processed are not redelivered.
         let (from, to) = (Offset(5), Offset(9));
-        let moved = Moved { id, from, next: to };
+        let advanced = PositionAdvance { id, from, next_offset: to };
         let reader = shard.plan_read(&name, None).unwrap().reader;
-        assert_eq!(shard.advance(&name, &reader, &[moved]), Ok(vec![true]));
+        assert_eq!(shard.advance(&name, &reader, &[advanced]), Ok(vec![true]));
         commit(&mut shard, 7);
         assert_eq!(next(&mut shard), Some(to));
-        // As with Kafka's consumers, to commit is not to seek.
+        // As with Kafka's consumers, a commit does not seek.
         commit(&mut shard, 20);
         assert_eq!(next(&mut shard), Some(to));
     }

@@ -1,4 +1,5 @@
-//! What a read of an HTTP consumer needs to know, and what becomes of it.
+//! Polling and streaming for HTTP consumers: planning a read, and advancing the positions
+//! afterwards.
 
 use std::sync::Arc;
 
@@ -6,7 +7,7 @@ use tokio::sync::{Mutex, watch};
 use trimaran_types::{Offset, TopicIdPartition, TopicName};
 
 use super::ConsumerName;
-use super::consumer::{HttpConsumer, Interest, ReaderId, ReaderKind};
+use super::consumer::{HttpConsumer, ConsumerSubscription, ReaderId, ReaderKind};
 use super::position::HeldPosition;
 use super::settings::{ConsumerSettings, OffsetReset};
 use crate::coordination::CoordinationError;
@@ -16,17 +17,17 @@ use crate::groups::shard::Shard;
 /// processed offsets that are not committed.
 const PERSIST_INTERVAL_MS: u64 = 5_000;
 
-/// What a read may read.
+/// The partitions and positions that a poll or stream reads next.
 #[derive(Debug)]
 pub struct ReadPlan {
-    /// How the consumer reads.
+    /// The consumer's settings.
     pub settings: ConsumerSettings,
-    /// Where it stands, by partition.
+    /// The position in each assigned partition.
     pub positions: Vec<ReadPosition>,
-    /// Changes when another plan is due.
+    /// Notified when this plan is out of date.
     pub changes: watch::Receiver<u64>,
-    /// To be held while reading: one client reads at a time.
-    pub turn: Arc<Mutex<()>>,
+    /// Must be held while reading, so that only one client reads at a time.
+    pub poll_lock: Arc<Mutex<()>>,
     /// The reader that the plan is for.
     pub reader: ReaderId,
 }
@@ -36,25 +37,25 @@ pub struct ReadPlan {
 pub struct ReadPosition {
     /// The partition.
     pub id: TopicIdPartition,
-    /// Its topic's name.
+    /// The topic name.
     pub topic: TopicName,
-    /// The next record; `None` where nobody has said where to begin.
-    pub next: Option<Offset>,
+    /// The offset of the next record, or `None` if the start offset is not resolved yet.
+    pub next_offset: Option<Offset>,
 }
 
-/// How far a read has come in a partition.
+/// The range of offsets that a read delivers from one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Moved {
+pub struct PositionAdvance {
     /// The partition.
     pub id: TopicIdPartition,
-    /// Where it began.
+    /// The position at which the read started.
     pub from: Offset,
-    /// Behind the last record that it gives out.
-    pub next: Offset,
+    /// The offset after the last delivered record.
+    pub next_offset: Offset,
 }
 
 impl Shard {
-    /// Starts a poll, and ends any open stream. A poll with the `read` number of the previous one is a retry
+    /// Starts a poll, and ends any open stream. A poll with the `last_poll_number` number of the previous one is a retry
     /// after a lost response, and receives the same records.
     ///
     /// # Errors
@@ -62,10 +63,10 @@ impl Shard {
     pub fn plan_read(
         &mut self,
         name: &ConsumerName,
-        read: Option<u64>,
+        poll_number: Option<u64>,
     ) -> Result<ReadPlan, CoordinationError> {
-        self.used(name)?;
-        self.begin_read(name, ReaderKind::Polls, read);
+        self.touch_consumer(name)?;
+        self.begin_read(name, ReaderKind::Polls, poll_number);
         self.plan(name)
     }
 
@@ -74,7 +75,7 @@ impl Shard {
     /// # Errors
     /// The consumer does not exist, or has neither a subscription nor an assignment.
     pub fn open_stream(&mut self, name: &ConsumerName) -> Result<ReadPlan, CoordinationError> {
-        self.used(name)?;
+        self.touch_consumer(name)?;
         self.begin_read(name, ReaderKind::Stream, None);
         self.plan(name)
     }
@@ -83,7 +84,7 @@ impl Shard {
     ///
     /// # Errors
     /// The errors of [`Self::plan_read`], or `reader` was superseded.
-    pub fn plan_on(
+    pub fn continue_read(
         &mut self,
         name: &ConsumerName,
         reader: &ReaderId,
@@ -91,7 +92,7 @@ impl Shard {
         let consumer = self.used_by(name, reader)?;
         if reader.kind() == ReaderKind::Polls {
             consumer
-                .held
+                .positions
                 .values_mut()
                 .for_each(HeldPosition::acknowledge);
         }
@@ -104,10 +105,10 @@ impl Shard {
         name: &ConsumerName,
         reader: &ReaderId,
     ) -> Result<&mut HttpConsumer, CoordinationError> {
-        let consumer = self.used(name)?;
+        let consumer = self.touch_consumer(name)?;
         match &consumer.reader {
             Some(current) if current == reader => Ok(consumer),
-            Some(_) => Err(CoordinationError::ReadElsewhere),
+            Some(_) => Err(CoordinationError::ReaderReplaced),
             // The state was reloaded during the read. This error makes the broker start the request again.
             None => Err(CoordinationError::NotCoordinator),
         }
@@ -115,15 +116,15 @@ impl Shard {
 
     /// Acknowledges the records of the previous poll, or rewinds if they may not have reached the client: after
     /// a stream, after a failover, and on a retry.
-    pub(super) fn begin_read(&mut self, name: &ConsumerName, kind: ReaderKind, read: Option<u64>) {
+    pub(super) fn begin_read(&mut self, name: &ConsumerName, kind: ReaderKind, poll_number: Option<u64>) {
         let Some(consumer) = self.consumers.get_mut(name) else {
             return;
         };
-        let is_retry = read.is_some() && read == consumer.read;
-        consumer.read = read;
+        let is_retry = poll_number.is_some() && poll_number == consumer.last_poll_number;
+        consumer.last_poll_number = poll_number;
         if consumer.reader_kind() == Some(ReaderKind::Polls) && !is_retry {
             consumer
-                .held
+                .positions
                 .values_mut()
                 .for_each(HeldPosition::acknowledge);
             if kind == ReaderKind::Polls {
@@ -154,8 +155,8 @@ impl Shard {
         };
         let checkpointed_deliveries = consumer.checkpoints_deliveries();
         consumer.reader = Some(ReaderId::new(kind));
-        consumer.held.values_mut().for_each(HeldPosition::rewind);
-        consumer.has_changed();
+        consumer.positions.values_mut().for_each(HeldPosition::rewind);
+        consumer.notify_changed();
         // The last checkpoint must not claim deliveries that were undone, or that a stream will outrun.
         if checkpointed_deliveries || consumer.checkpoints_deliveries() {
             self.checkpoint(name);
@@ -164,31 +165,31 @@ impl Shard {
 
     fn plan(&mut self, name: &ConsumerName) -> Result<ReadPlan, CoordinationError> {
         let now = self.now;
-        let consumer = self.used(name)?;
-        if consumer.interest == Interest::Nothing {
-            return Err(CoordinationError::NothingToRead);
+        let consumer = self.touch_consumer(name)?;
+        if consumer.subscription == ConsumerSubscription::Unsubscribed {
+            return Err(CoordinationError::NotSubscribed);
         }
         if now.ms_since(consumer.persisted_at) >= PERSIST_INTERVAL_MS {
             consumer.persisted_at = now;
             self.persist_processed_offsets(name);
         }
-        let consumer = self.used(name)?;
+        let consumer = self.touch_consumer(name)?;
         let mut plan = ReadPlan {
             settings: consumer.settings.clone(),
             positions: Vec::new(),
             changes: consumer.changes.subscribe(),
-            turn: Arc::clone(&consumer.turn),
+            poll_lock: Arc::clone(&consumer.poll_lock),
             reader: consumer
                 .reader
                 .clone()
                 .ok_or(CoordinationError::NotCoordinator)?,
         };
-        let held = consumer.held.iter().map(|(id, held)| (*id, held.position));
+        let held = consumer.positions.iter().map(|(id, held)| (*id, held.position));
         let held: Vec<_> = held.collect();
         plan.positions
             .extend(held.into_iter().filter_map(|(id, next)| {
-                let topic = self.named(id)?.topic;
-                Some(ReadPosition { id, topic, next })
+                let topic = self.resolve_partition(id)?.topic;
+                Some(ReadPosition { id, topic, next_offset: next })
             }));
         Ok(plan)
     }
@@ -198,19 +199,19 @@ impl Shard {
         self.auto_commit(name, &|_| true);
         let has_changed = |held: &HeldPosition| held.processed_offset != held.checkpointed_offset;
         let consumer = self.consumers.get(name);
-        if consumer.is_some_and(|it| it.held.values().any(has_changed)) {
+        if consumer.is_some_and(|it| it.positions.values().any(has_changed)) {
             self.checkpoint(name);
         }
     }
 
-    /// How a consumer reads, and the partitions in which nobody has said where it begins.
+    /// Returns the consumer's settings and the partitions whose start offset is not resolved yet.
     pub fn partitions_without_start(
         &mut self,
         name: &ConsumerName,
     ) -> Result<(ConsumerSettings, Vec<TopicIdPartition>), CoordinationError> {
-        let consumer = self.used(name)?;
+        let consumer = self.touch_consumer(name)?;
         let unknown = consumer
-            .held
+            .positions
             .iter()
             .filter(|(_, held)| held.position.is_none());
         let unknown = unknown.map(|(id, _)| *id).collect();
@@ -219,17 +220,17 @@ impl Shard {
 
     /// Sets the positions that `auto.offset.reset` has resolved, and checkpoints them. A member that starts at the
     /// end also commits them: otherwise the next owner would skip the records that arrive in between.
-    pub fn begin_at(
+    pub fn set_start_offsets(
         &mut self,
         name: &ConsumerName,
         starts: &[(TopicIdPartition, Offset)],
     ) -> Result<(), CoordinationError> {
-        let consumer = self.used(name)?;
-        let is_member = matches!(consumer.interest, Interest::Topics(_));
+        let consumer = self.touch_consumer(name)?;
+        let is_member = matches!(consumer.subscription, ConsumerSubscription::Topics(_));
         let commits_start = is_member && consumer.settings.reset == OffsetReset::Latest;
         let mut started = Vec::new();
         for (id, start) in starts {
-            if let Some(held) = consumer.held.get_mut(id)
+            if let Some(held) = consumer.positions.get_mut(id)
                 && held.position.is_none()
             {
                 held.position = Some(*start);
@@ -256,7 +257,7 @@ impl Shard {
         id: TopicIdPartition,
         position: Offset,
     ) -> Result<(), CoordinationError> {
-        if let Some(held) = self.used(name)?.held.get_mut(&id)
+        if let Some(held) = self.touch_consumer(name)?.positions.get_mut(&id)
             && held.position == Some(position)
         {
             held.position = None;
@@ -273,14 +274,14 @@ impl Shard {
         &mut self,
         name: &ConsumerName,
         reader: &ReaderId,
-        moved: &[Moved],
+        advance: &[PositionAdvance],
     ) -> Result<Vec<bool>, CoordinationError> {
         let consumer = self.used_by(name, reader)?;
-        let advanced = moved
+        let advanced = advance
             .iter()
-            .map(|moved| match consumer.held.get_mut(&moved.id) {
+            .map(|moved| match consumer.positions.get_mut(&moved.id) {
                 Some(held) if held.position == Some(moved.from) => {
-                    held.position = Some(moved.next);
+                    held.position = Some(moved.next_offset);
                     held.has_uncommitted_records = true;
                     true
                 }
@@ -293,8 +294,8 @@ impl Shard {
         Ok(advanced)
     }
 
-    /// A client waits for records of the consumer, or has just waited.
-    pub fn is_waited_for(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
-        self.used(name).map(drop)
+    /// Restarts the consumer's idle time while or after a client waits for records.
+    pub fn keep_alive(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
+        self.touch_consumer(name).map(drop)
     }
 }

@@ -1,46 +1,46 @@
-//! [`ConsumerSettings`]: how an HTTP consumer reads.
+//! [`ConsumerSettings`]: the settings of an HTTP consumer.
 
 use serde::{Deserialize, Serialize};
 use trimaran_api::replica::Isolation;
 
-/// How an HTTP consumer reads; fixed when it is made.
+/// The settings of an HTTP consumer, which are fixed at its creation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConsumerSettings {
-    /// How keys and values stand in JSON.
+    /// How keys and values are encoded in JSON.
     pub format: RecordFormat,
-    /// Where it begins in a partition whose offset nobody has committed.
+    /// Where to start in a partition that has no committed offset.
     pub reset: OffsetReset,
-    /// Whether what its client has dealt with is committed without being asked to.
+    /// Whether processed offsets are committed automatically.
     pub auto_commit: bool,
-    /// Bytes of records that a read waits for; absent: one record will do.
+    /// The number of record bytes that a poll waits for. By default, one record is enough.
     pub fetch_min_bytes: Option<u64>,
-    /// How long a read waits where it does not say; absent: a second.
+    /// How long a poll waits if it has no timeout of its own. The default is one second.
     pub request_timeout_ms: Option<u64>,
-    /// Without a request for so long, it is deleted.
+    /// The consumer is deleted after this long without a request.
     pub instance_timeout_ms: u64,
-    /// Which records of transactions it reads.
+    /// The isolation level, which decides whether uncommitted records are visible.
     #[serde(default)]
     pub isolation: Isolation,
 }
 
-/// How keys and values stand in JSON.
+/// How keys and values are encoded in JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RecordFormat {
-    /// As base64.
+    /// As base64 strings.
     Binary,
-    /// As the JSON that they are.
+    /// As embedded JSON values.
     Json,
-    /// As text.
+    /// As text strings.
     Text,
 }
 
-/// Where to begin without a committed offset.
+/// Where to start in a partition that has no committed offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum OffsetReset {
-    /// At the first record kept.
+    /// At the log start offset.
     Earliest,
-    /// Behind the last one.
+    /// After the last record.
     Latest,
 }

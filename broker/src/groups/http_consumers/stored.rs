@@ -1,6 +1,6 @@
-//! The records of HTTP consumers in the groups' log, beside Kafka's own.
+//! The records that store HTTP consumers in `__consumer_offsets`, alongside Kafka's record types.
 //!
-//! Their keys begin with a version that Kafka does not use; its tools skip them.
+//! Their keys start with a version that Kafka does not use, so Kafka's tools skip them.
 
 use std::collections::BTreeMap;
 
@@ -10,22 +10,22 @@ use trimaran_types::{
     MonotonicTime, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition, TopicName,
 };
 
-use super::consumer::{Checkpoint, HttpConsumer, Interest};
+use super::consumer::{Checkpoint, HttpConsumer, ConsumerSubscription};
 use super::settings::ConsumerSettings;
 use super::{ConsumerName, HttpConsumers};
 use crate::coordination::LogRecord;
 
-/// What stands where Kafka's keys have their version: `TR`.
+/// The two bytes that take the place of Kafka's key version.
 const KEY_VERSION: [u8; 2] = *b"TR";
 
-/// The key: the version, then the names as JSON.
+/// The record key, which is stored as `KEY_VERSION` followed by JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::groups) struct Key {
     group: String,
     http_consumer: String,
 }
 
-/// The value.
+/// The record value, which is stored as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Value {
     #[serde(flatten)]
@@ -34,7 +34,7 @@ struct Value {
     topics: Option<Vec<TopicName>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     topic_pattern: Option<String>,
-    /// Partitions assigned by hand.
+    /// The manually assigned partitions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     partitions: Option<Vec<(TopicId, PartitionIndex)>>,
     /// The processed offsets. A commit that is newer than this record takes precedence.
@@ -71,8 +71,8 @@ fn decode_offsets(offsets: StoredOffsets) -> BTreeMap<TopicIdPartition, Offset> 
 }
 
 impl Key {
-    /// Reads a key, if it is one of these.
-    pub(in crate::groups) fn read(bytes: &[u8]) -> Option<Self> {
+    /// Parses a key. Returns `None` if it is not the key of an HTTP consumer.
+    pub(in crate::groups) fn parse(bytes: &[u8]) -> Option<Self> {
         serde_json::from_slice(bytes.strip_prefix(&KEY_VERSION)?).ok()
     }
 }
@@ -83,32 +83,32 @@ fn key(name: &ConsumerName) -> Vec<u8> {
         http_consumer: name.instance.clone(),
     };
     let mut bytes = KEY_VERSION.to_vec();
-    serde_json::to_writer(&mut bytes, &key).expect("text is JSON");
+    serde_json::to_writer(&mut bytes, &key).expect("strings serialise to JSON");
     bytes
 }
 
 /// The checkpoint of a consumer.
 pub(super) fn record(name: &ConsumerName, consumer: &HttpConsumer) -> EncodedRecord {
     let (mut topics, mut topic_pattern, mut partitions) = (None, None, None);
-    match &consumer.interest {
-        Interest::Nothing => {}
-        Interest::Topics(subscription) => {
+    match &consumer.subscription {
+        ConsumerSubscription::Unsubscribed => {}
+        ConsumerSubscription::Topics(subscription) => {
             topics = Some(subscription.names.iter().cloned().collect());
             topic_pattern = subscription
                 .pattern
                 .as_ref()
                 .map(|it| it.as_str().to_owned());
         }
-        Interest::Partitions(wanted) => {
+        ConsumerSubscription::Partitions(assigned) => {
             partitions = Some(
-                wanted
+                assigned
                     .iter()
                     .map(|it| (it.topic_id, it.partition))
                     .collect(),
             );
         }
     }
-    let held = || consumer.held.iter();
+    let held = || consumer.positions.iter();
     let are_deliveries_known =
         consumer.checkpoints_deliveries() && held().all(|(_, held)| !held.is_position_uncertain);
     let value = Value {
@@ -123,11 +123,11 @@ pub(super) fn record(name: &ConsumerName, consumer: &HttpConsumer) -> EncodedRec
     };
     EncodedRecord {
         key: key(name),
-        value: Some(serde_json::to_vec(&value).expect("a consumer is JSON")),
+        value: Some(serde_json::to_vec(&value).expect("a consumer serialises to JSON")),
     }
 }
 
-/// A consumer that is gone.
+/// Encodes the tombstone of a deleted consumer.
 pub(super) fn tombstone(name: &ConsumerName) -> EncodedRecord {
     EncodedRecord {
         key: key(name),
@@ -136,7 +136,7 @@ pub(super) fn tombstone(name: &ConsumerName) -> EncodedRecord {
 }
 
 impl HttpConsumers {
-    /// Takes a record of the log.
+    /// Applies a record from the log.
     pub(in crate::groups) fn replay(&mut self, key: Key, record: &LogRecord<'_>) {
         let Ok(group) = GroupId::new(&key.group) else {
             return;
@@ -154,8 +154,8 @@ impl HttpConsumers {
             Err(error) => tracing::warn!(
                 %error,
                 ?name,
-                "an HTTP consumer in __consumer_offsets cannot be read and is left out; its client \
-                 has to create it again"
+                "skipped an unreadable HTTP consumer in __consumer_offsets; its client has to \
+                 create it again"
             ),
         }
     }
@@ -168,17 +168,17 @@ impl Value {
             topic_id,
             partition,
         };
-        consumer.interest = match (self.topics, self.partitions) {
-            (Some(names), _) => Interest::Topics(Subscription {
+        consumer.subscription = match (self.topics, self.partitions) {
+            (Some(names), _) => ConsumerSubscription::Topics(Subscription {
                 names: names.into_iter().collect(),
                 pattern: self
                     .topic_pattern
                     .and_then(|text| TopicPattern::new(&text).ok()),
             }),
             (None, Some(partitions)) => {
-                Interest::Partitions(partitions.into_iter().map(id).collect())
+                ConsumerSubscription::Partitions(partitions.into_iter().map(id).collect())
             }
-            (None, None) => Interest::Nothing,
+            (None, None) => ConsumerSubscription::Unsubscribed,
         };
         consumer.reader = None;
         consumer.commits_manually |= self.delivered.is_some();
@@ -208,7 +208,7 @@ mod tests {
         let value: Value = serde_json::from_str(&stored).unwrap();
         let checkpoint = value.into_consumer(Timestamp(5)).restored.unwrap();
         let processed = checkpoint.processed.iter();
-        let processed: Vec<_> = processed.map(|(id, at)| (id.partition.0, at.0)).collect();
+        let processed: Vec<_> = processed.map(|(id, position)| (id.partition.0, position.0)).collect();
         assert_eq!(processed, [(2, 7)]);
         assert_eq!(checkpoint.delivered, None);
     }

@@ -1,4 +1,4 @@
-//! A broker hands a client's batches to this one, which should lead the partition.
+//! Handles a client's batches that another broker forwards to this broker as the partition leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,64 +19,66 @@ use trimaran_records::{
 use trimaran_types::KafkaError;
 use trimaran_types::limits::BATCH_BYTES_MAX;
 
-use super::partition_path::{bad_query, partition};
-use crate::http::Answer;
+use super::partition_path::{bad_query, parse_partition};
+use crate::http::HttpResult;
 use crate::http::admin::msgpack_bytes;
-use crate::http::app::{App, ForBrokers};
-use crate::http::partition_refusal::{append_refusal, work_failed};
-use crate::http::path_names::PathParts;
+use crate::http::app::{App, InterNodeService};
+use crate::http::partition_errors::{append_error, work_failed};
+use crate::http::path_params::PathParams;
 use crate::http::request_body::declared_bytes;
 
-/// Most bytes of batches in one call: what a client's body can become, cut into small batches.
+/// Maximum size of the batches in one request. It allows for a full client body that was split into
+/// small batches.
 const BODY_BYTES_MAX: usize = 2 * BATCH_BYTES_MAX;
 /// Forwarded batches are not decompressed, so a byte costs far less than a byte of codec input.
 const BYTES_PER_EFFORT: usize = 256;
-/// Longest time that a caller may ask for.
+/// Upper limit on the timeout that a caller may request.
 pub(super) const TIMEOUT_MAX: Duration = Duration::from_secs(600);
-/// How long the batches may take to arrive.
+/// Timeout for receiving the batches.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Appends here, or refuses.
+/// Appends the batches to the local partition.
 pub(super) async fn append(
     State(app): State<Arc<App>>,
-    ForBrokers(service): ForBrokers,
-    path: PathParts,
+    InterNodeService(service): InterNodeService,
+    path: PathParams,
     query: Result<Query<AppendQuery>, QueryRejection>,
     headers: HeaderMap,
     body: Body,
-) -> Answer {
+) -> HttpResult {
     let Query(query) = query.map_err(|error| bad_query(&error))?;
     let mut share = app.body_budget.share();
     let grow = |more| share.grow(more);
-    let reading = tokio::time::timeout(READ_TIMEOUT, read(&headers, body, grow));
+    let reading = tokio::time::timeout(READ_TIMEOUT, read_body(&headers, body, grow));
     let bytes = reading
         .await
         .map_err(|_| nothing_written(ApiError::new(408, "the batches did not arrive in time")))?
         .map_err(nothing_written)?;
     let effort = bytes.len() / BYTES_PER_EFFORT;
-    let batches = service.codecs().run(effort, move || batches(bytes)).await;
+    let batches = service.codecs().run(effort, move || parse_batches(bytes)).await;
     let batches = batches
         .map_err(work_failed)
         .flatten()
         .map_err(nothing_written)?;
-    let place = partition(&path).map_err(nothing_written)?;
+    let partition_id = parse_partition(&path).map_err(nothing_written)?;
     let timeout = Duration::from_millis(query.timeout_ms).min(TIMEOUT_MAX);
     let local = service.router().local();
-    let appended = local.append(place, batches, query.acks, timeout).await;
-    let appended = appended.map_err(|error| append_refusal(error.into()))?;
-    let kind = [(axum::http::header::CONTENT_TYPE, headers::MSGPACK)];
-    Ok((kind, msgpack_bytes(&appended)?).into_response())
+    let appended = local.append(partition_id, batches, query.acks, timeout).await;
+    let appended = appended.map_err(|error| append_error(error.into()))?;
+    let content_type = [(axum::http::header::CONTENT_TYPE, headers::MSGPACK)];
+    Ok((content_type, msgpack_bytes(&appended)?).into_response())
 }
 
-pub(super) fn nothing_written(refusal: ApiError) -> ApiError {
-    with_outcome(refusal, WriteOutcome::NothingWritten)
+pub(super) fn nothing_written(api_error: ApiError) -> ApiError {
+    with_outcome(api_error, WriteOutcome::NothingWritten)
 }
 
-/// The whole body, at most [`BODY_BYTES_MAX`], every byte of it accounted for.
-async fn read(
+/// Reads the whole body, up to [`BODY_BYTES_MAX`], and charges every byte to the budget through
+/// `charge`.
+async fn read_body(
     headers: &HeaderMap,
     mut body: Body,
-    mut account: impl FnMut(usize) -> bool,
+    mut charge: impl FnMut(usize) -> bool,
 ) -> Result<Bytes, ApiError> {
     let too_large = || {
         let message = format!("more than {BODY_BYTES_MAX} bytes of batches");
@@ -85,30 +87,31 @@ async fn read(
     if declared_bytes(headers).is_some_and(|bytes| bytes > BODY_BYTES_MAX as u64) {
         return Err(too_large());
     }
-    let mut whole = BytesMut::new();
+    let mut buffer = BytesMut::new();
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| {
-            ApiError::kafka(KafkaError::NetworkException, format!("broke off: {error}"))
+            ApiError::kafka(KafkaError::NetworkException, format!("failed to read the batches: {error}"))
         })?;
-        let Ok(piece) = frame.into_data() else {
+        let Ok(chunk) = frame.into_data() else {
             continue;
         };
-        if whole.len().saturating_add(piece.len()) > BODY_BYTES_MAX {
+        if buffer.len().saturating_add(chunk.len()) > BODY_BYTES_MAX {
             return Err(too_large());
         }
-        if !account(piece.len()) {
+        if !charge(chunk.len()) {
             let message = "the bodies of other requests fill queued.max.request.bytes; \
                            try again in a moment";
             return Err(ApiError::throttled(message));
         }
-        whole.extend_from_slice(&piece);
+        buffer.extend_from_slice(&chunk);
     }
-    Ok(whole.freeze())
+    Ok(buffer.freeze())
 }
 
-/// The batches, checked as a producer's must be: a client's broker has built them, but whoever
-/// reaches this listener could have. A coordinator ends its transactions here, too.
-pub(super) fn batches(bytes: Bytes) -> Result<Vec<RecordBatch>, ApiError> {
+/// Parses the batches and validates them like a producer's. Another broker should have built them,
+/// but any peer that reaches this listener could send them. Transaction markers from coordinators
+/// also arrive here and are accepted.
+pub(super) fn parse_batches(bytes: Bytes) -> Result<Vec<RecordBatch>, ApiError> {
     let admit = |batch: RecordBatch| match EndMarker::read(&batch) {
         Some(_) => Ok(batch),
         None => validate_forwarded_batch(batch),
@@ -128,31 +131,31 @@ mod tests {
     use trimaran_types::Timestamp;
 
     #[test]
-    fn what_no_client_may_write_is_refused_whoever_sends_it() {
+    fn forwarded_batches_are_validated_like_client_batches() {
         let mut builder = BatchBuilder::new(TimestampType::CreateTime);
         builder.push(Timestamp(5), None, Some(b"1"), &[]).unwrap();
-        let good = builder.build().unwrap();
+        let valid = builder.build().unwrap();
         assert_eq!(
-            batches(good.bytes().clone()).unwrap(),
-            std::slice::from_ref(&good)
+            parse_batches(valid.bytes().clone()).unwrap(),
+            std::slice::from_ref(&valid)
         );
-        let marked = |bits: i16| {
+        let with_attributes = |bits: i16| {
             let attributes = Attributes::from_bits(bits).unwrap();
             let header = BatchHeader {
                 attributes,
-                ..*good.header()
+                ..*valid.header()
             };
-            RecordBatch::assemble(&header, &good.record_bytes()).unwrap()
+            RecordBatch::assemble(&header, &valid.record_bytes()).unwrap()
         };
-        let truncated = RecordBatch::assemble(good.header(), &good.record_bytes()[1..]).unwrap();
+        let truncated = RecordBatch::assemble(valid.header(), &valid.record_bytes()[1..]).unwrap();
         for (bad, expected) in [
-            (marked(1 << 4), KafkaError::InvalidRecord),
-            (marked(1 << 5), KafkaError::InvalidRecord),
+            (with_attributes(1 << 4), KafkaError::InvalidRecord),
+            (with_attributes(1 << 5), KafkaError::InvalidRecord),
             (truncated, KafkaError::InvalidRecord),
         ] {
-            let refusal = batches(bad.into_bytes()).unwrap_err();
-            assert_eq!(refusal.body.kafka_error, Some(expected));
-            assert!(!refusal.body.retriable, "{refusal}");
+            let api_error = parse_batches(bad.into_bytes()).unwrap_err();
+            assert_eq!(api_error.body.kafka_error, Some(expected));
+            assert!(!api_error.body.retriable, "{api_error}");
         }
     }
 }

@@ -1,4 +1,5 @@
-//! A broker has this one, which should lead the partition, delete the oldest records.
+//! Handles a request to delete the oldest records, which another broker forwards to this broker as
+//! the partition leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,29 +11,29 @@ use axum::response::IntoResponse;
 use trimaran_api::headers;
 use trimaran_api::replica::{DeleteRecordsQuery, DeleteRecordsResponse};
 
-use super::partition_path::{bad_query, partition};
-use crate::http::Answer;
+use super::partition_path::{bad_query, parse_partition};
+use crate::http::HttpResult;
 use crate::http::admin::msgpack_bytes;
-use crate::http::app::ForBrokers;
-use crate::http::path_names::PathParts;
+use crate::http::app::InterNodeService;
+use crate::http::path_params::PathParams;
 use crate::routing::RoutingError;
 
-/// Longest time that a caller may ask for.
+/// Upper limit on the timeout that a caller may request.
 const TIMEOUT_MAX: Duration = Duration::from_secs(600);
 
-/// Deletes here, or refuses.
+/// Deletes records from the local partition and returns the new log start offset.
 pub(super) async fn delete_records(
-    ForBrokers(service): ForBrokers,
-    path: PathParts,
+    InterNodeService(service): InterNodeService,
+    path: PathParams,
     query: Result<Query<DeleteRecordsQuery>, QueryRejection>,
-) -> Answer {
+) -> HttpResult {
     let Query(query) = query.map_err(|error| bad_query(&error))?;
     let timeout = Duration::from_millis(query.timeout_ms).min(TIMEOUT_MAX);
     let local = Arc::clone(service.router().local());
     let log_start = local
-        .delete_records(partition(&path)?, query.before, timeout)
+        .delete_records(parse_partition(&path)?, query.before, timeout)
         .await;
-    let log_start = log_start.map_err(RoutingError::Here)?;
-    let kind = [(CONTENT_TYPE, headers::MSGPACK)];
-    Ok((kind, msgpack_bytes(&DeleteRecordsResponse { log_start })?).into_response())
+    let log_start = log_start.map_err(RoutingError::Local)?;
+    let content_type = [(CONTENT_TYPE, headers::MSGPACK)];
+    Ok((content_type, msgpack_bytes(&DeleteRecordsResponse { log_start })?).into_response())
 }

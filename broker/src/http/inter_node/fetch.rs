@@ -1,5 +1,6 @@
-//! A follower's stream of fetches from the partitions that this broker leads: question, answer,
-//! question. A fetch is answered when there is something to say, or its wait is over.
+//! Serves a follower's fetch stream for the partitions that this broker leads. Requests and
+//! responses alternate. A fetch completes when there is something new to send or its wait time
+//! expires.
 
 use std::convert::Infallible;
 use std::io;
@@ -8,47 +9,48 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
-use trimaran_api::replica::fetch_stream::{HURRY, PROTOCOL, put_answer_head, take_question};
+use trimaran_api::replica::fetch_stream::{INTERRUPT, PROTOCOL, encode_response_header, decode_request};
 use trimaran_api::replica::{REPLICA_FETCH_PROTOCOL, ReplicaFetchResponse};
-use trimaran_data_plane::replicas::{FollowerSession, Hurry};
+use trimaran_data_plane::replicas::{FollowerSession, FetchInterrupt};
 
-use crate::http::Answer;
-use crate::http::app::{App, ForBrokers};
+use crate::http::HttpResult;
+use crate::http::app::{App, InterNodeService};
 use crate::node_stream::{
-    MessageError, accept, is_asked_for, read_frame, read_message, reserve_input, write_message,
-    write_pieces,
+    MessageError, accept, requests_upgrade, read_frame, read_message, reserve_input, write_message,
+    write_buffers,
 };
 use crate::routing::LocalPartitions;
 
-/// Some 100 bytes a partition: more partitions than one leader will ever have.
+/// Maximum size of a fetch request. At about 100 bytes per partition, it allows more partitions
+/// than one broker will ever lead.
 const REQUEST_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// Room for questions that is kept from one to the next.
+/// Capacity of the input buffer, which is reused across requests.
 const INPUT_BYTES: usize = 16 * 1024;
 
-/// Agrees to a stream, or refuses.
+/// Upgrades the connection to a fetch stream, in the protocol version that the follower requests.
 pub(super) async fn open(
     State(app): State<Arc<App>>,
-    ForBrokers(service): ForBrokers,
+    InterNodeService(service): InterNodeService,
     request: Request,
-) -> Answer {
-    let (places, local) = (&app.node_streams, Arc::clone(service.router().local()));
-    let accepted = if is_asked_for(request.headers(), REPLICA_FETCH_PROTOCOL) {
-        let serve = |stream| async move { ended(serve_first(stream, &*local).await) };
-        accept(request, REPLICA_FETCH_PROTOCOL, places, serve)
+) -> HttpResult {
+    let (stream_permits, local) = (&app.node_streams, Arc::clone(service.router().local()));
+    let accepted = if requests_upgrade(request.headers(), REPLICA_FETCH_PROTOCOL) {
+        let serve = |stream| async move { end_reason(serve_legacy(stream, &*local).await) };
+        accept(request, REPLICA_FETCH_PROTOCOL, stream_permits, serve)
     } else {
-        let serve = |stream| async move { ended(serve(stream, &*local).await) };
-        accept(request, PROTOCOL, places, serve)
+        let serve = |stream| async move { end_reason(serve(stream, &*local).await) };
+        accept(request, PROTOCOL, stream_permits, serve)
     };
     Ok(accepted?)
 }
 
-/// Why a stream ended.
-fn ended(served: Result<Infallible, MessageError>) -> String {
+/// Returns the reason why a stream ended.
+fn end_reason(served: Result<Infallible, MessageError>) -> String {
     let Err(error) = served;
     error.to_string()
 }
 
-/// Answers fetches until the stream ends.
+/// Serves fetch requests until the stream ends.
 async fn serve(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     local: &dyn LocalPartitions,
@@ -57,25 +59,25 @@ async fn serve(
     let mut follower = FollowerSession::default();
     loop {
         reserve_input(&mut input, INPUT_BYTES);
-        let question = read_frame(&mut stream, &mut input, REQUEST_BYTES_MAX).await?;
-        if question.is_empty() {
-            // The follower was in a hurry for an answer that was on its way.
+        let fetch_request = read_frame(&mut stream, &mut input, REQUEST_BYTES_MAX).await?;
+        if fetch_request.is_empty() {
+            // The follower's interrupt arrived after the response had already been sent.
             continue;
         }
-        let question = take_question(question, follower.partitions())?;
-        let hurry = follower.hurry();
-        let fetching = local.fetch(&mut follower, question);
-        let response = fetched(&mut stream, &mut input, &hurry, fetching).await?;
+        let fetch_request = decode_request(fetch_request, follower.partitions())?;
+        let interrupt = follower.interrupt_handle();
+        let fetching = local.fetch(&mut follower, fetch_request);
+        let response = await_response(&mut stream, &mut input, &interrupt, fetching).await?;
         output.clear();
-        put_answer_head(&response, &mut output);
+        encode_response_header(&response, &mut output);
         let records = response.partitions.iter().map(|it| &it.records[..]);
-        let pieces = std::iter::once(&output[..]).chain(records);
-        write_pieces(&mut stream, pieces).await?;
+        let chunks = std::iter::once(&output[..]).chain(records);
+        write_buffers(&mut stream, chunks).await?;
     }
 }
 
-/// The same for a follower of the first release.
-async fn serve_first(
+/// Serves fetch requests in the protocol of the first release, until the stream ends.
+async fn serve_legacy(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     local: &dyn LocalPartitions,
 ) -> Result<Infallible, MessageError> {
@@ -84,30 +86,31 @@ async fn serve_first(
     loop {
         reserve_input(&mut input, INPUT_BYTES);
         let request = read_message(&mut stream, &mut input, REQUEST_BYTES_MAX).await?;
-        let question = follower.question(request);
-        let hurry = follower.hurry();
-        let fetching = local.fetch(&mut follower, question);
-        let response = fetched(&mut stream, &mut input, &hurry, fetching).await?;
+        let fetch_request = follower.to_incremental(request);
+        let interrupt = follower.interrupt_handle();
+        let fetching = local.fetch(&mut follower, fetch_request);
+        let response = await_response(&mut stream, &mut input, &interrupt, fetching).await?;
         write_message(&mut stream, &mut output, &response).await?;
     }
 }
 
-/// The answer, unless the follower goes away meanwhile: one that waits says nothing but that it is in a hurry.
-async fn fetched(
+/// Waits for the fetch response, and fails if the follower disconnects first. While it waits, a
+/// follower may send only an interrupt, which completes the fetch early.
+async fn await_response(
     stream: &mut (impl AsyncRead + Unpin),
     input: &mut BytesMut,
-    hurry: &Hurry,
+    interrupt: &FetchInterrupt,
     fetching: impl Future<Output = ReplicaFetchResponse>,
 ) -> Result<ReplicaFetchResponse, MessageError> {
     let unexpected = |cause: &str| MessageError::Io(io::Error::other(cause.to_owned()));
     tokio::pin!(fetching);
     loop {
         tokio::select! {
-            fetched = &mut fetching => return Ok(fetched),
+            response = &mut fetching => return Ok(response),
             read = stream.read_buf(input) => match read? {
                 0 => return Err(MessageError::Closed),
-                _ if HURRY.starts_with(input) => hurry.now(),
-                _ => return Err(unexpected("the follower did not wait for its answer")),
+                _ if INTERRUPT.starts_with(input) => interrupt.trigger(),
+                _ => return Err(unexpected("the follower sent data before receiving its fetch response")),
             },
         }
     }

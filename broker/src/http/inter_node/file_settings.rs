@@ -1,14 +1,15 @@
-//! A broker asks, for a client, what stands in the file of this one.
+//! Serves this broker's static settings to another broker, which requests them on behalf of a
+//! client.
 
 use std::collections::BTreeMap;
 
 use axum::Json;
 
-use crate::http::app::ForBrokers;
+use crate::http::app::InterNodeService;
 
-/// By name, as it is written there.
+/// Returns the settings by name, as written in the configuration file.
 pub(super) async fn file_settings(
-    ForBrokers(service): ForBrokers,
+    InterNodeService(service): InterNodeService,
 ) -> Json<BTreeMap<String, String>> {
     Json(service.file_settings().clone())
 }

@@ -1,6 +1,6 @@
-//! Whether a call belongs to this cluster and was meant for this broker.
+//! Checks that an inter-node request comes from this cluster and is addressed to this broker.
 //!
-//! A mistake in an address, or a port that was handed on, must not move data between clusters.
+//! A wrong address or a reused port must not move data between clusters.
 
 use std::sync::Arc;
 
@@ -11,51 +11,51 @@ use trimaran_api::rest::WriteOutcome;
 use trimaran_api::{ApiError, headers, with_outcome};
 use trimaran_types::KafkaError;
 
-use crate::http::{App, Refusal, Service};
+use crate::http::{App, HttpError, Service};
 
-/// Around every route for nodes.
+/// Middleware that checks the identity headers on every inter-node route.
 pub(super) async fn check(State(app): State<Arc<App>>, request: Request, next: Next) -> Response {
-    // Without a service, the handler says so itself.
+    // If the service is not set yet, the handler rejects the request itself.
     if let Some(service) = app.service()
-        && let Err(refusal) = is_meant(service, &request)
+        && let Err(error) = check_identity_headers(service, &request)
     {
         tracing::warn!(
-            error = %refusal,
-            "refused a call from another cluster or for another broker: check the addresses in the \
-             caller's configuration"
+            error = %error,
+            "rejected a request from another cluster or for another broker: check the addresses \
+             in the caller's configuration"
         );
-        let refusal = with_outcome(refusal, WriteOutcome::NothingWritten);
-        return Refusal(refusal).into_response();
+        let error = with_outcome(error, WriteOutcome::NothingWritten);
+        return HttpError(error).into_response();
     }
     next.run(request).await
 }
 
-fn is_meant(service: &Service, request: &Request) -> Result<(), ApiError> {
-    let sent = |name: &str| {
+fn check_identity_headers(service: &Service, request: &Request) -> Result<(), ApiError> {
+    let header = |name: &str| {
         let value = request.headers().get(name)?;
         value.to_str().ok()
     };
-    let refused = |message| Err(ApiError::kafka(KafkaError::InconsistentClusterId, message));
-    let own = service.cluster_id().to_string();
-    match sent(headers::CLUSTER_ID) {
-        Some(cluster) if cluster == own => {}
+    let reject = |message| Err(ApiError::kafka(KafkaError::InconsistentClusterId, message));
+    let cluster_id = service.cluster_id().to_string();
+    match header(headers::CLUSTER_ID) {
+        Some(cluster) if cluster == cluster_id => {}
         Some(cluster) => {
             let cluster: String = cluster.chars().take(64).collect();
-            return refused(format!(
-                "this broker belongs to cluster {own}, the caller to {cluster}"
+            return reject(format!(
+                "this broker belongs to cluster {cluster_id}, the caller to {cluster}"
             ));
         }
         None => {
-            return refused(format!(
-                "the caller does not say that it belongs to cluster {own}"
+            return reject(format!(
+                "the request has no cluster id; this broker belongs to cluster {cluster_id}"
             ));
         }
     }
-    let own = format!("broker-{}", service.broker_id());
-    match sent(headers::TARGET_NODE) {
-        Some(target) if target != own => {
+    let node_name = format!("broker-{}", service.broker_id());
+    match header(headers::TARGET_NODE) {
+        Some(target) if target != node_name => {
             let target: String = target.chars().take(64).collect();
-            refused(format!("this is {own}, the call is meant for {target}"))
+            reject(format!("this is {node_name}, but the request is meant for {target}"))
         }
         _ => Ok(()),
     }

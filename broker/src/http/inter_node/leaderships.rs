@@ -6,14 +6,14 @@ use axum::extract::rejection::QueryRejection;
 use trimaran_api::replica::{LeadershipsQuery, LeadershipsResponse};
 
 use super::partition_path::bad_query;
-use crate::http::Refusal;
-use crate::http::app::ForBrokers;
+use crate::http::HttpError;
+use crate::http::app::InterNodeService;
 
 /// Lists the partitions that the caller leads, if this broker has newer metadata than the caller.
 pub(super) async fn leaderships(
-    ForBrokers(service): ForBrokers,
+    InterNodeService(service): InterNodeService,
     query: Result<Query<LeadershipsQuery>, QueryRejection>,
-) -> Result<Json<LeadershipsResponse>, Refusal> {
+) -> Result<Json<LeadershipsResponse>, HttpError> {
     let Query(query) = query.map_err(|error| bad_query(&error))?;
     let image = service.image();
     let newer = (image.position.next_offset > query.metadata_end).then(|| {

@@ -1,6 +1,8 @@
-//! The inter-node listener: what other brokers ask of this one and its own partitions.
+//! The inter-node listener, which serves other nodes' requests for this broker and its local
+//! partitions.
 //!
-//! Nothing is forwarded from here: the caller has found the leader, or has to look again.
+//! Requests are never forwarded from here. If this broker is not the leader, the caller must look
+//! up the leader again.
 
 mod append;
 mod append_stream;
@@ -9,7 +11,7 @@ mod fetch;
 mod file_settings;
 mod identity;
 mod leaderships;
-mod moving;
+mod reassignment_progress;
 mod offsets;
 mod partition_path;
 mod read;
@@ -25,16 +27,16 @@ use axum::routing::{get, post};
 use trimaran_api::paths;
 use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
 
-use super::both_listeners::completed;
+use super::common_routes::with_common_routes;
 use super::client_router::coordinated_routes;
 use super::v3::consumer_groups;
-use super::{App, coordinated, rebalance, route_errors, views};
+use super::{App, group_forwarding, rebalance, route_errors, views};
 
-/// Every route of the inter-node listener.
+/// Builds the router of the inter-node listener.
 pub fn inter_node_router(app: Arc<App>) -> Router {
-    let for_nodes = Router::new()
+    let node_routes = Router::new()
         .route(paths::REPLICA_FETCH, get(fetch::open))
-        .route(paths::MOVING_REPLICAS, get(moving::moving))
+        .route(paths::MOVING_REPLICAS, get(reassignment_progress::replica_sizes))
         .route(paths::LARGE_REPLICAS, get(rebalance::large_replicas))
         .route(
             paths::REPLICA_ENDS,
@@ -51,24 +53,24 @@ pub fn inter_node_router(app: Arc<App>) -> Router {
         )
         .route(
             paths::COORDINATED_GROUPS,
-            get(consumer_groups::of_this_broker),
+            get(consumer_groups::list_local_groups),
         )
-        .route(paths::TRANSACTION_PARTITION, post(transactions::partition))
-        .nest(paths::COORDINATOR, about_groups(&app))
+        .route(paths::TRANSACTION_PARTITION, post(transactions::verify_partition))
+        .nest(paths::COORDINATOR, group_routes(&app))
         .route(paths::FILE_SETTINGS, get(file_settings::file_settings))
         .route_layer(middleware::from_fn_with_state(
             Arc::clone(&app),
             identity::check,
         ));
     let routes = Router::new()
-        .merge(for_nodes)
+        .merge(node_routes)
         .route(paths::CLUSTER, get(views::cluster))
-        .fallback(route_errors::path_for_clients);
-    completed(routes, app)
+        .fallback(route_errors::unknown_inter_node_path);
+    with_common_routes(routes, app)
 }
 
-/// What clients ask about groups, for those that this broker coordinates.
-fn about_groups(app: &Arc<App>) -> Router<Arc<App>> {
-    let here = middleware::from_fn_with_state(Arc::clone(app), coordinated::at_this_broker);
-    coordinated_routes().into_router().route_layer(here)
+/// Returns the routes for forwarded client requests about groups that this broker coordinates.
+fn group_routes(app: &Arc<App>) -> Router<Arc<App>> {
+    let local_only = middleware::from_fn_with_state(Arc::clone(app), group_forwarding::require_local_coordinator);
+    coordinated_routes().into_router().route_layer(local_only)
 }

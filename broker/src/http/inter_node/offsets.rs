@@ -1,4 +1,5 @@
-//! A broker asks for the bounds of a partition that this one should lead, and where a time lies.
+//! Handles offset queries, including lookups by timestamp, that another broker forwards to this
+//! broker as the partition leader.
 
 use axum::extract::Query;
 use axum::extract::rejection::QueryRejection;
@@ -7,27 +8,27 @@ use axum::response::IntoResponse;
 use trimaran_api::headers;
 use trimaran_api::replica::OffsetsQuery;
 
-use super::partition_path::{bad_query, partition};
-use crate::http::Answer;
+use super::partition_path::{bad_query, parse_partition};
+use crate::http::HttpResult;
 use crate::http::admin::msgpack_bytes;
-use crate::http::app::ForBrokers;
-use crate::http::path_names::PathParts;
+use crate::http::app::InterNodeService;
+use crate::http::path_params::PathParams;
 use crate::routing::RoutingError;
 
-/// The bounds of the log, and the record that is asked for by its timestamp.
+/// Returns the offset bounds of the log and, if the query has a timestamp, the matching record.
 pub(super) async fn offsets(
-    ForBrokers(service): ForBrokers,
-    path: PathParts,
+    InterNodeService(service): InterNodeService,
+    path: PathParams,
     query: Result<Query<OffsetsQuery>, QueryRejection>,
-) -> Answer {
+) -> HttpResult {
     let Query(query) = query.map_err(|error| bad_query(&error))?;
     let local = service.router().local();
     let offsets = if query.log_start_only {
-        local.own_offsets(partition(&path)?)
+        local.unconfirmed_offsets(parse_partition(&path)?)
     } else {
-        local.offsets(partition(&path)?, query.timestamp).await
+        local.offsets(parse_partition(&path)?, query.timestamp).await
     };
-    let offsets = offsets.map_err(RoutingError::Here)?;
-    let kind = [(CONTENT_TYPE, headers::MSGPACK)];
-    Ok((kind, msgpack_bytes(&offsets)?).into_response())
+    let offsets = offsets.map_err(RoutingError::Local)?;
+    let content_type = [(CONTENT_TYPE, headers::MSGPACK)];
+    Ok((content_type, msgpack_bytes(&offsets)?).into_response())
 }

@@ -1,12 +1,12 @@
-//! The partition in a path between nodes: topic id and number.
+//! Parses the topic id and partition index in an inter-node path.
 
-use trimaran_api::{ApiError, query_words};
+use trimaran_api::{ApiError, describe_query_error};
 use trimaran_types::{KafkaError, PartitionIndex, TopicIdPartition};
 
-use crate::http::path_names::PathParts;
+use crate::http::path_params::PathParams;
 
-/// The partition that a path names.
-pub(super) fn partition(path: &PathParts) -> Result<TopicIdPartition, ApiError> {
+/// Returns the partition that the path identifies.
+pub(super) fn parse_partition(path: &PathParams) -> Result<TopicIdPartition, ApiError> {
     let topic_id = path.at(0).parse();
     let index = path.at(1).parse().map(PartitionIndex);
     match (topic_id, index) {
@@ -16,12 +16,12 @@ pub(super) fn partition(path: &PathParts) -> Result<TopicIdPartition, ApiError> 
         }),
         _ => Err(ApiError::kafka(
             KafkaError::InvalidRequest,
-            "the path names no topic id and partition",
+            "the path must contain a valid topic id and partition index",
         )),
     }
 }
 
-/// A query between nodes that does not make sense.
+/// Converts a failure to parse an inter-node query string into an API error.
 pub(super) fn bad_query(error: &axum::extract::rejection::QueryRejection) -> ApiError {
-    ApiError::kafka(KafkaError::InvalidRequest, query_words(&error.body_text()))
+    ApiError::kafka(KafkaError::InvalidRequest, describe_query_error(&error.body_text()))
 }

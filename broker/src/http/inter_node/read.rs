@@ -1,4 +1,4 @@
-//! A broker reads here for a client.
+//! Handles reads that another broker forwards on behalf of a client.
 
 use std::sync::Arc;
 
@@ -10,24 +10,25 @@ use axum::response::IntoResponse;
 use bytes::Bytes;
 use trimaran_api::headers;
 use trimaran_api::replica::{
-    ABORTED, Aborted, HIGH_WATERMARK, LAST_STABLE, LEADER_EPOCH, LOG_START, ReadQuery,
+    ABORTED, AbortedRange, HIGH_WATERMARK, LAST_STABLE, LEADER_EPOCH, LOG_START, ReadQuery,
 };
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 
-use super::partition_path::{bad_query, partition};
-use crate::http::Answer;
-use crate::http::answer_body::{answer_body, reserve_answer};
-use crate::http::app::{App, ForBrokers};
-use crate::http::path_names::PathParts;
+use super::partition_path::{bad_query, parse_partition};
+use crate::http::HttpResult;
+use crate::http::response_body::{budgeted_body, reserve_response};
+use crate::http::app::{App, InterNodeService};
+use crate::http::path_params::PathParams;
 use crate::routing::RoutingError;
 
-/// Record batches as they lie in the log, with the log's bounds in headers.
+/// Returns record batches as they are stored in the log, with the log's offsets in the response
+/// headers.
 pub(super) async fn read(
     State(app): State<Arc<App>>,
-    ForBrokers(service): ForBrokers,
-    path: PathParts,
+    InterNodeService(service): InterNodeService,
+    path: PathParams,
     query: Result<Query<ReadQuery>, QueryRejection>,
-) -> Answer {
+) -> HttpResult {
     let Query(query) = query.map_err(|error| bad_query(&error))?;
     let query = ReadQuery {
         bytes_max: query.bytes_max.min(READ_BYTES_MAX),
@@ -37,35 +38,35 @@ pub(super) async fn read(
     let records = service
         .router()
         .local()
-        .read(partition(&path)?, query)
+        .read(parse_partition(&path)?, query)
         .await
-        .map_err(RoutingError::Here)?;
+        .map_err(RoutingError::Local)?;
     let bytes = match records.aborted.is_empty() {
         true => records.bytes,
-        false => behind(&records.aborted, &records.bytes),
+        false => prepend_aborted(&records.aborted, &records.bytes),
     };
-    let share = reserve_answer(&app.answer_budget, bytes.len())?;
-    let mut response = answer_body(bytes, share).into_response();
-    let told = response.headers_mut();
-    told.insert(
+    let share = reserve_response(&app.response_budget, bytes.len())?;
+    let mut response = budgeted_body(bytes, share).into_response();
+    let response_headers = response.headers_mut();
+    response_headers.insert(
         CONTENT_TYPE,
         HeaderValue::from_static(headers::RECORD_BATCHES),
     );
-    told.insert(HIGH_WATERMARK, records.high_watermark.0.into());
-    told.insert(LAST_STABLE, records.last_stable.0.into());
+    response_headers.insert(HIGH_WATERMARK, records.high_watermark.0.into());
+    response_headers.insert(LAST_STABLE, records.last_stable.0.into());
     if !records.aborted.is_empty() {
-        told.insert(ABORTED, records.aborted.len().into());
+        response_headers.insert(ABORTED, records.aborted.len().into());
     }
-    told.insert(LOG_START, records.log_start.0.into());
-    told.insert(LEADER_EPOCH, records.leader_epoch.0.into());
+    response_headers.insert(LOG_START, records.log_start.0.into());
+    response_headers.insert(LEADER_EPOCH, records.leader_epoch.0.into());
     Ok(response)
 }
 
-/// The records behind the aborted transactions among them.
-fn behind(aborted: &[Aborted], records: &Bytes) -> Bytes {
-    let mut bytes = Vec::with_capacity(aborted.len() * Aborted::BYTES + records.len());
+/// Encodes the aborted transactions followed by the records.
+fn prepend_aborted(aborted: &[AbortedRange], records: &Bytes) -> Bytes {
+    let mut bytes = Vec::with_capacity(aborted.len() * AbortedRange::BYTES + records.len());
     for transaction in aborted {
-        transaction.put(&mut bytes);
+        transaction.encode(&mut bytes);
     }
     bytes.extend_from_slice(records);
     bytes.into()

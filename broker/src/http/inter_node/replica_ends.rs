@@ -1,4 +1,5 @@
-//! A controller asks how far the replicas here go, to choose a leader among those that are left.
+//! Reports the log ends of local replicas to a controller, which uses them to choose a leader among
+//! the surviving replicas.
 
 use axum::Json;
 use axum::extract::rejection::JsonRejection;
@@ -6,16 +7,16 @@ use trimaran_api::ApiError;
 use trimaran_api::replica::ReplicaEnd;
 use trimaran_types::TopicIdPartition;
 
-use crate::http::Refusal;
-use crate::http::app::ForBrokers;
+use crate::http::HttpError;
+use crate::http::app::InterNodeService;
 
-/// The ends of those of the partitions that are open here.
+/// Returns the log ends of the requested partitions that are open on this broker.
 pub(super) async fn ends(
-    ForBrokers(service): ForBrokers,
+    InterNodeService(service): InterNodeService,
     partitions: Result<Json<Vec<TopicIdPartition>>, JsonRejection>,
-) -> Result<Json<Vec<ReplicaEnd>>, Refusal> {
+) -> Result<Json<Vec<ReplicaEnd>>, HttpError> {
     let Json(partitions) = partitions.map_err(|error| ApiError::new(400, error.body_text()))?;
-    Ok(Json(service.router().local().ends(partitions).await))
+    Ok(Json(service.router().local().replica_ends(partitions).await))
 }
 
 #[cfg(test)]
@@ -30,7 +31,7 @@ mod tests {
     use crate::http::test_client::{TestBroker, cluster_id};
 
     #[tokio::test]
-    async fn a_broker_is_asked_about_all_that_it_can_have() {
+    async fn request_for_100_000_partitions_is_accepted() {
         let partition = TopicIdPartition {
             topic_id: TopicId::from_uuid(Uuid::from_u128(7)),
             partition: PartitionIndex(9_999),
@@ -42,7 +43,7 @@ mod tests {
             .body(Body::from(
                 serde_json::to_vec(&vec![partition; 100_000]).unwrap(),
             ));
-        let answer = TestBroker::serving().ask_as_node(request.unwrap()).await;
-        assert_eq!(answer.status, 200, "{answer:?}");
+        let response = TestBroker::serving().request_as_node(request.unwrap()).await;
+        assert_eq!(response.status, 200, "{response:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! A partition's leader asks this broker about a transaction that it coordinates.
+//! Handles a partition leader's query about a transaction that this broker coordinates.
 
 use axum::Json;
 use axum::extract::rejection::JsonRejection;
@@ -6,17 +6,17 @@ use trimaran_api::ApiError;
 use trimaran_api::replica::TransactionPartition;
 use trimaran_types::KafkaError;
 
-use crate::http::Refusal;
-use crate::http::app::ForBrokers;
-use crate::transactions::answer;
+use crate::http::HttpError;
+use crate::http::app::InterNodeService;
+use crate::transactions::handle_verification;
 
-/// Whether the partition is part of the transaction.
-pub(super) async fn partition(
-    ForBrokers(service): ForBrokers,
-    question: Result<Json<TransactionPartition>, JsonRejection>,
-) -> Result<Json<()>, Refusal> {
-    let question =
-        question.map_err(|error| ApiError::kafka(KafkaError::InvalidRequest, error.body_text()))?;
-    answer(&service, question.0).await?;
+/// Verifies that the partition is part of the transaction.
+pub(super) async fn verify_partition(
+    InterNodeService(service): InterNodeService,
+    request: Result<Json<TransactionPartition>, JsonRejection>,
+) -> Result<Json<()>, HttpError> {
+    let request =
+        request.map_err(|error| ApiError::kafka(KafkaError::InvalidRequest, error.body_text()))?;
+    handle_verification(&service, request.0).await?;
     Ok(Json(()))
 }

@@ -1,4 +1,4 @@
-//! The description as an OpenAPI 3.1 document.
+//! Builds an OpenAPI 3.1 document from the operation descriptions.
 
 use std::collections::BTreeSet;
 
@@ -7,30 +7,30 @@ use schemars::generate::{SchemaGenerator, SchemaSettings};
 use serde_json::{Map, Value, json};
 use trimaran_api::ErrorBody;
 
-use super::operation::{Answer, Body, Operation, Parameter};
-use super::path_parts;
+use super::operation::{ResponseSpec, RequestBodySpec, Operation, Parameter};
+use super::path_params;
 
-/// The same routes stand below this prefix, too, as on other servers of this API.
-const OTHER_MOUNT: &str = "/kafka";
+/// Some routes are also served under this prefix, as on other servers of this API.
+const ALTERNATE_PREFIX: &str = "/kafka";
 
-/// Statuses that every operation with a body may be refused with.
-const BODY_REFUSALS: &[u16] = &[400, 408, 413, 415, 422, 429];
+/// Error statuses that any operation with a request body may return.
+const BODY_ERROR_STATUSES: &[u16] = &[400, 408, 413, 415, 422, 429];
 
-/// The document over `operations`, which the listener has at `paths`.
+/// Builds the document for `operations`. `paths` lists all routes of the listener.
 pub(super) fn document(operations: &[Operation], paths: &[String]) -> Value {
     let mut schemas = Schemas::new();
     let mut items: Map<String, Value> = Map::new();
     for operation in operations {
         let item = items.entry(operation.path()).or_insert_with(|| json!({}));
-        let other = format!("{OTHER_MOUNT}{}", operation.route);
-        if paths.contains(&other) {
-            item["servers"] = json!([{ "url": "/" }, { "url": OTHER_MOUNT }]);
+        let prefixed = format!("{ALTERNATE_PREFIX}{}", operation.route);
+        if paths.contains(&prefixed) {
+            item["servers"] = json!([{ "url": "/" }, { "url": ALTERNATE_PREFIX }]);
         }
         item[operation.method.as_str().to_ascii_lowercase()] = schemas.operation(operation);
     }
     let mut tags: Vec<Value> = Vec::new();
-    for family in operations.iter().map(|operation| operation.family) {
-        let tag = json!({ "name": family.name, "description": family.about });
+    for family in operations.iter().map(|operation| operation.group) {
+        let tag = json!({ "name": family.name, "description": family.description });
         if !tags.contains(&tag) {
             tags.push(tag);
         }
@@ -40,21 +40,22 @@ pub(super) fn document(operations: &[Operation], paths: &[String]) -> Value {
         "info": {
             "title": "Trimaran",
             "version": env!("CARGO_PKG_VERSION"),
-            "summary": "What clients may ask of any broker.",
+            "summary": "The client API, which every broker serves.",
             "license": { "name": "Apache-2.0", "identifier": "Apache-2.0" },
         },
         "servers": [{ "url": "/" }],
         "tags": tags,
         "paths": items,
-        "components": { "schemas": schemas.answers.take_definitions(true) },
+        "components": { "schemas": schemas.response_schemas.take_definitions(true) },
     })
 }
 
-/// Schemas of what is answered, shared by name, and of what is sent, each in its place: the two differ, since a
-/// field that has a default may be left out and is always answered.
+/// Schema generators for responses, which are shared by name, and for request bodies, which are
+/// inlined. The two differ because a field with a default is optional in a request but always
+/// present in a response.
 struct Schemas {
-    answers: SchemaGenerator,
-    bodies: SchemaGenerator,
+    response_schemas: SchemaGenerator,
+    request_schemas: SchemaGenerator,
 }
 
 impl Schemas {
@@ -67,155 +68,157 @@ impl Schemas {
             settings.inline_subschemas = true;
         });
         Self {
-            answers: settings.for_serialize().into_generator(),
-            bodies: inlined.for_deserialize().into_generator(),
+            response_schemas: settings.for_serialize().into_generator(),
+            request_schemas: inlined.for_deserialize().into_generator(),
         }
     }
 
     fn operation(&mut self, operation: &Operation) -> Value {
         let path = operation.path();
-        let mut parameters: Vec<Value> = path_parts::names_in(&path).map(in_path).collect();
-        parameters.extend(operation.parameters.iter().map(outside_path));
-        let mut described = json!({
-            "operationId": id(operation),
+        let mut parameters: Vec<Value> = path_params::param_names(&path).map(path_parameter).collect();
+        parameters.extend(operation.parameters.iter().map(query_or_header_parameter));
+        let mut description = json!({
+            "operationId": operation_id(operation),
             "summary": operation.summary,
-            "tags": [operation.family.name],
+            "tags": [operation.group.name],
             "parameters": parameters,
             "responses": self.responses(operation),
         });
-        if let Some(about) = operation.about {
-            described["description"] = about.into();
+        if let Some(about) = operation.description {
+            description["description"] = about.into();
         }
         if !operation.bodies.is_empty() {
             let bodies = operation.bodies.iter();
             let content: Map<String, Value> = bodies.map(|body| self.body(body)).collect();
-            let is_required = !operation.takes_nothing;
-            described["requestBody"] = json!({ "required": is_required, "content": content });
+            let is_required = !operation.is_body_optional;
+            description["requestBody"] = json!({ "required": is_required, "content": content });
         }
-        described
+        description
     }
 
-    fn body(&mut self, body: &Body) -> (String, Value) {
-        let schema = (body.schema)(&mut self.bodies);
+    fn body(&mut self, body: &RequestBodySpec) -> (String, Value) {
+        let schema = (body.schema)(&mut self.request_schemas);
         let content = json!({ "schema": schema, "example": body.example });
         (body.media.to_owned(), content)
     }
 
     fn responses(&mut self, operation: &Operation) -> Value {
         let mut responses: Map<String, Value> = Map::new();
-        for answer in &operation.answers {
-            let described = self.answer(answer);
-            let known = responses.entry(answer.status.to_string());
-            add_media(known.or_insert_with(|| described.clone()), &described);
+        for response in &operation.responses {
+            let description = self.response(response);
+            let existing = responses.entry(response.status.to_string());
+            add_media(existing.or_insert_with(|| description.clone()), &description);
         }
-        let media = operation.family.refusal_media;
-        for status in refusals(operation) {
-            let refusal = Answer {
+        let media = operation.group.error_media;
+        for status in error_statuses(operation) {
+            let error_response = ResponseSpec {
                 status,
                 media,
                 schema: Some(|schemas| schemas.subschema_for::<ErrorBody>()),
             };
-            // An operation may have said of a status that it is an answer of its own.
+            // The operation may already declare its own response for this status.
             responses
                 .entry(status.to_string())
-                .or_insert_with(|| self.answer(&refusal));
+                .or_insert_with(|| self.response(&error_response));
         }
         Value::Object(responses)
     }
 
-    fn answer(&mut self, answer: &Answer) -> Value {
-        let mut described = json!({ "description": meaning(answer.status) });
-        if let Some(schema) = answer.schema {
-            let schema = schema(&mut self.answers);
-            let media = answer.media.iter();
+    fn response(&mut self, response: &ResponseSpec) -> Value {
+        let mut description = json!({ "description": status_description(response.status) });
+        if let Some(schema) = response.schema {
+            let schema = schema(&mut self.response_schemas);
+            let media = response.media.iter();
             let content: Map<String, Value> = media
                 .map(|media| ((*media).to_owned(), json!({ "schema": schema })))
                 .collect();
-            described["content"] = Value::Object(content);
+            description["content"] = Value::Object(content);
         }
-        described
+        description
     }
 }
 
-/// An answer may look different under another media type.
-fn add_media(known: &mut Value, described: &Value) {
-    if let (Some(Value::Object(known)), Some(Value::Object(more))) =
-        (known.get_mut("content"), described.get("content"))
+/// Merges the media types of `description` into `existing`, because one status can have a different
+/// schema per media type.
+fn add_media(existing: &mut Value, description: &Value) {
+    if let (Some(Value::Object(existing)), Some(Value::Object(additional))) =
+        (existing.get_mut("content"), description.get("content"))
     {
-        known.extend(more.clone());
+        existing.extend(additional.clone());
     }
 }
 
-/// Every status that the operation may be refused with.
-pub(super) fn refusals(operation: &Operation) -> BTreeSet<u16> {
-    let mut statuses: BTreeSet<u16> = operation.refusals.iter().copied().collect();
-    statuses.extend(operation.family.refusals);
+/// Returns every error status that the operation may return.
+pub(super) fn error_statuses(operation: &Operation) -> BTreeSet<u16> {
+    let mut statuses: BTreeSet<u16> = operation.error_statuses.iter().copied().collect();
+    statuses.extend(operation.group.error_statuses);
     if !operation.bodies.is_empty() {
-        statuses.extend(BODY_REFUSALS);
+        statuses.extend(BODY_ERROR_STATUSES);
     }
-    // In the query or the head, each may have a value that means nothing.
+    // Any query or header parameter may have an invalid value.
     if !operation.parameters.is_empty() {
         statuses.insert(400);
     }
     let path = operation.path();
-    let parts = path_parts::names_in(&path).filter_map(path_parts::named);
-    statuses.extend(parts.flat_map(|part| part.refusals));
+    let parts = path_params::param_names(&path).filter_map(path_params::find);
+    statuses.extend(parts.flat_map(|part| part.error_statuses));
     statuses
 }
 
-fn in_path(name: &str) -> Value {
-    let known = path_parts::named(name);
+fn path_parameter(name: &str) -> Value {
+    let param = path_params::find(name);
     json!({
         "name": name,
         "in": "path",
         "required": true,
-        "description": known.map(|part| part.about),
-        "schema": known.map_or_else(|| json!({ "type": "string" }), |part| (part.schema)()),
+        "description": param.map(|part| part.description),
+        "schema": param.map_or_else(|| json!({ "type": "string" }), |part| (part.schema)()),
     })
 }
 
-fn outside_path(parameter: &Parameter) -> Value {
+fn query_or_header_parameter(parameter: &Parameter) -> Value {
     json!({
         "name": parameter.name,
-        "in": parameter.place,
-        "description": parameter.about,
+        "in": parameter.location,
+        "description": parameter.description,
         "schema": parameter.schema,
     })
 }
 
-/// `GET /topics/{topic}` is `get-topics-topic`.
-fn id(operation: &Operation) -> String {
+/// Returns the operation id, for example `get-topics-topic` for `GET /topics/{topic}`.
+fn operation_id(operation: &Operation) -> String {
     let path = operation.path();
-    let words = path.split(|c: char| !c.is_ascii_alphanumeric());
+    let segments = path.split(|c: char| !c.is_ascii_alphanumeric());
     let mut id = operation.method.as_str().to_ascii_lowercase();
-    for word in words.filter(|word| !word.is_empty()) {
+    for segment in segments.filter(|segment| !segment.is_empty()) {
         id.push('-');
-        id.push_str(word);
+        id.push_str(segment);
     }
     id
 }
 
-/// What a status means here, for people.
-fn meaning(status: u16) -> &'static str {
+/// Returns the description of an HTTP status for the document.
+fn status_description(status: u16) -> &'static str {
     match status {
-        200 => "Done, or found.",
+        200 => "The request succeeded.",
         201 => "Created.",
-        204 => "Done; there is nothing to say.",
-        207 => "Done for each entry as its own code says.",
-        400 => "The request cannot be read, or has a value that cannot be.",
-        404 => "What the path names does not exist.",
-        406 => "None of the media types in `Accept` can be had.",
+        204 => "The request succeeded; the response has no body.",
+        207 => "Each entry has its own result code.",
+        400 => "The request is malformed or contains an invalid value.",
+        404 => "The resource does not exist.",
+        406 => "None of the media types in `Accept` is supported.",
         408 => "The body did not arrive in time.",
-        409 => "Another change came first, or what is to be made is there.",
+        409 => "The request conflicts with another change, or the resource already exists.",
         413 => "The body, or a record in it, is too large.",
-        415 => "The body's media type or coding is not known here.",
-        422 => "The request can be read, and has a value that is not allowed.",
-        429 => "A limit of the broker is reached; try again in a moment.",
-        500 => "It failed, or the outcome is unknown: `details.outcome` tells of records.",
-        503 => "Who has to do it cannot be reached, or may not do it now; nothing was done.",
+        415 => "The body's media type or content encoding is not supported.",
+        422 => "The request is well-formed but contains a value that is not allowed.",
+        429 => "A broker limit has been reached; try again in a moment.",
+        500 => "The request failed or its outcome is unknown. For records, see `details.outcome`.",
+        503 => "The responsible node is unreachable or cannot serve the request now; nothing was \
+             changed.",
         _ => StatusCode::from_u16(status)
             .ok()
             .and_then(|status| status.canonical_reason())
-            .unwrap_or("See its message."),
+            .unwrap_or("See the error message."),
     }
 }

@@ -1,12 +1,13 @@
-//! `/openapi.json`, the description of the client listener, and `/docs`, a page to browse it.
+//! `/openapi.json`, the OpenAPI description of the client listener, and `/docs`, a page for
+//! browsing it.
 //!
-//! Each route has its description in a file of `describe`; a test fails when one of the two is missing. Schemas
-//! come from the types that are sent.
+//! Each route is described in a file under `describe`; a test fails if a route has no description
+//! or a description has no route. Schemas are generated from the request and response types.
 
 mod describe;
 mod document;
 mod operation;
-mod path_parts;
+mod path_params;
 mod produce_bodies;
 mod routes;
 
@@ -18,25 +19,26 @@ use bytes::Bytes;
 
 pub(super) use routes::Routes;
 
-use super::client_router::paths_of_routes;
+use super::client_router::route_paths;
 
-/// The document; the same for as long as the process lives.
+/// The serialised document, which is built once per process.
 static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| {
-    let document = document::document(&describe::operations(), &paths_of_routes());
+    let document = document::document(&describe::operations(), &route_paths());
     Bytes::from(document.to_string())
 });
 
-/// The page runs what stands in it and asks this broker alone.
+/// The content security policy of the docs page: it may run only its inline code and connect only
+/// to this broker.
 const PAGE_POLICY: &str = "default-src 'none'; script-src 'unsafe-inline'; \
                            style-src 'unsafe-inline'; img-src data:; connect-src 'self'; \
                            frame-ancestors 'none'";
 
-/// The description, for programs.
+/// Returns the OpenAPI document.
 pub(super) async fn description() -> Response {
     ([(CONTENT_TYPE, "application/json")], DOCUMENT.clone()).into_response()
 }
 
-/// The description, for people.
+/// Returns the HTML page that renders the OpenAPI document.
 pub(super) async fn page() -> Response {
     let headers = [
         (CONTENT_TYPE, "text/html; charset=utf-8"),

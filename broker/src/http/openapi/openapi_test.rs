@@ -1,5 +1,5 @@
-//! The description against the listener itself: no route without one, none without a route, and each operation
-//! answers as it says.
+//! Checks the OpenAPI description against the listener: routes and descriptions match one to one,
+//! and each operation responds as described.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,16 +10,16 @@ use serde_json::Value;
 use trimaran_metadata::record::{Config, ConfigResourceType};
 
 use super::describe::operations;
-use super::document::{document, refusals};
+use super::document::{document, error_statuses};
 use super::operation::Operation;
-use super::{path_parts, paths_of_routes};
+use super::{path_params, route_paths};
 use crate::http::test_client::{TestBroker, cluster_id};
 
-/// Topics, brokers and the cluster have it under one name.
+/// A setting that has the same name for topics, brokers and the cluster.
 const SETTING: &str = "min.insync.replicas";
 
-/// The path of a request, with something that is there for each `{name}`.
-fn filled(path: &str) -> String {
+/// Replaces each `{name}` in `path` with the name of an existing resource.
+fn fill_path(path: &str) -> String {
     let mut path = path.replace("{*", "{");
     for (name, value) in [
         ("cluster", cluster_id().to_string().as_str()),
@@ -36,21 +36,21 @@ fn filled(path: &str) -> String {
     }
     assert!(
         !path.contains('{'),
-        "{path} has a part that is not known here"
+        "{path} has a parameter without a test value"
     );
     path
 }
 
-/// What the listener can do at a path, by its own word.
-async fn methods_at(broker: &TestBroker, path: &str) -> BTreeSet<String> {
+/// Returns the methods that the listener lists in its `Allow` header for a path.
+async fn allowed_methods(broker: &TestBroker, path: &str) -> BTreeSet<String> {
     let request = Request::builder()
         .method("NOSUCHMETHOD")
-        .uri(filled(path))
+        .uri(fill_path(path))
         .body(Body::empty())
         .unwrap();
-    let answer = broker.ask(request).await;
-    assert_eq!(answer.status, StatusCode::METHOD_NOT_ALLOWED, "{path}");
-    let allowed = answer.headers[header::ALLOW].to_str().unwrap();
+    let response = broker.request(request).await;
+    assert_eq!(response.status, StatusCode::METHOD_NOT_ALLOWED, "{path}");
+    let allowed = response.headers[header::ALLOW].to_str().unwrap();
     let methods = allowed.split(',').map(|method| method.trim().to_owned());
     methods.filter(|method| method != "HEAD").collect()
 }
@@ -67,10 +67,10 @@ async fn every_route_has_a_description_and_every_description_a_route() {
         assert!(is_new, "{method} {route} is described twice");
     }
     let mut routed = BTreeMap::new();
-    for path in paths_of_routes() {
-        // The same handlers under the prefix of other servers.
+    for path in route_paths() {
+        // Paths under `/kafka` use the same handlers.
         let path = path.strip_prefix("/kafka").unwrap_or(&path).to_owned();
-        let methods = methods_at(&broker, &path).await;
+        let methods = allowed_methods(&broker, &path).await;
         routed.insert(path, methods);
     }
     assert_eq!(
@@ -80,23 +80,24 @@ async fn every_route_has_a_description_and_every_description_a_route() {
 }
 
 #[test]
-fn every_part_of_a_path_is_explained() {
+fn every_path_parameter_is_documented() {
     for operation in operations() {
-        for name in path_parts::names_in(&operation.path()) {
-            let known = path_parts::named(name);
+        for name in path_params::param_names(&operation.path()) {
+            let param = path_params::find(name);
             assert!(
-                known.is_some(),
-                "'{name}' of {} has no row in path_parts.rs",
+                param.is_some(),
+                "'{name}' of {} has no entry in path_params.rs",
                 operation.route
             );
         }
     }
 }
 
-/// Requests as the description makes them, to `path`: one for each example of a body, one where there may be none.
-fn requests(operation: &Operation, path: &str) -> Vec<Request<Body>> {
-    let begun = || {
-        // A read has to say where it begins.
+/// Builds the requests to `path` that the description allows: one per example body, and one without
+/// a body if the body is optional.
+fn example_requests(operation: &Operation, path: &str) -> Vec<Request<Body>> {
+    let request_builder = || {
+        // A read must specify its start offset.
         let query = if path.ends_with("/records") || path.ends_with("/messages") {
             "?offset=0&timeout=0"
         } else {
@@ -106,62 +107,62 @@ fn requests(operation: &Operation, path: &str) -> Vec<Request<Body>> {
             .method(operation.method.clone())
             .uri(format!("{path}{query}"))
     };
-    let may_be_bare = operation.bodies.is_empty() || operation.takes_nothing;
-    let bare = may_be_bare.then(|| begun().body(Body::empty()).unwrap());
+    let is_body_optional = operation.bodies.is_empty() || operation.is_body_optional;
+    let without_body = is_body_optional.then(|| request_builder().body(Body::empty()).unwrap());
     let bodies = operation.bodies.iter().map(|body| {
         let text = body.example.to_string();
-        begun()
+        request_builder()
             .header(header::CONTENT_TYPE, body.media)
             .body(Body::from(text))
             .unwrap()
     });
-    bodies.chain(bare).collect()
+    bodies.chain(without_body).collect()
 }
 
-/// Panics unless the answer is one of those that the operation tells of.
-async fn asked(broker: &TestBroker, operation: &Operation, request: Request<Body>) {
-    let asked = format!("{} {}", request.method(), request.uri());
-    let answer = broker.ask(request).await;
-    let status = answer.status.as_u16();
-    let own = operation.answers.iter().find(|own| own.status == status);
-    let media = own.map_or(operation.family.refusal_media, |own| own.media);
-    // Nobody is there who could make changes or tell views. Any other refusal would mean that the
-    // description makes bad requests.
-    assert!(own.is_some() || status >= 500, "{asked}: {answer:?}");
+/// Sends the request, and panics unless the operation documents its response.
+async fn assert_documented_response(broker: &TestBroker, operation: &Operation, request: Request<Body>) {
+    let label = format!("{} {}", request.method(), request.uri());
+    let response = broker.request(request).await;
+    let status = response.status.as_u16();
+    let documented = operation.responses.iter().find(|documented| documented.status == status);
+    let media = documented.map_or(operation.group.error_media, |documented| documented.media);
+    // No controller is running, so changes and views fail with 5xx. Any other error would mean that
+    // the description's example is invalid.
+    assert!(documented.is_some() || status >= 500, "{label}: {response:?}");
     assert!(
-        own.is_some() || refusals(operation).contains(&status),
-        "{asked}: {status}"
+        documented.is_some() || error_statuses(operation).contains(&status),
+        "{label}: {status}"
     );
-    let sent = answer.headers.get(header::CONTENT_TYPE);
-    let sent = sent.map(|kind| kind.to_str().unwrap().split(';').next().unwrap());
+    let content_type = response.headers.get(header::CONTENT_TYPE);
+    let content_type = content_type.map(|value| value.to_str().unwrap().split(';').next().unwrap());
     assert!(
-        sent.map_or(media.is_empty(), |sent| media.contains(&sent)),
-        "{asked}: {sent:?}"
+        content_type.map_or(media.is_empty(), |content_type| media.contains(&content_type)),
+        "{label}: {content_type:?}"
     );
 }
 
 #[tokio::test]
-async fn every_operation_takes_its_examples_and_answers_as_described() {
+async fn every_operation_accepts_its_examples_and_responds_as_described() {
     let broker = &TestBroker::serving();
-    // Only what is set for every broker can be read there.
-    let set = Config {
+    // The `broker-configs` resource exposes only settings that are set cluster-wide.
+    let config = Config {
         resource_type: ConfigResourceType::Broker,
         resource_name: String::new(),
         name: SETTING.to_owned(),
         value: Some("1".to_owned()),
     };
-    let image = broker.images.borrow().replay_pending(&[set.into()]);
+    let image = broker.images.borrow().replay_pending(&[config.into()]);
     broker.images.send_replace(Arc::new(image.unwrap()));
     let operations = operations();
-    let all = operations.iter().flat_map(|operation| {
-        let each = requests(operation, &filled(&operation.path())).into_iter();
-        each.map(move |request| asked(broker, operation, request))
+    let checks = operations.iter().flat_map(|operation| {
+        let examples = example_requests(operation, &fill_path(&operation.path())).into_iter();
+        examples.map(move |request| assert_documented_response(broker, operation, request))
     });
-    futures_util::future::join_all(all).await;
+    futures_util::future::join_all(checks).await;
 }
 
 #[tokio::test]
-async fn what_a_path_cannot_name_is_refused_as_described() {
+async fn invalid_path_parameters_are_rejected_as_described() {
     let broker = TestBroker::serving();
     for (part, wrong) in [
         ("{cluster}", "x"),
@@ -171,51 +172,51 @@ async fn what_a_path_cannot_name_is_refused_as_described() {
     ] {
         let operations = operations().into_iter();
         for operation in operations.filter(|it| it.path().contains(part)) {
-            let path = filled(&operation.path().replace(part, wrong));
-            for request in requests(&operation, &path) {
-                let asked = format!("{} {path}", operation.method);
-                let status = broker.ask(request).await.status.as_u16();
-                let is_told = refusals(&operation).contains(&status);
-                assert!(status < 500 && is_told, "{asked}: {status}");
+            let path = fill_path(&operation.path().replace(part, wrong));
+            for request in example_requests(&operation, &path) {
+                let label = format!("{} {path}", operation.method);
+                let status = broker.request(request).await.status.as_u16();
+                let is_documented = error_statuses(&operation).contains(&status);
+                assert!(status < 500 && is_documented, "{label}: {status}");
             }
         }
     }
 }
 
 #[tokio::test]
-async fn a_header_that_means_nothing_is_refused_as_described() {
+async fn invalid_header_values_are_rejected_as_described() {
     let broker = TestBroker::coordinating();
-    let mut refused = 0;
+    let mut rejected = 0;
     for operation in operations() {
         let parameters = operation.parameters.iter();
         let headers =
-            parameters.filter(|it| it.place == "header" && it.schema.get("enum").is_some());
+            parameters.filter(|it| it.location == "header" && it.schema.get("enum").is_some());
         for header in headers {
-            for mut request in requests(&operation, &filled(&operation.path())) {
-                let asked = format!("{} {} {}", request.method(), request.uri(), header.name);
+            for mut request in example_requests(&operation, &fill_path(&operation.path())) {
+                let label = format!("{} {} {}", request.method(), request.uri(), header.name);
                 let wrong = HeaderValue::from_static("{}");
                 request.headers_mut().insert(header.name, wrong);
-                let status = broker.ask(request).await.status.as_u16();
-                // That the consumer is not there may be found first.
-                assert!(matches!(status, 400 | 404), "{asked}: {status}");
-                assert!(refusals(&operation).contains(&status), "{asked}: {status}");
-                refused += usize::from(status == 400);
+                let status = broker.request(request).await.status.as_u16();
+                // The handler may detect the missing consumer before it checks the header.
+                assert!(matches!(status, 400 | 404), "{label}: {status}");
+                assert!(error_statuses(&operation).contains(&status), "{label}: {status}");
+                rejected += usize::from(status == 400);
             }
         }
     }
-    assert!(refused > 5, "only {refused}");
+    assert!(rejected > 5, "only {rejected}");
 }
 
 #[test]
-fn the_document_is_whole() {
+fn document_has_valid_references_and_unique_operation_ids() {
     let operations = operations();
-    let document = document(&operations, &paths_of_routes());
+    let document = document(&operations, &route_paths());
     let text = document.to_string();
     let references = text.split("\"$ref\":\"#").skip(1);
     for pointer in references.filter_map(|rest| rest.split('"').next()) {
         assert!(
             document.pointer(pointer).is_some(),
-            "{pointer} leads nowhere"
+            "{pointer} does not resolve"
         );
     }
     let items = document["paths"].as_object().unwrap().values();
@@ -229,7 +230,7 @@ fn the_document_is_whole() {
             .len(),
         ids.len()
     );
-    // Without a body it commits what was read.
+    // The body is optional: without it, the request commits all delivered records.
     let commit = &document["paths"]["/consumers/{group}/instances/{instance}/offsets"]["post"];
     assert_eq!(commit["requestBody"]["required"], false);
     let topics = &document["paths"]["/v3/clusters/{cluster}/topics"];
@@ -243,17 +244,17 @@ fn the_document_is_whole() {
 }
 
 #[tokio::test]
-async fn the_page_and_the_document_are_there_before_the_broker_serves() {
+async fn docs_page_and_document_are_served_before_the_broker_is_ready() {
     let broker = TestBroker::starting();
-    for (path, kind) in [
+    for (path, expected_type) in [
         ("/openapi.json", "application/json"),
         ("/docs", "text/html; charset=utf-8"),
     ] {
         let request = Request::builder().method(Method::GET).uri(path);
-        let answer = broker.ask(request.body(Body::empty()).unwrap()).await;
+        let response = broker.request(request.body(Body::empty()).unwrap()).await;
         assert_eq!(
-            (answer.status, &answer.headers["content-type"]),
-            (StatusCode::OK, &kind.parse().unwrap())
+            (response.status, &response.headers["content-type"]),
+            (StatusCode::OK, &expected_type.parse().unwrap())
         );
     }
 }

@@ -1,137 +1,137 @@
-//! [`Operation`]: what a method of a path takes and answers, told in a few lines.
+//! [`Operation`]: a builder that describes the request and responses of one method on one path.
 
 use axum::http::Method;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::Value;
 
-/// Gives the schema of one message.
-pub(super) type SchemaOf = fn(&mut SchemaGenerator) -> Schema;
+/// Generates the schema of a request or response body.
+pub(super) type SchemaFn = fn(&mut SchemaGenerator) -> Schema;
 
-/// What the operations of one API have in common.
+/// The properties that all operations of one API share.
 #[derive(Debug)]
-pub(super) struct Family {
-    /// The heading that they stand under.
+pub(super) struct ApiGroup {
+    /// The OpenAPI tag under which the operations are listed.
     pub(super) name: &'static str,
-    /// What is said below it.
-    pub(super) about: &'static str,
-    /// Media types of successes, where an operation does not say its own.
+    /// The description of the tag.
+    pub(super) description: &'static str,
+    /// Default media types of successful responses.
     pub(super) media: &'static [&'static str],
-    /// Media types of refusals.
-    pub(super) refusal_media: &'static [&'static str],
-    /// Statuses that each operation may be refused with.
-    pub(super) refusals: &'static [u16],
+    /// Media types of error responses.
+    pub(super) error_media: &'static [&'static str],
+    /// Error statuses that every operation of the API may return.
+    pub(super) error_statuses: &'static [u16],
 }
 
-/// One method of one path.
+/// One HTTP method on one path.
 #[derive(Debug)]
 pub(super) struct Operation {
-    pub(super) family: &'static Family,
+    pub(super) group: &'static ApiGroup,
     pub(super) method: Method,
-    /// As the router writes it.
+    /// The path as registered with the router.
     pub(super) route: String,
-    /// As people write it, where that differs.
-    pub(super) shown: Option<String>,
+    /// The path as documented, if it differs from `route`.
+    pub(super) documented_path: Option<String>,
     pub(super) summary: &'static str,
-    pub(super) about: Option<&'static str>,
-    /// In the query and in the head; those of the path follow from the path.
+    pub(super) description: Option<&'static str>,
+    /// Query and header parameters. Path parameters are derived from the path.
     pub(super) parameters: Vec<Parameter>,
-    pub(super) bodies: Vec<Body>,
-    /// Whether there may be no body at all.
-    pub(super) takes_nothing: bool,
-    pub(super) answers: Vec<Answer>,
-    pub(super) refusals: Vec<u16>,
+    pub(super) bodies: Vec<RequestBodySpec>,
+    /// Whether the request body may be omitted.
+    pub(super) is_body_optional: bool,
+    pub(super) responses: Vec<ResponseSpec>,
+    pub(super) error_statuses: Vec<u16>,
 }
 
-/// A parameter outside of the path.
+/// A query or header parameter.
 #[derive(Debug)]
 pub(super) struct Parameter {
-    pub(super) place: &'static str,
+    pub(super) location: &'static str,
     pub(super) name: &'static str,
     pub(super) schema: Value,
-    pub(super) about: &'static str,
+    pub(super) description: &'static str,
 }
 
-/// A body under one media type.
+/// A request body in one media type.
 #[derive(Debug)]
-pub(super) struct Body {
+pub(super) struct RequestBodySpec {
     pub(super) media: &'static str,
-    pub(super) schema: SchemaOf,
+    pub(super) schema: SchemaFn,
     pub(super) example: Value,
 }
 
-/// A success. Without a schema it has no body.
+/// A successful response. It has no body if `schema` is `None`.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct ResponseSpec {
     pub(super) status: u16,
     pub(super) media: &'static [&'static str],
-    pub(super) schema: Option<SchemaOf>,
+    pub(super) schema: Option<SchemaFn>,
 }
 
 impl Operation {
-    /// `method` at `route`, which does what `summary` says.
+    /// Starts the description of `method` on `route`.
     pub(super) fn new(
-        family: &'static Family,
+        group: &'static ApiGroup,
         method: Method,
         route: impl Into<String>,
         summary: &'static str,
     ) -> Self {
         Self {
-            family,
+            group,
             method,
             route: route.into(),
-            shown: None,
+            documented_path: None,
             summary,
-            about: None,
+            description: None,
             parameters: Vec::new(),
             bodies: Vec::new(),
-            takes_nothing: false,
-            answers: Vec::new(),
-            refusals: Vec::new(),
+            is_body_optional: false,
+            responses: Vec::new(),
+            error_statuses: Vec::new(),
         }
     }
 
-    /// More than fits into the summary.
-    pub(super) fn about(mut self, about: &'static str) -> Self {
-        self.about = Some(about);
+    /// Sets a longer description than the summary.
+    pub(super) fn text(mut self, text: &'static str) -> Self {
+        self.description = Some(text);
         self
     }
 
-    /// The path for people, where the router has to write it otherwise.
-    pub(super) fn shown_as(mut self, path: impl Into<String>) -> Self {
-        self.shown = Some(path.into());
+    /// Sets the documented path, for a route that the router has to register differently.
+    pub(super) fn documented_as(mut self, path: impl Into<String>) -> Self {
+        self.documented_path = Some(path.into());
         self
     }
 
-    /// An argument of the query, which may be left out.
-    pub(super) fn query(mut self, name: &'static str, schema: Value, about: &'static str) -> Self {
+    /// Adds an optional query parameter.
+    pub(super) fn query(mut self, name: &'static str, schema: Value, description: &'static str) -> Self {
         self.parameters.push(Parameter {
-            place: "query",
+            location: "query",
             name,
             schema,
-            about,
+            description,
         });
         self
     }
 
-    /// A header, which may be left out.
-    pub(super) fn header(mut self, name: &'static str, schema: Value, about: &'static str) -> Self {
+    /// Adds an optional header.
+    pub(super) fn header(mut self, name: &'static str, schema: Value, description: &'static str) -> Self {
         self.parameters.push(Parameter {
-            place: "header",
+            location: "header",
             name,
             schema,
-            about,
+            description,
         });
         self
     }
 
-    /// A body of type `T`, as JSON. The test of this folder sends the example.
-    pub(super) fn takes<T: JsonSchema>(self, example: Value) -> Self {
-        self.takes_as::<T>("application/json", example)
+    /// Adds a JSON request body of type `T`. The tests in `openapi_test` send the example.
+    pub(super) fn body<T: JsonSchema>(self, example: Value) -> Self {
+        self.body_as::<T>("application/json", example)
     }
 
-    /// A body of type `T` under `media`; called again for each further type.
-    pub(super) fn takes_as<T: JsonSchema>(mut self, media: &'static str, example: Value) -> Self {
-        self.bodies.push(Body {
+    /// Adds a request body of type `T` in the media type `media`. Call it once per media type.
+    pub(super) fn body_as<T: JsonSchema>(mut self, media: &'static str, example: Value) -> Self {
+        self.bodies.push(RequestBodySpec {
             media,
             schema: |schemas| schemas.subschema_for::<T>(),
             example,
@@ -139,25 +139,25 @@ impl Operation {
         self
     }
 
-    /// The body may be left out: generated clients ask for one otherwise.
-    pub(super) fn takes_nothing(mut self) -> Self {
-        self.takes_nothing = true;
+    /// Marks the request body as optional; otherwise generated clients require one.
+    pub(super) fn optional_body(mut self) -> Self {
+        self.is_body_optional = true;
         self
     }
 
-    /// `status` with a message of type `T`, in the media types of the family.
-    pub(super) fn answers<T: JsonSchema>(self, status: u16) -> Self {
-        let media = self.family.media;
-        self.answers_as::<T>(status, media)
+    /// Adds a response with `status` and a body of type `T`, in the API's default media types.
+    pub(super) fn response<T: JsonSchema>(self, status: u16) -> Self {
+        let media = self.group.media;
+        self.response_as::<T>(status, media)
     }
 
-    /// The same in other media types.
-    pub(super) fn answers_as<T: JsonSchema>(
+    /// Adds a response with `status` and a body of type `T`, in the given media types.
+    pub(super) fn response_as<T: JsonSchema>(
         mut self,
         status: u16,
         media: &'static [&'static str],
     ) -> Self {
-        self.answers.push(Answer {
+        self.responses.push(ResponseSpec {
             status,
             media,
             schema: Some(|schemas| schemas.subschema_for::<T>()),
@@ -165,9 +165,9 @@ impl Operation {
         self
     }
 
-    /// `status` without a body.
-    pub(super) fn answers_nothing(mut self, status: u16) -> Self {
-        self.answers.push(Answer {
+    /// Adds a response with `status` and no body.
+    pub(super) fn empty_response(mut self, status: u16) -> Self {
+        self.responses.push(ResponseSpec {
             status,
             media: &[],
             schema: None,
@@ -175,16 +175,16 @@ impl Operation {
         self
     }
 
-    /// Statuses of refusals that follow neither from the family, nor from the path, nor from having a body or
+    /// Adds error statuses beyond those implied by the API, the path, the request body and the
     /// parameters.
-    pub(super) fn refuses(mut self, statuses: &[u16]) -> Self {
-        self.refusals.extend(statuses);
+    pub(super) fn errors(mut self, statuses: &[u16]) -> Self {
+        self.error_statuses.extend(statuses);
         self
     }
 
-    /// The path for people.
+    /// Returns the path as it appears in the document.
     pub(super) fn path(&self) -> String {
-        let shown = self.shown.as_ref().unwrap_or(&self.route);
-        shown.replace("{*", "{")
+        let documented_path = self.documented_path.as_ref().unwrap_or(&self.route);
+        documented_path.replace("{*", "{")
     }
 }

@@ -1,22 +1,23 @@
-//! The bodies of produce requests, for their schemas alone: they are read by hand, from the bytes.
+//! Types that exist only to generate the schemas of produce request bodies. The handlers parse
+//! those bodies directly from the bytes.
 //!
-//! A test has the readers take the examples that stand in the description.
+//! A test checks that the parsers accept the examples in the description.
 
-#![expect(dead_code, reason = "only schemas are made of these types")]
+#![expect(dead_code, reason = "these types are only used to generate schemas")]
 
 use schemars::JsonSchema;
 use serde_json::Value;
 
 const BASE64: &str = "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$";
 
-/// Records to be written, with keys and values in the format that the body's media type names.
+/// The records to write, with keys and values in the format selected by the body's media type.
 #[derive(JsonSchema)]
 #[schemars(deny_unknown_fields)]
 pub(super) struct ProduceBody<T> {
-    /// Up to 10,000. If one of them cannot be, none is written.
+    /// Up to 10,000 records. If any record is invalid, none is written.
     #[schemars(length(min = 1, max = 10_000))]
     records: Vec<Record<T>>,
-    /// Says nothing here, like those below: these formats have no schema.
+    /// Ignored, like the other schema fields, because the supported formats have no schema.
     key_schema: Option<Value>,
     key_schema_id: Option<Value>,
     value_schema: Option<Value>,
@@ -31,11 +32,12 @@ struct Record<T> {
     key: Option<T>,
     /// Null is a tombstone: on a compacted topic it deletes the key.
     value: Option<T>,
-    /// Instead of the one that the key or chance would choose.
+    /// The target partition. By default it is chosen from the key, or by the broker if there is no
+    /// key.
     partition: Option<u32>,
-    /// Default: now.
+    /// The record timestamp. Defaults to the current time.
     timestamp: Option<Time>,
-    /// Names with values in base64.
+    /// Record headers, with base64-encoded values.
     headers: Option<Vec<Header>>,
 }
 
@@ -43,18 +45,18 @@ struct Record<T> {
 #[derive(JsonSchema)]
 #[schemars(deny_unknown_fields)]
 struct Header {
-    /// Its name.
+    /// The header name.
     key: String,
-    /// Its value.
+    /// The header value.
     value: Option<Base64>,
 }
 
-/// Bytes in base64.
+/// Base64-encoded bytes.
 #[derive(JsonSchema)]
 #[schemars(inline, extend("contentEncoding" = "base64", "pattern" = BASE64))]
 pub(super) struct Base64(String);
 
-/// Milliseconds since 1970, or a time such as `2026-01-31T12:00:00Z`.
+/// Milliseconds since the Unix epoch, or a date and time such as `2026-01-31T12:00:00Z`.
 #[derive(JsonSchema)]
 #[schemars(inline, untagged)]
 enum Time {
@@ -62,27 +64,28 @@ enum Time {
     Text(#[schemars(extend("format" = "date-time"))] String),
 }
 
-/// A record of the stream: one JSON object after the other.
+/// One record of a stream. The request body is a sequence of these JSON objects.
 #[derive(JsonSchema)]
 #[schemars(deny_unknown_fields)]
 pub(super) struct StreamedRecord {
-    /// Instead of the partition that the key or chance would choose.
+    /// The target partition. By default it is chosen from the key, or by the broker if there is no
+    /// key.
     partition_id: Option<u32>,
-    /// Names with values in base64.
+    /// Record headers, with base64-encoded values.
     headers: Option<Vec<StreamedHeader>>,
     /// Records with the same key go to the same partition, in order.
     key: Option<Datum>,
-    /// Without it, the record is a tombstone: on a compacted topic it deletes the key.
+    /// If absent, the record is a tombstone: on a compacted topic it deletes the key.
     value: Option<Datum>,
-    /// Default: now.
+    /// The record timestamp. Defaults to the current time.
     timestamp: Option<Time>,
 }
 
-/// Records with ids, by which the answer tells what became of each.
+/// A batch of records. The response reports the result of each record under its id.
 #[derive(JsonSchema)]
 #[schemars(deny_unknown_fields)]
 pub(super) struct Batch {
-    /// Up to 1,000.
+    /// Up to 1,000 entries.
     #[schemars(length(min = 1, max = 1_000))]
     entries: Vec<Entry>,
 }
@@ -90,7 +93,7 @@ pub(super) struct Batch {
 /// A record with an id.
 #[derive(JsonSchema)]
 struct Entry {
-    /// Unlike all others of the batch.
+    /// An id that is unique within the batch.
     #[schemars(regex(pattern = "^[a-zA-Z0-9_-]{1,80}$"))]
     id: String,
     #[schemars(flatten)]
@@ -101,23 +104,23 @@ struct Entry {
 #[derive(JsonSchema)]
 #[schemars(deny_unknown_fields)]
 struct StreamedHeader {
-    /// Its name.
+    /// The header name.
     name: String,
-    /// Its value.
+    /// The header value.
     value: Option<Base64>,
 }
 
-/// A key or value, and how it stands in JSON.
+/// A key or value, tagged with its encoding.
 #[derive(JsonSchema)]
 #[schemars(tag = "type", content = "data")]
 enum Datum {
     /// Any JSON value.
     #[schemars(rename = "JSON")]
     Json(Value),
-    /// A text, of which the UTF-8 bytes are stored.
+    /// A string, stored as its UTF-8 bytes.
     #[schemars(rename = "STRING")]
     String(Option<String>),
-    /// Bytes in base64.
+    /// Base64-encoded bytes.
     #[schemars(rename = "BINARY")]
     Binary(Option<Base64>),
 }

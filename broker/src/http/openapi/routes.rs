@@ -1,4 +1,4 @@
-//! [`Routes`]: a router that remembers its paths, so that no route goes without a description.
+//! [`Routes`]: a router that records its paths, so that a test can check that every route is documented.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use axum::routing::MethodRouter;
 
 use crate::http::App;
 
-/// Routes under construction, as axum's own, and their paths.
+/// An axum router under construction, and the paths registered with it.
 #[derive(Debug, Default)]
 pub(in crate::http) struct Routes {
     router: Router<Arc<App>>,
@@ -15,35 +15,35 @@ pub(in crate::http) struct Routes {
 }
 
 impl Routes {
-    /// None yet.
+    /// Creates an empty set of routes.
     pub(in crate::http) fn new() -> Self {
         Self::default()
     }
 
-    /// With `methods` at `path`.
+    /// Adds the handlers in `methods` at `path`.
     pub(in crate::http) fn route(mut self, path: &str, methods: MethodRouter<Arc<App>>) -> Self {
         self.paths.push(path.to_owned());
         self.router = self.router.route(path, methods);
         self
     }
 
-    /// With all `others`.
+    /// Adds all routes of `others`.
     pub(in crate::http) fn merge(mut self, others: Self) -> Self {
         self.paths.extend(others.paths);
         self.router = self.router.merge(others.router);
         self
     }
 
-    /// With all `others`, each below `prefix`.
+    /// Adds all routes of `others` under `prefix`.
     pub(in crate::http) fn nest(mut self, prefix: &str, others: Self) -> Self {
-        let below = |path: &String| format!("{prefix}{path}");
-        self.paths.extend(others.paths.iter().map(below));
+        let prefixed = |path: &String| format!("{prefix}{path}");
+        self.paths.extend(others.paths.iter().map(prefixed));
         self.router = self.router.nest(prefix, others.router);
         self
     }
 
-    /// The same paths, with a fallback or behind a layer.
-    pub(in crate::http) fn adapt(
+    /// Applies a change that adds no paths, such as a fallback or a layer, to the router.
+    pub(in crate::http) fn map_router(
         mut self,
         change: impl FnOnce(Router<Arc<App>>) -> Router<Arc<App>>,
     ) -> Self {
@@ -51,12 +51,12 @@ impl Routes {
         self
     }
 
-    /// The routes, for axum.
+    /// Returns the axum router.
     pub(in crate::http) fn into_router(self) -> Router<Arc<App>> {
         self.router
     }
 
-    /// Their paths, as axum writes them.
+    /// Returns the registered paths, in axum's syntax.
     pub(in crate::http) fn into_paths(self) -> Vec<String> {
         self.paths
     }

@@ -1,24 +1,25 @@
-//! [`AbortedBatches`]: which batches belong to transactions that were aborted.
+//! [`AbortedBatches`]: identifies the batches of aborted transactions.
 
 use std::collections::BTreeMap;
 
-use trimaran_api::replica::Aborted;
+use trimaran_api::replica::AbortedRange;
 use trimaran_records::BatchHeader;
 use trimaran_types::{Offset, ProducerId};
 
-/// Which batches belong to transactions that were aborted.
+/// The offset ranges of aborted transactions: maps a producer id and first offset to the offset of
+/// the abort marker.
 #[derive(Debug)]
 pub(super) struct AbortedBatches(BTreeMap<(ProducerId, Offset), Offset>);
 
 impl AbortedBatches {
-    pub(super) fn new(aborted: &[Aborted]) -> Self {
-        let ranges = aborted.iter().map(|it| ((it.producer, it.first), it.last));
+    pub(super) fn new(aborted: &[AbortedRange]) -> Self {
+        let ranges = aborted.iter().map(|transaction| ((transaction.producer, transaction.first), transaction.last));
         Self(ranges.collect())
     }
 
-    /// Whether the batch lies between the first record of such a transaction and its marker. A producer has
-    /// one transaction at a time.
-    pub(super) fn includes(&self, header: &BatchHeader) -> bool {
+    /// Returns whether the batch lies between the first record of an aborted transaction of its
+    /// producer and that transaction's marker. A producer has only one open transaction at a time.
+    pub(super) fn contains(&self, header: &BatchHeader) -> bool {
         let Some(producer) = header.producer else {
             return false;
         };
@@ -53,8 +54,8 @@ mod tests {
     }
 
     #[test]
-    fn only_what_its_producer_wrote_between_first_record_and_marker_is_left_out() {
-        let range = |producer, first, last| Aborted {
+    fn batch_is_aborted_only_within_an_aborted_range_of_its_producer() {
+        let range = |producer, first, last| AbortedRange {
             producer: ProducerId(producer),
             first: Offset(first),
             last: Offset(last),
@@ -71,7 +72,7 @@ mod tests {
             (batch(3, 6, true), false),
             (batch(2, 4, false), false),
         ] {
-            assert_eq!(aborted.includes(&header), expected, "{header:?}");
+            assert_eq!(aborted.contains(&header), expected, "{header:?}");
         }
     }
 }

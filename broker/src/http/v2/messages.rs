@@ -1,5 +1,6 @@
-//! `GET /topics/{topic}/partitions/{partition}/messages?offset=&count=`: v1's way to read a partition,
-//! which later versions of the proxy dropped and clients (npm's `kafka-rest`) still call.
+//! `GET /topics/{topic}/partitions/{partition}/messages?offset=&count=`: the v1 API for reading a
+//! partition. Later versions of the REST Proxy dropped it, but clients such as npm's `kafka-rest`
+//! still use it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,46 +10,46 @@ use axum::http::HeaderMap;
 use trimaran_api::ApiError;
 use trimaran_types::limits::{READ_BYTES_MAX, REQUEST_RECORDS_MAX};
 
-use super::records::{Bounds, Reader, join};
-use crate::http::Answer;
-use crate::http::app::{App, ForClients};
-use crate::http::path_names::PathParts;
-use crate::http::query::{QueryArgs, bad};
+use super::records::{ReadLimits, PartitionReader, append_json_array};
+use crate::http::HttpResult;
+use crate::http::app::{App, ClientService};
+use crate::http::path_params::PathParams;
+use crate::http::query::{QueryArgs, bad_request};
 
-/// What is read for each record that is asked for.
+/// Number of bytes to read for each requested record.
 const BYTES_PER_RECORD: usize = 1024;
-/// What is read at least.
+/// Minimum number of bytes per read.
 const BYTES_MIN: usize = 64 * 1024;
 
-/// So many records from an offset on, or those that are there, at once; one where nothing is said.
+/// Returns up to `count` records (default 1) starting at `offset`, without waiting for more.
 pub(in crate::http) async fn messages(
     State(app): State<Arc<App>>,
-    ForClients(service): ForClients,
-    path: PathParts,
+    ClientService(service): ClientService,
+    path: PathParams,
     query: QueryArgs,
     headers: HeaderMap,
-) -> Answer {
-    let count = wanted_count(&query)?;
-    let (mut reader, mut offset) = Reader::open(&app, &service, &path, &query, &headers).await?;
+) -> HttpResult {
+    let count = parse_count(&query)?;
+    let (mut reader, mut offset) = PartitionReader::open(&app, &service, &path, &query, &headers).await?;
     reader.is_v1 = true;
-    let (mut json, mut left) = (b"[]".to_vec(), count);
-    while left > 0 && json.len() < READ_BYTES_MAX {
-        let bytes = left.saturating_mul(BYTES_PER_RECORD);
+    let (mut json, mut remaining) = (b"[]".to_vec(), count);
+    while remaining > 0 && json.len() < READ_BYTES_MAX {
+        let bytes = remaining.saturating_mul(BYTES_PER_RECORD);
         let bytes = bytes.clamp(BYTES_MIN, READ_BYTES_MAX);
-        let bounds = Bounds {
+        let limits = ReadLimits {
             read_bytes_max: bytes,
             bytes_max: READ_BYTES_MAX,
-            records_max: left,
+            records_max: remaining,
             wait: Duration::ZERO,
         };
-        let page = match reader.page(offset, &bounds).await {
+        let page = match reader.read_page(offset, &limits).await {
             Ok(page) => page,
-            // What was read is not withheld; the next request meets it first.
-            Err(_) if left < count => break,
-            Err(refusal) => return Err(refusal.into()),
+            // Return the records read so far. The next request will get the error.
+            Err(_) if remaining < count => break,
+            Err(error) => return Err(error.into()),
         };
-        join(&mut json, &page.json);
-        left -= page.count;
+        append_json_array(&mut json, &page.json);
+        remaining -= page.count;
         let next = match page.end {
             Some(end) if page.count == 0 => end,
             _ => page.next,
@@ -58,14 +59,14 @@ pub(in crate::http) async fn messages(
         }
         offset = next;
     }
-    Ok(reader.answer(json, reader.format.content_type_v1())?)
+    Ok(reader.build_response(json, reader.format.content_type_v1())?)
 }
 
-fn wanted_count(query: &QueryArgs) -> Result<usize, ApiError> {
+fn parse_count(query: &QueryArgs) -> Result<usize, ApiError> {
     let count = query.number("count")?.unwrap_or(1);
     if count == 0 {
-        return Err(bad(
-            "'count' = '0' is not usable: expected a number from 1 up".to_owned(),
+        return Err(bad_request(
+            "invalid value '0' for 'count': expected a positive integer".to_owned(),
         ));
     }
     Ok(usize::try_from(count)

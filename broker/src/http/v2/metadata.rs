@@ -1,4 +1,4 @@
-//! `/topics`, `/topics/{topic}`, its partitions, and `/brokers`.
+//! Handlers for `/topics`, `/topics/{topic}`, a topic's partitions, and `/brokers`.
 
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
@@ -7,72 +7,72 @@ use trimaran_api::rest::{BrokersV2, PartitionV2, ReplicaV2, TopicV2};
 use trimaran_metadata::PartitionState;
 use trimaran_types::{PartitionIndex, TopicName};
 
-use crate::coordination::kept_in;
-use crate::http::app::ForClients;
+use crate::coordination::internal_topic_kind;
+use crate::http::app::ClientService;
 use crate::http::content_type::V2;
-use crate::http::path_names::{PathParts, partition_index, topic_name};
-use crate::http::topic_lookup::{self, FoundTopic, UNKNOWN_TOPIC};
-use crate::http::{Answer, Refusal, setting_values};
+use crate::http::path_params::{PathParams, partition_index, topic_name};
+use crate::http::topic_lookup::{self, ResolvedTopic, UNKNOWN_TOPIC};
+use crate::http::{HttpResult, HttpError, setting_values};
 
-/// The names of all topics but those that coordinators keep, which Kafka does not list either.
-pub(in crate::http) async fn topics(ForClients(service): ForClients) -> Response {
+/// Lists the names of all topics except the internal ones, which Kafka also omits.
+pub(in crate::http) async fn topics(ClientService(service): ClientService) -> Response {
     let image = service.image();
     let names = image.topics.iter().map(|topic| &topic.name);
     let names: Vec<&TopicName> = names
-        .filter(|name| kept_in(name.as_str()).is_none())
+        .filter(|name| internal_topic_kind(name.as_str()).is_none())
         .collect();
-    answer(&names)
+    v2_response(&names)
 }
 
-/// One topic: settings and partitions.
-pub(in crate::http) async fn topic(ForClients(service): ForClients, path: PathParts) -> Answer {
+/// Returns a topic with its settings and partitions.
+pub(in crate::http) async fn topic(ClientService(service): ClientService, path: PathParams) -> HttpResult {
     let name = topic_name(path.at(0))?;
-    let found = topic_lookup::topic(&service, &name, UNKNOWN_TOPIC).await?;
-    let settings = setting_values::of_topic(&service, found.image(), &name).into_iter();
-    Ok(answer(&TopicV2 {
+    let resolved = topic_lookup::resolve_topic(&service, &name, UNKNOWN_TOPIC).await?;
+    let settings = setting_values::describe_topic(&service, resolved.image(), &name).into_iter();
+    Ok(v2_response(&TopicV2 {
         configs: settings.map(|it| (it.name, it.value)).collect(),
-        partitions: all_described(&found),
+        partitions: describe_partitions(&resolved),
         name,
     }))
 }
 
-/// The partitions of a topic.
+/// Lists the partitions of a topic.
 pub(in crate::http) async fn partitions(
-    ForClients(service): ForClients,
-    path: PathParts,
-) -> Answer {
+    ClientService(service): ClientService,
+    path: PathParams,
+) -> HttpResult {
     let name = topic_name(path.at(0))?;
-    let found = topic_lookup::topic(&service, &name, UNKNOWN_TOPIC).await?;
-    Ok(answer(&all_described(&found)))
+    let resolved = topic_lookup::resolve_topic(&service, &name, UNKNOWN_TOPIC).await?;
+    Ok(v2_response(&describe_partitions(&resolved)))
 }
 
-fn all_described(found: &FoundTopic) -> Vec<PartitionV2> {
-    let partitions = found.topic().partitions();
+fn describe_partitions(resolved: &ResolvedTopic) -> Vec<PartitionV2> {
+    let partitions = resolved.topic().partitions();
     partitions
-        .map(|(index, state)| described(index, state))
+        .map(|(index, state)| describe_partition(index, state))
         .collect()
 }
 
-/// One partition.
-pub(in crate::http) async fn partition(ForClients(service): ForClients, path: PathParts) -> Answer {
+/// Returns one partition.
+pub(in crate::http) async fn partition(ClientService(service): ClientService, path: PathParams) -> HttpResult {
     let name = topic_name(path.at(0))?;
     let index = partition_index(path.at(1))?;
-    let found = topic_lookup::topic(&service, &name, UNKNOWN_TOPIC).await?;
-    found.partition(index)?;
-    let state = found.topic().partition(index);
-    Ok(answer(&state.map(|state| described(index, state))))
+    let resolved = topic_lookup::resolve_topic(&service, &name, UNKNOWN_TOPIC).await?;
+    resolved.partition(index)?;
+    let state = resolved.topic().partition(index);
+    Ok(v2_response(&state.map(|state| describe_partition(index, state))))
 }
 
-/// The ids of the brokers in service.
-pub(in crate::http) async fn brokers(ForClients(service): ForClients) -> Response {
+/// Lists the ids of the brokers in service.
+pub(in crate::http) async fn brokers(ClientService(service): ClientService) -> Response {
     let image = service.image();
     let active = image.brokers.iter().filter(|broker| broker.is_active());
-    answer(&BrokersV2 {
+    v2_response(&BrokersV2 {
         brokers: active.map(|broker| broker.broker_id).collect(),
     })
 }
 
-fn described(partition: PartitionIndex, state: &PartitionState) -> PartitionV2 {
+fn describe_partition(partition: PartitionIndex, state: &PartitionState) -> PartitionV2 {
     let replica = |broker: &trimaran_types::BrokerId| ReplicaV2 {
         broker: *broker,
         leader: state.leader == Some(*broker),
@@ -85,10 +85,10 @@ fn described(partition: PartitionIndex, state: &PartitionState) -> PartitionV2 {
     }
 }
 
-/// A success in v2's own media type.
-fn answer<T: Serialize>(value: &T) -> Response {
+/// Builds a successful response with the v2 media type.
+fn v2_response<T: Serialize>(value: &T) -> Response {
     match serde_json::to_vec(value) {
         Ok(bytes) => ([(CONTENT_TYPE, V2)], bytes).into_response(),
-        Err(error) => Refusal(trimaran_api::ApiError::new(500, error.to_string())).into_response(),
+        Err(error) => HttpError(trimaran_api::ApiError::new(500, error.to_string())).into_response(),
     }
 }

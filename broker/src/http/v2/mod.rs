@@ -1,4 +1,5 @@
-//! The v2 REST API (Confluent's REST Proxy API v2), with the stateless reads that only Redpanda has.
+//! The v2 REST API (Confluent's REST Proxy API v2), plus the stateless reads of Redpanda's HTTP
+//! Proxy.
 
 mod aborted_batches;
 pub(in crate::http) mod consumers;
@@ -7,7 +8,7 @@ mod metadata;
 mod number_text;
 mod offsets;
 mod produce;
-mod produce_answer;
+mod produce_response;
 mod produce_body;
 mod record_json;
 mod records;

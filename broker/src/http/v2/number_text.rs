@@ -1,4 +1,4 @@
-//! Numbers into JSON, without the cost of a formatter for each.
+//! Writes integers as decimal text without the overhead of `std::fmt`.
 
 /// Appends the decimal digits of `number`.
 pub(super) fn push(out: &mut Vec<u8>, number: i64) {
@@ -24,7 +24,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn as_the_formatter_writes_them() {
+    fn output_matches_to_string() {
         for number in [0, 7, 10, -1, 1_684_261_251_844, i64::MAX, i64::MIN] {
             let mut out = Vec::new();
             push(&mut out, number);

@@ -1,47 +1,47 @@
-//! `/topics/{topic}/partitions/{partition}/offsets`: where a partition begins and ends, and where a
-//! time lies in it.
+//! `/topics/{topic}/partitions/{partition}/offsets`: a partition's start and end offsets, and
+//! offset lookup by timestamp.
 
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use trimaran_api::ApiError;
 use trimaran_api::rest::{OffsetsAtTimeV2, OffsetsV2};
 
-use super::records::isolation;
-use super::time_query::wanted_time;
-use crate::http::Answer;
-use crate::http::app::ForClients;
+use super::records::parse_isolation;
+use super::time_query::parse_timestamp_query;
+use crate::http::HttpResult;
+use crate::http::app::ClientService;
 use crate::http::content_type::V2;
-use crate::http::path_names::{PathParts, partition_index, topic_name};
+use crate::http::path_params::{PathParams, partition_index, topic_name};
 use crate::http::query::QueryArgs;
 use crate::http::topic_lookup::{self, UNKNOWN_TOPIC};
 
-/// The first offset kept and the end for readers of the isolation that is asked for, as the leader has
-/// them; with `timestamp=`, the first record at that time or later too, or with `timestamp=max` the latest
-/// one.
+/// Returns the leader's log start offset and its end offset for the requested isolation level. With
+/// `timestamp=`, also returns the first record at or after that time; with `timestamp=max`, the
+/// record with the largest timestamp.
 pub(in crate::http) async fn offsets(
-    ForClients(service): ForClients,
-    path: PathParts,
+    ClientService(service): ClientService,
+    path: PathParams,
     query: QueryArgs,
-) -> Answer {
+) -> HttpResult {
     let name = topic_name(path.at(0))?;
     let index = partition_index(path.at(1))?;
-    let (wanted, isolation) = (wanted_time(&query)?, isolation(&query)?);
-    let topic = topic_lookup::topic(&service, &name, UNKNOWN_TOPIC).await?;
+    let (timestamp_query, isolation) = (parse_timestamp_query(&query)?, parse_isolation(&query)?);
+    let topic = topic_lookup::resolve_topic(&service, &name, UNKNOWN_TOPIC).await?;
     let partition = topic.partition(index)?;
-    let told = service.router().offsets(partition, wanted).await?;
-    let end = told.end_for(isolation);
+    let leader_offsets = service.router().offsets(partition, timestamp_query).await?;
+    let end = leader_offsets.end_for(isolation);
     let bounds = OffsetsV2 {
-        beginning_offset: told.log_start,
+        beginning_offset: leader_offsets.log_start,
         end_offset: end,
     };
-    // What a reader may not see yet it does not find.
-    let found = told.found.filter(|found| found.offset < end);
-    let body = match wanted {
+    // Hide a match that is not yet visible at this isolation level.
+    let matched = leader_offsets.found.filter(|matched| matched.offset < end);
+    let body = match timestamp_query {
         None => serde_json::to_vec(&bounds),
         Some(_) => serde_json::to_vec(&OffsetsAtTimeV2 {
             bounds,
-            offset: found.map(|found| found.offset),
-            timestamp: found.map(|found| found.timestamp),
+            offset: matched.map(|matched| matched.offset),
+            timestamp: matched.map(|matched| matched.timestamp),
         }),
     };
     let bytes = body.map_err(|error| ApiError::new(500, error.to_string()))?;

@@ -13,78 +13,80 @@ use trimaran_api::{ApiError, headers};
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_types::{KafkaError, PartitionIndex, TopicName};
 
-use super::{produce_answer, produce_body};
-use crate::http::app::{App, ForProducers};
+use super::{produce_response, produce_body};
+use crate::http::app::{App, ProduceService};
 use crate::http::content_type::{EmbeddedFormat, V2};
-use crate::http::idempotency_key::{idempotency_key, replayed};
-use crate::http::partition_refusal::work_failed;
-use crate::http::path_names::{PathParts, partition_index, topic_name};
-use crate::http::topic_lookup::{self, FoundTopic, UNKNOWN_TOPIC_ON_PRODUCE};
-use crate::http::{Answer, RestCompat, Service, request_body};
+use crate::http::idempotency_key::{idempotency_key, replayed_header};
+use crate::http::partition_errors::work_failed;
+use crate::http::path_params::{PathParams, partition_index, topic_name};
+use crate::http::topic_lookup::{self, ResolvedTopic, UNKNOWN_TOPIC_ON_PRODUCE};
+use crate::http::{HttpResult, RestCompat, Service, request_body};
 use crate::produce::{
-    Assigned, Draft, ProduceTo, RecordResult, RequestKey, SentAs, are_repetitions, assign, send,
+    PartitionBatches, Draft, ProduceTarget, RecordResult, RequestKey, DeliveryMode, are_all_duplicates, assign, send,
     topic_compression,
 };
 use crate::wall_clock;
 
-/// Each record to the partition that it names, or its key, or chance.
+/// Produces each record to its explicit partition, the partition of its key, or otherwise the
+/// sticky partition.
 pub(in crate::http) async fn produce_to_topic(
     State(app): State<Arc<App>>,
-    ForProducers(service): ForProducers,
-    path: PathParts,
+    ProduceService(service): ProduceService,
+    path: PathParams,
     headers: HeaderMap,
     body: Body,
-) -> Answer {
+) -> HttpResult {
     produce(&app, &service, (path.at(0), None), (headers, body)).await
 }
 
-/// Every record to one partition.
+/// Produces all records to the partition in the path.
 pub(in crate::http) async fn produce_to_partition(
     State(app): State<Arc<App>>,
-    ForProducers(service): ForProducers,
-    path: PathParts,
+    ProduceService(service): ProduceService,
+    path: PathParams,
     headers: HeaderMap,
     body: Body,
-) -> Answer {
-    let place = (path.at(0), Some(path.at(1)));
-    produce(&app, &service, place, (headers, body)).await
+) -> HttpResult {
+    let target = (path.at(0), Some(path.at(1)));
+    produce(&app, &service, target, (headers, body)).await
 }
 
-/// The same for the parts of a path: a topic, and perhaps a partition.
+/// Produces the records in `body` to a topic, or to one of its partitions. Both are given as raw
+/// path parameters.
 pub(in crate::http) async fn produce(
     app: &App,
     service: &Service,
     (topic, partition): (&str, Option<&str>),
     (headers, body): (HeaderMap, Body),
-) -> Answer {
-    let Head {
+) -> HttpResult {
+    let ProduceParams {
         name,
         partition,
         format,
         acks,
         key,
         compat,
-    } = match head(topic, partition, &headers) {
-        Ok(head) => head,
-        Err(refusal) => {
+    } = match parse_params(topic, partition, &headers) {
+        Ok(params) => params,
+        Err(error) => {
             request_body::discard(body);
-            return Err(refusal.into());
+            return Err(error.into());
         }
     };
     let bytes_max = request_body::produce_limit(service, &name, &headers).await;
     let body = request_body::read_up_to(bytes_max, &app.body_budget, &headers, body).await?;
-    // The time that the client took to send it does not count.
+    // The timeout starts here, so the time that the client took to send the body does not count.
     let deadline = Instant::now() + service.request_timeout();
-    let found = topic_lookup::topic(service, &name, UNKNOWN_TOPIC_ON_PRODUCE).await?;
-    // The share stays until the last batch is acknowledged: the batches take about as much as the
-    // body did.
+    let resolved = topic_lookup::resolve_topic(service, &name, UNKNOWN_TOPIC_ON_PRODUCE).await?;
+    // Hold the budget share until the last batch is acknowledged, because the batches use about as
+    // much memory as the body did.
     let (body, share) = body.into_parts();
-    let (effort, of) = (CodecWork::json_effort(body.len()), found.clone());
+    let (effort, target_topic) = (CodecWork::json_effort(body.len()), resolved.clone());
     let key = key.map(|key| RequestKey::new(key, &body));
-    let sticky = service.sticky_partition(found.topic(), body.len());
+    let sticky = service.sticky_partition(resolved.topic(), body.len());
     let build = move || {
-        let sent_as = key.as_ref().map_or(SentAs::Once { sticky }, SentAs::Keyed);
-        batches(&body, format, partition, (&of, sent_as))
+        let sent_as = key.as_ref().map_or(DeliveryMode::Once { sticky }, DeliveryMode::Keyed);
+        build_batches(&body, format, partition, (&target_topic, sent_as))
     };
     let (assigned, count) = service
         .codecs
@@ -96,46 +98,46 @@ pub(in crate::http) async fn produce(
         .flat_map(|assigned| &assigned.batches)
         .map(|batch| batch.bytes().len())
         .sum();
-    let to = ProduceTo {
+    let destination = ProduceTarget {
         router: service.router(),
         codecs: &service.codecs,
-        compression: topic_compression(found.image(), &name),
-        topic_id: found.topic().topic_id,
+        compression: topic_compression(resolved.image(), &name),
+        topic_id: resolved.topic().topic_id,
         acks,
         deadline,
     };
-    let results = send(to, assigned, count).await;
+    let results = send(destination, assigned, count).await;
     drop(share);
     app.metrics.produced(count, bytes);
-    let replayed = replayed(are_repetitions(&results));
-    let is_whole = |it: &Option<RecordResult>| it.as_ref().is_some_and(|it| it.result.is_ok());
-    let status = if results.iter().all(is_whole) {
+    let replayed = replayed_header(are_all_duplicates(&results));
+    let is_written = |it: &Option<RecordResult>| it.as_ref().is_some_and(|it| it.result.is_ok());
+    let status = if results.iter().all(is_written) {
         StatusCode::OK
     } else {
-        compat.expected().some_failed
+        compat.behaviour().partial_failure_status
     };
-    let answer = produce_answer::answer(results)?;
-    let kind = [(CONTENT_TYPE, HeaderValue::from_static(V2))];
-    Ok((status, kind, replayed, answer).into_response())
+    let response_json = produce_response::encode(results)?;
+    let content_type = [(CONTENT_TYPE, HeaderValue::from_static(V2))];
+    Ok((status, content_type, replayed, response_json).into_response())
 }
 
-/// The batches that the records of a body make, and how many records these are.
-fn batches(
+/// Parses the body and builds the batches for each partition. Also returns the number of records.
+fn build_batches(
     body: &[u8],
     format: EmbeddedFormat,
     partition: Option<PartitionIndex>,
-    (found, sent_as): (&FoundTopic, SentAs<'_>),
-) -> Result<(Vec<Assigned>, usize), ApiError> {
+    (resolved, sent_as): (&ResolvedTopic, DeliveryMode<'_>),
+) -> Result<(Vec<PartitionBatches>, usize), ApiError> {
     let mut drafts = produce_body::parse(body, format)?;
-    pin(&mut drafts, partition)?;
+    apply_path_partition(&mut drafts, partition)?;
     let now = wall_clock::now();
-    let assigned = assign(found.image(), found.topic(), &drafts, now, sent_as);
-    let assigned = assigned.map_err(|(place, error)| error.refusal(Some(place)))?;
+    let assigned = assign(resolved.image(), resolved.topic(), &drafts, now, sent_as);
+    let assigned = assigned.map_err(|(index, error)| error.to_api_error(Some(index)))?;
     Ok((assigned, drafts.len()))
 }
 
-/// What a request says before its body.
-struct Head<'a> {
+/// The parameters of a produce request that come from its path and headers.
+struct ProduceParams<'a> {
     name: TopicName,
     partition: Option<PartitionIndex>,
     format: EmbeddedFormat,
@@ -144,31 +146,33 @@ struct Head<'a> {
     compat: RestCompat,
 }
 
-fn head<'a>(
+fn parse_params<'a>(
     topic: &str,
     partition: Option<&str>,
     headers: &'a HeaderMap,
-) -> Result<Head<'a>, ApiError> {
-    Ok(Head {
+) -> Result<ProduceParams<'a>, ApiError> {
+    Ok(ProduceParams {
         name: topic_name(topic)?,
         partition: partition.map(partition_index).transpose()?,
-        format: EmbeddedFormat::of_content_type(headers)?,
+        format: EmbeddedFormat::from_content_type(headers)?,
         acks: required_acks(headers)?,
         key: idempotency_key(headers)?,
-        compat: RestCompat::of(headers)?,
+        compat: RestCompat::from_headers(headers)?,
     })
 }
 
-/// Lets the path's partition win over none; a record that names another one is a contradiction.
-fn pin(drafts: &mut [Draft<'_>], partition: Option<PartitionIndex>) -> Result<(), ApiError> {
+/// Assigns every record to the partition in the path, if there is one. A record that names a
+/// different partition is an error.
+fn apply_path_partition(drafts: &mut [Draft<'_>], partition: Option<PartitionIndex>) -> Result<(), ApiError> {
     let Some(partition) = partition else {
         return Ok(());
     };
-    for (place, draft) in drafts.iter_mut().enumerate() {
+    for (index, draft) in drafts.iter_mut().enumerate() {
         match draft.partition {
             Some(other) if other != partition => {
                 let message =
-                    format!("record {place} asks for partition {other}, the path for {partition}");
+                    format!("record {index} names partition {other}, but the path names partition \
+                         {partition}");
                 return Err(ApiError::new(422, message));
             }
             _ => draft.partition = Some(partition),
@@ -177,7 +181,7 @@ fn pin(drafts: &mut [Draft<'_>], partition: Option<PartitionIndex>) -> Result<()
     Ok(())
 }
 
-/// `kafka-acks` of a request; `all` where nothing is said.
+/// Parses the `kafka-acks` header, which defaults to `all`.
 pub(in crate::http) fn required_acks(headers: &HeaderMap) -> Result<RequiredAcks, ApiError> {
     let Some(value) = headers.get(headers::KAFKA_ACKS) else {
         return Ok(RequiredAcks::All);

@@ -1,7 +1,7 @@
-//! The body of a v2 produce request, read without copying: JSON values keep the bytes that were
-//! sent, base64 is decoded straight from the body.
+//! Parses the body of a v2 produce request without copying. JSON values keep their original bytes,
+//! and base64 is decoded directly from the body.
 //!
-//! The whole body is checked before anything is sent anywhere: one bad record refuses the request.
+//! The whole body is validated before any record is sent, so one invalid record fails the request.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -18,18 +18,19 @@ use crate::http::json_error;
 use crate::http::json_scalar::{malformed, partition, string, string_bytes, timestamp};
 use crate::produce::{Draft, DraftHeader, RecordError, canonical_json_key, decode_base64};
 
-/// Reads the records of a body.
+/// Parses the records of a request body.
 ///
 /// # Errors
-/// 400: no JSON, or of the wrong shape, or a key or value that its format cannot hold.
-/// 413: a record over the limit. 422: no body, no records, too many, or a field that is not known.
+/// Returns 400 for malformed JSON, an unexpected structure, or a key or value that is invalid in
+/// its format. Returns 413 for an oversized record. Returns 422 for an empty body, no records, too
+/// many records, or an unknown field.
 pub(super) fn parse(body: &[u8], format: EmbeddedFormat) -> Result<Vec<Draft<'_>>, ApiError> {
-    json_error::demand(body)?;
+    json_error::require_non_empty(body)?;
     let body: Body<'_> = serde_json::from_slice(body).map_err(|error| {
-        RecordError::of_unknown_field(&error)
-            .map_or_else(|| json_error::refused(&error), |known| known.refusal(None))
+        RecordError::from_unknown_field(&error)
+            .map_or_else(|| json_error::invalid_json(&error), |record_error| record_error.to_api_error(None))
     })?;
-    let BoundedList { kept, count } = body.records;
+    let BoundedList { items: kept, count } = body.records;
     if count == 0 {
         return Err(ApiError::new(
             422,
@@ -44,10 +45,10 @@ pub(super) fn parse(body: &[u8], format: EmbeddedFormat) -> Result<Vec<Draft<'_>
     }
     kept.into_iter()
         .enumerate()
-        .map(|(place, record)| {
+        .map(|(index, record)| {
             record
-                .draft(format)
-                .map_err(|error| error.refusal(Some(place)))
+                .into_draft(format)
+                .map_err(|error| error.to_api_error(Some(index)))
         })
         .collect()
 }
@@ -66,15 +67,16 @@ struct RecordJson<'a> {
     partition: Option<&'a RawValue>,
     timestamp: Option<&'a RawValue>,
     headers: Option<&'a RawValue>,
-    /// The first field that records do not have.
+    /// The first unknown field of the record.
     unknown: Option<String>,
 }
 
-/// What a record may have; the last two are not in Confluent's API, but in others of the field.
+/// The allowed fields of a record. The last two are not in Confluent's API, but other REST proxies
+/// support them.
 const RECORD_FIELDS: &str = "one of `key`, `value`, `partition`, `headers`, `timestamp`";
 
-/// Fields of the body. Those of schemas say nothing about formats without one, and many clients send
-/// them always (as in Confluent's API).
+/// The fields of the body. As in Confluent's API, the schema fields are ignored for formats without
+/// a schema; many clients always send them.
 #[derive(Deserialize)]
 #[serde(field_identifier, rename_all = "snake_case")]
 enum BodyField {
@@ -140,14 +142,14 @@ impl<'de> Deserialize<'de> for RecordJson<'de> {
             type Value = RecordJson<'de>;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a record: an object with 'value' and perhaps 'key'")
+                f.write_str("a record: an object with 'value' and optionally 'key'")
             }
 
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<RecordJson<'de>, A::Error> {
                 let mut record = RecordJson::default();
                 let mut seen = [false; 5];
                 while let Some(field) = map.next_key()? {
-                    let (slot, place, name) = match field {
+                    let (slot, index, name) = match field {
                         RecordField::Key => (&mut record.key, 0, "key"),
                         RecordField::Value => (&mut record.value, 1, "value"),
                         RecordField::Partition => (&mut record.partition, 2, "partition"),
@@ -159,7 +161,7 @@ impl<'de> Deserialize<'de> for RecordJson<'de> {
                             continue;
                         }
                     };
-                    if std::mem::replace(&mut seen[place], true) {
+                    if std::mem::replace(&mut seen[index], true) {
                         return Err(de::Error::duplicate_field(name));
                     }
                     *slot = map.next_value()?;
@@ -181,7 +183,7 @@ struct HeaderJson<'a> {
 }
 
 impl<'a> RecordJson<'a> {
-    fn draft(self, format: EmbeddedFormat) -> Result<Draft<'a>, RecordError> {
+    fn into_draft(self, format: EmbeddedFormat) -> Result<Draft<'a>, RecordError> {
         if let Some(name) = self.unknown {
             return Err(RecordError::unknown_field(&name, RECORD_FIELDS));
         }
@@ -190,9 +192,9 @@ impl<'a> RecordJson<'a> {
                 .partition
                 .map(|raw| partition("partition", raw))
                 .transpose()?,
-            key: key(self.key, format)?,
-            value: embedded("value", self.value, format)?,
-            headers: self.headers.map(headers).transpose()?.unwrap_or_default(),
+            key: decode_key(self.key, format)?,
+            value: decode_embedded("value", self.value, format)?,
+            headers: self.headers.map(parse_headers).transpose()?.unwrap_or_default(),
             timestamp: self.timestamp.map(timestamp).transpose()?,
         };
         draft.check()?;
@@ -200,19 +202,19 @@ impl<'a> RecordJson<'a> {
     }
 }
 
-/// The stored bytes of a key: of JSON, its one form.
-fn key(
+/// Returns the bytes to store for a key. A JSON key is canonicalised.
+fn decode_key(
     raw: Option<&RawValue>,
     format: EmbeddedFormat,
 ) -> Result<Option<Cow<'_, [u8]>>, RecordError> {
     match (format, raw) {
         (EmbeddedFormat::Json, Some(raw)) => canonical_json_key(raw).map(Some),
-        _ => embedded("key", raw, format),
+        _ => decode_embedded("key", raw, format),
     }
 }
 
-/// The stored bytes of a key or value; JSON as it was sent.
-fn embedded<'a>(
+/// Returns the bytes to store for a key or value. JSON is stored exactly as it was sent.
+fn decode_embedded<'a>(
     what: &'static str,
     raw: Option<&'a RawValue>,
     format: EmbeddedFormat,
@@ -237,13 +239,13 @@ fn embedded<'a>(
     Ok(Some(bytes))
 }
 
-fn headers(raw: &RawValue) -> Result<Vec<DraftHeader<'_>>, RecordError> {
+fn parse_headers(raw: &RawValue) -> Result<Vec<DraftHeader<'_>>, RecordError> {
     let headers: Vec<HeaderJson<'_>> = serde_json::from_str(raw.get()).map_err(|error| {
-        RecordError::of_unknown_field(&error).unwrap_or_else(|| {
+        RecordError::from_unknown_field(&error).unwrap_or_else(|| {
             let cause = "expected an array of objects with 'key' and 'value'";
             malformed(
                 "headers",
-                format!("{cause}: {}", trimaran_api::json_words(&error)),
+                format!("{cause}: {}", trimaran_api::describe_json_error(&error)),
             )
         })
     })?;

@@ -1,4 +1,4 @@
-//! Bodies of v2 produce requests, good and bad.
+//! Tests of parsing valid and invalid v2 produce bodies.
 
 use proptest::prelude::*;
 use trimaran_types::PartitionIndex;
@@ -67,21 +67,21 @@ fn text_and_base64_are_decoded_and_numbers_may_be_text() {
     let body = br#"{"records":[{"partition":"3","timestamp":"5","value":1},
         {"partition":4,"timestamp":"1970-01-01T00:00:01Z","value":1}]}"#;
     let drafts = parse(body, JSON).unwrap();
-    let places: Vec<_> = drafts
+    let parsed: Vec<_> = drafts
         .iter()
         .map(|draft| (draft.partition, draft.timestamp))
         .collect();
-    let at = |partition, ms| {
+    let expected_at = |partition, ms| {
         (
             Some(PartitionIndex(partition)),
             Some(trimaran_types::Timestamp(ms)),
         )
     };
-    assert_eq!(places, [at(3, 5), at(4, 1_000)]);
+    assert_eq!(parsed, [expected_at(3, 5), expected_at(4, 1_000)]);
 }
 
 #[test]
-fn headers_come_under_either_name_in_order_and_twice() {
+fn headers_accept_key_or_name_and_keep_order_and_duplicates() {
     let body = br#"{"records":[{"value":1,"headers":[{"key":"a","value":"aGk="},
         {"name":"a","value":null},{"name":"b"}]}]}"#;
     let drafts = parse(body, JSON).unwrap();
@@ -94,13 +94,13 @@ fn headers_come_under_either_name_in_order_and_twice() {
 }
 
 #[test]
-fn a_field_that_is_not_known_is_refused_with_its_name_and_never_a_tombstone() {
-    for (body, says) in [
+fn unknown_field_is_rejected_by_name_and_never_makes_a_tombstone() {
+    for (body, fragment) in [
         (
             r#"{"records":[{"key":"k","value":1},{"key":"k","Value":1}]}"#,
             "record 1: Unrecognized field: Value; expected one of `key`, `value`",
         ),
-        // The value without its envelope.
+        // A bare value, without the enclosing record object.
         (
             r#"{"records":[{"id":7}]}"#,
             "record 0: Unrecognized field: id",
@@ -116,28 +116,28 @@ fn a_field_that_is_not_known_is_refused_with_its_name_and_never_a_tombstone() {
         (r#"{"value":1}"#, "Unrecognized field: value"),
         (r#"{"records":[{"\u0056alue":1}]}"#, "field: Value"),
     ] {
-        let refusal = parse(body.as_bytes(), JSON).expect_err(body);
-        assert_eq!(refusal.body.error_code, 422, "{body}: {refusal}");
-        assert!(refusal.body.message.contains(says), "{body}: {refusal}");
+        let error = parse(body.as_bytes(), JSON).expect_err(body);
+        assert_eq!(error.body.error_code, 422, "{body}: {error}");
+        assert!(error.body.message.contains(fragment), "{body}: {error}");
     }
     for format in [BINARY, TEXT] {
-        let refusal = parse(br#"{"records":[{"Value":"aGk="}]}"#, format).unwrap_err();
-        assert_eq!(refusal.body.error_code, 422, "{refusal}");
+        let error = parse(br#"{"records":[{"Value":"aGk="}]}"#, format).unwrap_err();
+        assert_eq!(error.body.error_code, 422, "{error}");
     }
     let long = format!(r#"{{"records":[{{"{}":1}}]}}"#, "x".repeat(100_000));
-    let refusal = parse(long.as_bytes(), JSON).unwrap_err();
-    assert!(refusal.body.message.len() < 300, "{refusal}");
+    let error = parse(long.as_bytes(), JSON).unwrap_err();
+    assert!(error.body.message.len() < 300, "{error}");
 }
 
 #[test]
-fn the_fields_of_schemas_say_nothing_about_formats_without_one() {
+fn schema_fields_are_ignored_for_schemaless_formats() {
     let body = r#"{"key_schema":null,"key_schema_id":null,"value_schema":"\"int\"","value_schema_id":7,
         "records":[{"value":1}]}"#;
     assert_eq!(values(body, JSON), [Some("1".to_owned())]);
 }
 
 #[test]
-fn json_keys_have_one_form_and_values_keep_theirs() {
+fn json_keys_are_canonicalised_and_values_are_not() {
     let key = |text: &str, format| {
         let body = format!(r#"{{"records":[{{"key":{text},"value":{text}}}]}}"#);
         let drafts = parse(body.as_bytes(), format).unwrap();
@@ -157,7 +157,7 @@ fn json_keys_have_one_form_and_values_keep_theirs() {
 }
 
 #[test]
-fn each_mistake_has_its_code_and_its_words() {
+fn each_invalid_body_has_its_error_code_and_message() {
     let many = format!(
         r#"{{"records":[{}]}}"#,
         vec!["{}"; REQUEST_RECORDS_MAX + 1].join(",")
@@ -166,7 +166,7 @@ fn each_mistake_has_its_code_and_its_words() {
     let deep_object = r#"{"records":"#.repeat(100_000);
     let header = vec![r#"{"key":"h"}"#; RECORD_HEADERS_MAX + 1].join(",");
     let headers = format!(r#"{{"records":[{{"headers":[{header}]}}]}}"#);
-    for (body, format, code, part) in [
+    for (body, format, code, fragment) in [
         ("", JSON, 422, "empty"),
         ("{", JSON, 400, "ends early"),
         ("[]", JSON, 400, "'records'"),
@@ -212,15 +212,15 @@ fn each_mistake_has_its_code_and_its_words() {
         ),
         (r#"{"records":[{"headers":3}]}"#, JSON, 400, "headers"),
     ] {
-        let shown: String = body.chars().take(80).collect();
-        let refusal = parse(body.as_bytes(), format).expect_err(&shown);
-        assert_eq!(refusal.body.error_code, code, "{shown}: {refusal}");
-        assert!(refusal.body.message.contains(part), "{shown}: {refusal}");
+        let truncated: String = body.chars().take(80).collect();
+        let error = parse(body.as_bytes(), format).expect_err(&truncated);
+        assert_eq!(error.body.error_code, code, "{truncated}: {error}");
+        assert!(error.body.message.contains(fragment), "{truncated}: {error}");
     }
 }
 
 #[test]
-fn a_value_may_be_deep_since_nothing_walks_down_it() {
+fn deeply_nested_value_is_accepted_without_recursion() {
     let deep = format!("{}{}", "[".repeat(100_000), "]".repeat(100_000));
     let body = format!(r#"{{"records":[{{"value":{deep}}}]}}"#);
     assert_eq!(values(&body, JSON), [Some(deep)]);
@@ -228,16 +228,16 @@ fn a_value_may_be_deep_since_nothing_walks_down_it() {
 
 proptest! {
     #[test]
-    fn no_bytes_make_it_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+    fn parse_never_panics_on_arbitrary_bytes(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
         for format in [JSON, BINARY, TEXT] {
             let _ = parse(&bytes, format);
         }
     }
 
     #[test]
-    fn no_damage_to_a_good_body_makes_it_panic(place in 0_usize..80, byte: u8) {
+    fn parse_never_panics_on_a_corrupted_body(index in 0_usize..80, byte: u8) {
         let mut body = br#"{"records":[{"key":"a","value":"aGk=","partition":0,"headers":[{"key":"h"}]}]}"#.to_vec();
-        if let Some(slot) = body.get_mut(place) {
+        if let Some(slot) = body.get_mut(index) {
             *slot = byte;
         }
         for format in [JSON, BINARY, TEXT] {

@@ -1,4 +1,4 @@
-//! `GET /topics/{topic}/partitions/{partition}/records`: a stateless read, by long poll.
+//! `GET /topics/{topic}/partitions/{partition}/records`: a stateless long-polling read.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,149 +17,149 @@ use trimaran_records::{BatchHeader, decompression_effort};
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 use trimaran_types::{Backoff, KafkaError, Offset, TopicIdPartition, TopicName};
 
-use super::record_json::{Ask, write_records};
-use super::time_query::wanted_time;
-use crate::http::answer_body::{answer_body, reserve_answer};
-use crate::http::app::{App, ForClients};
+use super::record_json::{EncodeParams, write_records};
+use super::time_query::parse_timestamp_query;
+use crate::http::response_body::{budgeted_body, reserve_response};
+use crate::http::app::{App, ClientService};
 use crate::http::content_type::EmbeddedFormat;
-use crate::http::partition_refusal::work_failed;
-use crate::http::path_names::{PathParts, partition_index, topic_name};
-use crate::http::query::{QueryArgs, bad};
+use crate::http::partition_errors::work_failed;
+use crate::http::path_params::{PathParams, partition_index, topic_name};
+use crate::http::query::{QueryArgs, bad_request};
 use crate::http::topic_lookup::{self, UNKNOWN_TOPIC};
-use crate::http::{Answer, Service};
+use crate::http::{HttpResult, Service};
 
-/// What is waited for a record where the query does not say.
+/// Default time to wait for a record, in milliseconds.
 const TIMEOUT_MS_DEFAULT: u64 = 1_000;
-/// What is read at most where the query does not say.
+/// Default limit on the size of a read, in bytes.
 const BYTES_DEFAULT: u64 = 1024 * 1024;
-/// What is read at least after batches that had nothing to show.
-const SKIPPED_BYTES: usize = 64 * 1024;
+/// Minimum size of the next read after batches that contained no visible records.
+const READ_AFTER_SKIP_BYTES_MIN: usize = 64 * 1024;
 
-/// The records from an offset or a time on; waits for the first one.
+/// Returns records starting at an offset or a timestamp, waiting for the first one if necessary.
 pub(in crate::http) async fn records(
     State(app): State<Arc<App>>,
-    ForClients(service): ForClients,
-    path: PathParts,
+    ClientService(service): ClientService,
+    path: PathParams,
     query: QueryArgs,
     headers: HeaderMap,
     peer: Peer,
-) -> Answer {
+) -> HttpResult {
     let timeout_ms = query.number("timeout")?.unwrap_or(TIMEOUT_MS_DEFAULT);
     let bytes_max = query.number("max_bytes")?.unwrap_or(BYTES_DEFAULT);
     let bytes_max = usize::try_from(bytes_max)
         .unwrap_or(READ_BYTES_MAX)
         .clamp(1, READ_BYTES_MAX);
-    let (reader, mut offset) = Reader::open(&app, &service, &path, &query, &headers).await?;
+    let (reader, mut offset) = PartitionReader::open(&app, &service, &path, &query, &headers).await?;
     let wait = Duration::from_millis(timeout_ms.min(LONG_POLL_MS_MAX));
     let mut deadline = Instant::now() + wait;
     let mut read_bytes_max = bytes_max;
     let mut backoff = Backoff::from_millis(2, 200);
     loop {
-        let bounds = Bounds {
+        let limits = ReadLimits {
             read_bytes_max,
             bytes_max,
             records_max: usize::MAX,
             wait: deadline.saturating_duration_since(Instant::now()),
         };
-        let reading = reader.page(offset, &bounds);
-        let read = match bounds.wait.is_zero() {
+        let reading = reader.read_page(offset, &limits);
+        let read = match limits.wait.is_zero() {
             true => Some(reading.await),
             false => peer.while_open(reading).await,
         };
         let page = match read {
             Some(Ok(page)) => page,
-            // Somebody else leads since, and is waited for in turn.
-            Some(Err(refusal)) if has_moved(&refusal) && Instant::now() < deadline => {
+            // The leader has changed; continue the long poll at the new leader.
+            Some(Err(error)) if is_leader_change(&error) && Instant::now() < deadline => {
                 tokio::time::sleep(backoff.next_delay()).await;
                 continue;
             }
-            Some(Err(refusal)) => return Err(refusal.into()),
+            Some(Err(error)) => return Err(error.into()),
             None => {
-                // It gets what is there now.
+                // The client's side of the connection has closed; return whatever is available now.
                 deadline = Instant::now();
                 continue;
             }
         };
         match page.end.filter(|end| page.count == 0 && *end > offset) {
-            // Markers, and what compaction leaves of batches, have nothing to show. Who were told so
-            // would ask for the same place for ever.
-            Some(end) => (offset, read_bytes_max) = (end, bytes_max.max(SKIPPED_BYTES)),
+            // Markers and batches emptied by compaction contain no visible records. Skip them here;
+            // otherwise the client would get an empty response and request the same offset forever.
+            Some(end) => (offset, read_bytes_max) = (end, bytes_max.max(READ_AFTER_SKIP_BYTES_MIN)),
             None => {
-                let mut answer = reader.answer(page.json, reader.format.content_type())?;
+                let mut response = reader.build_response(page.json, reader.format.content_type())?;
                 let next = HeaderValue::from(page.next.0);
-                answer.headers_mut().insert(NEXT_OFFSET, next);
-                return Ok(answer);
+                response.headers_mut().insert(NEXT_OFFSET, next);
+                return Ok(response);
             }
         }
     }
 }
 
-/// Whether the leader that was asked does not lead any more, or is gone.
-fn has_moved(refusal: &ApiError) -> bool {
+/// Returns whether the queried broker is no longer the leader or is unreachable.
+fn is_leader_change(error: &ApiError) -> bool {
     matches!(
-        refusal.body.kafka_error,
+        error.body.kafka_error,
         Some(KafkaError::NotLeaderOrFollower | KafkaError::BrokerNotAvailable)
     )
 }
 
-/// One partition, as a request wants to read it.
-pub(super) struct Reader<'a> {
+/// Reads one partition with the format and isolation level of a request.
+pub(super) struct PartitionReader<'a> {
     app: &'a App,
     service: &'a Service,
     topic: TopicName,
     id: TopicIdPartition,
     pub(super) format: EmbeddedFormat,
-    /// Whether records are shown as v1 did.
+    /// Whether to encode records in the v1 format.
     pub(super) is_v1: bool,
-    /// Whether those of open and aborted transactions are left out.
+    /// Whether to omit the records of open and aborted transactions.
     isolation: Isolation,
 }
 
-/// How much is read at once.
-pub(super) struct Bounds {
-    /// Bytes of batches.
+/// The limits of a single read.
+pub(super) struct ReadLimits {
+    /// Maximum size of the batches to read, in bytes.
     pub(super) read_bytes_max: usize,
-    /// Bytes of keys and values.
+    /// Maximum size of the keys and values to return, in bytes.
     pub(super) bytes_max: usize,
     pub(super) records_max: usize,
-    /// How long the first record is waited for.
+    /// How long to wait for the first record.
     pub(super) wait: Duration,
 }
 
-/// What was read at once.
-pub(super) struct Page {
-    /// An array.
+/// The result of a single read.
+pub(super) struct RecordPage {
+    /// The records as a JSON array.
     pub(super) json: Vec<u8>,
     pub(super) count: usize,
-    /// Behind the last record shown.
+    /// The offset after the last returned record.
     pub(super) next: Offset,
-    /// Behind the last batch read.
+    /// The offset after the last batch that was read.
     pub(super) end: Option<Offset>,
     pub(super) high_watermark: Offset,
 }
 
-impl<'a> Reader<'a> {
-    /// The partition that the path names, and the offset where the query wants to begin.
+impl<'a> PartitionReader<'a> {
+    /// Creates a reader for the partition in the path, and resolves the start offset in the query.
     pub(super) async fn open(
         app: &'a App,
         service: &'a Service,
-        path: &PathParts,
+        path: &PathParams,
         query: &QueryArgs,
         headers: &HeaderMap,
     ) -> Result<(Self, Offset), ApiError> {
         let topic = topic_name(path.at(0))?;
         let partition = partition_index(path.at(1))?;
-        let format = EmbeddedFormat::of_accept(headers)?;
-        let (from, isolation) = (wanted(query)?, isolation(query)?);
-        let found = topic_lookup::topic(service, &topic, UNKNOWN_TOPIC).await?;
-        let id = found.partition(partition)?;
-        let offset = from.resolve(service, id, isolation).await?;
-        let reader = Self::of(app, service, topic, id, format);
+        let format = EmbeddedFormat::from_accept(headers)?;
+        let (start, isolation) = (parse_start(query)?, parse_isolation(query)?);
+        let resolved = topic_lookup::resolve_topic(service, &topic, UNKNOWN_TOPIC).await?;
+        let id = resolved.partition(partition)?;
+        let offset = start.resolve(service, id, isolation).await?;
+        let reader = Self::for_partition(app, service, topic, id, format);
         Ok((reader.with_isolation(isolation), offset))
     }
 
-    /// A partition that was found before.
-    pub(super) fn of(
+    /// Creates a reader for a partition that is already resolved.
+    pub(super) fn for_partition(
         app: &'a App,
         service: &'a Service,
         topic: TopicName,
@@ -177,31 +177,31 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The same for somebody who sees transactions so.
+    /// Sets the isolation level of the reader.
     pub(super) fn with_isolation(self, isolation: Isolation) -> Self {
         Self { isolation, ..self }
     }
 
-    /// Reads once, from `offset` on.
-    pub(super) async fn page(&self, offset: Offset, bounds: &Bounds) -> Result<Page, ApiError> {
+    /// Performs a single read starting at `offset`.
+    pub(super) async fn read_page(&self, offset: Offset, limits: &ReadLimits) -> Result<RecordPage, ApiError> {
         let read = ReadQuery {
             offset,
-            bytes_max: bounds.read_bytes_max,
+            bytes_max: limits.read_bytes_max,
             bytes_min: 1,
-            wait_ms: u64::try_from(bounds.wait.as_millis()).unwrap_or(LONG_POLL_MS_MAX),
+            wait_ms: u64::try_from(limits.wait.as_millis()).unwrap_or(LONG_POLL_MS_MAX),
             isolation: self.isolation,
         };
         let records = self.service.router().read(self.id, read).await?;
         let high_watermark = records.high_watermark;
         let fetched_bytes = records.bytes.len();
-        let room = 64 + fetched_bytes + fetched_bytes / 2;
-        let _share = reserve_answer(&self.app.answer_budget, fetched_bytes + room)?;
-        let (codec_effort, end) = survey(&records.bytes);
+        let json_capacity = 64 + fetched_bytes + fetched_bytes / 2;
+        let _share = reserve_response(&self.app.response_budget, fetched_bytes + json_capacity)?;
+        let (codec_effort, end) = scan_batch_headers(&records.bytes);
         let (topic, partition) = (self.topic.clone(), self.id.partition);
-        let (bytes_max, records_max) = (bounds.bytes_max, bounds.records_max);
+        let (bytes_max, records_max) = (limits.bytes_max, limits.records_max);
         let (format, is_v1) = (self.format, self.is_v1);
         let write = move || {
-            let ask = Ask {
+            let params = EncodeParams {
                 topic: &topic,
                 partition,
                 offset,
@@ -210,8 +210,8 @@ impl<'a> Reader<'a> {
                 format,
                 is_v1,
             };
-            let mut json = Vec::with_capacity(room);
-            write_records(&mut json, &ask, &records).map(|written| (json, written))
+            let mut json = Vec::with_capacity(json_capacity);
+            write_records(&mut json, &params, &records).map(|written| (json, written))
         };
         let effort = codec_effort.saturating_add(CodecWork::json_effort(fetched_bytes));
         let (json, written) = self
@@ -221,7 +221,7 @@ impl<'a> Reader<'a> {
             .await
             .map_err(work_failed)??;
         self.app.metrics.fetched(written.count, fetched_bytes);
-        Ok(Page {
+        Ok(RecordPage {
             json,
             count: written.count,
             next: written.next,
@@ -230,16 +230,16 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// An array on its way out.
-    pub(super) fn answer(&self, json: Vec<u8>, kind: &'static str) -> Result<Response, ApiError> {
-        let share = reserve_answer(&self.app.answer_budget, json.len())?;
-        let body = answer_body(json.into(), share);
-        Ok(([(CONTENT_TYPE, kind)], body).into_response())
+    /// Wraps a JSON array in a response that counts against the response budget.
+    pub(super) fn build_response(&self, json: Vec<u8>, content_type: &'static str) -> Result<Response, ApiError> {
+        let share = reserve_response(&self.app.response_budget, json.len())?;
+        let body = budgeted_body(json.into(), share);
+        Ok(([(CONTENT_TYPE, content_type)], body).into_response())
     }
 }
 
-/// Appends the items of a JSON array to another one.
-pub(super) fn join(array: &mut Vec<u8>, more: &[u8]) {
+/// Appends the items of the JSON array `more` to the JSON array `array`.
+pub(super) fn append_json_array(array: &mut Vec<u8>, more: &[u8]) {
     let items = more
         .get(1..more.len().saturating_sub(1))
         .unwrap_or_default();
@@ -255,7 +255,7 @@ pub(super) fn join(array: &mut Vec<u8>, more: &[u8]) {
 }
 
 /// The effort of decompressing the batches, and the offset after the last one.
-fn survey(batches: &[u8]) -> (usize, Option<Offset>) {
+fn scan_batch_headers(batches: &[u8]) -> (usize, Option<Offset>) {
     let (mut rest, mut effort, mut end) = (batches, 0_usize, None);
     while let Ok(header) = BatchHeader::parse(rest) {
         effort = effort.saturating_add(decompression_effort(&header, rest));
@@ -265,60 +265,60 @@ fn survey(batches: &[u8]) -> (usize, Option<Offset>) {
     (effort, end)
 }
 
-/// Where the caller wants to begin.
-enum From {
+/// The position at which a read starts.
+enum ReadStart {
     At(Offset),
     Earliest,
     Latest,
-    /// At the record that is asked for by its timestamp; where there is none, behind the last one.
+    /// The record that the timestamp selects, or the end of the log if there is none.
     Time(TimestampQuery),
 }
 
-fn wanted(query: &QueryArgs) -> Result<From, ApiError> {
+fn parse_start(query: &QueryArgs) -> Result<ReadStart, ApiError> {
     let offset = query.text("offset");
-    if let Some(time) = wanted_time(query)? {
+    if let Some(time) = parse_timestamp_query(query)? {
         return match offset {
-            None => Ok(From::Time(time)),
-            Some(_) => Err(bad(
-                "'offset' and 'timestamp' both say where to begin: give one of them".to_owned(),
+            None => Ok(ReadStart::Time(time)),
+            Some(_) => Err(bad_request(
+                "'offset' and 'timestamp' are mutually exclusive: give only one of them".to_owned(),
             )),
         };
     }
     match offset {
-        Some("earliest") => Ok(From::Earliest),
-        Some("latest") => Ok(From::Latest),
+        Some("earliest") => Ok(ReadStart::Earliest),
+        Some("latest") => Ok(ReadStart::Latest),
         Some(text) => match text.parse() {
-            Ok(offset) if offset >= 0 => Ok(From::At(Offset(offset))),
+            Ok(offset) if offset >= 0 => Ok(ReadStart::At(Offset(offset))),
             _ => {
-                let shown: String = text.chars().take(64).collect();
-                Err(bad(format!(
-                    "'offset' = '{shown}' is not usable: expected a number from 0 up, 'earliest' \
-                     or 'latest'"
+                let truncated: String = text.chars().take(64).collect();
+                Err(bad_request(format!(
+                    "invalid value '{truncated}' for 'offset': expected a non-negative integer, \
+                     'earliest' or 'latest'"
                 )))
             }
         },
-        None => Err(bad(
-            "'offset' is missing: give a number from 0 up, 'earliest' or 'latest'; or give \
-             'timestamp'"
+        None => Err(bad_request(
+            "'offset' is missing: give a non-negative integer, 'earliest' or 'latest', or give \
+             'timestamp' instead"
                 .to_owned(),
         )),
     }
 }
 
-/// Kafka's `isolation.level`.
-pub(super) fn isolation(query: &QueryArgs) -> Result<Isolation, ApiError> {
+/// Parses the `isolation_level` parameter, which corresponds to Kafka's `isolation.level`.
+pub(super) fn parse_isolation(query: &QueryArgs) -> Result<Isolation, ApiError> {
     let Some(text) = query.text("isolation_level") else {
         return Ok(Isolation::default());
     };
     text.parse().map_err(|cause: UnknownIsolation| {
-        let shown: String = text.chars().take(64).collect();
-        bad(format!(
-            "'isolation_level' = '{shown}' is not usable: {cause}"
+        let truncated: String = text.chars().take(64).collect();
+        bad_request(format!(
+            "invalid value '{truncated}' for 'isolation_level': {cause}"
         ))
     })
 }
 
-impl From {
+impl ReadStart {
     async fn resolve(
         &self,
         service: &Service,
@@ -331,9 +331,9 @@ impl From {
             Self::Latest => None,
             Self::Time(time) => Some(*time),
         };
-        let told = service.router().offsets(partition, time).await?;
-        let end = told.end_for(isolation);
-        Ok(told.found.map_or(end, |found| found.offset.min(end)))
+        let leader_offsets = service.router().offsets(partition, time).await?;
+        let end = leader_offsets.end_for(isolation);
+        Ok(leader_offsets.found.map_or(end, |found| found.offset.min(end)))
     }
 }
 
@@ -342,7 +342,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pages_become_one_array() {
+    fn pages_are_joined_into_one_array() {
         let mut array = b"[]".to_vec();
         for (page, expected) in [
             ("[]", "[]"),
@@ -350,7 +350,7 @@ mod tests {
             ("[]", "[1,2]"),
             ("[3]", "[1,2,3]"),
         ] {
-            join(&mut array, page.as_bytes());
+            append_json_array(&mut array, page.as_bytes());
             assert_eq!(array, expected.as_bytes());
         }
     }

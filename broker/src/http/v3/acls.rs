@@ -1,11 +1,11 @@
-//! Access control lists: a cluster of this software has none.
+//! Access control lists. Trimaran has none, so the list is always empty.
 
-use super::answer::list;
+use super::response::list;
 use super::cluster_request::ClusterPath;
-use crate::http::Answer;
+use crate::http::HttpResult;
 
-/// The access rules.
-pub(in crate::http) async fn acls(asked: ClusterPath) -> Answer {
+/// Returns the empty list of ACLs.
+pub(in crate::http) async fn acls(request: ClusterPath) -> HttpResult {
     let none: [(); 0] = [];
-    Ok(list(&asked.service, ("KafkaAclList", "/acls"), none)?)
+    Ok(list(&request.service, ("KafkaAclList", "/acls"), none)?)
 }

@@ -1,18 +1,19 @@
-//! `PATCH /v3/clusters/{cluster}/topics/{topic}`: a topic gets more partitions.
+//! `PATCH /v3/clusters/{cluster}/topics/{topic}`: adds partitions to a topic.
 
 use axum::http::StatusCode;
 use trimaran_api::controller::AddPartitionsRequest;
 use trimaran_api::rest::PartitionsCountBody;
 
-use super::answer::json;
+use super::response::json;
 use super::cluster_request::ClusterRequest;
-use super::topics::{Shape, described};
-use crate::http::{Answer, topic_changes};
+use super::topics::{TopicCounts, to_topic_data};
+use crate::http::{HttpResult, topic_changes};
 
-/// Adds partitions; answered when that is committed and they can be used through this broker.
-pub(in crate::http) async fn add_partitions(mut request: ClusterRequest) -> Answer {
+/// Adds partitions, and responds once the change is committed and they are usable through this
+/// broker.
+pub(in crate::http) async fn add_partitions(mut request: ClusterRequest) -> HttpResult {
     let name = request.topic()?;
-    let body: PartitionsCountBody = request.message().await?;
+    let body: PartitionsCountBody = request.read_body().await?;
     let service = request.service;
     let request = AddPartitionsRequest {
         partitions: body.partitions_count,
@@ -20,6 +21,6 @@ pub(in crate::http) async fn add_partitions(mut request: ClusterRequest) -> Answ
         validate_only: body.validate_only,
     };
     let topic = topic_changes::add_partitions(&service, &name, &request).await?;
-    let shape = Shape::of(&topic);
-    Ok(json(StatusCode::OK, &described(&service, &name, shape))?)
+    let shape = TopicCounts::from_status(&topic);
+    Ok(json(StatusCode::OK, &to_topic_data(&service, &name, shape))?)
 }

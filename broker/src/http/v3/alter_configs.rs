@@ -1,5 +1,5 @@
-//! Changes of a topic's settings: `PUT` and `DELETE` of one, `POST …/configs:alter` of several, and of
-//! several topics at once.
+//! Changes topic settings: `PUT` and `DELETE` for a single setting, and `POST …/configs:alter` for
+//! several settings of one or more topics.
 
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
@@ -12,57 +12,58 @@ use trimaran_api::rest::{
 use trimaran_metadata::settings::{foreign_setting, topic_setting};
 use trimaran_types::TopicName;
 
-use super::answer::json;
+use super::response::json;
 use super::cluster_request::ClusterRequest;
-use super::config_changes::{ConfigChanges, entries};
-use crate::http::path_names::topic_name;
-use crate::http::{Answer, Service, alter_topic_configs};
+use super::config_changes::{ConfigChanges, to_config_entries};
+use crate::http::path_params::topic_name;
+use crate::http::{HttpResult, Service, alter_topic_configs};
 
-/// Topics whose settings are changed at once; the controllers put what comes together into one entry.
-const TOPICS_AT_ONCE: usize = 16;
+/// Number of topics that are changed concurrently. The controllers combine concurrent changes into
+/// one log entry.
+const TOPIC_CONCURRENCY: usize = 16;
 
-/// Sets one setting; answered when that is committed.
-pub(in crate::http) async fn set(mut request: ClusterRequest) -> Answer {
+/// Sets one setting, and responds once the change is committed.
+pub(in crate::http) async fn set_topic_config(mut request: ClusterRequest) -> HttpResult {
     let name = request.topic()?;
     let changes = ConfigChanges::read_set(&mut request, 2).await?;
-    change(&request.service, &name, changes).await?;
+    apply_changes(&request.service, &name, changes).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// Takes one setting back to its default; answered when that is committed.
-pub(in crate::http) async fn reset(request: ClusterRequest) -> Answer {
+/// Resets one setting to its default, and responds once the change is committed.
+pub(in crate::http) async fn reset_topic_config(request: ClusterRequest) -> HttpResult {
     let name = request.topic()?;
     let changes = ConfigChanges::reset(&request, 2);
-    change(&request.service, &name, changes).await?;
+    apply_changes(&request.service, &name, changes).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// Changes several settings, all or none; answered when that is committed.
-pub(in crate::http) async fn alter(mut request: ClusterRequest) -> Answer {
+/// Changes several settings atomically, and responds once the change is committed.
+pub(in crate::http) async fn batch_alter_topic_configs(mut request: ClusterRequest) -> HttpResult {
     let name = request.topic()?;
     let changes = ConfigChanges::read_alter(&mut request).await?;
-    change(&request.service, &name, changes).await?;
+    apply_changes(&request.service, &name, changes).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// Changes settings of several topics, of each all or none. Where some are refused, the answer is 207
-/// and names them.
-pub(in crate::http) async fn alter_topics(mut request: ClusterRequest) -> Answer {
-    let body: AlterTopicsConfigsBody = request.message().await?;
+/// Changes settings of several topics, atomically per topic. If any topic fails, the response is
+/// 207 and lists the failures.
+pub(in crate::http) async fn alter_topics(mut request: ClusterRequest) -> HttpResult {
+    let body: AlterTopicsConfigsBody = request.read_body().await?;
     let validate_only = body.validate_only;
     let service = &request.service;
-    let tried = futures_util::stream::iter(body.data)
+    let outcomes = futures_util::stream::iter(body.data)
         .map(|topic| async move {
             let topic_name = topic.topic_name.clone();
-            let refusal = change_named(service, topic, validate_only).await.err()?;
+            let error = apply_topic_entry(service, topic, validate_only).await.err()?;
             Some(TopicConfigFailure {
                 topic_name,
-                error_code: refusal.body.error_code,
-                message: refusal.body.message,
+                error_code: error.body.error_code,
+                message: error.body.message,
             })
         })
-        .buffered(TOPICS_AT_ONCE);
-    let failures: Vec<_> = tried.filter_map(std::future::ready).collect().await;
+        .buffered(TOPIC_CONCURRENCY);
+    let failures: Vec<_> = outcomes.filter_map(std::future::ready).collect().await;
     if failures.is_empty() {
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
@@ -72,20 +73,20 @@ pub(in crate::http) async fn alter_topics(mut request: ClusterRequest) -> Answer
     )?)
 }
 
-async fn change_named(
+async fn apply_topic_entry(
     service: &Service,
     topic: TopicConfigChanges,
     validate_only: bool,
 ) -> Result<(), ApiError> {
     let name = topic_name(&topic.topic_name)?;
     let changes = ConfigChanges {
-        entries: entries(topic.configs)?,
+        entries: to_config_entries(topic.configs)?,
         validate_only,
     };
-    change(service, &name, changes).await
+    apply_changes(service, &name, changes).await
 }
 
-async fn change(
+async fn apply_changes(
     service: &Service,
     topic: &TopicName,
     changes: ConfigChanges,
@@ -96,5 +97,5 @@ async fn change(
     };
     let exists = |name: &str| topic_setting(name).is_some() || foreign_setting(name).is_some();
     let changed = alter_topic_configs(service, topic, &request).await;
-    changed.map_err(|refusal| changes.refusal(refusal, exists))
+    changed.map_err(|error| changes.adjust_error(error, exists))
 }

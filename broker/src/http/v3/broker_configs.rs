@@ -1,5 +1,5 @@
-//! Settings of brokers: all that one can take up while it runs and what stands in its own file, and those
-//! that are set for every broker.
+//! Reads broker settings: a broker's dynamic settings and those in its configuration file, and the
+//! cluster-wide settings.
 
 use std::collections::BTreeMap;
 
@@ -10,102 +10,102 @@ use trimaran_api::rest::{BrokerConfigData, SettingData};
 use trimaran_metadata::{BrokerRegistration, MetadataImage};
 use trimaran_types::BrokerId;
 
-use super::answer::{json, list};
+use super::response::{json, list};
 use super::brokers;
 use super::cluster_request::ClusterPath;
 use super::links::Links;
-use crate::http::{Answer, Service, file_settings, setting_values};
+use crate::http::{HttpResult, Service, file_settings, setting_values};
 
-/// Whose settings.
+/// The resource whose settings are read.
 #[derive(Debug, Clone)]
-enum Of {
-    /// A broker, and what stands in its file.
+enum ConfigScope {
+    /// A broker, with the settings from its configuration file.
     Broker(BrokerId, BTreeMap<String, String>),
     Cluster,
 }
 
-/// The settings of one broker.
-pub(in crate::http) async fn of_broker(asked: ClusterPath) -> Answer {
-    let image = asked.service.image();
-    let of = Of::broker(&asked.service, brokers::found(&image, &asked.path)?).await;
-    all(
-        &asked.service,
+/// Lists the settings of one broker.
+pub(in crate::http) async fn list_for_broker(request: ClusterPath) -> HttpResult {
+    let image = request.service.image();
+    let scope = ConfigScope::for_broker(&request.service, brokers::resolve_broker(&image, &request.path)?).await;
+    list_response(
+        &request.service,
         &image,
-        ("KafkaBrokerConfigList", &of.path()),
-        &[of],
+        ("KafkaBrokerConfigList", &scope.path()),
+        &[scope],
     )
 }
 
-/// The settings of every broker in service.
-pub(in crate::http) async fn of_all_brokers(asked: ClusterPath) -> Answer {
-    let service = &asked.service;
+/// Lists the settings of every broker in service.
+pub(in crate::http) async fn list_for_all_brokers(request: ClusterPath) -> HttpResult {
+    let service = &request.service;
     let image = service.image();
     let active = image.brokers.iter().filter(|broker| broker.is_active());
-    let owners = join_all(active.map(|broker| Of::broker(service, broker))).await;
-    all(
+    let scopes = join_all(active.map(|broker| ConfigScope::for_broker(service, broker))).await;
+    list_response(
         service,
         &image,
         ("KafkaBrokerConfigList", "/brokers/-/configs"),
-        &owners,
+        &scopes,
     )
 }
 
-/// One setting of one broker.
-pub(in crate::http) async fn one_of_broker(asked: ClusterPath) -> Answer {
-    let image = asked.service.image();
-    let of = Of::broker(&asked.service, brokers::found(&image, &asked.path)?).await;
-    one(&asked.service, &image, &of, asked.path.at(2))
+/// Returns one setting of one broker.
+pub(in crate::http) async fn get_for_broker(request: ClusterPath) -> HttpResult {
+    let image = request.service.image();
+    let scope = ConfigScope::for_broker(&request.service, brokers::resolve_broker(&image, &request.path)?).await;
+    single_response(&request.service, &image, &scope, request.path.at(2))
 }
 
-/// What is set for every broker.
-pub(in crate::http) async fn of_cluster(asked: ClusterPath) -> Answer {
-    let (service, of) = (&asked.service, Of::Cluster);
-    all(
+/// Lists the cluster-wide settings.
+pub(in crate::http) async fn list_for_cluster(request: ClusterPath) -> HttpResult {
+    let (service, scope) = (&request.service, ConfigScope::Cluster);
+    list_response(
         service,
         &service.image(),
-        ("KafkaClusterConfigList", &of.path()),
-        &[of],
+        ("KafkaClusterConfigList", &scope.path()),
+        &[scope],
     )
 }
 
-/// One setting that is set for every broker.
-pub(in crate::http) async fn one_of_cluster(asked: ClusterPath) -> Answer {
-    let service = &asked.service;
-    one(service, &service.image(), &Of::Cluster, asked.path.at(1))
+/// Returns one cluster-wide setting.
+pub(in crate::http) async fn get_for_cluster(request: ClusterPath) -> HttpResult {
+    let service = &request.service;
+    single_response(service, &service.image(), &ConfigScope::Cluster, request.path.at(1))
 }
 
-fn all(service: &Service, image: &MetadataImage, head: (&str, &str), owners: &[Of]) -> Answer {
-    let data = owners.iter().flat_map(|of| {
-        let settings = of.settings(service, image).into_iter();
-        settings.map(move |setting| described(service, of, setting))
+fn list_response(service: &Service, image: &MetadataImage, kind_and_path: (&str, &str), scopes: &[ConfigScope]) -> HttpResult {
+    let data = scopes.iter().flat_map(|scope| {
+        let settings = scope.settings(service, image).into_iter();
+        settings.map(move |setting| to_config_data(service, scope, setting))
     });
-    Ok(list(service, head, data)?)
+    Ok(list(service, kind_and_path, data)?)
 }
 
-fn one(service: &Service, image: &MetadataImage, of: &Of, name: &str) -> Answer {
-    let mut all = of.settings(service, image).into_iter();
-    let Some(setting) = all.find(|setting| setting.name == name) else {
-        let shown: String = name.chars().take(64).collect();
-        let message = match of {
-            Of::Broker(id, _) => format!("Config {shown} cannot be found for BROKER {id}."),
-            Of::Cluster => format!("Config {shown} cannot be found for CLUSTER BROKER."),
+fn single_response(service: &Service, image: &MetadataImage, scope: &ConfigScope, name: &str) -> HttpResult {
+    let mut settings = scope.settings(service, image).into_iter();
+    let Some(setting) = settings.find(|setting| setting.name == name) else {
+        let truncated: String = name.chars().take(64).collect();
+        let message = match scope {
+            ConfigScope::Broker(id, _) => format!("Config {truncated} cannot be found for BROKER {id}."),
+            ConfigScope::Cluster => format!("Config {truncated} cannot be found for CLUSTER BROKER."),
         };
         return Err(ApiError::new(404, message).into());
     };
-    Ok(json(StatusCode::OK, &described(service, of, setting))?)
+    Ok(json(StatusCode::OK, &to_config_data(service, scope, setting))?)
 }
 
-impl Of {
-    async fn broker(service: &Service, broker: &BrokerRegistration) -> Self {
-        Self::Broker(broker.broker_id, file_settings(service, broker).await)
+impl ConfigScope {
+    async fn for_broker(service: &Service, for_broker: &BrokerRegistration) -> Self {
+        Self::Broker(for_broker.broker_id, file_settings(service, for_broker).await)
     }
 
     fn settings(&self, service: &Service, image: &MetadataImage) -> Vec<SettingData> {
         match self {
             Self::Broker(id, file) => {
-                setting_values::of_broker(image, *id, file, service.default_settings())
+                setting_values::describe_broker(image, *id, file, service.default_settings())
             }
-            Self::Cluster => setting_values::of_cluster(image),
+            Self::Cluster => setting_values::describe_cluster(image),
         }
     }
 
@@ -116,7 +116,7 @@ impl Of {
         }
     }
 
-    /// Its name, with the cluster's before it.
+    /// Returns the part of the setting's resource name (CRN) that follows the cluster's.
     fn crn(&self, name: &str) -> String {
         match self {
             Self::Broker(id, _) => format!("/broker={id}/config={name}"),
@@ -125,16 +125,16 @@ impl Of {
     }
 }
 
-fn described(service: &Service, of: &Of, setting: SettingData) -> BrokerConfigData {
-    let (broker_id, config_type, kind) = match of {
-        Of::Broker(id, _) => (Some(*id), None, "KafkaBrokerConfig"),
-        Of::Cluster => (None, Some("BROKER".to_owned()), "KafkaClusterConfig"),
+fn to_config_data(service: &Service, scope: &ConfigScope, setting: SettingData) -> BrokerConfigData {
+    let (broker_id, config_type, kind) = match scope {
+        ConfigScope::Broker(id, _) => (Some(*id), None, "KafkaBrokerConfig"),
+        ConfigScope::Cluster => (None, Some("BROKER".to_owned()), "KafkaClusterConfig"),
     };
     let name = &setting.name;
-    let below = format!("{}/{name}", of.path());
+    let subpath = format!("{}/{name}", scope.path());
     BrokerConfigData {
         kind: kind.to_owned(),
-        metadata: Links(service).resource(&below, &of.crn(name)),
+        metadata: Links(service).resource(&subpath, &scope.crn(name)),
         cluster_id: service.cluster_id(),
         broker_id,
         config_type,

@@ -1,4 +1,4 @@
-//! `/v3/clusters/{cluster}/brokers` and one of them.
+//! `/v3/clusters/{cluster}/brokers` and `…/brokers/{broker}`.
 
 use axum::http::StatusCode;
 use trimaran_api::ApiError;
@@ -6,56 +6,57 @@ use trimaran_api::rest::BrokerData;
 use trimaran_metadata::{BrokerRegistration, MetadataImage};
 use trimaran_types::BrokerId;
 
-use super::answer::{json, list};
+use super::response::{json, list};
 use super::cluster_request::ClusterPath;
 use super::links::Links;
-use crate::http::path_names::PathParts;
-use crate::http::{Answer, Service};
+use crate::http::path_params::PathParams;
+use crate::http::{HttpResult, Service};
 
-/// The brokers in service.
-pub(in crate::http) async fn brokers(asked: ClusterPath) -> Answer {
-    let service = &asked.service;
+/// Lists the brokers in service.
+pub(in crate::http) async fn brokers(request: ClusterPath) -> HttpResult {
+    let service = &request.service;
     let image = service.image();
     let active = image.brokers.iter().filter(|broker| broker.is_active());
-    let data = active.map(|broker| described(service, broker));
+    let data = active.map(|broker| to_broker_data(service, broker));
     Ok(list(service, ("KafkaBrokerList", "/brokers"), data)?)
 }
 
-/// One broker, in service or not: replicas on a fenced one link here.
-pub(in crate::http) async fn broker(asked: ClusterPath) -> Answer {
-    let image = asked.service.image();
-    let broker = found(&image, &asked.path)?;
-    Ok(json(StatusCode::OK, &described(&asked.service, broker))?)
+/// Returns one broker, even if it is not in service, because replicas on a fenced broker link to
+/// it.
+pub(in crate::http) async fn broker(request: ClusterPath) -> HttpResult {
+    let image = request.service.image();
+    let broker = resolve_broker(&image, &request.path)?;
+    Ok(json(StatusCode::OK, &to_broker_data(&request.service, broker))?)
 }
 
-/// The registered broker that a path names.
-pub(super) fn found<'a>(
+/// Returns the registered broker that the path names.
+pub(super) fn resolve_broker<'a>(
     image: &'a MetadataImage,
-    path: &PathParts,
+    path: &PathParams,
 ) -> Result<&'a BrokerRegistration, ApiError> {
     let id = path.at(1).parse().ok().map(BrokerId);
     id.and_then(|id| image.brokers.get(id)).ok_or_else(|| {
-        let shown: String = path.at(1).chars().take(64).collect();
-        ApiError::new(404, format!("Broker {shown} cannot be found."))
+        let truncated: String = path.at(1).chars().take(64).collect();
+        ApiError::new(404, format!("Broker {truncated} cannot be found."))
     })
 }
 
-fn described(service: &Service, broker: &BrokerRegistration) -> BrokerData {
+fn to_broker_data(service: &Service, broker: &BrokerRegistration) -> BrokerData {
     let links = Links(service);
-    let below = format!("/brokers/{}", broker.broker_id);
+    let subpath = format!("/brokers/{}", broker.broker_id);
     let (host, port) = match broker.client_address.rsplit_once(':') {
         Some((host, port)) => (Some(host.to_owned()), port.parse().ok()),
         None => (None, None),
     };
     BrokerData {
         kind: "KafkaBroker".to_owned(),
-        metadata: links.resource(&below, &format!("/broker={}", broker.broker_id)),
+        metadata: links.resource(&subpath, &format!("/broker={}", broker.broker_id)),
         cluster_id: service.cluster_id(),
         broker_id: broker.broker_id,
         host,
         port,
         rack: broker.rack.clone(),
-        configs: links.related(&format!("{below}/configs")),
-        partition_replicas: links.related(&format!("{below}/partition-replicas")),
+        configs: links.related(&format!("{subpath}/configs")),
+        partition_replicas: links.related(&format!("{subpath}/partition-replicas")),
     }
 }

@@ -1,4 +1,4 @@
-//! [`ClusterRequest`]: a client's request to this cluster, checked up to its body.
+//! [`ClusterRequest`]: extracts a v3 request and checks its cluster id before the body is read.
 
 use std::sync::Arc;
 
@@ -11,49 +11,49 @@ use trimaran_api::ApiError;
 use trimaran_types::TopicName;
 
 use super::strict_body;
-use crate::http::app::{App, ForClients};
-use crate::http::path_names::{PathParts, check_cluster, topic_name};
-use crate::http::{Refusal, Service, request_body};
+use crate::http::app::{App, ClientService};
+use crate::http::path_params::{PathParams, check_cluster, topic_name};
+use crate::http::{HttpError, Service, request_body};
 
-/// A question below `/v3/clusters/{cluster}`, where that is this cluster.
+/// A request under `/v3/clusters/{cluster}` whose cluster id matches this cluster.
 #[derive(Debug)]
 pub(in crate::http) struct ClusterPath {
     pub(super) service: Arc<Service>,
-    pub(super) path: PathParts,
+    pub(super) path: PathParams,
 }
 
 impl FromRequestParts<Arc<App>> for ClusterPath {
-    type Rejection = Refusal;
+    type Rejection = HttpError;
 
-    async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, Refusal> {
-        let ForClients(service) = ForClients::from_request_parts(parts, app).await?;
-        let path = PathParts::from_request_parts(parts, app).await?;
+    async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, HttpError> {
+        let ClientService(service) = ClientService::from_request_parts(parts, app).await?;
+        let path = PathParams::from_request_parts(parts, app).await?;
         check_cluster(&service, path.at(0))?;
         Ok(Self { service, path })
     }
 }
 
-/// The same with a body, which is not read yet.
+/// A `ClusterPath` together with the request's headers and its unread body.
 #[derive(Debug)]
 pub(in crate::http) struct ClusterRequest {
     pub(super) app: Arc<App>,
     pub(super) service: Arc<Service>,
-    pub(super) path: PathParts,
+    pub(super) path: PathParams,
     pub(super) headers: HeaderMap,
     pub(super) body: Body,
 }
 
 impl FromRequest<Arc<App>> for ClusterRequest {
-    type Rejection = Refusal;
+    type Rejection = HttpError;
 
-    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, Refusal> {
+    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, HttpError> {
         let (mut parts, body) = request.into_parts();
-        let asked = ClusterPath::from_request_parts(&mut parts, app).await;
-        let ClusterPath { service, path } = match asked {
-            Ok(asked) => asked,
-            Err(refusal) => {
+        let cluster_path = ClusterPath::from_request_parts(&mut parts, app).await;
+        let ClusterPath { service, path } = match cluster_path {
+            Ok(cluster_path) => cluster_path,
+            Err(error) => {
                 request_body::discard(body);
-                return Err(refusal);
+                return Err(error);
             }
         };
         Ok(Self {
@@ -67,13 +67,13 @@ impl FromRequest<Arc<App>> for ClusterRequest {
 }
 
 impl ClusterRequest {
-    /// The topic that stands behind the cluster.
+    /// Parses the topic name, which is the path parameter after the cluster id.
     pub(super) fn topic(&self) -> Result<TopicName, ApiError> {
         topic_name(self.path.at(1))
     }
 
-    /// Reads the body, which is there once; see [`strict_body::read`].
-    pub(super) async fn message<T: DeserializeOwned>(&mut self) -> Result<T, ApiError> {
+    /// Reads and parses the body, which can be done only once; see [`strict_body::read`].
+    pub(super) async fn read_body<T: DeserializeOwned>(&mut self) -> Result<T, ApiError> {
         let body = std::mem::take(&mut self.body);
         strict_body::read(&self.app, &self.headers, body).await
     }

@@ -3,31 +3,31 @@
 use axum::http::StatusCode;
 use trimaran_api::rest::{ClusterData, ListMetadata, ResourceList};
 
-use super::answer::json;
+use super::response::json;
 use super::cluster_request::ClusterPath;
 use super::links::Links;
-use crate::http::app::ForClients;
-use crate::http::{Answer, Service};
+use crate::http::app::ClientService;
+use crate::http::{HttpResult, Service};
 
-/// The one cluster that this broker belongs to.
-pub(in crate::http) async fn clusters(ForClients(service): ForClients) -> Answer {
+/// Lists the clusters, which is only the one that this broker belongs to.
+pub(in crate::http) async fn clusters(ClientService(service): ClientService) -> HttpResult {
     let list = ResourceList {
         kind: "KafkaClusterList".to_owned(),
         metadata: ListMetadata {
             this: service.url("/v3/clusters"),
             next: None,
         },
-        data: vec![described(&service)],
+        data: vec![to_cluster_data(&service)],
     };
     Ok(json(StatusCode::OK, &list)?)
 }
 
-/// The same, by its id.
-pub(in crate::http) async fn cluster(asked: ClusterPath) -> Answer {
-    Ok(json(StatusCode::OK, &described(&asked.service))?)
+/// Returns this broker's cluster, addressed by its id.
+pub(in crate::http) async fn cluster(request: ClusterPath) -> HttpResult {
+    Ok(json(StatusCode::OK, &to_cluster_data(&request.service))?)
 }
 
-fn described(service: &Service) -> ClusterData {
+fn to_cluster_data(service: &Service) -> ClusterData {
     let links = Links(service);
     ClusterData {
         kind: "KafkaCluster".to_owned(),

@@ -1,4 +1,4 @@
-//! [`ConfigChanges`]: what a request wants of settings, whosever they are.
+//! [`ConfigChanges`]: the setting changes in a request, for a topic, a broker or the cluster.
 
 use trimaran_api::ApiError;
 use trimaran_api::controller::ConfigEntry;
@@ -7,7 +7,7 @@ use trimaran_types::KafkaError;
 
 use super::cluster_request::ClusterRequest;
 
-/// Changes of settings, all of them to be made or none.
+/// Setting changes that are applied atomically.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ConfigChanges {
     pub(super) entries: Vec<ConfigEntry>,
@@ -15,30 +15,32 @@ pub(super) struct ConfigChanges {
 }
 
 impl ConfigChanges {
-    /// `DELETE …/configs/{name}`: back to the default. The name stands at `place` in the path.
-    pub(super) fn reset(request: &ClusterRequest, place: usize) -> Self {
-        Self::one(request.path.at(place), None)
+    /// Parses `DELETE …/configs/{name}`, which resets a setting to its default. `name_index` is the
+    /// index of the name among the path parameters.
+    pub(super) fn reset(request: &ClusterRequest, name_index: usize) -> Self {
+        Self::single(request.path.at(name_index), None)
     }
 
-    /// `PUT …/configs/{name}`; the name stands at `place` in the path.
+    /// Parses `PUT …/configs/{name}`. `name_index` is the index of the name among the path
+    /// parameters.
     pub(super) async fn read_set(
         request: &mut ClusterRequest,
-        place: usize,
+        name_index: usize,
     ) -> Result<Self, ApiError> {
-        let body: SetConfigBody = request.message().await?;
-        Ok(Self::one(request.path.at(place), Some(body.value)))
+        let body: SetConfigBody = request.read_body().await?;
+        Ok(Self::single(request.path.at(name_index), Some(body.value)))
     }
 
-    /// `POST …/configs:alter`.
+    /// Parses `POST …/configs:alter`.
     pub(super) async fn read_alter(request: &mut ClusterRequest) -> Result<Self, ApiError> {
-        let body: AlterConfigsBody = request.message().await?;
+        let body: AlterConfigsBody = request.read_body().await?;
         Ok(Self {
-            entries: entries(body.data)?,
+            entries: to_config_entries(body.data)?,
             validate_only: body.validate_only,
         })
     }
 
-    fn one(name: &str, value: Option<String>) -> Self {
+    fn single(name: &str, value: Option<String>) -> Self {
         let name = name.to_owned();
         Self {
             entries: vec![ConfigEntry { name, value }],
@@ -46,28 +48,28 @@ impl ConfigChanges {
         }
     }
 
-    /// A refusal of these changes as an answer: a setting that does not exist is not found, as when it is
-    /// read (Confluent's behaviour). `exists` knows the names.
-    pub(super) fn refusal(&self, refusal: ApiError, exists: impl Fn(&str) -> bool) -> ApiError {
-        let is_unknown = refusal.body.kafka_error == Some(KafkaError::InvalidConfig)
+    /// Adjusts the error for these changes: a setting that does not exist gives 404, as it does on
+    /// reads and in Confluent's API. `exists` reports whether a setting name is known.
+    pub(super) fn adjust_error(&self, adjust_error: ApiError, exists: impl Fn(&str) -> bool) -> ApiError {
+        let is_unknown = adjust_error.body.kafka_error == Some(KafkaError::InvalidConfig)
             && self.entries.iter().any(|entry| !exists(&entry.name));
         if is_unknown {
-            refusal.with_code(404)
+            adjust_error.with_code(404)
         } else {
-            refusal
+            adjust_error
         }
     }
 }
 
-/// The changes of a batch as controllers take them.
-pub(super) fn entries(changes: Vec<AlterConfigEntry>) -> Result<Vec<ConfigEntry>, ApiError> {
+/// Converts the entries of an alter request into the controllers' format.
+pub(super) fn to_config_entries(changes: Vec<AlterConfigEntry>) -> Result<Vec<ConfigEntry>, ApiError> {
     let entry = |change: AlterConfigEntry| {
         let name = change.name;
         let value = match (change.operation, change.value) {
             (ConfigOperation::Delete, _) => None,
             (ConfigOperation::Set, Some(value)) => Some(value),
             (ConfigOperation::Set, None) => {
-                let message = format!("setting '{name}' is to be set and has no value");
+                let message = format!("cannot set '{name}': it has no value");
                 return Err(ApiError::kafka(KafkaError::InvalidConfig, message));
             }
         };

@@ -9,20 +9,21 @@ use trimaran_api::controller::CreateTopicRequest;
 use trimaran_api::rest::CreateTopicBody;
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicName};
 
-use super::answer::json;
+use super::response::json;
 use super::cluster_request::ClusterRequest;
 use super::links::Links;
-use super::topics::{Shape, described};
-use crate::http::service::Counts;
-use crate::http::{Answer, Service, create_topic};
+use super::topics::{TopicCounts, to_topic_data};
+use crate::http::service::NewTopicCounts;
+use crate::http::{HttpResult, Service, create_topic};
 
-/// Creates a topic; answered when that is committed and the topic can be used through this broker.
-pub(in crate::http) async fn create(mut request: ClusterRequest) -> Answer {
-    let body = request.message().await?;
+/// Creates a topic, and responds once the change is committed and the topic is usable through this
+/// broker.
+pub(in crate::http) async fn create(mut request: ClusterRequest) -> HttpResult {
+    let body = request.read_body().await?;
     let service = request.service;
-    let request = asked_for(&service, body)?;
+    let request = to_controller_request(&service, body)?;
     let topic = create_topic(&service, &request).await?;
-    let data = described(&service, &topic.name, Shape::of(&topic));
+    let data = to_topic_data(&service, &topic.name, TopicCounts::from_status(&topic));
     if request.validate_only {
         return Ok(json(StatusCode::OK, &data)?);
     }
@@ -34,32 +35,33 @@ pub(in crate::http) async fn create(mut request: ClusterRequest) -> Answer {
     Ok(response)
 }
 
-/// Replicas by partition, the preferred leader first.
+/// The replicas of each partition, with the preferred leader first.
 type Assignments = BTreeMap<PartitionIndex, Vec<BrokerId>>;
 
-fn asked_for(service: &Service, body: CreateTopicBody) -> Result<CreateTopicRequest, ApiError> {
+fn to_controller_request(service: &Service, body: CreateTopicBody) -> Result<CreateTopicRequest, ApiError> {
     TopicName::new(&body.topic_name).map_err(|invalid| {
-        let refusal = ApiError::kafka(KafkaError::InvalidTopicException, invalid.to_string());
-        refusal.with_code(42206)
+        let error = ApiError::kafka(KafkaError::InvalidTopicException, invalid.to_string());
+        error.with_code(42206)
     })?;
-    // None at all leaves the choice to the cluster, as no list does.
-    let assigned = body.replicas_assignments.filter(|sent| !sent.is_empty());
-    let assignments = assigned.map(assignments).transpose()?;
+    // An empty assignment is treated like a missing one: the controllers place the replicas.
+    let explicit = body.replicas_assignments.filter(|raw| !raw.is_empty());
+    let assignments = explicit.map(parse_assignments).transpose()?;
     let default = match assignments {
-        Some(_) => Counts::default(),
-        None => service.counts_of_new_topic(),
+        Some(_) => NewTopicCounts::default(),
+        None => service.default_topic_counts(),
     };
-    // Counts beside a list say nothing new, or contradict it, which the controllers refuse.
-    let says_list = |count: &i64, listed: fn(&Assignments) -> usize| {
+    // Drop counts that merely agree with an explicit assignment. Contradicting counts are passed
+    // on, and the controllers reject them.
+    let matches_assignments = |count: &i64, listed: fn(&Assignments) -> usize| {
         let listed = assignments.as_ref().map(listed);
         listed.is_some_and(|listed| usize::try_from(*count) == Ok(listed))
     };
     let partitions_count = body
         .partitions_count
-        .filter(|count| !says_list(count, BTreeMap::len));
+        .filter(|count| !matches_assignments(count, BTreeMap::len));
     let replication_factor = body
         .replication_factor
-        .filter(|count| !says_list(count, |listed| listed.values().next().map_or(0, Vec::len)));
+        .filter(|count| !matches_assignments(count, |listed| listed.values().next().map_or(0, Vec::len)));
     Ok(CreateTopicRequest {
         name: body.topic_name,
         partitions: partitions_count.or(default.partitions),
@@ -70,13 +72,13 @@ fn asked_for(service: &Service, body: CreateTopicBody) -> Result<CreateTopicRequ
     })
 }
 
-fn assignments(sent: BTreeMap<String, Vec<BrokerId>>) -> Result<Assignments, ApiError> {
-    sent.into_iter()
+fn parse_assignments(raw: BTreeMap<String, Vec<BrokerId>>) -> Result<Assignments, ApiError> {
+    raw.into_iter()
         .map(|(partition, brokers)| {
             let index = partition.parse().map_err(|_| {
-                let shown: String = partition.chars().take(64).collect();
+                let truncated: String = partition.chars().take(64).collect();
                 let message =
-                    format!("'{shown}' in replicas_assignments is not a partition number");
+                    format!("'{truncated}' in replicas_assignments is not a partition number");
                 ApiError::kafka(KafkaError::InvalidReplicaAssignment, message)
             })?;
             Ok((PartitionIndex(index), brokers))

@@ -1,38 +1,39 @@
-//! The absolute links and names of v3's resources, all made here.
+//! Builds all absolute links and resource names of the v3 API.
 
 use trimaran_api::rest::{Link, ListMetadata, Metadata};
 
 use crate::http::Service;
 
-/// Makes the links of one cluster.
+/// Builds the links of one cluster.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Links<'a>(pub(super) &'a Service);
 
 impl Links<'_> {
-    /// A path below `/v3/clusters/{cluster}`; empty for the cluster itself.
-    pub(super) fn url(self, below: &str) -> String {
+    /// Returns the URL of `subpath` under `/v3/clusters/{cluster}`. An empty `subpath` means the
+    /// cluster itself.
+    pub(super) fn url(self, subpath: &str) -> String {
         let cluster_id = self.0.cluster_id();
-        self.0.url(&format!("/v3/clusters/{cluster_id}{below}"))
+        self.0.url(&format!("/v3/clusters/{cluster_id}{subpath}"))
     }
 
-    pub(super) fn related(self, below: &str) -> Link {
+    pub(super) fn related(self, subpath: &str) -> Link {
         Link {
-            related: self.url(below),
+            related: self.url(subpath),
         }
     }
 
-    /// The head of a resource, with its name `crn:///kafka={cluster}{name}`.
-    pub(super) fn resource(self, below: &str, name: &str) -> Metadata {
+    /// Returns the `metadata` of a resource, with the resource name `crn:///kafka={cluster}{name}`.
+    pub(super) fn resource(self, subpath: &str, name: &str) -> Metadata {
         Metadata {
-            this: self.url(below),
+            this: self.url(subpath),
             resource_name: Some(format!("crn:///kafka={}{name}", self.0.cluster_id())),
         }
     }
 
-    /// The head of a list.
-    pub(super) fn list(self, below: &str) -> ListMetadata {
+    /// Returns the `metadata` of a list.
+    pub(super) fn list(self, subpath: &str) -> ListMetadata {
         ListMetadata {
-            this: self.url(below),
+            this: self.url(subpath),
             next: None,
         }
     }

@@ -1,10 +1,10 @@
-//! The v3 REST API (Confluent's REST API v3), as far as it is there.
+//! The supported subset of the v3 REST API (Confluent's REST API v3).
 
 mod acls;
 mod add_partitions;
 mod alter_broker_configs;
 mod alter_configs;
-mod answer;
+mod response;
 mod broker_configs;
 mod brokers;
 mod cluster_request;
@@ -14,7 +14,7 @@ pub(in crate::http) mod consumer_groups;
 mod create_topic;
 mod election;
 mod links;
-mod move_progress;
+mod reassignment_progress;
 mod partition_offset;
 mod partitions;
 pub(in crate::http) mod produce;
@@ -29,14 +29,14 @@ mod truncate;
 pub(super) use acls::acls;
 pub(super) use add_partitions::add_partitions;
 pub(super) use alter_broker_configs::{
-    alter_of_broker, alter_of_cluster, reset_of_broker, reset_of_cluster, set_of_broker,
-    set_of_cluster,
+    batch_alter_broker_configs, batch_alter_cluster_configs, reset_broker_config, reset_cluster_config, set_broker_config,
+    set_cluster_config,
 };
-pub(super) use alter_configs::{alter, alter_topics, reset, set};
+pub(super) use alter_configs::{batch_alter_topic_configs, alter_topics, reset_topic_config, set_topic_config};
 pub(super) use broker_configs::{
-    of_all_brokers as all_broker_configs, of_broker as broker_configs,
-    of_cluster as cluster_configs, one_of_broker as broker_config,
-    one_of_cluster as cluster_config,
+    list_for_all_brokers as all_broker_configs, list_for_broker as broker_configs,
+    list_for_cluster as cluster_configs, get_for_broker as broker_config,
+    get_for_cluster as cluster_config,
 };
 pub(super) use brokers::{broker, brokers};
 pub(super) use clusters::{cluster, clusters};
@@ -45,12 +45,12 @@ pub(super) use election::elect;
 pub(super) use partition_offset::partition_offset;
 pub(super) use partitions::{partition, partitions};
 pub(super) use reassign::{
-    begin as begin_reassignment, begin_all as begin_reassignments, cancel as cancel_reassignment,
+    start as begin_reassignment, start_many as begin_reassignments, cancel as cancel_reassignment,
 };
 pub(super) use reassignments::{
-    all as reassignments, of_topic as topic_reassignments, reassignment,
+    list_all as reassignments, list_for_topic as topic_reassignments, reassignment,
 };
-pub(super) use replicas::{of_broker as broker_replicas, replica, replicas};
-pub(super) use topic_configs::{config, configs, of_all_topics as all_topic_configs};
+pub(super) use replicas::{list_for_broker as broker_replicas, replica, replicas};
+pub(super) use topic_configs::{config, configs, list_for_all_topics as all_topic_configs};
 pub(super) use topics::{delete, topic, topics};
 pub(super) use truncate::truncate;

@@ -1,4 +1,4 @@
-//! `/v3/clusters/{cluster}/topics/{topic}/partitions` and one of them.
+//! `/v3/clusters/{cluster}/topics/{topic}/partitions` and `…/partitions/{partition}`.
 
 use axum::http::StatusCode;
 use trimaran_api::ApiError;
@@ -6,62 +6,62 @@ use trimaran_api::rest::PartitionData;
 use trimaran_metadata::PartitionState;
 use trimaran_types::{PartitionIndex, TopicName};
 
-use super::answer::{json, list};
+use super::response::{json, list};
 use super::cluster_request::ClusterPath;
 use super::links::Links;
 use super::topics;
-use crate::http::path_names::partition_index;
-use crate::http::{Answer, Service};
+use crate::http::path_params::partition_index;
+use crate::http::{HttpResult, Service};
 
-/// The partitions of a topic.
-pub(in crate::http) async fn partitions(asked: ClusterPath) -> Answer {
-    let (name, found) = topics::found(&asked).await?;
-    let partitions = found.topic().partitions();
-    let data = partitions.map(|(index, state)| described(&asked.service, &name, index, state));
-    let below = format!("/topics/{name}/partitions");
-    Ok(list(&asked.service, ("KafkaPartitionList", &below), data)?)
+/// Lists the partitions of a topic.
+pub(in crate::http) async fn partitions(request: ClusterPath) -> HttpResult {
+    let (name, resolved) = topics::resolve_path_topic(&request).await?;
+    let partitions = resolved.topic().partitions();
+    let data = partitions.map(|(index, state)| to_partition_data(&request.service, &name, index, state));
+    let subpath = format!("/topics/{name}/partitions");
+    Ok(list(&request.service, ("KafkaPartitionList", &subpath), data)?)
 }
 
-/// One partition.
-pub(in crate::http) async fn partition(asked: ClusterPath) -> Answer {
-    let (name, index, state) = found(&asked).await?;
-    let data = described(&asked.service, &name, index, &state);
+/// Returns one partition.
+pub(in crate::http) async fn partition(request: ClusterPath) -> HttpResult {
+    let (name, index, state) = resolve_partition(&request).await?;
+    let data = to_partition_data(&request.service, &name, index, &state);
     Ok(json(StatusCode::OK, &data)?)
 }
 
-/// The partition that a path names.
-pub(super) async fn found(
-    asked: &ClusterPath,
+/// Resolves the partition that the path names.
+pub(super) async fn resolve_partition(
+    request: &ClusterPath,
 ) -> Result<(TopicName, PartitionIndex, PartitionState), ApiError> {
-    // The number is looked at first: what cannot exist is not asked for.
-    let index = partition_index(asked.path.at(2))?;
-    let (name, topic) = topics::found(asked).await?;
+    // Parse the index first, so that an invalid one does not cause a topic lookup.
+    let index = partition_index(request.path.at(2))?;
+    let (name, topic) = topics::resolve_path_topic(request).await?;
     let id = topic.partition(index)?;
     let state = topic
         .image()
         .partition(id)
-        .expect("an image does not change, and this one holds the partition");
+        .expect("the image is immutable and contains the partition");
     Ok((name, index, state.clone()))
 }
 
-fn described(
+fn to_partition_data(
     service: &Service,
     name: &TopicName,
     index: PartitionIndex,
     state: &PartitionState,
 ) -> PartitionData {
     let links = Links(service);
-    let below = format!("/topics/{name}/partitions/{index}");
+    let subpath = format!("/topics/{name}/partitions/{index}");
     PartitionData {
         kind: "KafkaPartition".to_owned(),
-        metadata: links.resource(&below, &format!("/topic={name}/partition={index}")),
+        metadata: links.resource(&subpath, &format!("/topic={name}/partition={index}")),
         cluster_id: service.cluster_id(),
         topic_name: name.clone(),
         partition_id: index,
         leader: state
             .leader
-            .map(|leader| links.related(&format!("{below}/replicas/{leader}"))),
-        replicas: links.related(&format!("{below}/replicas")),
-        reassignment: links.related(&format!("{below}/reassignment")),
+            .map(|leader| links.related(&format!("{subpath}/replicas/{leader}"))),
+        replicas: links.related(&format!("{subpath}/replicas")),
+        reassignment: links.related(&format!("{subpath}/reassignment")),
     }
 }

@@ -1,4 +1,4 @@
-//! Replicas are sent to other brokers, or called back: `POST` and `DELETE` of a reassignment.
+//! Starts (`POST`) and cancels (`DELETE`) partition reassignments.
 
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
@@ -6,17 +6,17 @@ use trimaran_api::ApiError;
 use trimaran_api::controller::{ReassignRequest, ReassignResponse, Reassignment};
 use trimaran_api::rest::{ReassignBody, ReassignmentData, ReassignmentPlan};
 
-use super::answer::{json, list};
+use super::response::{json, list};
 use super::cluster_request::ClusterRequest;
-use super::reassignments::described;
-use crate::http::path_names::partition_index;
-use crate::http::{Answer, Service, reassign};
+use super::reassignments::to_reassignment_data;
+use crate::http::path_params::partition_index;
+use crate::http::{HttpResult, Service, reassign};
 
-/// Moves one partition; answered when that has begun.
-pub(in crate::http) async fn begin(mut request: ClusterRequest) -> Answer {
+/// Reassigns one partition, and responds once the reassignment has started.
+pub(in crate::http) async fn start(mut request: ClusterRequest) -> HttpResult {
     let (topic, partition) = (request.topic()?, partition_index(request.path.at(2))?);
-    let body: ReassignBody = request.message().await?;
-    let asked = ReassignRequest {
+    let body: ReassignBody = request.read_body().await?;
+    let reassign_request = ReassignRequest {
         reassignments: vec![Reassignment {
             topic: topic.clone(),
             partition,
@@ -26,18 +26,18 @@ pub(in crate::http) async fn begin(mut request: ClusterRequest) -> Answer {
         planned_for: None,
         validate_only: body.validate_only,
     };
-    let begun = reassign(&request.service, &asked).await?;
-    let mut data = shown(&request.service, &begun);
+    let started = reassign(&request.service, &reassign_request).await?;
+    let mut data = describe_started(&request.service, &started);
     let data = data.pop().ok_or_else(|| {
-        let message = format!("{topic}-{partition} was deleted while its move began");
+        let message = format!("{topic}-{partition} was deleted while its reassignment was starting");
         ApiError::new(40403, message)
     })?;
     Ok(json(StatusCode::OK, &data)?)
 }
 
-/// Takes the move of one partition back; answered when that is committed.
-pub(in crate::http) async fn cancel(request: ClusterRequest) -> Answer {
-    let asked = ReassignRequest {
+/// Cancels the reassignment of one partition, and responds once the change is committed.
+pub(in crate::http) async fn cancel(request: ClusterRequest) -> HttpResult {
+    let reassign_request = ReassignRequest {
         reassignments: vec![Reassignment {
             topic: request.topic()?,
             partition: partition_index(request.path.at(2))?,
@@ -47,44 +47,44 @@ pub(in crate::http) async fn cancel(request: ClusterRequest) -> Answer {
         planned_for: None,
         validate_only: false,
     };
-    reassign(&request.service, &asked).await?;
+    reassign(&request.service, &reassign_request).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// Moves many partitions, all or none.
-pub(in crate::http) async fn begin_all(mut request: ClusterRequest) -> Answer {
-    let plan: ReassignmentPlan = request.message().await?;
+/// Reassigns several partitions atomically.
+pub(in crate::http) async fn start_many(mut request: ClusterRequest) -> HttpResult {
+    let plan: ReassignmentPlan = request.read_body().await?;
     let service = request.service;
     let planned = plan.data.into_iter();
-    let asked = ReassignRequest {
+    let reassign_request = ReassignRequest {
         reassignments: planned
-            .map(|it| Reassignment {
-                topic: it.topic_name,
-                partition: it.partition_id,
-                from: it.from,
-                to: it.replicas,
+            .map(|entry| Reassignment {
+                topic: entry.topic_name,
+                partition: entry.partition_id,
+                from: entry.from,
+                to: entry.replicas,
             })
             .collect(),
         planned_for: plan.planned_for,
         validate_only: plan.validate_only,
     };
-    let begun = reassign(&service, &asked).await?;
-    let head = (
+    let started = reassign(&service, &reassign_request).await?;
+    let kind_and_path = (
         "KafkaReassignmentList",
         "/topics/-/partitions/-/reassignment",
     );
-    Ok(list(&service, head, shown(&service, &begun))?)
+    Ok(list(&service, kind_and_path, describe_started(&service, &started))?)
 }
 
-/// The moves as this broker knows them.
-fn shown(service: &Service, begun: &ReassignResponse) -> Vec<ReassignmentData> {
+/// Describes the started reassignments from this broker's metadata.
+fn describe_started(service: &Service, started: &ReassignResponse) -> Vec<ReassignmentData> {
     let image = service.image();
-    let partitions = begun.partitions.iter();
-    let data = partitions.filter_map(|it| {
-        let topic = image.topics.get(it.partition.topic_id)?;
-        let state = topic.partition(it.partition.partition)?;
-        let index = it.partition.partition;
-        Some(described(service, &topic.name, index, state))
+    let partitions = started.partitions.iter();
+    let data = partitions.filter_map(|entry| {
+        let topic = image.topics.get(entry.partition.topic_id)?;
+        let state = topic.partition(entry.partition.partition)?;
+        let index = entry.partition.partition;
+        Some(to_reassignment_data(service, &topic.name, index, state))
     });
     data.collect()
 }

@@ -1,63 +1,64 @@
-//! Moves of replicas: of one partition, and all that are under way.
+//! Reads the ongoing reassignments of a partition, a topic or the whole cluster.
 
 use axum::http::StatusCode;
 use trimaran_api::rest::ReassignmentData;
 use trimaran_metadata::{PartitionRef, PartitionState};
 use trimaran_types::{PartitionIndex, TopicName};
 
-use super::answer::{json, list};
+use super::response::{json, list};
 use super::cluster_request::ClusterPath;
 use super::links::Links;
-use super::move_progress::add_progress;
-use super::partitions::found;
+use super::reassignment_progress::add_progress;
+use super::partitions::resolve_partition;
 use super::topics;
-use crate::http::{Answer, Service};
+use crate::http::{HttpResult, Service};
 
-/// The move of one partition; nothing is added or removed where none is under way.
-pub(in crate::http) async fn reassignment(asked: ClusterPath) -> Answer {
-    let (name, index, state) = found(&asked).await?;
-    let mut data = vec![described(&asked.service, &name, index, &state)];
-    add_progress(&asked.service, &mut data).await;
+/// Returns the reassignment of one partition. If none is in progress, the lists of adding and
+/// removing replicas are empty.
+pub(in crate::http) async fn reassignment(request: ClusterPath) -> HttpResult {
+    let (name, index, state) = resolve_partition(&request).await?;
+    let mut data = vec![to_reassignment_data(&request.service, &name, index, &state)];
+    add_progress(&request.service, &mut data).await;
     Ok(json(StatusCode::OK, &data.remove(0))?)
 }
 
-/// The moves under way in one topic.
-pub(in crate::http) async fn of_topic(asked: ClusterPath) -> Answer {
-    let (name, found) = topics::found(&asked).await?;
-    let moving = found.topic().partitions();
-    let moving = moving.filter(|(_, state)| state.is_reassigning());
-    let moving = moving.map(|(index, state)| described(&asked.service, &name, index, state));
-    let below = format!("/topics/{name}/partitions/-/reassignment");
-    under_way(&asked.service, &below, moving.collect()).await
+/// Lists the ongoing reassignments of one topic.
+pub(in crate::http) async fn list_for_topic(request: ClusterPath) -> HttpResult {
+    let (name, resolved) = topics::resolve_path_topic(&request).await?;
+    let ongoing = resolved.topic().partitions();
+    let ongoing = ongoing.filter(|(_, state)| state.is_reassigning());
+    let ongoing = ongoing.map(|(index, state)| to_reassignment_data(&request.service, &name, index, state));
+    let subpath = format!("/topics/{name}/partitions/-/reassignment");
+    list_with_progress(&request.service, &subpath, ongoing.collect()).await
 }
 
-/// All moves under way.
-pub(in crate::http) async fn all(asked: ClusterPath) -> Answer {
-    let service = &asked.service;
+/// Lists all ongoing reassignments.
+pub(in crate::http) async fn list_all(request: ClusterPath) -> HttpResult {
+    let service = &request.service;
     let image = service.image();
-    let moving = image.partitions().filter(|it| it.state.is_reassigning());
-    let one = |it: PartitionRef<'_>| described(service, &it.topic.name, it.partition, it.state);
-    let data = moving.map(one).collect();
-    under_way(service, "/topics/-/partitions/-/reassignment", data).await
+    let ongoing = image.partitions().filter(|it| it.state.is_reassigning());
+    let describe = |it: PartitionRef<'_>| to_reassignment_data(service, &it.topic.name, it.partition, it.state);
+    let data = ongoing.map(describe).collect();
+    list_with_progress(service, "/topics/-/partitions/-/reassignment", data).await
 }
 
-async fn under_way(service: &Service, below: &str, mut data: Vec<ReassignmentData>) -> Answer {
+async fn list_with_progress(service: &Service, subpath: &str, mut data: Vec<ReassignmentData>) -> HttpResult {
     add_progress(service, &mut data).await;
-    Ok(list(service, ("KafkaReassignmentList", below), data)?)
+    Ok(list(service, ("KafkaReassignmentList", subpath), data)?)
 }
 
-pub(super) fn described(
+pub(super) fn to_reassignment_data(
     service: &Service,
     name: &TopicName,
     index: PartitionIndex,
     state: &PartitionState,
 ) -> ReassignmentData {
     let links = Links(service);
-    let below = format!("/topics/{name}/partitions/{index}");
+    let subpath = format!("/topics/{name}/partitions/{index}");
     let crn = format!("/topic={name}/partition={index}/reassignment");
     ReassignmentData {
         kind: "KafkaReassignment".to_owned(),
-        metadata: links.resource(&format!("{below}/reassignment"), &crn),
+        metadata: links.resource(&format!("{subpath}/reassignment"), &crn),
         cluster_id: service.cluster_id(),
         topic_name: name.clone(),
         partition_id: index,
@@ -66,6 +67,6 @@ pub(super) fn described(
         bytes_total: None,
         bytes_left: None,
         seconds_left: None,
-        replicas: links.related(&format!("{below}/replicas")),
+        replicas: links.related(&format!("{subpath}/replicas")),
     }
 }

@@ -1,4 +1,5 @@
-//! Bodies of v3's changes: one JSON object, of which every field is known.
+//! Parses the bodies of v3 change requests, which must be a single JSON object without unknown
+//! fields.
 
 use std::sync::Arc;
 
@@ -10,24 +11,26 @@ use serde::de::DeserializeOwned;
 use trimaran_api::ApiError;
 
 use crate::http::app::App;
-use crate::http::{Refusal, json_error, request_body};
+use crate::http::{HttpError, json_error, request_body};
 
-/// The message of a request, within the bounds of a body.
+/// Extracts a JSON request body, subject to the body limits.
 ///
-/// Refused with 415: it is not said to be JSON. 422: it is empty, or a field is not known. 400: it is something else.
+/// Fails with 415 if the content type is not JSON, with 422 if the body is empty or has an unknown
+/// field, and with 400 if it is otherwise invalid.
 #[derive(Debug)]
 pub(in crate::http) struct StrictBody<T>(pub(in crate::http) T);
 
 impl<T: DeserializeOwned + Send> FromRequest<Arc<App>> for StrictBody<T> {
-    type Rejection = Refusal;
+    type Rejection = HttpError;
 
-    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, Refusal> {
+    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, HttpError> {
         let (parts, body) = request.into_parts();
         Ok(Self(read(app, &parts.headers, body).await?))
     }
 }
 
-/// The same, of a request that was taken apart.
+/// Reads and parses a body like `StrictBody`, for a request that has already been split into
+/// headers and body.
 pub(super) async fn read<T: DeserializeOwned>(
     app: &App,
     headers: &HeaderMap,
@@ -43,32 +46,32 @@ pub(super) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
         let message = "Payload error. Request body is empty. Data is required.";
         return Err(ApiError::new(42206, message));
     }
-    // A list of the fields' values would be read as well.
+    // Reject arrays, which serde would otherwise accept as the struct's fields in order.
     let first = bytes.iter().find(|byte| !byte.is_ascii_whitespace());
     if first == Some(&b'[') {
-        return Err(ApiError::new(400, "the body is a list, expected an object"));
+        return Err(ApiError::new(400, "invalid request body: expected an object, not an array"));
     }
     let message =
         serde_json::from_slice(bytes).map_err(|error| match json_error::unknown_field(&error) {
             Some(field) => ApiError::new(422, format!("Unrecognized field: {field}")),
-            None => json_error::refused(&error),
+            None => json_error::invalid_json(&error),
         })?;
     Ok(message)
 }
 
-/// JSON, or nothing said.
+/// Rejects any content type other than JSON. A missing content type is accepted.
 pub(super) fn check_content_type(headers: &HeaderMap) -> Result<(), ApiError> {
-    let Some(sent) = headers.get(CONTENT_TYPE) else {
+    let Some(content_type) = headers.get(CONTENT_TYPE) else {
         return Ok(());
     };
-    let text = sent.to_str().unwrap_or("unreadable");
+    let text = content_type.to_str().unwrap_or("unreadable");
     let essence = text.split(';').next().unwrap_or_default().trim();
     if essence.is_empty() || essence.eq_ignore_ascii_case("application/json") {
         return Ok(());
     }
-    let shown: String = text.chars().take(100).collect();
+    let truncated: String = text.chars().take(100).collect();
     Err(ApiError::new(
         415,
-        format!("content type '{shown}' is not known here; send application/json"),
+        format!("content type '{truncated}' is not supported; send application/json"),
     ))
 }

@@ -1,5 +1,5 @@
-//! `/v3/clusters/{cluster}/topics/{topic}/configs`: a topic's settings, all and one, and those of every
-//! topic.
+//! `/v3/clusters/{cluster}/topics/{topic}/configs`: reads one or all settings of a topic, or the
+//! settings of every topic.
 
 use axum::http::StatusCode;
 use trimaran_api::ApiError;
@@ -7,61 +7,61 @@ use trimaran_api::rest::{SettingData, TopicConfigData};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::TopicName;
 
-use super::answer::{json, list};
+use super::response::{json, list};
 use super::cluster_request::ClusterPath;
 use super::links::Links;
 use super::topics;
-use crate::http::{Answer, Service, setting_values};
+use crate::http::{HttpResult, Service, setting_values};
 
-const LIST: &str = "KafkaTopicConfigList";
+const LIST_KIND: &str = "KafkaTopicConfigList";
 
-/// Every setting with its value in force.
-pub(in crate::http) async fn configs(asked: ClusterPath) -> Answer {
-    let (name, found) = topics::found(&asked).await?;
-    let data = all_of(&asked.service, found.image(), &name);
-    let below = format!("/topics/{name}/configs");
-    Ok(list(&asked.service, (LIST, &below), data)?)
+/// Lists every setting of a topic with its effective value.
+pub(in crate::http) async fn configs(request: ClusterPath) -> HttpResult {
+    let (name, resolved) = topics::resolve_path_topic(&request).await?;
+    let data = describe_configs(&request.service, resolved.image(), &name);
+    let subpath = format!("/topics/{name}/configs");
+    Ok(list(&request.service, (LIST_KIND, &subpath), data)?)
 }
 
-/// Every setting of every topic.
-pub(in crate::http) async fn of_all_topics(asked: ClusterPath) -> Answer {
-    let service = &asked.service;
+/// Lists the settings of all topics.
+pub(in crate::http) async fn list_for_all_topics(request: ClusterPath) -> HttpResult {
+    let service = &request.service;
     let image = service.image();
     let topics = image.topics.iter();
-    let data = topics.flat_map(|topic| all_of(service, &image, &topic.name));
-    Ok(list(service, (LIST, "/topics/-/configs"), data)?)
+    let data = topics.flat_map(|topic| describe_configs(service, &image, &topic.name));
+    Ok(list(service, (LIST_KIND, "/topics/-/configs"), data)?)
 }
 
-/// One setting.
-pub(in crate::http) async fn config(asked: ClusterPath) -> Answer {
-    let (name, found) = topics::found(&asked).await?;
-    let key = asked.path.at(2);
-    let mut all = setting_values::of_topic(&asked.service, found.image(), &name).into_iter();
-    let Some(setting) = all.find(|setting| setting.name == key) else {
-        let shown: String = key.chars().take(64).collect();
-        let message = format!("Config {shown} cannot be found for TOPIC {name}.");
+/// Returns one setting of a topic.
+pub(in crate::http) async fn config(request: ClusterPath) -> HttpResult {
+    let (name, resolved) = topics::resolve_path_topic(&request).await?;
+    let key = request.path.at(2);
+    let mut settings = setting_values::describe_topic(&request.service, resolved.image(), &name).into_iter();
+    let Some(setting) = settings.find(|setting| setting.name == key) else {
+        let truncated: String = key.chars().take(64).collect();
+        let message = format!("Config {truncated} cannot be found for TOPIC {name}.");
         return Err(ApiError::new(404, message).into());
     };
-    let data = described(&asked.service, &name, setting);
+    let data = to_config_data(&request.service, &name, setting);
     Ok(json(StatusCode::OK, &data)?)
 }
 
-fn all_of(
+fn describe_configs(
     service: &Service,
     image: &MetadataImage,
     topic: &TopicName,
 ) -> impl Iterator<Item = TopicConfigData> {
-    let settings = setting_values::of_topic(service, image, topic).into_iter();
-    settings.map(|setting| described(service, topic, setting))
+    let settings = setting_values::describe_topic(service, image, topic).into_iter();
+    settings.map(|setting| to_config_data(service, topic, setting))
 }
 
-fn described(service: &Service, topic: &TopicName, setting: SettingData) -> TopicConfigData {
+fn to_config_data(service: &Service, topic: &TopicName, setting: SettingData) -> TopicConfigData {
     let key = &setting.name;
-    let below = format!("/topics/{topic}/configs/{key}");
+    let subpath = format!("/topics/{topic}/configs/{key}");
     let crn = format!("/topic={topic}/config={key}");
     TopicConfigData {
         kind: "KafkaTopicConfig".to_owned(),
-        metadata: Links(service).resource(&below, &crn),
+        metadata: Links(service).resource(&subpath, &crn),
         cluster_id: service.cluster_id(),
         topic_name: topic.clone(),
         setting,

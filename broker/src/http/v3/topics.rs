@@ -1,4 +1,4 @@
-//! `/v3/clusters/{cluster}/topics`: list, one, delete.
+//! `/v3/clusters/{cluster}/topics`: lists, returns and deletes topics.
 
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
@@ -8,55 +8,55 @@ use trimaran_api::rest::TopicData;
 use trimaran_metadata::TopicImage;
 use trimaran_types::TopicName;
 
-use super::answer::{json, list};
+use super::response::{json, list};
 use super::cluster_request::ClusterPath;
 use super::links::Links;
-use crate::http::path_names::topic_name;
-use crate::http::topic_lookup::{self, FoundTopic, UNKNOWN_TOPIC};
-use crate::http::{Answer, Service, delete_topic};
+use crate::http::path_params::topic_name;
+use crate::http::topic_lookup::{self, ResolvedTopic, UNKNOWN_TOPIC};
+use crate::http::{HttpResult, Service, delete_topic};
 
-/// Every topic.
-pub(in crate::http) async fn topics(asked: ClusterPath) -> Answer {
-    let service = &asked.service;
+/// Lists all topics.
+pub(in crate::http) async fn topics(request: ClusterPath) -> HttpResult {
+    let service = &request.service;
     let image = service.image();
     let topics = image.topics.iter();
-    let data = topics.map(|topic| described(service, &topic.name, Shape::of_image(topic)));
+    let data = topics.map(|topic| to_topic_data(service, &topic.name, TopicCounts::from_image(topic)));
     Ok(list(service, ("KafkaTopicList", "/topics"), data)?)
 }
 
-/// One topic.
-pub(in crate::http) async fn topic(asked: ClusterPath) -> Answer {
-    let (name, found) = found(&asked).await?;
-    let shape = Shape::of_image(found.topic());
+/// Returns one topic.
+pub(in crate::http) async fn topic(request: ClusterPath) -> HttpResult {
+    let (name, resolved) = resolve_path_topic(&request).await?;
+    let counts = TopicCounts::from_image(resolved.topic());
     Ok(json(
         StatusCode::OK,
-        &described(&asked.service, &name, shape),
+        &to_topic_data(&request.service, &name, counts),
     )?)
 }
 
-/// The topic that a path names.
-pub(super) async fn found(asked: &ClusterPath) -> Result<(TopicName, FoundTopic), ApiError> {
-    let name = topic_name(asked.path.at(1))?;
-    let found = topic_lookup::topic(&asked.service, &name, UNKNOWN_TOPIC).await?;
-    Ok((name, found))
+/// Resolves the topic that the path names.
+pub(super) async fn resolve_path_topic(request: &ClusterPath) -> Result<(TopicName, ResolvedTopic), ApiError> {
+    let name = topic_name(request.path.at(1))?;
+    let resolved = topic_lookup::resolve_topic(&request.service, &name, UNKNOWN_TOPIC).await?;
+    Ok((name, resolved))
 }
 
-/// Deletes a topic; answered when that is committed.
-pub(in crate::http) async fn delete(asked: ClusterPath) -> Answer {
-    let name = topic_name(asked.path.at(1))?;
-    delete_topic(&asked.service, &name, None).await?;
+/// Deletes a topic, and responds once the deletion is committed.
+pub(in crate::http) async fn delete(request: ClusterPath) -> HttpResult {
+    let name = topic_name(request.path.at(1))?;
+    delete_topic(&request.service, &name, None).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// The counts that describe a topic.
+/// The partition count and replication factor of a topic.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Shape {
+pub(super) struct TopicCounts {
     pub(super) partitions: usize,
     pub(super) replication_factor: usize,
 }
 
-impl Shape {
-    fn of_image(topic: &TopicImage) -> Self {
+impl TopicCounts {
+    fn from_image(topic: &TopicImage) -> Self {
         let replicas = topic.partitions().map(|(_, state)| state.replicas.len());
         Self {
             partitions: topic.partition_count(),
@@ -64,8 +64,8 @@ impl Shape {
         }
     }
 
-    /// That of a topic as a controller tells it.
-    pub(super) fn of(topic: &TopicStatus) -> Self {
+    /// Derives the counts from a controller's topic status.
+    pub(super) fn from_status(topic: &TopicStatus) -> Self {
         let replicas = topic.partitions.iter().map(|it| it.replicas.len());
         Self {
             partitions: topic.partitions.len(),
@@ -74,20 +74,20 @@ impl Shape {
     }
 }
 
-pub(super) fn described(service: &Service, name: &TopicName, shape: Shape) -> TopicData {
+pub(super) fn to_topic_data(service: &Service, name: &TopicName, counts: TopicCounts) -> TopicData {
     let links = Links(service);
-    let below = format!("/topics/{name}");
+    let subpath = format!("/topics/{name}");
     TopicData {
         kind: "KafkaTopic".to_owned(),
-        metadata: links.resource(&below, &format!("/topic={name}")),
+        metadata: links.resource(&subpath, &format!("/topic={name}")),
         cluster_id: service.cluster_id(),
         topic_name: name.clone(),
         is_internal: name.is_internal(),
-        replication_factor: shape.replication_factor,
-        partitions_count: shape.partitions,
-        partitions: links.related(&format!("{below}/partitions")),
-        configs: links.related(&format!("{below}/configs")),
-        partition_reassignments: links.related(&format!("{below}/partitions/-/reassignment")),
+        replication_factor: counts.replication_factor,
+        partitions_count: counts.partitions,
+        partitions: links.related(&format!("{subpath}/partitions")),
+        configs: links.related(&format!("{subpath}/configs")),
+        partition_reassignments: links.related(&format!("{subpath}/partitions/-/reassignment")),
         authorized_operations: Vec::new(),
     }
 }

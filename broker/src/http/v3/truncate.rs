@@ -1,5 +1,5 @@
-//! `POST /v3/clusters/{cluster}/topics/{topic}/partitions/{partition}:truncate`: the oldest records
-//! of a partition are deleted (Kafka's DeleteRecords, KIP-107).
+//! `POST /v3/clusters/{cluster}/topics/{topic}/partitions/{partition}:truncate`: deletes the oldest
+//! records of a partition (Kafka's DeleteRecords, KIP-107).
 
 use std::time::Duration;
 
@@ -11,35 +11,36 @@ use trimaran_api::ApiError;
 use trimaran_api::rest::{TruncateBody, TruncationData};
 use trimaran_types::{KafkaError, Offset};
 
-use super::answer::json;
+use super::response::json;
 use super::cluster_request::ClusterRequest;
 use super::links::Links;
-use crate::http::path_names::partition_index;
+use crate::http::path_params::partition_index;
 use crate::http::topic_lookup::{self, UNKNOWN_TOPIC};
-use crate::http::{Answer, Refusal};
+use crate::http::{HttpResult, HttpError};
 
-/// Stands for the high watermark, as in Kafka's DeleteRecords.
+/// The `before_offset` value that means the high watermark, as in Kafka's DeleteRecords.
 const HIGH_WATERMARK: i64 = -1;
 
-/// Deletes the records before an offset; answered when no in-sync replica keeps them.
-pub(in crate::http) async fn truncate(mut request: ClusterRequest) -> Answer {
+/// Deletes the records before an offset, and responds once all in-sync replicas have deleted them.
+pub(in crate::http) async fn truncate(mut request: ClusterRequest) -> HttpResult {
     let name = request.topic()?;
     let Some(number) = request.path.at(2).strip_suffix(":truncate") else {
-        let message = "a partition can be sent ':truncate' alone, as in partitions/0:truncate";
-        let refusal = Refusal(ApiError::new(405, message));
-        return Ok(([(ALLOW, "GET,HEAD")], refusal).into_response());
+        let message = "POST on a partition supports only ':truncate', as in partitions/0:truncate";
+        let error = HttpError(ApiError::new(405, message));
+        return Ok(([(ALLOW, "GET,HEAD")], error).into_response());
     };
     let partition = partition_index(number)?;
-    let body = checked(request.message().await?)?;
+    let body = validate_body(request.read_body().await?)?;
     let service = request.service;
-    let id = topic_lookup::topic(&service, &name, UNKNOWN_TOPIC)
+    let id = topic_lookup::resolve_topic(&service, &name, UNKNOWN_TOPIC)
         .await?
         .partition(partition)?;
     let timeout_max = service.request_timeout();
     let timeout = body.timeout_ms.map_or(timeout_max, Duration::from_millis);
     let deadline = Instant::now() + timeout.min(timeout_max);
     let before = match body.before_offset {
-        // Looked up once: a second try must not delete what came in between.
+        // Resolve the high watermark once, so that a retry does not delete records that were
+        // appended in the meantime.
         HIGH_WATERMARK => service.router().offsets(id, None).await?.high_watermark,
         offset => Offset(offset),
     };
@@ -47,11 +48,11 @@ pub(in crate::http) async fn truncate(mut request: ClusterRequest) -> Answer {
         .router()
         .delete_records(id, before, deadline)
         .await?;
-    let below = format!("/topics/{name}/partitions/{partition}");
+    let subpath = format!("/topics/{name}/partitions/{partition}");
     let data = TruncationData {
         kind: "KafkaPartitionTruncation".to_owned(),
         metadata: Links(&service).resource(
-            &format!("{below}:truncate"),
+            &format!("{subpath}:truncate"),
             &format!("/topic={name}/partition={partition}"),
         ),
         cluster_id: service.cluster_id(),
@@ -62,7 +63,7 @@ pub(in crate::http) async fn truncate(mut request: ClusterRequest) -> Answer {
     Ok(json(StatusCode::OK, &data)?)
 }
 
-fn checked(body: TruncateBody) -> Result<TruncateBody, ApiError> {
+fn validate_body(body: TruncateBody) -> Result<TruncateBody, ApiError> {
     if body.before_offset < HIGH_WATERMARK {
         let message = format!(
             "'before_offset' is {}: expected the first offset to keep, or -1 for the high watermark",
@@ -79,7 +80,7 @@ mod tests {
     use crate::http::v3::strict_body;
 
     #[test]
-    fn a_body_says_what_to_keep() {
+    fn truncate_body_requires_a_valid_before_offset() {
         let table: [(&str, Result<i64, u16>); 9] = [
             (r#"{"before_offset":7}"#, Ok(7)),
             (r#"{"before_offset":"7","timeout_ms":"5"}"#, Ok(7)),
@@ -92,11 +93,11 @@ mod tests {
             ("", Err(422)),
         ];
         for (text, expected) in table {
-            let parsed = strict_body::parse(text.as_bytes()).and_then(checked);
-            let found = parsed
+            let parsed = strict_body::parse(text.as_bytes()).and_then(validate_body);
+            let actual = parsed
                 .map(|body| body.before_offset)
                 .map_err(|error| error.status.as_u16());
-            assert_eq!(found, expected, "{text}");
+            assert_eq!(actual, expected, "{text}");
         }
     }
 }

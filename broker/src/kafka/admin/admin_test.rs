@@ -1,5 +1,6 @@
-//! Every administrator's key in every version, by `kafka-protocol`. The controllers are gone here, so what
-//! they decide is refused; what this broker knows is told.
+//! Tests every admin API in every version, using the `kafka-protocol` crate as the client. No
+//! controller is running, so metadata changes fail, while reads are served from the broker's
+//! metadata image.
 
 use kafka_protocol::messages::alter_configs_request::{
     AlterConfigsResource as OldResource, AlterableConfig as OldConfig,
@@ -41,7 +42,7 @@ use crate::kafka::kafka_test::{Client, batch, produce, versions};
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
-const GONE: KafkaError = KafkaError::RequestTimedOut;
+const NO_CONTROLLER: KafkaError = KafkaError::RequestTimedOut;
 
 fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
@@ -52,7 +53,7 @@ fn name(name: &str) -> TopicName {
 }
 
 #[tokio::test]
-async fn every_setting_is_told_with_its_source() {
+async fn describe_configs_returns_each_setting_with_its_source() {
     let mut client = Client::connected().await;
     let resource = |kind, name: &str| {
         DescribeConfigsResource::default()
@@ -60,11 +61,11 @@ async fn every_setting_is_told_with_its_source() {
             .with_resource_name(text(name))
             .with_configuration_keys(None)
     };
-    let one = vec![text("retention.ms")];
-    let one = resource(TOPIC, "t").with_configuration_keys(Some(one));
+    let single_setting = vec![text("retention.ms")];
+    let single_setting = resource(TOPIC, "t").with_configuration_keys(Some(single_setting));
     let resources = vec![
         resource(TOPIC, "t"),
-        one,
+        single_setting,
         resource(BROKER, "1"),
         resource(BROKER, ""),
         resource(TOPIC, "u"),
@@ -76,34 +77,34 @@ async fn every_setting_is_told_with_its_source() {
             .with_resources(resources.clone())
             .with_include_synonyms(true)
             .with_include_documentation(version >= 3);
-        let told = client.ask(version, &request).await;
-        let errors = told.results.iter().map(|result| result.error_code);
+        let response = client.call(version, &request).await;
+        let errors = response.results.iter().map(|result| result.error_code);
         let invalid = KafkaError::InvalidRequest.code();
         let unknown = KafkaError::UnknownTopicOrPartition.code();
         let expected = [0, 0, 0, 0, unknown, invalid, invalid];
         assert_eq!(errors.collect::<Vec<_>>(), expected, "version {version}");
-        assert!(told.results[0].configs.len() > 20);
-        let [retention] = &told.results[1].configs[..] else {
-            panic!("one setting was asked for: {:?}", told.results[1]);
+        assert!(response.results[0].configs.len() > 20);
+        let [retention] = &response.results[1].configs[..] else {
+            panic!("expected only the requested setting: {:?}", response.results[1]);
         };
         let value = retention.value.as_deref();
         assert_eq!((value, retention.config_source), (Some("604800000"), 5));
         assert_eq!(&*retention.synonyms[0].name, "log.retention.ms");
         assert_eq!(retention.config_type, if version >= 3 { 5 } else { 0 });
-        // Where it has no place, the reader puts an empty text.
-        let about = retention.documentation.as_deref().unwrap_or_default();
-        assert_eq!(!about.is_empty(), version >= 3);
-        let of_broker = &told.results[2].configs;
-        let node = of_broker.iter().find(|it| &*it.name == "node.id").unwrap();
+        // In versions without this field, the decoder returns an empty string.
+        let documentation = retention.documentation.as_deref().unwrap_or_default();
+        assert_eq!(!documentation.is_empty(), version >= 3);
+        let broker_configs = &response.results[2].configs;
+        let node = broker_configs.iter().find(|it| &*it.name == "node.id").unwrap();
         assert_eq!((node.config_source, node.read_only), (4, true));
-        let partitions = of_broker.iter().find(|it| &*it.name == "num.partitions");
+        let partitions = broker_configs.iter().find(|it| &*it.name == "num.partitions");
         let partitions = partitions.unwrap();
         assert_eq!((partitions.config_source, partitions.read_only), (5, false));
     }
 }
 
 #[tokio::test]
-async fn changes_of_settings_are_checked_and_left_to_the_controllers() {
+async fn config_changes_are_validated_and_forwarded() {
     let mut client = Client::connected().await;
     let change = |name: &str, operation, value: Option<&str>| {
         AlterableConfig::default()
@@ -112,10 +113,10 @@ async fn changes_of_settings_are_checked_and_left_to_the_controllers() {
             .with_value(value.map(text))
     };
     let table = [
-        (vec![change("retention.ms", 0, Some("5"))], GONE),
-        (vec![change("retention.ms", 1, None)], GONE),
-        (vec![change("cleanup.policy", 2, Some("compact"))], GONE),
-        (vec![change("nobody.has.this", 0, Some("5"))], GONE),
+        (vec![change("retention.ms", 0, Some("5"))], NO_CONTROLLER),
+        (vec![change("retention.ms", 1, None)], NO_CONTROLLER),
+        (vec![change("cleanup.policy", 2, Some("compact"))], NO_CONTROLLER),
+        (vec![change("nobody.has.this", 0, Some("5"))], NO_CONTROLLER),
         (
             vec![change("retention.ms", 2, Some("5"))],
             KafkaError::InvalidConfig,
@@ -140,15 +141,15 @@ async fn changes_of_settings_are_checked_and_left_to_the_controllers() {
                 .with_resource_name(text("t"))
                 .with_configs(changes.clone());
             let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-            let told = client.ask(version, &request).await;
-            assert_eq!(told.responses[0].error_code, expected.code(), "{changes:?}");
+            let response = client.call(version, &request).await;
+            assert_eq!(response.responses[0].error_code, expected.code(), "{changes:?}");
         }
         let resource = AlterConfigsResource::default().with_resource_type(BROKER);
-        let of_disks = "replica.alter.log.dirs.io.max.bytes.per.second";
-        let resource = resource.with_configs(vec![change(of_disks, 1, None)]);
+        let disk_throttle = "replica.alter.log.dirs.io.max.bytes.per.second";
+        let resource = resource.with_configs(vec![change(disk_throttle, 1, None)]);
         let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-        let told = client.ask(version, &request).await;
-        assert_eq!(told.responses[0].error_code, 0, "there is nothing to unset");
+        let response = client.call(version, &request).await;
+        assert_eq!(response.responses[0].error_code, 0, "there is nothing to unset");
     }
     for version in versions::<AlterConfigsRequest>() {
         let config = OldConfig::default().with_name(text("retention.ms"));
@@ -158,44 +159,44 @@ async fn changes_of_settings_are_checked_and_left_to_the_controllers() {
             .with_configs(vec![config]);
         let request = AlterConfigsRequest::default();
         let once = request.clone().with_resources(vec![resource.clone()]);
-        let told = client.ask(version, &once).await;
-        assert_eq!(told.responses[0].error_code, GONE.code());
+        let response = client.call(version, &once).await;
+        assert_eq!(response.responses[0].error_code, NO_CONTROLLER.code());
         let twice = request.with_resources(vec![resource.clone(), resource]);
-        let told = client.ask(version, &twice).await;
-        let refused = KafkaError::InvalidRequest.code();
-        assert_eq!(told.responses[1].error_code, refused);
+        let response = client.call(version, &twice).await;
+        let invalid_request = KafkaError::InvalidRequest.code();
+        assert_eq!(response.responses[1].error_code, invalid_request);
     }
 }
 
 #[tokio::test]
-async fn partitions_are_added_by_the_controllers() {
+async fn create_partitions_is_validated_and_forwarded() {
     let mut client = Client::connected().await;
     for version in versions::<CreatePartitionsRequest>() {
         let assignment = |id: i32| {
             let assignment = CreatePartitionsAssignment::default();
             Some(vec![assignment.with_broker_ids(vec![id.into()])])
         };
-        let wrong = KafkaError::InvalidReplicaAssignment;
+        let rejected = KafkaError::InvalidReplicaAssignment;
         for (assignments, expected) in
-            [(None, GONE), (assignment(1), GONE), (assignment(-1), wrong)]
+            [(None, NO_CONTROLLER), (assignment(1), NO_CONTROLLER), (assignment(-1), rejected)]
         {
             let topic = CreatePartitionsTopic::default()
                 .with_name(name("t"))
                 .with_count(4)
                 .with_assignments(assignments);
             let request = CreatePartitionsRequest::default().with_topics(vec![topic]);
-            let told = client.ask(version, &request).await;
-            assert_eq!(told.results[0].error_code, expected.code());
-            assert!(told.results[0].error_message.is_some());
+            let response = client.call(version, &request).await;
+            assert_eq!(response.results[0].error_code, expected.code());
+            assert!(response.results[0].error_message.is_some());
         }
     }
 }
 
 #[tokio::test]
-async fn records_are_deleted_up_to_an_offset_or_all_of_them() {
+async fn delete_records_accepts_an_offset_or_the_high_watermark() {
     let mut client = Client::connected().await;
     let records = batch(&["a", "b", "c"]).into_bytes();
-    client.ask(9, &produce(9, 0, records, -1)).await;
+    client.call(9, &produce(9, 0, records, -1)).await;
     for version in versions::<DeleteRecordsRequest>() {
         let unknown = KafkaError::UnknownTopicOrPartition.code();
         for (offsets, low_watermark) in [([1, 2], 2), ([1, -1], 3)] {
@@ -207,7 +208,7 @@ async fn records_are_deleted_up_to_an_offset_or_all_of_them() {
                 .with_name(name("t"))
                 .with_partitions(partitions.to_vec());
             let request = DeleteRecordsRequest::default().with_topics(vec![topic]);
-            let response = client.ask(version, &request).await;
+            let response = client.call(version, &request).await;
             let results = response.topics[0].partitions.iter();
             let results: Vec<_> = results
                 .map(|it| (it.low_watermark, it.error_code))
@@ -218,38 +219,38 @@ async fn records_are_deleted_up_to_an_offset_or_all_of_them() {
 }
 
 #[tokio::test]
-async fn the_cluster_is_described_to_who_asks_for_brokers() {
+async fn describe_cluster_supports_only_broker_endpoints() {
     let mut client = Client::connected().await;
     for version in versions::<DescribeClusterRequest>() {
         let request = DescribeClusterRequest::default().with_endpoint_type(1);
-        let told = client.ask(version, &request).await;
-        let first = &told.brokers[0];
-        assert_eq!((told.error_code, told.brokers.len()), (0, 3));
+        let response = client.call(version, &request).await;
+        let first = &response.brokers[0];
+        assert_eq!((response.error_code, response.brokers.len()), (0, 3));
         assert_eq!((first.host.as_str(), first.port), ("127.0.0.1", 201));
         if version >= 1 {
-            let told = client.ask(version, &request.with_endpoint_type(2)).await;
+            let response = client.call(version, &request.with_endpoint_type(2)).await;
             let error = KafkaError::MismatchedEndpointType.code();
-            assert_eq!((told.error_code, told.brokers.len()), (error, 0));
+            assert_eq!((response.error_code, response.brokers.len()), (error, 0));
         }
     }
 }
 
 #[tokio::test]
-async fn log_directories_are_told_with_the_replicas_in_them() {
+async fn describe_log_dirs_lists_replicas() {
     let mut client = Client::connected().await;
     let records = batch(&["a"]);
     let bytes = i64::try_from(records.bytes().len()).unwrap();
     client
-        .ask(9, &produce(9, 0, records.into_bytes(), -1))
+        .call(9, &produce(9, 0, records.into_bytes(), -1))
         .await;
     for version in versions::<DescribeLogDirsRequest>() {
-        let told = client
-            .ask(
+        let response = client
+            .call(
                 version,
                 &DescribeLogDirsRequest::default().with_topics(None),
             )
             .await;
-        let dir = &told.results[0];
+        let dir = &response.results[0];
         let replica = &dir.topics[0].partitions[0];
         assert_eq!((&*dir.log_dir, replica.partition_size), ("/data", bytes));
         if version >= 4 {
@@ -259,102 +260,102 @@ async fn log_directories_are_told_with_the_replicas_in_them() {
             .with_topic(name("t"))
             .with_partitions(vec![1]);
         let request = DescribeLogDirsRequest::default().with_topics(Some(vec![other]));
-        let told = client.ask(version, &request).await;
-        assert!(told.results[0].topics.is_empty());
+        let response = client.call(version, &request).await;
+        assert!(response.results[0].topics.is_empty());
     }
 }
 
 #[tokio::test]
-async fn moves_are_asked_of_the_controllers_and_told_from_the_metadata() {
+async fn reassignments_are_forwarded_and_listed_from_metadata() {
     let mut client = Client::connected().await;
     for version in versions::<AlterPartitionReassignmentsRequest>() {
-        let to = |index, replicas: Option<&[i32]>| {
+        let reassignment = |index, replicas: Option<&[i32]>| {
             let replicas = replicas.map(|ids| ids.iter().map(|id| (*id).into()).collect());
             ReassignablePartition::default()
                 .with_partition_index(index)
                 .with_replicas(replicas)
         };
         let moves = vec![
-            to(0, Some(&[1])),
-            to(1, None),
-            to(9, None),
-            to(0, Some(&[-1])),
+            reassignment(0, Some(&[1])),
+            reassignment(1, None),
+            reassignment(9, None),
+            reassignment(0, Some(&[-1])),
         ];
         let topic = ReassignableTopic::default()
             .with_name(name("t"))
             .with_partitions(moves);
         let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
-        let told = client.ask(version, &request).await;
-        let moves = told.responses[0].partitions.iter();
+        let response = client.call(version, &request).await;
+        let moves = response.responses[0].partitions.iter();
         let unknown = KafkaError::UnknownTopicOrPartition;
-        let expected = [GONE, GONE, unknown, KafkaError::InvalidReplicaAssignment];
-        let found: Vec<i16> = moves.map(|it| it.error_code).collect();
-        assert_eq!(found, expected.map(KafkaError::code));
+        let expected = [NO_CONTROLLER, NO_CONTROLLER, unknown, KafkaError::InvalidReplicaAssignment];
+        let actual: Vec<i16> = moves.map(|it| it.error_code).collect();
+        assert_eq!(actual, expected.map(KafkaError::code));
     }
     for topics in [
         None,
         Some(vec![ListPartitionReassignmentsTopics::default()]),
     ] {
         let request = ListPartitionReassignmentsRequest::default().with_topics(topics);
-        let told = client.ask(0, &request).await;
-        assert_eq!((told.error_code, told.topics.len()), (0, 0));
+        let response = client.call(0, &request).await;
+        assert_eq!((response.error_code, response.topics.len()), (0, 0));
     }
 }
 
 #[tokio::test]
-async fn leaders_that_are_preferred_need_no_election() {
+async fn election_is_not_needed_when_the_preferred_replica_leads() {
     let mut client = Client::connected().await;
     for version in versions::<ElectLeadersRequest>() {
         let partitions = TopicPartitions::default()
             .with_topic(name("t"))
             .with_partitions(vec![0, 9]);
         let request = ElectLeadersRequest::default().with_topic_partitions(Some(vec![partitions]));
-        let told = client.ask(version, &request).await;
-        let results = told.replica_election_results[0].partition_result.iter();
-        let found: Vec<i16> = results.map(|it| it.error_code).collect();
+        let response = client.call(version, &request).await;
+        let results = response.replica_election_results[0].partition_result.iter();
+        let actual: Vec<i16> = results.map(|it| it.error_code).collect();
         let expected = [
             KafkaError::ElectionNotNeeded,
             KafkaError::UnknownTopicOrPartition,
         ];
-        assert_eq!(found, expected.map(KafkaError::code));
+        assert_eq!(actual, expected.map(KafkaError::code));
         if version >= 1 {
-            // There is a leader, so none that may lack records is needed.
-            let told = client.ask(version, &request.with_election_type(1)).await;
-            let result = &told.replica_election_results[0].partition_result[0];
+            // The partition has a leader, so an unclean election is not needed.
+            let response = client.call(version, &request.with_election_type(1)).await;
+            let result = &response.replica_election_results[0].partition_result[0];
             assert_eq!(result.error_code, expected[0].code());
         }
     }
 }
 
 #[tokio::test]
-async fn features_are_told_and_changes_of_their_levels_checked() {
+async fn features_are_advertised_and_updates_are_validated() {
     let mut client = Client::connected().await;
     let request = ApiVersionsRequest::default()
         .with_client_software_name(text("test"))
         .with_client_software_version(text("1"));
-    let told = client.ask(3, &request).await;
-    let known = told.supported_features.iter();
-    let known: Vec<_> = known
+    let response = client.call(3, &request).await;
+    let supported = response.supported_features.iter();
+    let supported: Vec<_> = supported
         .map(|it| (it.name.as_str(), it.min_version, it.max_version))
         .collect();
     let newest = MetadataVersion::LATEST.0.cast_signed();
     let elr = "eligible.leader.replicas.version";
-    assert_eq!(known, [(elr, 1, 1), ("metadata.version", 1, newest)]);
-    let levels = told.finalized_features.iter();
+    assert_eq!(supported, [(elr, 1, 1), ("metadata.version", 1, newest)]);
+    let levels = response.finalized_features.iter();
     let levels: Vec<_> = levels
         .map(|it| (it.name.as_str(), it.max_version_level))
         .collect();
     assert_eq!(levels, [(elr, 1), ("metadata.version", 1)]);
-    assert!(told.finalized_features_epoch >= 0);
+    assert!(response.finalized_features_epoch >= 0);
 
-    let wrong = KafkaError::InvalidUpdateVersion;
+    let rejected = KafkaError::InvalidUpdateVersion;
     for version in versions::<UpdateFeaturesRequest>() {
         for (name, level, downgrades, expected) in [
-            ("metadata.version", 2, false, Some(GONE)),
-            ("metadata.version", 2, true, Some(wrong)),
-            ("metadata.version", -1, false, Some(wrong)),
-            ("transaction.version", 2, false, Some(wrong)),
-            (elr, 0, true, Some(wrong)),
+            ("metadata.version", 2, false, Some(NO_CONTROLLER)),
+            ("metadata.version", 2, true, Some(rejected)),
+            ("metadata.version", -1, false, Some(rejected)),
+            ("transaction.version", 2, false, Some(rejected)),
+            (elr, 0, true, Some(rejected)),
             (elr, 1, false, None),
         ] {
             let update = FeatureUpdateKey::default()
@@ -365,14 +366,14 @@ async fn features_are_told_and_changes_of_their_levels_checked() {
                 _ => update.with_upgrade_type(if downgrades { 2 } else { 1 }),
             };
             let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]);
-            let told = client.ask(version, &request).await;
+            let response = client.call(version, &request).await;
             let expected = expected.map_or(0, KafkaError::code);
             assert_eq!(
-                told.error_code, expected,
+                response.error_code, expected,
                 "{name} {level}, version {version}"
             );
             assert_eq!(
-                told.results.len(),
+                response.results.len(),
                 usize::from(version <= 1 && expected == 0)
             );
         }
@@ -380,74 +381,74 @@ async fn features_are_told_and_changes_of_their_levels_checked() {
 }
 
 #[tokio::test]
-async fn a_broker_is_forgotten_by_the_controllers() {
+async fn unregister_broker_is_validated_and_forwarded() {
     let mut client = Client::connected().await;
-    for (broker, expected) in [(-1, KafkaError::BrokerIdNotRegistered), (1, GONE)] {
+    for (broker, expected) in [(-1, KafkaError::BrokerIdNotRegistered), (1, NO_CONTROLLER)] {
         let request = UnregisterBrokerRequest::default().with_broker_id(broker.into());
-        let told = client.ask(0, &request).await;
-        assert_eq!(told.error_code, expected.code());
+        let response = client.call(0, &request).await;
+        assert_eq!(response.error_code, expected.code());
     }
 }
 
 #[tokio::test]
-async fn a_quorum_that_does_not_answer_is_no_quorum() {
+async fn describe_quorum_fails_without_controllers() {
     let mut client = Client::connected().await;
     for version in versions::<DescribeQuorumRequest>() {
         let topic = TopicData::default()
             .with_topic_name(name("__cluster_metadata"))
             .with_partitions(vec![PartitionData::default()]);
         let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-        let told = client.ask(version, &request).await;
-        assert_eq!(told.error_code, GONE.code());
+        let response = client.call(version, &request).await;
+        assert_eq!(response.error_code, NO_CONTROLLER.code());
     }
 }
 
 #[tokio::test]
-async fn an_epoch_ends_where_its_leader_says() {
+async fn offset_for_leader_epoch_returns_the_epoch_end_offset() {
     let mut client = Client::connected().await;
     let records = batch(&["a", "b"]).into_bytes();
-    client.ask(9, &produce(9, 0, records, -1)).await;
+    client.call(9, &produce(9, 0, records, -1)).await;
     for version in versions::<OffsetForLeaderEpochRequest>() {
         let newer = KafkaError::UnknownLeaderEpoch.code();
-        for (known, epoch, expected) in [
+        for (current_epoch, epoch, expected) in [
             (-1, 0, (0, 0, 2)),
             (0, 0, (0, 0, 2)),
             (0, 7, (0, -1, -1)),
             (5, 0, (newer, -1, -1)),
         ] {
             let partition = OffsetForLeaderPartition::default()
-                .with_current_leader_epoch(known)
+                .with_current_leader_epoch(current_epoch)
                 .with_leader_epoch(epoch);
             let topic = OffsetForLeaderTopic::default()
                 .with_topic(name("t"))
                 .with_partitions(vec![partition]);
             let request = OffsetForLeaderEpochRequest::default().with_topics(vec![topic]);
-            let told = client.ask(version, &request).await;
-            let found = &told.topics[0].partitions[0];
-            let found = (found.error_code, found.leader_epoch, found.end_offset);
-            assert_eq!(found, expected, "version {version}, {known}, {epoch}");
+            let response = client.call(version, &request).await;
+            let actual = &response.topics[0].partitions[0];
+            let actual = (actual.error_code, actual.leader_epoch, actual.end_offset);
+            assert_eq!(actual, expected, "version {version}, {current_epoch}, {epoch}");
         }
     }
 }
 
 #[tokio::test]
-async fn partitions_are_told_page_by_page() {
+async fn describe_topic_partitions_is_paginated() {
     let mut client = Client::connected().await;
     let topics = ["u", "t"].map(|it| TopicRequest::default().with_name(name(it)));
     for topics in [Vec::new(), topics.to_vec()] {
-        let (mut seen, mut cursor) = (Vec::new(), None);
+        let (mut pages, mut cursor) = (Vec::new(), None);
         loop {
             let request = DescribeTopicPartitionsRequest::default()
                 .with_topics(topics.clone())
                 .with_response_partition_limit(2)
                 .with_cursor(cursor.take());
-            let told = client.ask(0, &request).await;
-            for topic in told.topics {
+            let response = client.call(0, &request).await;
+            for topic in response.topics {
                 let name = topic.name.unwrap().to_string();
-                let of_topic = topic.partitions.iter().map(|it| it.partition_index);
-                seen.push((name, topic.error_code, of_topic.collect::<Vec<_>>()));
+                let indexes = topic.partitions.iter().map(|it| it.partition_index);
+                pages.push((name, topic.error_code, indexes.collect::<Vec<_>>()));
             }
-            let Some(next) = told.next_cursor else { break };
+            let Some(next) = response.next_cursor else { break };
             cursor = Some(
                 Cursor::default()
                     .with_topic_name(next.topic_name)
@@ -462,6 +463,6 @@ async fn partitions_are_told_page_by_page() {
         if !topics.is_empty() {
             expected.push(("u".to_owned(), unknown, Vec::new()));
         }
-        assert_eq!(seen, expected);
+        assert_eq!(pages, expected);
     }
 }

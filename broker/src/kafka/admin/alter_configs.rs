@@ -1,5 +1,6 @@
-//! `AlterConfigs` (33): what is set becomes what the request says, and nothing else. Old clients know no
-//! other way; two of them at once undo each other's changes.
+//! `AlterConfigs` (33): replaces all dynamic settings of a resource with those in the request. Old
+//! clients have no other way to change settings. Concurrent requests overwrite each other's
+//! changes.
 
 use std::collections::BTreeMap;
 
@@ -8,50 +9,50 @@ use trimaran_api::controller::ConfigEntry;
 use trimaran_metadata::MetadataImage;
 
 use super::config_resource::{
-    ConfigResource, Owner, check_names, check_no_null, check_once, repeated, write_altered,
+    ConfigResource, ResolvedResource, check_unique_names, check_no_null, check_unique_resource, find_duplicates, write_alter_response,
 };
-use crate::kafka::{Answer, Context, Malformed, Reader, Refused, Request, Writer};
+use crate::kafka::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer};
 
-type Wanted = Vec<(String, Option<String>)>;
+type RequestedConfigs = Vec<(String, Option<String>)>;
 
-fn read(body: &mut Reader) -> Result<(ConfigResource, Wanted), Malformed> {
+fn read_resource(body: &mut Reader) -> Result<(ConfigResource, RequestedConfigs), DecodeError> {
     let resource = ConfigResource::read(body)?;
-    let wanted = body.structs(|body| Ok((body.string()?, body.nullable_string()?)))?;
-    Ok((resource, wanted))
+    let requested = body.structs(|body| Ok((body.string()?, body.nullable_string()?)))?;
+    Ok((resource, requested))
 }
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let body = &mut request.body;
-    let (resources, wanted): (Vec<_>, Vec<_>) = body.structs(read)?.into_iter().unzip();
+    let (resources, requested): (Vec<_>, Vec<_>) = body.structs(read_resource)?.into_iter().unzip();
     let validate_only = body.bool()?;
     body.tags()?;
-    let repeated = repeated(&resources);
-    let altered = resources.iter().zip(&wanted).map(|(resource, wanted)| {
+    let repeated = find_duplicates(&resources);
+    let altered = resources.iter().zip(&requested).map(|(resource, requested)| {
         let repeated = &repeated;
         async move {
-            check_once(repeated, resource)?;
-            check_names(wanted.iter().map(|(name, _)| name.as_str()))?;
-            let nulls = wanted.iter().filter(|(_, value)| value.is_none());
+            check_unique_resource(repeated, resource)?;
+            check_unique_names(requested.iter().map(|(name, _)| name.as_str()))?;
+            let nulls = requested.iter().filter(|(_, value)| value.is_none());
             check_no_null(nulls.map(|(name, _)| name))?;
             let owner = resource.owner_to_alter(context).await?;
-            let entries = entries(&context.service.image(), &owner, wanted);
+            let entries = entries(&context.service.image(), &owner, requested);
             owner.alter(context, entries, validate_only).await
         }
     });
-    let altered: Vec<Result<(), Refused>> = join_all(altered).await;
-    write_altered(reply, &resources, &altered);
+    let altered: Vec<Result<(), ResponseError>> = join_all(altered).await;
+    write_alter_response(reply, &resources, &altered);
     Ok(())
 }
 
-/// The changes that lead from what is set to what is wanted.
-fn entries(image: &MetadataImage, owner: &Owner, wanted: &Wanted) -> Vec<ConfigEntry> {
+/// Returns the changes that replace the current settings with the requested ones.
+fn entries(image: &MetadataImage, owner: &ResolvedResource, requested: &RequestedConfigs) -> Vec<ConfigEntry> {
     let unset = |(name, _): (&str, &str)| (name.to_owned(), None);
     let mut entries: BTreeMap<String, Option<String>> = match owner {
-        Owner::Topic(name) => image.configs.topic(name).map(unset).collect(),
-        Owner::Broker(id) => image.configs.broker(*id).map(unset).collect(),
-        Owner::AllBrokers => image.configs.cluster().map(unset).collect(),
+        ResolvedResource::Topic(name) => image.configs.topic(name).map(unset).collect(),
+        ResolvedResource::Broker(id) => image.configs.broker(*id).map(unset).collect(),
+        ResolvedResource::AllBrokers => image.configs.cluster().map(unset).collect(),
     };
-    entries.extend(wanted.iter().cloned());
+    entries.extend(requested.iter().cloned());
     let entries = entries.into_iter();
     entries
         .map(|(name, value)| ConfigEntry { name, value })

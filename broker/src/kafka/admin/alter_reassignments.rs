@@ -1,4 +1,4 @@
-//! `AlterPartitionReassignments` (45): replicas move to other brokers, or are called back (KIP-455).
+//! `AlterPartitionReassignments` (45): starts or cancels partition reassignments (KIP-455).
 
 use std::collections::BTreeSet;
 
@@ -6,28 +6,28 @@ use futures_util::future::join_all;
 use trimaran_api::controller::{ReassignRequest, Reassignment};
 use trimaran_types::KafkaError;
 
-use super::partitions::{brokers, find};
+use super::partitions::{parse_broker_ids, resolve_partition};
 use crate::http::reassign;
-use crate::kafka::{Answer, Context, Malformed, Reader, Refused, Request, Writer, told};
+use crate::kafka::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
 
-/// A partition with the brokers that are to have it; `None` takes its move back.
-type Wanted = (i32, Option<Vec<i32>>);
+/// A partition index and its target replicas. `None` cancels the reassignment.
+type RequestedAssignment = (i32, Option<Vec<i32>>);
 
-fn read(body: &mut Reader) -> Result<Wanted, Malformed> {
+fn read_assignment(body: &mut Reader) -> Result<RequestedAssignment, DecodeError> {
     Ok((body.i32()?, body.nullable_array(Reader::i32)?))
 }
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let (version, body) = (request.version, &mut request.body);
     let _timeout_ms = body.i32()?;
     let may_change_factor = if version >= 1 { body.bool()? } else { true };
-    let topics = body.structs(|body| Ok((body.string()?, body.structs(read)?)))?;
+    let topics = body.structs(|body| Ok((body.string()?, body.structs(read_assignment)?)))?;
     body.tags()?;
-    let asked = topics.iter().flat_map(|(topic, partitions)| {
+    let validated = topics.iter().flat_map(|(topic, partitions)| {
         let partitions = partitions.iter();
-        partitions.map(move |wanted| reassignment(context, topic, wanted, may_change_factor))
+        partitions.map(move |assignment| validate_reassignment(context, topic, assignment, may_change_factor))
     });
-    let mut moved = move_all(context, asked.collect()).await.into_iter();
+    let mut result = submit_reassignments(context, validated.collect()).await.into_iter();
     reply.i32(0);
     if version >= 1 {
         // Kafka echoes the flag only if the request has a topic.
@@ -38,8 +38,8 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     reply.structs(&topics, |reply, (topic, partitions)| {
         reply.string(topic);
         reply.structs(partitions, |reply, (partition, _)| {
-            let moved = moved.next().unwrap_or(Ok(()));
-            let (code, message) = told(&moved);
+            let result = result.next().unwrap_or(Ok(()));
+            let (code, message) = error_code_and_message(&result);
             reply.i32(*partition);
             reply.i16(code);
             reply.nullable_string(message);
@@ -49,57 +49,58 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-fn reassignment(
+fn validate_reassignment(
     context: &Context,
     topic: &str,
-    (partition, replicas): &Wanted,
+    (partition, replicas): &RequestedAssignment,
     may_change_factor: bool,
-) -> Result<Reassignment, Refused> {
+) -> Result<Reassignment, ResponseError> {
     let image = context.service.image();
-    let found = find(&image, topic, *partition)?;
-    let to = replicas.as_deref().map(brokers).transpose()?;
-    let now = found.state.target_replicas().count();
+    let resolved = resolve_partition(&image, topic, *partition)?;
+    let to = replicas.as_deref().map(parse_broker_ids).transpose()?;
+    let current_factor = resolved.state.target_replicas().count();
     if let Some(to) = to
         .as_ref()
-        .filter(|to| !may_change_factor && to.len() != now)
+        .filter(|to| !may_change_factor && to.len() != current_factor)
     {
         // An invalid assignment takes precedence over the changed replication factor.
         let registered = to.iter().filter(|id| image.brokers.get(**id).is_some());
         if to.is_empty() || registered.collect::<BTreeSet<_>>().len() != to.len() {
             let message = "the replicas must be one or more distinct, registered brokers";
-            return Err(Refused::new(KafkaError::InvalidReplicaAssignment, message));
+            return Err(ResponseError::new(KafkaError::InvalidReplicaAssignment, message));
         }
         let message = format!(
-            "{topic}-{partition} has {now} replicas and would have {}, which the request rules out",
+            "cannot change the replication factor of {topic}-{partition} from {current_factor} \
+             to {}: the request disallows replication factor changes",
             to.len()
         );
-        return Err(Refused::new(KafkaError::InvalidReplicationFactor, message));
+        return Err(ResponseError::new(KafkaError::InvalidReplicationFactor, message));
     }
     Ok(Reassignment {
-        topic: found.topic.name.clone(),
-        partition: found.index,
+        topic: resolved.topic.name.clone(),
+        partition: resolved.index,
         from: None,
         to,
     })
 }
 
-/// The controllers take many moves as one, which begin together or not at all. Where they refuse, each is
-/// asked for by itself, since Kafka's clients expect an answer for each.
-async fn move_all(
+/// Submits the valid reassignments as one atomic request. If the controllers reject it, retries
+/// each one separately, because Kafka clients expect a result per partition.
+async fn submit_reassignments(
     context: &Context,
-    asked: Vec<Result<Reassignment, Refused>>,
-) -> Vec<Result<(), Refused>> {
-    let good: Vec<Reassignment> = asked.iter().flatten().cloned().collect();
-    if good.is_empty() || send(context, good).await.is_ok() {
-        return asked.into_iter().map(|it| it.map(drop)).collect();
+    validated: Vec<Result<Reassignment, ResponseError>>,
+) -> Vec<Result<(), ResponseError>> {
+    let valid: Vec<Reassignment> = validated.iter().flatten().cloned().collect();
+    if valid.is_empty() || send(context, valid).await.is_ok() {
+        return validated.into_iter().map(|it| it.map(drop)).collect();
     }
-    let each = asked
+    let individual_requests = validated
         .into_iter()
         .map(|it| async { send(context, vec![it?]).await });
-    join_all(each).await
+    join_all(individual_requests).await
 }
 
-async fn send(context: &Context, reassignments: Vec<Reassignment>) -> Result<(), Refused> {
+async fn send(context: &Context, reassignments: Vec<Reassignment>) -> Result<(), ResponseError> {
     let request = ReassignRequest {
         reassignments,
         planned_for: None,

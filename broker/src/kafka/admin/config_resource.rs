@@ -1,45 +1,45 @@
-//! [`ConfigResource`]: whose settings a message is about.
+//! [`ConfigResource`]: the topic or broker whose settings a request reads or changes.
 
 use std::collections::BTreeSet;
 
 use trimaran_api::controller::{AlterBrokerConfigsRequest, AlterTopicConfigsRequest, ConfigEntry};
-use trimaran_metadata::settings::{AT_START, OF_CONTROLLERS, broker_setting};
+use trimaran_metadata::settings::{STATIC_BROKER_SETTINGS, CONTROLLER_SETTINGS, broker_setting};
 use trimaran_types::{BrokerId, KafkaError, TopicName};
 
-use crate::http::{alter_broker_configs, alter_topic_configs, is_topic};
-use crate::kafka::{Context, Malformed, Reader, Refused, Writer, told};
+use crate::http::{alter_broker_configs, alter_topic_configs, topic_exists};
+use crate::kafka::{Context, DecodeError, Reader, ResponseError, Writer, error_code_and_message};
 
-/// Kafka's numbers of what can have settings (`ConfigResource.Type`).
+/// Kafka's resource type ids (`ConfigResource.Type`).
 pub(super) const TOPIC: i8 = 2;
 pub(super) const BROKER: i8 = 4;
 pub(super) const BROKER_LOGGER: i8 = 8;
 pub(super) const CLIENT_METRICS: i8 = 16;
 pub(super) const GROUP: i8 = 32;
 
-/// Somebody with settings, as a client names it.
+/// A resource type and name as sent by the client, not yet validated.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ConfigResource {
     kind: i8,
     name: String,
 }
 
-/// Somebody with settings who is there.
+/// A resource that is known to exist.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Owner {
+pub(super) enum ResolvedResource {
     Topic(TopicName),
     Broker(BrokerId),
     AllBrokers,
 }
 
 impl ConfigResource {
-    pub(super) fn read(body: &mut Reader) -> Result<Self, Malformed> {
+    pub(super) fn read(body: &mut Reader) -> Result<Self, DecodeError> {
         Ok(Self {
             kind: body.i8()?,
             name: body.string()?,
         })
     }
 
-    /// In an answer it is named as it was asked for.
+    /// Writes the resource to a response exactly as the client sent it.
     pub(super) fn write(&self, reply: &mut Writer) {
         reply.i8(self.kind);
         reply.string(&self.name);
@@ -49,57 +49,57 @@ impl ConfigResource {
         self.kind == GROUP && !self.name.is_empty()
     }
 
-    /// Resolves the resource of a request that changes settings. Unlike [`ConfigResource::owner`], this
+    /// Resolves the resource of a request that changes settings. Unlike [`ConfigResource::resolve`], this
     /// rejects the empty topic name as an invalid request, as Kafka does.
-    pub(super) async fn owner_to_alter(&self, context: &Context) -> Result<Owner, Refused> {
+    pub(super) async fn owner_to_alter(&self, context: &Context) -> Result<ResolvedResource, ResponseError> {
         if self.kind == TOPIC && self.name.is_empty() {
             let message = "the topic name is empty; defaults for all topics are broker settings";
-            return Err(Refused::new(KafkaError::InvalidRequest, message));
+            return Err(ResponseError::new(KafkaError::InvalidRequest, message));
         }
-        self.owner(context).await
+        self.resolve(context).await
     }
 
-    pub(super) async fn owner(&self, context: &Context) -> Result<Owner, Refused> {
+    pub(super) async fn resolve(&self, context: &Context) -> Result<ResolvedResource, ResponseError> {
         let name = &self.name;
         match self.kind {
             TOPIC => {
                 let topic = TopicName::new(name).map_err(|cause| {
-                    Refused::new(KafkaError::InvalidTopicException, cause.to_string())
+                    ResponseError::new(KafkaError::InvalidTopicException, cause.to_string())
                 })?;
-                if is_topic(&context.service, &topic).await {
-                    return Ok(Owner::Topic(topic));
+                if topic_exists(&context.service, &topic).await {
+                    return Ok(ResolvedResource::Topic(topic));
                 }
                 let message = format!("there is no topic '{name}'");
-                Err(Refused::new(KafkaError::UnknownTopicOrPartition, message))
+                Err(ResponseError::new(KafkaError::UnknownTopicOrPartition, message))
             }
-            BROKER if name.is_empty() => Ok(Owner::AllBrokers),
+            BROKER if name.is_empty() => Ok(ResolvedResource::AllBrokers),
             BROKER => {
                 let image = context.service.image();
                 let id = name.parse().map(BrokerId).ok();
-                let known = id.filter(|id| image.brokers.get(*id).is_some());
+                let registered = id.filter(|id| image.brokers.get(*id).is_some());
                 let message = format!("there is no broker '{name}'");
-                let known = known.ok_or_else(|| Refused::new(KafkaError::InvalidRequest, message));
-                known.map(Owner::Broker)
+                let registered = registered.ok_or_else(|| ResponseError::new(KafkaError::InvalidRequest, message));
+                registered.map(ResolvedResource::Broker)
             }
             kind => {
                 let message = format!(
                     "resource type {kind} is not supported: settings can be set on topics (2) and \
                      brokers (4)"
                 );
-                Err(Refused::new(KafkaError::InvalidRequest, message))
+                Err(ResponseError::new(KafkaError::InvalidRequest, message))
             }
         }
     }
 }
 
-impl Owner {
-    /// Changes settings, all or none; the others stay.
+impl ResolvedResource {
+    /// Applies the changes atomically and leaves other settings unchanged.
     pub(super) async fn alter(
         self,
         context: &Context,
         configs: Vec<ConfigEntry>,
         validate_only: bool,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), ResponseError> {
         let broker_id = match self {
             Self::Topic(name) => {
                 let request = AlterTopicConfigsRequest {
@@ -117,7 +117,7 @@ impl Owner {
             validate_only,
         };
         let altered = alter_broker_configs(&context.service, &request).await;
-        altered.map_err(Refused::from).map_err(|mut rejection| {
+        altered.map_err(ResponseError::from).map_err(|mut rejection| {
             if rejection.error == KafkaError::InvalidConfig
                 && request.configs.iter().any(is_invalid_request)
             {
@@ -133,32 +133,32 @@ impl Owner {
 fn is_invalid_request(entry: &ConfigEntry) -> bool {
     let (name, value) = (entry.name.as_str(), entry.value.as_deref());
     match broker_setting(name) {
-        Some(setting) => value.is_some_and(|value| setting.values.kept_form(value).is_err()),
-        None => AT_START.contains(&name) || OF_CONTROLLERS.contains(&name),
+        Some(setting) => value.is_some_and(|value| setting.values.normalise(value).is_err()),
+        None => STATIC_BROKER_SETTINGS.contains(&name) || CONTROLLER_SETTINGS.contains(&name),
     }
 }
 
 /// Rejects a null value. `names` are the settings that need a value and have none.
 pub(super) fn check_no_null<'a>(
     mut names: impl Iterator<Item = &'a String>,
-) -> Result<(), Refused> {
+) -> Result<(), ResponseError> {
     names.next().map_or(Ok(()), |name| {
         let message = format!("'{name:.64}' has a null value");
-        Err(Refused::new(KafkaError::InvalidRequest, message))
+        Err(ResponseError::new(KafkaError::InvalidRequest, message))
     })
 }
 
-/// The answer to both ways of changing settings.
-pub(super) fn write_altered(
+/// Writes the response to `AlterConfigs` or `IncrementalAlterConfigs`.
+pub(super) fn write_alter_response(
     reply: &mut Writer,
     resources: &[ConfigResource],
-    altered: &[Result<(), Refused>],
+    altered: &[Result<(), ResponseError>],
 ) {
     reply.i32(0);
     reply.array(
         resources.iter().zip(altered),
         |reply, (resource, altered)| {
-            let (code, message) = told(altered);
+            let (code, message) = error_code_and_message(altered);
             reply.i16(code);
             reply.nullable_string(message);
             resource.write(reply);
@@ -168,32 +168,33 @@ pub(super) fn write_altered(
     reply.tags();
 }
 
-/// Those that a request names more than once.
-pub(super) fn repeated(resources: &[ConfigResource]) -> BTreeSet<&ConfigResource> {
+/// Returns the resources that appear more than once.
+pub(super) fn find_duplicates(resources: &[ConfigResource]) -> BTreeSet<&ConfigResource> {
     let mut seen = BTreeSet::new();
-    let again = resources.iter().filter(|one| !seen.insert(*one));
-    again.collect()
+    let duplicates = resources.iter().filter(|resource| !seen.insert(*resource));
+    duplicates.collect()
 }
 
-/// Nobody may be changed twice by one request: which change would hold?
-pub(super) fn check_once(
-    repeated: &BTreeSet<&ConfigResource>,
-    one: &ConfigResource,
-) -> Result<(), Refused> {
-    if repeated.contains(one) {
-        let message = format!("the request names '{}' twice", one.name);
-        return Err(Refused::new(KafkaError::InvalidRequest, message));
+/// Rejects a resource that appears more than once in a request, because the result would be
+/// ambiguous.
+pub(super) fn check_unique_resource(
+    duplicates: &BTreeSet<&ConfigResource>,
+    resource: &ConfigResource,
+) -> Result<(), ResponseError> {
+    if duplicates.contains(resource) {
+        let message = format!("the request names '{}' twice", resource.name);
+        return Err(ResponseError::new(KafkaError::InvalidRequest, message));
     }
     Ok(())
 }
 
-/// The same of a setting.
-pub(super) fn check_names<'a>(names: impl Iterator<Item = &'a str>) -> Result<(), Refused> {
+/// Rejects a list that contains the same setting more than once.
+pub(super) fn check_unique_names<'a>(names: impl Iterator<Item = &'a str>) -> Result<(), ResponseError> {
     let mut seen = BTreeSet::new();
     for name in names {
         if !seen.insert(name) {
             let message = format!("the request changes '{name}' twice");
-            return Err(Refused::new(KafkaError::InvalidRequest, message));
+            return Err(ResponseError::new(KafkaError::InvalidRequest, message));
         }
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! `CreatePartitions` (37): topics grow, each by itself.
+//! `CreatePartitions` (37): adds partitions to topics. Each topic succeeds or fails independently.
 
 use std::collections::HashMap;
 
@@ -7,10 +7,10 @@ use trimaran_api::controller::AddPartitionsRequest;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{KafkaError, TopicName};
 
-use super::partitions::brokers;
+use super::partitions::parse_broker_ids;
 use crate::http::add_partitions;
 use crate::kafka::metadata::find_by_name;
-use crate::kafka::{Answer, Context, Malformed, Reader, Refused, Request, Writer, told};
+use crate::kafka::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
 
 /// The most partitions that one request may add, over all of its topics. Kafka has the same limit.
 const NEW_PARTITIONS_MAX: usize = 10_000;
@@ -32,7 +32,7 @@ impl TopicExpansion {
     }
 }
 
-fn read(body: &mut Reader, _version: i16) -> Result<(Vec<TopicExpansion>, bool), Malformed> {
+fn read_topic(body: &mut Reader, _version: i16) -> Result<(Vec<TopicExpansion>, bool), DecodeError> {
     let topics = body.structs(|body| {
         Ok(TopicExpansion {
             topic: body.string()?,
@@ -44,8 +44,8 @@ fn read(body: &mut Reader, _version: i16) -> Result<(Vec<TopicExpansion>, bool),
     Ok((topics, body.bool()?))
 }
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    let (topics, validate_only) = request.read(read)?;
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+    let (topics, validate_only) = request.read(read_topic)?;
     let mut occurrences: HashMap<&str, usize> = HashMap::new();
     let mut distinct = Vec::new();
     for expansion in &topics {
@@ -64,11 +64,11 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
             let message = format!(
                 "the request adds {total} partitions, and the limit is {NEW_PARTITIONS_MAX}; split it"
             );
-            return Err(Refused::new(KafkaError::PolicyViolation, message));
+            return Err(ResponseError::new(KafkaError::PolicyViolation, message));
         }
         if is_duplicate(expansion) {
             let message = "the request names this topic more than once";
-            return Err(Refused::new(KafkaError::InvalidRequest, message));
+            return Err(ResponseError::new(KafkaError::InvalidRequest, message));
         }
         expand(context, expansion, validate_only).await
     });
@@ -77,7 +77,7 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     reply.structs(
         distinct.iter().zip(&results),
         |reply, (expansion, result)| {
-            let (code, message) = told(result);
+            let (code, message) = error_code_and_message(result);
             reply.string(&expansion.topic);
             reply.i16(code);
             reply.nullable_string(message);
@@ -91,13 +91,13 @@ async fn expand(
     context: &Context,
     expansion: &TopicExpansion,
     validate_only: bool,
-) -> Result<(), Refused> {
+) -> Result<(), ResponseError> {
     let name = TopicName::new(&expansion.topic).map_err(|_| {
         let message = format!("there is no topic '{}'", expansion.topic);
-        Refused::new(KafkaError::UnknownTopicOrPartition, message)
+        ResponseError::new(KafkaError::UnknownTopicOrPartition, message)
     })?;
     let assignments = expansion.assignments.as_ref().map(|assignments| {
-        let replicas = assignments.iter().map(|replicas| brokers(replicas));
+        let replicas = assignments.iter().map(|replicas| parse_broker_ids(replicas));
         replicas.collect::<Result<_, _>>()
     });
     let assignments = match assignments.transpose() {

@@ -1,4 +1,5 @@
-//! `DeleteRecords` (21): the oldest records of partitions go (KIP-107).
+//! `DeleteRecords` (21): deletes the oldest records of partitions by advancing the log start offset
+//! (KIP-107).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,9 +8,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use trimaran_types::{KafkaError, Offset};
 
-use super::partitions::find;
-use crate::coordination::kept_in;
-use crate::kafka::{Answer, Context, Malformed, Reader, Request, Writer, code, for_kafka_clients};
+use super::partitions::resolve_partition;
+use crate::coordination::internal_topic_kind;
+use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, Writer, error_code, to_kafka_error};
 
 /// The offset that stands for the high watermark.
 const HIGH_WATERMARK: i64 = -1;
@@ -17,7 +18,7 @@ const HIGH_WATERMARK: i64 = -1;
 /// The first offset to keep, by topic and partition. If a request repeats a partition, its last offset counts.
 type Deletions = BTreeMap<String, BTreeMap<i32, i64>>;
 
-fn read(body: &mut Reader, _version: i16) -> Result<(Deletions, Duration), Malformed> {
+fn read(body: &mut Reader, _version: i16) -> Result<(Deletions, Duration), DecodeError> {
     let partition = |body: &mut Reader| Ok((body.i32()?, body.i64()?));
     let topics = body.structs(|body| Ok((body.string()?, body.structs(partition)?)))?;
     let mut deletions = Deletions::new();
@@ -28,7 +29,7 @@ fn read(body: &mut Reader, _version: i16) -> Result<(Deletions, Duration), Malfo
     Ok((deletions, timeout))
 }
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let (deletions, timeout) = request.read(read)?;
     let timeout = timeout.min(context.service.request_timeout());
     let mut pending = Vec::new();
@@ -47,7 +48,7 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
                 .unwrap_or(Err(KafkaError::UnknownServerError));
             reply.i32(*partition);
             reply.i64(result.map_or(-1, |log_start| log_start.0));
-            reply.i16(code(&result));
+            reply.i16(error_code(&result));
         });
     });
     reply.tags();
@@ -63,20 +64,20 @@ async fn delete_before(
     timeout: Duration,
 ) -> Result<Offset, KafkaError> {
     let image = context.service.image();
-    let id = find(&image, topic, partition).map_err(|it| it.error)?.id();
-    if kept_in(topic).is_some() {
+    let id = resolve_partition(&image, topic, partition).map_err(|it| it.error)?.id();
+    if internal_topic_kind(topic).is_some() {
         return Err(KafkaError::InvalidTopicException);
     }
     let local = context.service.router().local();
     let before = match before {
         HIGH_WATERMARK => {
             let offsets = local.offsets(id, None).await;
-            offsets.map_err(|it| for_kafka_clients(&it))?.high_watermark
+            offsets.map_err(|it| to_kafka_error(&it))?.high_watermark
         }
         // The partition rejects this offset as out of range, after it has checked its role and cleanup policy.
         ..0 => Offset(i64::MAX),
         before => Offset(before),
     };
     let deleted = Arc::clone(local).delete_records(id, before, timeout).await;
-    deleted.map_err(|error| for_kafka_clients(&error))
+    deleted.map_err(|error| to_kafka_error(&error))
 }

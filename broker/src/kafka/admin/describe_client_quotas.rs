@@ -2,7 +2,7 @@
 
 use trimaran_types::KafkaError;
 
-use crate::kafka::{Answer, Context, Malformed, Reader, Refused, Request, Writer, told};
+use crate::kafka::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
 
 /// The match type that requires a name. Types 1 (the default entity) and 2 (any named entity) forbid one.
 const MATCH_EXACT: i8 = 0;
@@ -14,7 +14,7 @@ struct Component {
     has_name: bool,
 }
 
-fn read(body: &mut Reader, _version: i16) -> Result<Vec<Component>, Malformed> {
+fn read(body: &mut Reader, _version: i16) -> Result<Vec<Component>, DecodeError> {
     let components = body.structs(|body| {
         Ok(Component {
             entity_type: body.string()?,
@@ -26,22 +26,22 @@ fn read(body: &mut Reader, _version: i16) -> Result<Vec<Component>, Malformed> {
     Ok(components)
 }
 
-pub(crate) async fn answer(_: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(_: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let result = validate(&request.read(read)?);
-    let (code, message) = told(&result);
+    let (code, message) = error_code_and_message(&result);
     reply.i32(0);
     reply.i16(code);
     reply.nullable_string(message);
     match result {
         Ok(()) => reply.array::<()>([], |_, ()| {}),
-        Err(_) => reply.no_array(),
+        Err(_) => reply.null_array(),
     }
     reply.tags();
     Ok(())
 }
 
-fn validate(components: &[Component]) -> Result<(), Refused> {
-    let invalid = |message: &str| Err(Refused::new(KafkaError::InvalidRequest, message));
+fn validate(components: &[Component]) -> Result<(), ResponseError> {
+    let invalid = |message: &str| Err(ResponseError::new(KafkaError::InvalidRequest, message));
     let mut seen = Vec::new();
     for component in components {
         let entity_type = component.entity_type.as_str();
@@ -50,7 +50,7 @@ fn validate(components: &[Component]) -> Result<(), Refused> {
         }
         if !["user", "client-id", "ip"].contains(&entity_type) {
             let message = "the entity type must be user, client-id or ip";
-            return Err(Refused::new(KafkaError::UnsupportedVersion, message));
+            return Err(ResponseError::new(KafkaError::UnsupportedVersion, message));
         }
         if !(0..=2).contains(&component.match_type) {
             return invalid("the match type must be 0 (exact), 1 (default) or 2 (any name)");

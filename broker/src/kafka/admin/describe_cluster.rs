@@ -1,9 +1,9 @@
-//! `DescribeCluster` (60): the brokers, and how the cluster is called.
+//! `DescribeCluster` (60): returns the cluster id and the brokers.
 
 use trimaran_types::KafkaError;
 
-use crate::kafka::metadata::{CLUSTER_OPERATIONS, address_of, number, operations_if};
-use crate::kafka::{Answer, Context, Malformed, Reader, Refused, Request, Writer, told};
+use crate::kafka::metadata::{CLUSTER_OPERATIONS, registered_address, wire_broker_id, operations_if};
+use crate::kafka::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
 
 /// Kafka's `EndpointType` codes.
 const BROKERS: i8 = 1;
@@ -15,7 +15,7 @@ struct DescribeClusterRequest {
     include_fenced: bool,
 }
 
-fn read(body: &mut Reader, version: i16) -> Result<DescribeClusterRequest, Malformed> {
+fn read_request(body: &mut Reader, version: i16) -> Result<DescribeClusterRequest, DecodeError> {
     Ok(DescribeClusterRequest {
         include_operations: body.bool()?,
         endpoint_type: if version >= 1 { body.i8()? } else { BROKERS },
@@ -23,17 +23,17 @@ fn read(body: &mut Reader, version: i16) -> Result<DescribeClusterRequest, Malfo
     })
 }
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let version = request.version;
-    let request = request.read(read)?;
+    let request = request.read(read_request)?;
     let result = check_endpoint_type(request.endpoint_type);
     let image = context.service.image();
     let brokers = image.brokers.iter();
     let brokers = brokers.filter(|it| result.is_ok() && (request.include_fenced || !it.fenced));
     let brokers: Vec<_> = brokers
-        .filter_map(|it| Some((it, address_of(it)?)))
+        .filter_map(|it| Some((it, registered_address(it)?)))
         .collect();
-    let (code, message) = told(&result);
+    let (code, message) = error_code_and_message(&result);
     reply.i32(0);
     reply.i16(code);
     reply.nullable_string(message);
@@ -47,9 +47,9 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     // Every broker forwards requests to the controllers, so this one names itself if it is listed.
     let own_id = context.service.broker_id();
     let is_listed = brokers.iter().any(|(it, _)| it.broker_id == own_id);
-    reply.i32(if is_listed { number(own_id) } else { -1 });
+    reply.i32(if is_listed { wire_broker_id(own_id) } else { -1 });
     reply.structs(brokers, |reply, (broker, (host, port))| {
-        reply.i32(number(broker.broker_id));
+        reply.i32(wire_broker_id(broker.broker_id));
         reply.string(host);
         reply.i32(port.into());
         reply.nullable_string(broker.rack.as_deref());
@@ -63,14 +63,14 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-fn check_endpoint_type(endpoint_type: i8) -> Result<(), Refused> {
+fn check_endpoint_type(endpoint_type: i8) -> Result<(), ResponseError> {
     match endpoint_type {
         BROKERS => Ok(()),
-        CONTROLLERS => Err(Refused::new(
+        CONTROLLERS => Err(ResponseError::new(
             KafkaError::MismatchedEndpointType,
             "this is a broker, and controllers do not serve the Kafka protocol; use bootstrap.servers",
         )),
-        _ => Err(Refused::new(
+        _ => Err(ResponseError::new(
             KafkaError::UnsupportedEndpointType,
             format!("unknown endpoint type {endpoint_type}; use 1 for brokers"),
         )),

@@ -7,10 +7,10 @@ use futures_util::future::join_all;
 use trimaran_api::rest::{ConfigSource, SettingData};
 use trimaran_metadata::settings::{ValueType, about, broker_setting, value_type};
 
-use super::config_resource::{ConfigResource, Owner};
+use super::config_resource::{ConfigResource, ResolvedResource};
 use crate::http::setting_values::{TopicInheritance, UNLIMITED};
 use crate::http::{Service, file_settings, setting_values};
-use crate::kafka::{Answer, Context, Malformed, Reader, Refused, Request, Writer, told};
+use crate::kafka::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
 
 /// The settings that a group inherits from the broker, where they have the prefix `group.`.
 const GROUP_SETTINGS: [&str; 2] = [
@@ -18,65 +18,65 @@ const GROUP_SETTINGS: [&str; 2] = [
     "consumer.session.timeout.ms",
 ];
 
-struct Question {
+struct DescribeConfigsRequest {
     resources: Vec<(ConfigResource, Vec<String>)>,
-    details: Details,
+    include: IncludeOptions,
 }
 
-/// What is told of a setting beside its value.
+/// The optional fields to include with each setting.
 #[derive(Clone, Copy)]
-struct Details {
+struct IncludeOptions {
     synonyms: bool,
     documentation: bool,
 }
 
-fn read(body: &mut Reader, version: i16) -> Result<Question, Malformed> {
+fn read_request(body: &mut Reader, version: i16) -> Result<DescribeConfigsRequest, DecodeError> {
     let resources = body.structs(|body| {
         let resource = ConfigResource::read(body)?;
         let names = body.nullable_array(Reader::string)?;
-        // No name is every name, as in Kafka.
+        // As in Kafka, an empty list selects all settings.
         Ok((resource, names.unwrap_or_default()))
     })?;
-    let details = Details {
+    let include = IncludeOptions {
         synonyms: body.bool()?,
         documentation: version >= 3 && body.bool()?,
     };
-    Ok(Question { resources, details })
+    Ok(DescribeConfigsRequest { resources, include })
 }
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let version = request.version;
-    let Question { resources, details } = request.read(read)?;
-    let found = resources.iter().map(|(resource, names)| async {
+    let DescribeConfigsRequest { resources, include } = request.read(read_request)?;
+    let results = resources.iter().map(|(resource, names)| async {
         let mut settings = if resource.is_group() {
             group_settings(&context.service)
         } else {
-            settings(&context.service, resource.owner(context).await?).await
+            settings(&context.service, resource.resolve(context).await?).await
         };
         settings.retain(|setting| names.is_empty() || names.contains(&setting.name));
-        Ok::<_, Refused>(settings)
+        Ok::<_, ResponseError>(settings)
     });
-    let found = join_all(found).await;
+    let results = join_all(results).await;
     reply.i32(0);
-    reply.structs(resources.iter().zip(&found), |reply, it| {
-        let ((resource, _), found) = it;
-        let (code, message) = told(found);
+    reply.structs(resources.iter().zip(&results), |reply, it| {
+        let ((resource, _), result) = it;
+        let (code, message) = error_code_and_message(result);
         reply.i16(code);
         reply.nullable_string(message);
         resource.write(reply);
-        let settings = found.as_deref().unwrap_or_default();
+        let settings = result.as_deref().unwrap_or_default();
         reply.structs(settings, |reply, setting| {
-            write(reply, version, setting, details);
+            write_setting(reply, version, setting, include);
         });
     });
     reply.tags();
     Ok(())
 }
 
-async fn settings(service: &Service, owner: Owner) -> Vec<SettingData> {
+async fn settings(service: &Service, resource: ResolvedResource) -> Vec<SettingData> {
     let image = service.image();
-    match owner {
-        Owner::Topic(name) => {
+    match resource {
+        ResolvedResource::Topic(name) => {
             // As in Kafka, the values are those of the responding broker's replicas.
             let inheritance = TopicInheritance {
                 image: &image,
@@ -94,14 +94,14 @@ async fn settings(service: &Service, owner: Owner) -> Vec<SettingData> {
             }
             settings
         }
-        Owner::AllBrokers => setting_values::of_cluster(&image),
-        Owner::Broker(id) => {
+        ResolvedResource::AllBrokers => setting_values::describe_cluster(&image),
+        ResolvedResource::Broker(id) => {
             let file = match image.brokers.get(id) {
                 Some(broker) => file_settings(service, broker).await,
                 None => BTreeMap::new(),
             };
             let mut settings =
-                setting_values::of_broker(&image, id, &file, service.default_settings());
+                setting_values::describe_broker(&image, id, &file, service.default_settings());
             for setting in &mut settings {
                 setting.synonyms.retain(|synonym| synonym.value.is_some());
             }
@@ -114,7 +114,7 @@ async fn settings(service: &Service, owner: Owner) -> Vec<SettingData> {
 fn group_settings(service: &Service) -> Vec<SettingData> {
     let (file, defaults) = (service.file_settings(), service.default_settings());
     let of_broker =
-        setting_values::of_broker(&service.image(), service.broker_id(), file, defaults);
+        setting_values::describe_broker(&service.image(), service.broker_id(), file, defaults);
     let inherited = of_broker.into_iter().filter_map(|setting| {
         let name = setting.name.strip_prefix("group.")?.to_owned();
         let is_inherited = GROUP_SETTINGS.contains(&name.as_str());
@@ -128,14 +128,14 @@ pub(in crate::kafka) fn topic_value(setting: &SettingData) -> &str {
     setting.value.as_deref().unwrap_or(UNLIMITED)
 }
 
-fn write(reply: &mut Writer, version: i16, setting: &SettingData, details: Details) {
+fn write_setting(reply: &mut Writer, version: i16, setting: &SettingData, include: IncludeOptions) {
     reply.string(&setting.name);
     reply.nullable_string(setting.value.as_deref());
     reply.bool(setting.is_read_only);
     reply.i8(source_id(setting.source));
     reply.bool(setting.is_sensitive);
     let synonyms = &setting.synonyms[..];
-    let synonyms = if details.synonyms { synonyms } else { &[] };
+    let synonyms = if include.synonyms { synonyms } else { &[] };
     reply.structs(synonyms, |reply, synonym| {
         reply.string(&synonym.name);
         reply.nullable_string(synonym.value.as_deref());
@@ -143,8 +143,8 @@ fn write(reply: &mut Writer, version: i16, setting: &SettingData, details: Detai
     });
     if version >= 3 {
         reply.i8(type_id(value_type(&setting.name)));
-        let about = about::of(&setting.name).filter(|_| details.documentation);
-        reply.nullable_string(about);
+        let documentation = about::description(&setting.name).filter(|_| include.documentation);
+        reply.nullable_string(documentation);
     }
 }
 

@@ -1,4 +1,5 @@
-//! `DescribeLogDirs` (35): the log directories of this broker, and how large each replica is (KIP-113).
+//! `DescribeLogDirs` (35): returns this broker's log directories and the size of each replica
+//! (KIP-113).
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -6,18 +7,18 @@ use trimaran_data_plane::replicas::{LogDirContent, ReplicaInDir};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::KafkaError;
 
-use super::partitions::OfTopics;
-use crate::kafka::topics::index_number;
-use crate::kafka::{Answer, Context, Reader, Request, Writer};
+use super::partitions::PerTopic;
+use crate::kafka::topics::wire_partition_index;
+use crate::kafka::{HandlerResult, Context, Reader, Request, Writer};
 
-/// Partitions as clients name them.
-type Partitions<'a> = HashSet<(&'a str, i32)>;
+/// A set of partitions, identified by topic name and partition index.
+type PartitionSet<'a> = HashSet<(&'a str, i32)>;
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let (version, body) = (request.version, &mut request.body);
-    let wanted = body.nullable_structs(|body| Ok((body.string()?, body.array(Reader::i32)?)))?;
+    let requested = body.nullable_structs(|body| Ok((body.string()?, body.array(Reader::i32)?)))?;
     body.tags()?;
-    let wanted = wanted.as_ref().map(partitions);
+    let requested = requested.as_ref().map(partition_set);
     let image = context.service.image();
     let dirs = context.service.router().local().log_dirs();
     reply.i32(0);
@@ -25,43 +26,44 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
         reply.i16(0);
     }
     reply.structs(&dirs, |reply, dir| {
-        write(reply, version, dir, &by_topic(&image, dir, wanted.as_ref()));
+        write_log_dir(reply, version, dir, &replicas_by_topic(&image, dir, requested.as_ref()));
     });
     reply.tags();
     Ok(())
 }
 
-/// Each by itself, to be looked up: brokers have thousands, and clients may name them all.
-fn partitions(topics: &OfTopics<i32>) -> Partitions<'_> {
-    let mut partitions = Partitions::new();
+/// Builds a set for fast lookups, because a request can list thousands of partitions.
+fn partition_set(topics: &PerTopic<i32>) -> PartitionSet<'_> {
+    let mut partitions = PartitionSet::new();
     for (topic, numbers) in topics {
         partitions.extend(numbers.iter().map(|number| (topic.as_str(), *number)));
     }
     partitions
 }
 
-/// The replicas in a directory, as clients name them; only those that are wanted, if that is said.
-fn by_topic<'a>(
+/// Groups the replicas in a directory by topic name. If `requested` is set, includes only those
+/// partitions.
+fn replicas_by_topic<'a>(
     image: &'a MetadataImage,
     dir: &'a LogDirContent,
-    wanted: Option<&Partitions<'_>>,
+    requested: Option<&PartitionSet<'_>>,
 ) -> BTreeMap<&'a str, Vec<&'a ReplicaInDir>> {
-    let is_wanted = |name: &str, replica: &ReplicaInDir| {
-        let number = index_number(replica.partition.partition);
-        wanted.is_none_or(|wanted| wanted.contains(&(name, number)))
+    let is_requested = |name: &str, replica: &ReplicaInDir| {
+        let number = wire_partition_index(replica.partition.partition);
+        requested.is_none_or(|requested| requested.contains(&(name, number)))
     };
     let mut topics: BTreeMap<&str, Vec<&ReplicaInDir>> = BTreeMap::new();
     for replica in dir.replicas.iter().filter(|_| !dir.has_failed) {
         let topic = image.topics.get(replica.partition.topic_id);
         let name = topic.map(|topic| topic.name.as_str());
-        if let Some(name) = name.filter(|name| is_wanted(name, replica)) {
+        if let Some(name) = name.filter(|name| is_requested(name, replica)) {
             topics.entry(name).or_default().push(replica);
         }
     }
     topics
 }
 
-fn write(
+fn write_log_dir(
     reply: &mut Writer,
     version: i16,
     dir: &LogDirContent,
@@ -75,10 +77,10 @@ fn write(
     reply.structs(topics, |reply, (name, replicas)| {
         reply.string(name);
         reply.structs(replicas, |reply, replica| {
-            reply.i32(index_number(replica.partition.partition));
+            reply.i32(wire_partition_index(replica.partition.partition));
             reply.i64(size(replica.bytes));
             reply.i64(size(replica.lag));
-            // None is on its way to another directory.
+            // `is_future_key`: no replica is being moved between directories.
             reply.bool(false);
         });
     });

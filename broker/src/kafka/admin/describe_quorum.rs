@@ -1,21 +1,22 @@
-//! `DescribeQuorum` (55): the controllers, and how far each and each broker is with the metadata (KIP-595).
+//! `DescribeQuorum` (55): returns the metadata log position of each controller and broker
+//! (KIP-595).
 
 use trimaran_api::controller::{BrokerStatus, QuorumStatus, VoterStatus};
 use trimaran_metadata::ImagePosition;
 use trimaran_types::KafkaError;
 use uuid::Uuid;
 
-use super::partitions::OfTopics;
+use super::partitions::PerTopic;
 use crate::http::{broker_statuses, quorum_status};
-use crate::kafka::metadata::number;
-use crate::kafka::{Answer, Context, Reader, Refused, Request, Writer, told};
+use crate::kafka::metadata::wire_broker_id;
+use crate::kafka::{HandlerResult, Context, Reader, ResponseError, Request, Writer, error_code_and_message};
 use crate::wall_clock;
 
-/// What Kafka calls the log of the metadata. It has one partition.
+/// Kafka's topic name for the metadata log, which has one partition.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 
-/// Somebody who has a copy of the metadata log, as far as it goes.
-struct Copy {
+/// The replication progress of a voter or observer of the metadata log.
+struct ReplicaState {
     id: i32,
     directory_id: Uuid,
     log_end: i64,
@@ -23,14 +24,14 @@ struct Copy {
     last_caught_up: i64,
 }
 
-/// The log and its copies.
+/// The state of the quorum. Controllers are voters, and brokers are observers.
 struct Quorum {
     status: QuorumStatus,
-    voters: Vec<Copy>,
-    observers: Vec<Copy>,
+    voters: Vec<ReplicaState>,
+    observers: Vec<ReplicaState>,
 }
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let (version, body) = (request.version, &mut request.body);
     let topics = body.structs(|body| Ok((body.string()?, body.structs(Reader::i32)?)))?;
     body.tags()?;
@@ -38,11 +39,11 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     let is_valid =
         matches!(&topics[..], [(topic, indexes)] if topic == METADATA_TOPIC && indexes == &[0]);
     let quorum = if is_valid {
-        quorum(context).await.map(Some)
+        load_quorum(context).await.map(Some)
     } else {
         Ok(None)
     };
-    let (code, message) = told(&quorum);
+    let (code, message) = error_code_and_message(&quorum);
     reply.i16(code);
     if version >= 2 {
         reply.nullable_string(message);
@@ -58,7 +59,7 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-async fn quorum(context: &Context) -> Result<Quorum, Refused> {
+async fn load_quorum(context: &Context) -> Result<Quorum, ResponseError> {
     let status = quorum_status(&context.service).await?;
     let brokers = broker_statuses(&context.service).await?.brokers;
     let position = context.service.image().position;
@@ -73,10 +74,10 @@ async fn quorum(context: &Context) -> Result<Quorum, Refused> {
     })
 }
 
-fn voter(voter: &VoterStatus, now: i64) -> Copy {
-    // The leader has contact with itself.
-    let last_contact = at(voter.last_contact_ms.unwrap_or(0), now);
-    Copy {
+fn voter(voter: &VoterStatus, now: i64) -> ReplicaState {
+    // The leader reports no last contact for itself, so use the current time.
+    let last_contact = timestamp_before(voter.last_contact_ms.unwrap_or(0), now);
+    ReplicaState {
         id: i32::try_from(voter.controller_id.0).unwrap_or(i32::MAX),
         directory_id: voter.directory_id.as_uuid(),
         log_end: voter.log_end.map_or(-1, index),
@@ -88,23 +89,23 @@ fn voter(voter: &VoterStatus, now: i64) -> Copy {
     }
 }
 
-/// A broker tells how many records it has applied, and the log is counted in entries: what it lacks is
-/// counted from where this broker is.
-fn observer(broker: &BrokerStatus, here: ImagePosition, now: i64) -> Copy {
-    let lacks = broker
+/// Estimates a broker's position in the metadata log. Brokers report record offsets, but the quorum
+/// counts raft entries, so this subtracts the broker's lag in records from the local entry index.
+fn observer(broker: &BrokerStatus, local_position: ImagePosition, now: i64) -> ReplicaState {
+    let lag = broker
         .metadata_end
-        .map(|end| here.next_offset.0.saturating_sub(end.0));
-    let last_contact = broker.last_contact_ms.map_or(-1, |ago| at(ago, now));
-    Copy {
-        id: number(broker.broker_id),
+        .map(|end| local_position.next_offset.0.saturating_sub(end.0));
+    let last_contact = broker.last_contact_ms.map_or(-1, |ago| timestamp_before(ago, now));
+    ReplicaState {
+        id: wire_broker_id(broker.broker_id),
         directory_id: Uuid::nil(),
-        log_end: lacks.map_or(-1, |lacks| index((here.index + 1).saturating_sub(lacks))),
+        log_end: lag.map_or(-1, |lag| index((local_position.index + 1).saturating_sub(lag))),
         last_contact,
-        last_caught_up: if lacks == Some(0) { last_contact } else { -1 },
+        last_caught_up: if lag == Some(0) { last_contact } else { -1 },
     }
 }
 
-fn at(ago_ms: u64, now: i64) -> i64 {
+fn timestamp_before(ago_ms: u64, now: i64) -> i64 {
     now.saturating_sub(i64::try_from(ago_ms).unwrap_or(now))
 }
 
@@ -112,7 +113,7 @@ fn index(index: u64) -> i64 {
     i64::try_from(index).unwrap_or(i64::MAX)
 }
 
-fn write_topics(reply: &mut Writer, version: i16, topics: &OfTopics<i32>, quorum: Option<&Quorum>) {
+fn write_topics(reply: &mut Writer, version: i16, topics: &PerTopic<i32>, quorum: Option<&Quorum>) {
     reply.structs(topics, |reply, (topic, partitions)| {
         reply.string(topic);
         reply.structs(partitions, |reply, partition| {
@@ -132,25 +133,25 @@ fn write_topics(reply: &mut Writer, version: i16, topics: &OfTopics<i32>, quorum
             reply.i64(status.map_or(0, |status| index(status.high_watermark)));
             let voters = quorum.map_or(&[][..], |quorum| &quorum.voters);
             let observers = quorum.map_or(&[][..], |quorum| &quorum.observers);
-            reply.structs(voters, |reply, copy| write_copy(reply, version, copy));
-            reply.structs(observers, |reply, copy| write_copy(reply, version, copy));
+            reply.structs(voters, |reply, replica| write_replica_state(reply, version, replica));
+            reply.structs(observers, |reply, replica| write_replica_state(reply, version, replica));
         });
     });
 }
 
-fn write_copy(reply: &mut Writer, version: i16, copy: &Copy) {
-    reply.i32(copy.id);
+fn write_replica_state(reply: &mut Writer, version: i16, replica: &ReplicaState) {
+    reply.i32(replica.id);
     if version >= 2 {
-        reply.uuid(copy.directory_id);
+        reply.uuid(replica.directory_id);
     }
-    reply.i64(copy.log_end);
+    reply.i64(replica.log_end);
     if version >= 1 {
-        reply.i64(copy.last_contact);
-        reply.i64(copy.last_caught_up);
+        reply.i64(replica.last_contact);
+        reply.i64(replica.last_caught_up);
     }
 }
 
-/// Where the controllers listen. They speak HTTP; Kafka's tools show the address.
+/// Writes the controllers' addresses. They serve HTTP, so Kafka's tools can only display them.
 fn write_nodes(reply: &mut Writer, voters: &[VoterStatus]) {
     reply.structs(voters, |reply, voter| {
         let (host, port) = voter

@@ -1,5 +1,5 @@
-//! `DescribeTopicPartitions` (75): the partitions of topics, a page at a time, with the replicas that may
-//! lead though they are not in sync (KIP-966).
+//! `DescribeTopicPartitions` (75): returns partitions one page at a time, including their eligible
+//! leader replicas (KIP-966).
 
 use std::collections::BTreeSet;
 
@@ -8,17 +8,17 @@ use trimaran_types::{KafkaError, PartitionIndex};
 use uuid::Uuid;
 
 use super::partitions::write_brokers;
-use crate::coordination::kept_in;
+use crate::coordination::internal_topic_kind;
 use crate::kafka::metadata::{
-    TOPIC_OPERATIONS, find_by_name, is_reachable, number, offline_replicas, operations_if,
+    TOPIC_OPERATIONS, find_by_name, is_reachable, wire_broker_id, offline_replicas, operations_if,
 };
-use crate::kafka::topics::index_number;
-use crate::kafka::{Answer, Context, Malformed, Reader, Request, Writer, code};
+use crate::kafka::topics::wire_partition_index;
+use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, Writer, error_code};
 
-/// Most partitions of one answer (`max.request.partition.size.limit`).
+/// The maximum number of partitions in one response (`max.request.partition.size.limit`).
 const PARTITIONS_MAX: usize = 2_000;
 
-/// Where a page begins.
+/// The first partition of a page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Cursor {
     topic: String,
@@ -41,7 +41,7 @@ impl PageRequest {
     }
 }
 
-fn read(body: &mut Reader, _version: i16) -> Result<PageRequest, Malformed> {
+fn read_request(body: &mut Reader, _version: i16) -> Result<PageRequest, DecodeError> {
     let topics = body.structs(Reader::string)?;
     let partitions_max = usize::try_from(body.i32()?).unwrap_or(0);
     // A nullable structure begins with -1 or 1.
@@ -69,8 +69,8 @@ struct TopicPage<'a> {
     partitions: Vec<(PartitionIndex, &'a PartitionState)>,
 }
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    let request = request.read(read)?;
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+    let request = request.read(read_request)?;
     let image = context.service.image();
     let (page, next) = if request.has_valid_cursor() {
         page(&image, &request)
@@ -133,7 +133,7 @@ fn page<'a>(
             partitions,
         });
         if let Some((next, _)) = rest.next() {
-            return (page, cursor_at(index_number(next)));
+            return (page, cursor_at(wire_partition_index(next)));
         }
     }
     (page, None)
@@ -141,10 +141,10 @@ fn page<'a>(
 
 fn write_topic(reply: &mut Writer, image: &MetadataImage, page: &TopicPage<'_>) {
     let is_valid_request = page.topic.err() != Some(KafkaError::InvalidRequest);
-    reply.i16(code(&page.topic));
+    reply.i16(error_code(&page.topic));
     reply.nullable_string(Some(page.name));
     reply.uuid(page.topic.map_or(Uuid::nil(), |it| it.topic_id.as_uuid()));
-    reply.bool(is_valid_request && kept_in(page.name).is_some());
+    reply.bool(is_valid_request && internal_topic_kind(page.name).is_some());
     reply.structs(&page.partitions, |reply, (index, state)| {
         write_partition(reply, image, *index, state);
     });
@@ -160,8 +160,8 @@ fn write_partition(
     let leader = state.leader.filter(|id| is_reachable(image, *id));
     // Unlike in Metadata, a missing leader is not an error here.
     reply.i16(0);
-    reply.i32(index_number(index));
-    reply.i32(leader.map_or(-1, number));
+    reply.i32(wire_partition_index(index));
+    reply.i32(leader.map_or(-1, wire_broker_id));
     reply.i32(state.leader_epoch.0);
     write_brokers(reply, &state.replicas);
     write_brokers(reply, &state.isr);

@@ -1,5 +1,5 @@
-//! `ElectLeaders` (43): the preferred replicas lead again where they can (KIP-183), or partitions without a leader
-//! go on with whoever has most (KIP-460).
+//! `ElectLeaders` (43): runs preferred leader elections (KIP-183), or unclean elections, in which a
+//! partition without a leader elects the replica with the most records (KIP-460).
 
 use std::collections::BTreeSet;
 
@@ -7,21 +7,21 @@ use trimaran_api::controller::{ElectLeadersRequest, ElectionType};
 use trimaran_metadata::{MetadataImage, PartitionState};
 use trimaran_types::{KafkaError, TopicIdPartition};
 
-use super::partitions::{Found, OfTopics, find};
+use super::partitions::{ResolvedPartition, PerTopic, resolve_partition};
 use crate::http::elect_leaders;
-use crate::kafka::topics::index_number;
-use crate::kafka::{Answer, Context, Malformed, Reader, Refused, Request, Writer, told};
+use crate::kafka::topics::wire_partition_index;
+use crate::kafka::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
 
 struct ElectionRequest {
-    /// `None` for one that does not exist.
+    /// `None` if the election type is unknown.
     election: Option<ElectionType>,
-    /// `None` asks for all.
+    /// `None` selects all partitions.
     partitions: Option<Vec<(String, Vec<i32>)>>,
 }
 
-fn read(body: &mut Reader, version: i16) -> Result<ElectionRequest, Malformed> {
+fn read_request(body: &mut Reader, version: i16) -> Result<ElectionRequest, DecodeError> {
     let request = ElectionRequest {
-        // Kafka's numbers (`ElectionType`).
+        // Kafka's `ElectionType` ids.
         election: match if version >= 1 { body.i8()? } else { 0 } {
             0 => Some(ElectionType::Preferred),
             1 => Some(ElectionType::Unclean),
@@ -34,11 +34,11 @@ fn read(body: &mut Reader, version: i16) -> Result<ElectionRequest, Malformed> {
 }
 
 /// The outcome for each partition, in the order of the request.
-type Results = OfTopics<(i32, Result<(), Refused>)>;
+type Results = PerTopic<(i32, Result<(), ResponseError>)>;
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let version = request.version;
-    let request = request.read(read)?;
+    let request = request.read(read_request)?;
     let (error, results) = match elect(context, &request).await {
         Ok(results) => (0, results),
         // Version 0 has no top-level error code, so every partition carries the error too.
@@ -55,7 +55,7 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     reply.structs(results, |reply, (topic, partitions)| {
         reply.string(&topic);
         reply.structs(partitions, |reply, (partition, elected)| {
-            let (code, message) = told(&elected);
+            let (code, message) = error_code_and_message(&elected);
             reply.i32(partition);
             reply.i16(code);
             reply.nullable_string(message);
@@ -65,19 +65,19 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-async fn elect(context: &Context, request: &ElectionRequest) -> Result<Results, Refused> {
+async fn elect(context: &Context, request: &ElectionRequest) -> Result<Results, ResponseError> {
     if request.partitions.as_ref().is_some_and(Vec::is_empty) {
         return Ok(Results::new());
     }
     let Some(election) = request.election else {
-        let message = "elections are preferred (0) or unclean (1)";
-        return Err(Refused::new(KafkaError::InvalidRequest, message));
+        let message = "invalid election type: expected 0 (preferred) or 1 (unclean)";
+        return Err(ResponseError::new(KafkaError::InvalidRequest, message));
     };
     let before = context.service.image();
     let requested = request.partitions.clone();
-    let requested = requested.unwrap_or_else(|| in_need(&before, election));
-    let candidate = |topic: &str, index| check_needed(election, &find(&before, topic, index)?);
-    let candidates = each(&requested).filter_map(|(topic, index)| candidate(topic, index).ok());
+    let requested = requested.unwrap_or_else(|| partitions_needing_election(&before, election));
+    let candidate = |topic: &str, index| check_needed(election, &resolve_partition(&before, topic, index)?);
+    let candidates = flatten_partitions(&requested).filter_map(|(topic, index)| candidate(topic, index).ok());
     let candidates: BTreeSet<TopicIdPartition> = candidates.collect();
     if !candidates.is_empty() {
         let request = ElectLeadersRequest {
@@ -90,13 +90,13 @@ async fn elect(context: &Context, request: &ElectionRequest) -> Result<Results, 
     let after = context.service.image();
     Ok(map_partitions(&requested, |topic, index| {
         candidate(topic, index)?;
-        outcome(election, &find(&after, topic, index)?)
+        check_outcome(election, &resolve_partition(&after, topic, index)?)
     }))
 }
 
 fn map_partitions(
     topics: &[(String, Vec<i32>)],
-    result_of: impl Fn(&str, i32) -> Result<(), Refused>,
+    result_of: impl Fn(&str, i32) -> Result<(), ResponseError>,
 ) -> Results {
     let results = topics.iter().map(|(topic, indexes)| {
         let partitions = indexes.iter().map(|it| (*it, result_of(topic, *it)));
@@ -105,39 +105,39 @@ fn map_partitions(
     results.collect()
 }
 
-/// Whether the leader is there that was asked for.
-fn outcome(election: ElectionType, found: &Found<'_>) -> Result<(), Refused> {
-    let (name, leader) = (found.name(), found.state.leader);
-    let (is_there, error, message) = match election {
+/// Checks that the election produced the requested kind of leader.
+fn check_outcome(election: ElectionType, resolved: &ResolvedPartition<'_>) -> Result<(), ResponseError> {
+    let (name, leader) = (resolved.name(), resolved.state.leader);
+    let (succeeded, error, message) = match election {
         ElectionType::Preferred => (
-            leader == found.state.replicas.first().copied(),
+            leader == resolved.state.replicas.first().copied(),
             KafkaError::PreferredLeaderNotAvailable,
             format!("the preferred replica of {name} is not in sync"),
         ),
         ElectionType::Unclean => (
             leader.is_some(),
             KafkaError::EligibleLeadersNotAvailable,
-            format!("no broker that has {name} is in service"),
+            format!("no broker with a replica of {name} is in service"),
         ),
     };
-    if is_there {
+    if succeeded {
         Ok(())
     } else {
-        Err(Refused::new(error, message))
+        Err(ResponseError::new(error, message))
     }
 }
 
-/// The partition, if an election can change something.
-fn check_needed(election: ElectionType, found: &Found<'_>) -> Result<TopicIdPartition, Refused> {
-    if is_needed(election, found.state) {
-        return Ok(found.id());
+/// Returns the partition's id, or `ELECTION_NOT_NEEDED` if an election would change nothing.
+fn check_needed(election: ElectionType, resolved: &ResolvedPartition<'_>) -> Result<TopicIdPartition, ResponseError> {
+    if is_needed(election, resolved.state) {
+        return Ok(resolved.id());
     }
-    let name = found.name();
+    let name = resolved.name();
     let message = match election {
         ElectionType::Preferred => format!("{name} is led by its preferred replica"),
         ElectionType::Unclean => format!("{name} has a leader"),
     };
-    Err(Refused::new(KafkaError::ElectionNotNeeded, message))
+    Err(ResponseError::new(KafkaError::ElectionNotNeeded, message))
 }
 
 fn is_needed(election: ElectionType, state: &PartitionState) -> bool {
@@ -147,20 +147,20 @@ fn is_needed(election: ElectionType, state: &PartitionState) -> bool {
     }
 }
 
-fn each(topics: &[(String, Vec<i32>)]) -> impl Iterator<Item = (&str, i32)> {
+fn flatten_partitions(topics: &[(String, Vec<i32>)]) -> impl Iterator<Item = (&str, i32)> {
     topics.iter().flat_map(|(topic, partitions)| {
         let partitions = partitions.iter();
         partitions.map(|partition| (topic.as_str(), *partition))
     })
 }
 
-/// The partitions that an election can change.
-fn in_need(image: &MetadataImage, election: ElectionType) -> Vec<(String, Vec<i32>)> {
+/// Returns the partitions whose leader the election could change.
+fn partitions_needing_election(image: &MetadataImage, election: ElectionType) -> Vec<(String, Vec<i32>)> {
     let topics = image.topics.iter().map(|topic| {
-        let found = topic.partitions();
-        let found = found.filter(|(_, state)| is_needed(election, state));
-        let found = found.map(|(index, _)| index_number(index));
-        (topic.name.to_string(), found.collect())
+        let candidates = topic.partitions();
+        let candidates = candidates.filter(|(_, state)| is_needed(election, state));
+        let candidates = candidates.map(|(index, _)| wire_partition_index(index));
+        (topic.name.to_string(), candidates.collect())
     });
     topics.collect()
 }

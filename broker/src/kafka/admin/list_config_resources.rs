@@ -5,20 +5,20 @@ use trimaran_metadata::MetadataImage;
 use trimaran_types::KafkaError;
 
 use super::config_resource::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
-use crate::kafka::{Answer, Context, Reader, Request, Writer};
+use crate::kafka::{HandlerResult, Context, Reader, Request, Writer};
 
 /// The first version that lists more than client metrics.
 const ALL_TYPES_FROM: i16 = 1;
 const KNOWN_TYPES: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let (version, body) = (request.version, &mut request.body);
     let (mut resources, mut error_code) = (Vec::new(), 0);
     if version >= ALL_TYPES_FROM {
         // An empty list selects every type.
         let types = body.array(Reader::i8)?;
         if types.iter().all(|kind| KNOWN_TYPES.contains(kind)) {
-            resources = all(&context.service.image());
+            resources = all_resources(&context.service.image());
             resources.retain(|(kind, _)| types.is_empty() || types.contains(kind));
         } else {
             error_code = KafkaError::UnsupportedVersion.code();
@@ -36,7 +36,7 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-fn all(image: &MetadataImage) -> Vec<(i8, String)> {
+fn all_resources(image: &MetadataImage) -> Vec<(i8, String)> {
     let topics = image.topics.iter().map(|it| (TOPIC, it.name.to_string()));
     let brokers = image.brokers.iter().filter(|broker| !broker.fenced);
     let brokers = brokers.map(|it| (BROKER, it.broker_id.to_string()));

@@ -1,29 +1,29 @@
-//! `ListPartitionReassignments` (46): the replicas that are being moved.
+//! `ListPartitionReassignments` (46): lists the reassignments in progress.
 
 use trimaran_metadata::{MetadataImage, PartitionState};
 use trimaran_types::PartitionIndex;
 
-use super::partitions::{OfTopics, find, write_brokers};
-use crate::kafka::topics::index_number;
-use crate::kafka::{Answer, Context, Reader, Request, Writer};
+use super::partitions::{PerTopic, resolve_partition, write_brokers};
+use crate::kafka::topics::wire_partition_index;
+use crate::kafka::{HandlerResult, Context, Reader, Request, Writer};
 
-type Moves<'a> = Vec<(&'a str, Vec<(PartitionIndex, &'a PartitionState)>)>;
+type Reassignments<'a> = Vec<(&'a str, Vec<(PartitionIndex, &'a PartitionState)>)>;
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let body = &mut request.body;
     let _timeout_ms = body.i32()?;
-    let wanted = body.nullable_structs(|body| Ok((body.string()?, body.array(Reader::i32)?)))?;
+    let requested = body.nullable_structs(|body| Ok((body.string()?, body.array(Reader::i32)?)))?;
     body.tags()?;
     let image = context.service.image();
     reply.i32(0);
     reply.i16(0);
     reply.nullable_string(None);
     reply.array(
-        moves(&image, wanted.as_ref()),
+        active_reassignments(&image, requested.as_ref()),
         |reply, (topic, partitions)| {
             reply.string(topic);
             reply.structs(partitions, |reply, (index, state)| {
-                reply.i32(index_number(index));
+                reply.i32(wire_partition_index(index));
                 write_brokers(reply, &state.replicas);
                 write_brokers(reply, &state.adding_replicas);
                 write_brokers(reply, &state.removing_replicas);
@@ -35,30 +35,30 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-/// What is under way; of the partitions that are wanted, if that is said.
-fn moves<'a>(image: &'a MetadataImage, wanted: Option<&OfTopics<i32>>) -> Moves<'a> {
-    let mut moves: Moves<'_> = match wanted {
+/// Returns the reassignments in progress. If `requested` is set, includes only those partitions.
+fn active_reassignments<'a>(image: &'a MetadataImage, requested: Option<&PerTopic<i32>>) -> Reassignments<'a> {
+    let mut reassignments: Reassignments<'_> = match requested {
         None => {
             let topics = image.topics.iter();
             topics
                 .map(|topic| (topic.name.as_str(), topic.partitions().collect()))
                 .collect()
         }
-        Some(wanted) => {
-            let found = wanted.iter().filter_map(|(topic, partitions)| {
+        Some(requested) => {
+            let resolved = requested.iter().filter_map(|(topic, partitions)| {
                 let partitions = partitions.iter();
-                let found = partitions.filter_map(|it| find(image, topic, *it).ok());
-                let found: Vec<_> = found.collect();
-                let name = found.first()?.topic.name.as_str();
-                let found = found.into_iter().map(|it| (it.index, it.state));
-                Some((name, found.collect()))
+                let resolved = partitions.filter_map(|it| resolve_partition(image, topic, *it).ok());
+                let resolved: Vec<_> = resolved.collect();
+                let name = resolved.first()?.topic.name.as_str();
+                let resolved = resolved.into_iter().map(|it| (it.index, it.state));
+                Some((name, resolved.collect()))
             });
-            found.collect()
+            resolved.collect()
         }
     };
-    for (_, partitions) in &mut moves {
+    for (_, partitions) in &mut reassignments {
         partitions.retain(|(_, state)| state.is_reassigning());
     }
-    moves.retain(|(_, partitions)| !partitions.is_empty());
-    moves
+    reassignments.retain(|(_, partitions)| !partitions.is_empty());
+    reassignments
 }

@@ -1,6 +1,8 @@
-//! What administrators ask for: settings, partitions, records deleted, replicas moved, and how the cluster is.
+//! The administrative APIs: settings, partitions, record deletion, reassignments and descriptions
+//! of the cluster.
 //!
-//! What is decided by the controllers goes the way of HTTP's requests; each file here is one key's message.
+//! Each file handles one API. Changes are forwarded to the controllers by the same functions that
+//! the HTTP API uses.
 
 pub(super) mod acls;
 pub(super) mod alter_configs;
@@ -23,6 +25,6 @@ pub(super) mod unregister_broker;
 pub(super) mod update_features;
 
 #[cfg(test)]
-mod absent_test;
+mod unsupported_features_test;
 #[cfg(test)]
 mod admin_test;

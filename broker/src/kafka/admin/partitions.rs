@@ -1,22 +1,22 @@
-//! How these messages name partitions: by topic, and within it by number.
+//! Helpers for admin requests, which identify partitions by topic name and partition index.
 
 use trimaran_metadata::{MetadataImage, PartitionState, TopicImage};
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicIdPartition, TopicName};
 
-use crate::kafka::metadata::number;
-use crate::kafka::{Refused, Writer};
+use crate::kafka::metadata::wire_broker_id;
+use crate::kafka::{ResponseError, Writer};
 
-/// Topics, each with what is said of its partitions.
-pub(super) type OfTopics<T> = Vec<(String, Vec<T>)>;
+/// Topic names, each with one value per partition.
+pub(super) type PerTopic<T> = Vec<(String, Vec<T>)>;
 
-/// A partition that exists.
-pub(super) struct Found<'a> {
+/// A partition that exists in the metadata image.
+pub(super) struct ResolvedPartition<'a> {
     pub(super) topic: &'a TopicImage,
     pub(super) index: PartitionIndex,
     pub(super) state: &'a PartitionState,
 }
 
-impl Found<'_> {
+impl ResolvedPartition<'_> {
     pub(super) const fn id(&self) -> TopicIdPartition {
         TopicIdPartition {
             topic_id: self.topic.topic_id,
@@ -24,45 +24,45 @@ impl Found<'_> {
         }
     }
 
-    /// The partition, for people.
+    /// Returns `topic-partition`, for use in messages.
     pub(super) fn name(&self) -> String {
         format!("{}-{}", self.topic.name, self.index)
     }
 }
 
-pub(super) fn find<'a>(
+pub(super) fn resolve_partition<'a>(
     image: &'a MetadataImage,
     topic: &str,
     partition: i32,
-) -> Result<Found<'a>, Refused> {
+) -> Result<ResolvedPartition<'a>, ResponseError> {
     let name = TopicName::new(topic).ok();
-    let known = name.and_then(|name| image.topics.by_name(&name));
-    let found = known.and_then(|topic| {
+    let topic_image = name.and_then(|name| image.topics.by_name(&name));
+    let resolved = topic_image.and_then(|topic| {
         let index = PartitionIndex(u32::try_from(partition).ok()?);
         let state = topic.partition(index)?;
-        Some(Found {
+        Some(ResolvedPartition {
             topic,
             index,
             state,
         })
     });
-    found.ok_or_else(|| {
+    resolved.ok_or_else(|| {
         let message = format!("there is no partition {topic}-{partition}");
-        Refused::new(KafkaError::UnknownTopicOrPartition, message)
+        ResponseError::new(KafkaError::UnknownTopicOrPartition, message)
     })
 }
 
-/// Brokers that a client names.
-pub(super) fn brokers(ids: &[i32]) -> Result<Vec<BrokerId>, Refused> {
+/// Converts the broker ids from a request, rejecting negative ones.
+pub(super) fn parse_broker_ids(ids: &[i32]) -> Result<Vec<BrokerId>, ResponseError> {
     let broker = |id: &i32| {
         u32::try_from(*id).map(BrokerId).map_err(|_| {
             let message = format!("{id} is not a broker id");
-            Refused::new(KafkaError::InvalidReplicaAssignment, message)
+            ResponseError::new(KafkaError::InvalidReplicaAssignment, message)
         })
     };
     ids.iter().map(broker).collect()
 }
 
 pub(super) fn write_brokers(reply: &mut Writer, ids: &[BrokerId]) {
-    reply.array(ids, |reply, id| reply.i32(number(*id)));
+    reply.array(ids, |reply, id| reply.i32(wire_broker_id(*id)));
 }

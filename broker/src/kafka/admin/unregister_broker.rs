@@ -1,16 +1,16 @@
-//! `UnregisterBroker` (64): the cluster forgets a broker that will not come back.
+//! `UnregisterBroker` (64): permanently removes a broker's registration from the cluster.
 
 use trimaran_api::controller::RemoveBrokerRequest;
 use trimaran_types::{BrokerId, KafkaError};
 
 use crate::http::remove_broker;
-use crate::kafka::{Answer, Context, Refused, Request, Writer, told};
+use crate::kafka::{HandlerResult, Context, ResponseError, Request, Writer, error_code_and_message};
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let broker = request.body.i32()?;
     request.body.tags()?;
     let removed = remove(context, broker).await;
-    let (code, message) = told(&removed);
+    let (code, message) = error_code_and_message(&removed);
     reply.i32(0);
     reply.i16(code);
     reply.nullable_string(message);
@@ -18,10 +18,10 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-async fn remove(context: &Context, broker: i32) -> Result<(), Refused> {
+async fn remove(context: &Context, broker: i32) -> Result<(), ResponseError> {
     let broker_id = u32::try_from(broker).map(BrokerId).map_err(|_| {
         let message = format!("broker {broker} is not registered");
-        Refused::new(KafkaError::BrokerIdNotRegistered, message)
+        ResponseError::new(KafkaError::BrokerIdNotRegistered, message)
     })?;
     remove_broker(&context.service, &RemoveBrokerRequest { broker_id }).await?;
     Ok(())

@@ -1,4 +1,4 @@
-//! `UpdateFeatures` (57): the cluster goes over to another level of a feature (KIP-584, KIP-778).
+//! `UpdateFeatures` (57): changes the cluster's finalised feature levels (KIP-584, KIP-778).
 
 use trimaran_api::controller::UpdateFeaturesRequest;
 use trimaran_metadata::MetadataVersion;
@@ -6,7 +6,7 @@ use trimaran_types::KafkaError;
 
 use crate::http::change_features;
 use crate::kafka::features::{Feature, features};
-use crate::kafka::{Answer, Context, Malformed, Reader, Refused, Request, Writer, told};
+use crate::kafka::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
 
 /// Kafka's `FeatureUpdate.UpgradeType` codes.
 const UPGRADE: i8 = 1;
@@ -19,12 +19,12 @@ struct Update {
     upgrade_type: i8,
 }
 
-struct Question {
+struct FeatureUpdates {
     updates: Vec<Update>,
     validate_only: bool,
 }
 
-fn read(body: &mut Reader, version: i16) -> Result<Question, Malformed> {
+fn read_request(body: &mut Reader, version: i16) -> Result<FeatureUpdates, DecodeError> {
     let _timeout_ms = body.i32()?;
     let updates = body.structs(|body| {
         Ok(Update {
@@ -38,23 +38,23 @@ fn read(body: &mut Reader, version: i16) -> Result<Question, Malformed> {
         })
     })?;
     let validate_only = version >= 1 && body.bool()?;
-    Ok(Question {
+    Ok(FeatureUpdates {
         updates,
         validate_only,
     })
 }
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let version = request.version;
-    let question = request.read(read)?;
-    let updated = update(context, &question).await;
-    let (code, message) = told(&updated);
+    let requested = request.read(read_request)?;
+    let updated = apply_updates(context, &requested).await;
+    let (code, message) = error_code_and_message(&updated);
     reply.i32(0);
     reply.i16(code);
     reply.nullable_string(message);
     if version <= 1 {
         // The update is atomic, so a failure is reported only at the top level.
-        let succeeded = updated.as_ref().map_or(&[][..], |()| &question.updates);
+        let succeeded = updated.as_ref().map_or(&[][..], |()| &requested.updates);
         reply.structs(succeeded, |reply, update| {
             reply.string(&update.feature);
             reply.i16(code);
@@ -65,66 +65,67 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-async fn update(context: &Context, question: &Question) -> Result<(), Refused> {
-    let known = features(&context.service.image());
-    for update in &question.updates {
-        check(&known, update)?;
+async fn apply_updates(context: &Context, requested: &FeatureUpdates) -> Result<(), ResponseError> {
+    let supported = features(&context.service.image());
+    for update in &requested.updates {
+        validate_update(&supported, update)?;
     }
-    let is_level = |update: &&Update| update.feature == MetadataVersion::FEATURE;
-    let Some(update) = question.updates.iter().rfind(is_level) else {
+    let is_metadata_version = |update: &&Update| update.feature == MetadataVersion::FEATURE;
+    let Some(update) = requested.updates.iter().rfind(is_metadata_version) else {
         return Ok(());
     };
-    let level = u16::try_from(update.level).map_err(|_| no_level(update))?;
+    let level = u16::try_from(update.level).map_err(|_| unknown_level(update))?;
     let request = UpdateFeaturesRequest {
         metadata_version: Some(MetadataVersion(level)),
         allow_downgrade: update.upgrade_type != UPGRADE,
-        validate_only: question.validate_only,
+        validate_only: requested.validate_only,
     };
     let result = change_features(&context.service, &request).await;
-    match result.map_err(Refused::from) {
+    match result.map_err(ResponseError::from) {
         Ok(_) => Ok(()),
         // The HTTP API uses a different error for a level that the cluster cannot take.
-        Err(error) if error.error == KafkaError::FeatureUpdateFailed => Err(refused(error.message)),
+        Err(error) if error.error == KafkaError::FeatureUpdateFailed => Err(update_failed(error.message)),
         Err(error) => Err(error),
     }
 }
 
-/// What this broker can tell; the controllers know the levels of all nodes.
-fn check(known: &[Feature], update: &Update) -> Result<(), Refused> {
+/// Runs the checks that this broker can make locally. The controllers check the levels that all
+/// nodes support.
+fn validate_update(candidate: &[Feature], update: &Update) -> Result<(), ResponseError> {
     if ![UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE].contains(&update.upgrade_type) {
-        return Err(refused(format!(
+        return Err(update_failed(format!(
             "unknown upgrade type {}; use 1 (upgrade), 2 (safe downgrade) or 3 (unsafe downgrade)",
             update.upgrade_type
         )));
     }
-    let Some(feature) = known.iter().find(|known| known.name == update.feature) else {
-        let names: Vec<&str> = known.iter().map(|known| known.name).collect();
+    let Some(feature) = candidate.iter().find(|candidate| candidate.name == update.feature) else {
+        let names: Vec<&str> = candidate.iter().map(|candidate| candidate.name).collect();
         let shown: String = update.feature.chars().take(64).collect();
-        return Err(refused(format!(
-            "there is no feature '{shown}' here, only {}",
+        return Err(update_failed(format!(
+            "unknown feature '{shown}'; the supported features are {}",
             names.join(", ")
         )));
     };
     if update.upgrade_type != UPGRADE && i32::from(update.level) > i32::from(feature.level) {
-        return Err(refused(format!(
-            "{} is at {}, so {} would be no downgrade",
+        return Err(update_failed(format!(
+            "{} is at level {}, so level {} is not a downgrade",
             feature.name, feature.level, update.level
         )));
     }
-    let is_fixed = feature.known.0 == feature.known.1;
+    let is_fixed = feature.supported.0 == feature.supported.1;
     if is_fixed && i32::from(update.level) != i32::from(feature.level) {
-        return Err(refused(format!(
-            "{} is at {} in every release, and cannot change",
+        return Err(update_failed(format!(
+            "{} is fixed at level {} in every release and cannot change",
             feature.name, feature.level
         )));
     }
     Ok(())
 }
 
-fn no_level(update: &Update) -> Refused {
-    refused(format!("there is no {} {}", update.feature, update.level))
+fn unknown_level(update: &Update) -> ResponseError {
+    update_failed(format!("{} has no level {}", update.feature, update.level))
 }
 
-fn refused(message: String) -> Refused {
-    Refused::new(KafkaError::InvalidUpdateVersion, message)
+fn update_failed(message: String) -> ResponseError {
+    ResponseError::new(KafkaError::InvalidUpdateVersion, message)
 }

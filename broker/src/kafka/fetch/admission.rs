@@ -5,32 +5,32 @@
 
 use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
-use super::Place;
-use super::asked::{CONSUMER_ID, Fetch, StartAt};
-use super::found::Found;
+use super::PartitionFetch;
+use super::request::{CONSUMER_ID, Fetch, FetchPosition};
+use super::partition_data::FetchedPartition;
 use crate::kafka::leader_epoch::{NO_EPOCH, replica_in_epoch};
-use crate::kafka::{Context, for_kafka_clients};
+use crate::kafka::{Context, to_kafka_error};
 
 /// The last epoch that the client's log has in common with this replica's, and the offset at which it ends.
 pub(super) type DivergingEpoch = (LeaderEpoch, Offset);
 
 /// Marks the partitions that must not be read, with an error or with a diverging epoch.
-pub(super) async fn admit_all(context: &Context, places: &mut [&mut Place], fetch: &Fetch) {
+pub(super) async fn admit_all(context: &Context, places: &mut [&mut PartitionFetch], fetch: &Fetch) {
     let needs_leader = fetch.needs_leader();
     for place in places {
         // A current consumer needs no check here: the result of its read carries the epoch.
-        let needs_check = needs_leader || place.from.last_fetched_epoch != NO_EPOCH;
+        let needs_check = needs_leader || place.params.last_fetched_epoch != NO_EPOCH;
         let (Ok(id), true) = (place.id, needs_check) else {
             continue;
         };
-        let outcome = admit(context, id, &place.from, fetch).await;
+        let outcome = admit(context, id, &place.params, fetch).await;
         match outcome {
             Ok(None) => {}
             Ok(Some(diverging)) => {
-                place.found = Found::bounds(context, id).map_err(|it| for_kafka_clients(&it));
+                place.result = FetchedPartition::offsets_only(context, id).map_err(|it| to_kafka_error(&it));
                 place.diverging = Some(diverging);
             }
-            Err(error) => (place.id, place.found) = (Err(error), Err(error)),
+            Err(error) => (place.id, place.result) = (Err(error), Err(error)),
         }
     }
 }
@@ -38,10 +38,10 @@ pub(super) async fn admit_all(context: &Context, places: &mut [&mut Place], fetc
 async fn admit(
     context: &Context,
     id: TopicIdPartition,
-    from: &StartAt,
+    from: &FetchPosition,
     fetch: &Fetch,
 ) -> Result<Option<DivergingEpoch>, KafkaError> {
-    let replica = replica_in_epoch(context, id, from.known_epoch)?;
+    let replica = replica_in_epoch(context, id, from.current_leader_epoch)?;
     if fetch.needs_leader() && !replica.is_leader {
         return Err(KafkaError::NotLeaderOrFollower);
     }
@@ -51,7 +51,7 @@ async fn admit(
             .partition(id)
             .is_some_and(|it| it.replicas.contains(&broker));
         if !is_replica || broker == context.service.broker_id() {
-            return Err(match from.known_epoch {
+            return Err(match from.current_leader_epoch {
                 NO_EPOCH => KafkaError::NotLeaderOrFollower,
                 _ => KafkaError::UnknownLeaderEpoch,
             });
@@ -63,7 +63,7 @@ async fn admit(
     let local = context.service.router().local();
     let epochs = local
         .leader_epochs(id)
-        .map_err(|it| for_kafka_clients(&it))?;
+        .map_err(|it| to_kafka_error(&it))?;
     let (last_fetched, offset) = (LeaderEpoch(from.last_fetched_epoch), Offset(from.offset));
     let end = epochs.end_offset_for(last_fetched, replica.offsets.log_end);
     let end = end.filter(|_| offset >= replica.offsets.log_start);
@@ -74,7 +74,7 @@ async fn admit(
     local
         .offsets(id, None)
         .await
-        .map_err(|it| for_kafka_clients(&it))?;
+        .map_err(|it| to_kafka_error(&it))?;
     end.map(Some).ok_or(KafkaError::OffsetOutOfRange)
 }
 

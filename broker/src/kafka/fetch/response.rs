@@ -6,12 +6,12 @@ use bytes::Bytes;
 use trimaran_api::replica::Isolation;
 use trimaran_types::KafkaError;
 
-use super::asked::Fetch;
-use super::found::Found;
-use super::{NO_SESSION, Place};
+use super::request::Fetch;
+use super::partition_data::FetchedPartition;
+use super::{NO_SESSION, PartitionFetch};
 use crate::kafka::leader_hint::{current_leader, node_endpoints, tagged_field};
-use crate::kafka::refusal::with_disks;
-use crate::kafka::topics::Named;
+use crate::kafka::error::downgrade_storage_error;
+use crate::kafka::topics::TopicRef;
 use crate::kafka::{Context, Writer};
 
 /// The first version in which a response redirects the client to the current leader (KIP-951).
@@ -47,7 +47,7 @@ pub(super) fn write(
     reply: &mut Writer,
     fetch: &Fetch,
     session_id: i32,
-    topics: &[(Named, Vec<Place>)],
+    topics: &[(TopicRef, Vec<PartitionFetch>)],
 ) {
     write_head(reply, fetch.version, 0, session_id);
     let image = context.service.image();
@@ -55,7 +55,7 @@ pub(super) fn write(
     reply.structs(topics, |reply, (topic, places)| {
         topic.write(reply);
         reply.array(places, |reply, place| {
-            let found = place.found.as_ref().map_err(|error| *error);
+            let found = place.result.as_ref().map_err(|error| *error);
             let lists_aborted = match found {
                 Ok(_) => fetch.isolation == Isolation::ReadCommitted && place.diverging.is_none(),
                 // Kafka sends an empty list for a partition that does not exist, and null with other errors.
@@ -64,13 +64,13 @@ pub(super) fn write(
                     KafkaError::UnknownTopicId | KafkaError::UnknownTopicOrPartition
                 ),
             };
-            write_partition(reply, fetch, place.from.partition, found, lists_aborted);
+            write_partition(reply, fetch, place.params.partition, found, lists_aborted);
             let is_redirected = fetch.version >= LEADER_HINT_VERSION
                 && matches!(
                     found,
                     Err(KafkaError::NotLeaderOrFollower | KafkaError::FencedLeaderEpoch)
                 );
-            let id = is_redirected.then(|| topic.partition(&image, place.from.partition));
+            let id = is_redirected.then(|| topic.partition(&image, place.params.partition));
             let state = id.and_then(|id| image.partition(id.ok()?));
             // Followers know the addresses of brokers from their own metadata.
             let leader = state.and_then(|state| state.leader);
@@ -95,7 +95,7 @@ fn write_partition(
     reply: &mut Writer,
     fetch: &Fetch,
     index: i32,
-    found: Result<&Found, KafkaError>,
+    found: Result<&FetchedPartition, KafkaError>,
     lists_aborted: bool,
 ) {
     let version = fetch.version;
@@ -104,7 +104,7 @@ fn write_partition(
     reply.i16(
         found
             .err()
-            .map_or(0, |error| with_disks(error, version >= 6).code()),
+            .map_or(0, |error| downgrade_storage_error(error, version >= 6).code()),
     );
     reply.i64(bounds.map_or(-1, |bounds| bounds.high_watermark.0));
     reply.i64(bounds.map_or(-1, |bounds| bounds.last_stable.0));
@@ -118,16 +118,16 @@ fn write_partition(
             reply.i64(transaction.first.0);
         });
     } else {
-        reply.no_array();
+        reply.null_array();
     }
     if version >= 11 {
         // The preferred read replica: the leader never redirects a consumer to a follower.
         reply.i32(-1);
     }
-    reply.pieces(found.map_or(&[], |found| &found.batches));
+    reply.concatenated_bytes(found.map_or(&[], |found| &found.batches));
 }
 
-fn diverging_epoch(place: &Place) -> Bytes {
+fn diverging_epoch(place: &PartitionFetch) -> Bytes {
     tagged_field(place.diverging, |field, (epoch, end)| {
         field.i32(epoch.0);
         field.i64(end.0);

@@ -1,7 +1,8 @@
-//! [`Session`]: what the fetches of one client have said and heard so far (KIP-227).
+//! [`Session`]: the state of an incremental fetch session (KIP-227).
 //!
-//! In a session a fetch names only the partitions that have changed, and its answer only those with news. A session
-//! ends with its connection, so none has to be evicted. A client whose session is gone begins another one.
+//! Within a session, a request lists only the partitions that changed, and a response only those
+//! with new data. A session ends with its connection, so no eviction is needed. A client that loses
+//! its session creates a new one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,63 +10,63 @@ use std::sync::Arc;
 use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};
 use trimaran_types::{KafkaError, Offset};
 
-use super::Place;
-use super::asked::{Fetch, SessionStep, StartAt};
-use super::found::Found;
-use crate::kafka::topics::Named;
+use super::PartitionFetch;
+use super::request::{Fetch, SessionAction, FetchPosition};
+use super::partition_data::FetchedPartition;
+use crate::kafka::topics::TopicRef;
 
-/// Memory of a partition, with the room that a map leaves free beside it.
+/// The estimated memory per partition, including the map's spare capacity.
 const PARTITION_BYTES: usize = 144;
-/// The same of a topic without its name: mostly the smallest map.
+/// The estimated memory per topic, excluding its name. Most of it is the map's minimum allocation.
 const TOPIC_BYTES: usize = 1024;
 
-/// What the fetches of one client have said and heard so far.
+/// The partitions that a client is fetching and the offsets last reported to it.
 #[derive(Debug)]
 pub(in crate::kafka) struct Session {
     id: i32,
-    /// That of the next fetch.
+    /// The epoch that the next fetch must have.
     epoch: i32,
     /// Whether its fetches identify topics by id, which cannot change during a session.
     uses_topic_ids: bool,
-    topics: BTreeMap<Named, BTreeMap<i32, Wanted>>,
-    /// The last partition that had records in an answer. The next answer begins behind it, so that full answers
-    /// starve no partition.
-    served: Option<(Named, i32)>,
+    topics: BTreeMap<TopicRef, BTreeMap<i32, CachedPartition>>,
+    /// The last partition that had records in a response. The next response starts after it, so
+    /// that full responses starve no partition.
+    last_served: Option<(TopicRef, i32)>,
     memory: ByteShare,
 }
 
 #[derive(Debug)]
-struct Wanted {
-    from: StartAt,
-    /// The log start, last stable offset and high watermark that the client heard last.
-    told: Option<[Offset; 3]>,
+struct CachedPartition {
+    from: FetchPosition,
+    /// The log start offset, last stable offset and high watermark last sent to the client.
+    reported_offsets: Option<[Offset; 3]>,
 }
 
 impl Session {
-    /// Returns the session that `fetch` uses, taken out of `kept`, and fills `fetch` with all of its partitions.
+    /// Returns the session that `fetch` uses, taken out of `current`, and fills `fetch` with all of its partitions.
     /// Returns `None` if the client uses no session, the session became empty, or there is no memory for a new one.
     ///
     /// # Errors
     /// The session is unknown or outgrows the memory. Or the epoch or the form of topics is wrong, which leaves the
-    /// session in `kept`.
-    pub(super) fn after(
-        kept: &mut Option<Self>,
+    /// session in `current`.
+    pub(super) fn resolve(
+        current: &mut Option<Self>,
         fetch: &mut Fetch,
         budget: &Arc<ByteBudget>,
     ) -> Result<Option<Self>, KafkaError> {
         let uses_topic_ids = fetch.version >= 13;
         match fetch.session {
-            SessionStep::Without { closes } => {
-                kept.take_if(|session| session.id == closes);
+            SessionAction::Sessionless { closes } => {
+                current.take_if(|session| session.id == closes);
                 Ok(None)
             }
-            SessionStep::Begins => {
-                *kept = None;
+            SessionAction::Create => {
+                *current = None;
                 let mut session = Self::new(uses_topic_ids, budget.share());
-                Ok(session.take_in(fetch).then_some(session))
+                Ok(session.apply_changes(fetch).then_some(session))
             }
-            SessionStep::GoesOn { id, epoch } => {
-                match kept.as_ref().filter(|session| session.id == id) {
+            SessionAction::Continue { id, epoch } => {
+                match current.as_ref().filter(|session| session.id == id) {
                     None => return Err(KafkaError::FetchSessionIdNotFound),
                     Some(session) if session.epoch != epoch => {
                         return Err(KafkaError::InvalidFetchSessionEpoch);
@@ -75,14 +76,14 @@ impl Session {
                     }
                     Some(_) => {}
                 }
-                let session = kept
+                let session = current
                     .take()
-                    .and_then(|mut it| it.take_in(fetch).then_some(it));
+                    .and_then(|mut it| it.apply_changes(fetch).then_some(it));
                 let session = session.ok_or(KafkaError::FetchSessionIdNotFound)?;
                 if session.topics.is_empty() {
                     return Ok(None);
                 }
-                fetch.topics = session.in_turn();
+                fetch.topics = session.round_robin_order();
                 Ok(Some(session))
             }
         }
@@ -94,7 +95,7 @@ impl Session {
             epoch: 0,
             uses_topic_ids,
             topics: BTreeMap::new(),
-            served: None,
+            last_served: None,
             memory,
         }
     }
@@ -103,42 +104,42 @@ impl Session {
         self.id
     }
 
-    /// Applies the changes of a fetch; whether there is memory for them.
-    fn take_in(&mut self, fetch: &Fetch) -> bool {
+    /// Applies the partition changes in `fetch`. Returns `false` if they exceed the memory budget.
+    fn apply_changes(&mut self, fetch: &Fetch) -> bool {
         self.epoch = self.epoch.checked_add(1).unwrap_or(1);
         for (topic, partitions) in &fetch.topics {
-            let known = self.topics.entry(topic.clone()).or_default();
+            let cached_partitions = self.topics.entry(topic.clone()).or_default();
             for from in partitions {
-                let told = known.get(&from.partition).and_then(|it| it.told);
+                let reported_offsets = cached_partitions.get(&from.partition).and_then(|it| it.reported_offsets);
                 let from = from.clone();
-                known.insert(from.partition, Wanted { from, told });
+                cached_partitions.insert(from.partition, CachedPartition { from, reported_offsets });
             }
         }
         for (topic, partitions) in &fetch.forgotten {
-            if let Some(known) = self.topics.get_mut(topic) {
+            if let Some(cached_partitions) = self.topics.get_mut(topic) {
                 for partition in partitions {
-                    known.remove(partition);
+                    cached_partitions.remove(partition);
                 }
             }
         }
-        self.topics.retain(|_, known| !known.is_empty());
-        let bytes = self.topics.iter().map(|(topic, known)| {
+        self.topics.retain(|_, cached_partitions| !cached_partitions.is_empty());
+        let bytes = self.topics.iter().map(|(topic, cached_partitions)| {
             let name = match topic {
-                Named::Name(name) => name.len(),
-                Named::Id(_) => 0,
+                TopicRef::Name(name) => name.len(),
+                TopicRef::Id(_) => 0,
             };
-            name + TOPIC_BYTES + known.len() * PARTITION_BYTES
+            name + TOPIC_BYTES + cached_partitions.len() * PARTITION_BYTES
         });
         self.memory.resize(bytes.sum())
     }
 
-    /// All partitions, beginning behind the one that was served last.
-    fn in_turn(&self) -> Vec<(Named, Vec<StartAt>)> {
-        let served = self.served.as_ref().map(|(topic, number)| (topic, *number));
-        let part = |is_behind: bool| {
-            self.topics.iter().filter_map(move |(topic, known)| {
-                let all = known.values().map(|wanted| &wanted.from);
-                let part = all.filter(|from| (Some((topic, from.partition)) > served) == is_behind);
+    /// Returns all partitions, starting after the one that was served last.
+    fn round_robin_order(&self) -> Vec<(TopicRef, Vec<FetchPosition>)> {
+        let last_served = self.last_served.as_ref().map(|(topic, number)| (topic, *number));
+        let part = |is_after: bool| {
+            self.topics.iter().filter_map(move |(topic, cached_partitions)| {
+                let all = cached_partitions.values().map(|cached| &cached.from);
+                let part = all.filter(|from| (Some((topic, from.partition)) > last_served) == is_after);
                 let part: Vec<_> = part.cloned().collect();
                 (!part.is_empty()).then(|| (topic.clone(), part))
             })
@@ -146,23 +147,23 @@ impl Session {
         part(true).chain(part(false)).collect()
     }
 
-    /// Leaves of an answer what the client does not know yet.
-    pub(super) fn keep_news(&mut self, answer: &mut Vec<(Named, Vec<Place>)>) {
-        for (topic, places) in answer.iter_mut() {
-            let Some(known) = self.topics.get_mut(topic) else {
+    /// Removes the partitions that have no records, error or changed offsets from `response`.
+    pub(super) fn retain_changed(&mut self, response: &mut Vec<(TopicRef, Vec<PartitionFetch>)>) {
+        for (topic, entries) in response.iter_mut() {
+            let Some(cached_partitions) = self.topics.get_mut(topic) else {
                 continue;
             };
-            places.retain(|place| {
-                let found = place.found.as_ref().ok();
-                let now = found.map(Found::offsets);
-                let wanted = known.get_mut(&place.from.partition);
-                let told = wanted.and_then(|wanted| std::mem::replace(&mut wanted.told, now));
-                told.is_none() || told != now || place.has_records() || place.diverging.is_some()
+            entries.retain(|entry| {
+                let fetched = entry.result.as_ref().ok();
+                let current_offsets = fetched.map(FetchedPartition::offsets);
+                let cached = cached_partitions.get_mut(&entry.params.partition);
+                let reported_offsets = cached.and_then(|cached| std::mem::replace(&mut cached.reported_offsets, current_offsets));
+                reported_offsets.is_none() || reported_offsets != current_offsets || entry.has_records() || entry.diverging.is_some()
             });
-            if let Some(last) = places.iter().rfind(|place| place.has_records()) {
-                self.served = Some((topic.clone(), last.from.partition));
+            if let Some(last) = entries.iter().rfind(|entry| entry.has_records()) {
+                self.last_served = Some((topic.clone(), last.params.partition));
             }
         }
-        answer.retain(|(_, places)| !places.is_empty());
+        response.retain(|(_, entries)| !entries.is_empty());
     }
 }

@@ -1,73 +1,74 @@
-//! Who reads what, as answers have it: by topic id, by topic name, and in the bytes that classic consumers
-//! exchange among themselves.
+//! Encodes partition assignments by topic id, by topic name, and in the classic consumer protocol's
+//! embedded format.
 
 use bytes::Bytes;
 use trimaran_coordinator::MemberDescription;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{TopicIdPartition, TopicPartition};
 
-use super::partition;
-use crate::kafka::topics::index_number;
-use crate::kafka::{Malformed, Reader, Writer};
+use super::parse_partition;
+use crate::kafka::topics::wire_partition_index;
+use crate::kafka::{DecodeError, Reader, Writer};
 
-/// Partitions of one topic in a row; assignments come sorted.
+/// Splits a sorted assignment into one slice per topic.
 fn by_topic(partitions: &[TopicIdPartition]) -> Vec<&[TopicIdPartition]> {
     partitions
-        .chunk_by(|one, next| one.topic_id == next.topic_id)
+        .chunk_by(|previous, next| previous.topic_id == next.topic_id)
         .collect()
 }
 
-/// By topic id.
+/// Writes an assignment with topics identified by id.
 pub(super) fn write_ids(reply: &mut Writer, partitions: &[TopicIdPartition]) {
-    reply.structs(by_topic(partitions), |reply, of_topic| {
-        reply.uuid(of_topic[0].topic_id.as_uuid());
-        reply.array(of_topic, |reply, partition| {
-            reply.i32(index_number(partition.partition))
+    reply.structs(by_topic(partitions), |reply, topic_partitions| {
+        reply.uuid(topic_partitions[0].topic_id.as_uuid());
+        reply.array(topic_partitions, |reply, partition| {
+            reply.i32(wire_partition_index(partition.partition))
         });
     });
     reply.tags();
 }
 
-/// By topic id and name. Topics that are gone have none, and nothing is said of them.
-pub(super) fn write_named(
+/// Writes an assignment with topic ids and names, omitting deleted topics.
+pub(super) fn write_with_names(
     reply: &mut Writer,
     image: &MetadataImage,
     partitions: &[TopicIdPartition],
 ) {
-    let named = by_topic(partitions).into_iter().filter_map(|of_topic| {
-        let topic = image.topics.get(of_topic[0].topic_id)?;
-        Some((topic, of_topic))
+    let with_topics = by_topic(partitions).into_iter().filter_map(|topic_partitions| {
+        let topic = image.topics.get(topic_partitions[0].topic_id)?;
+        Some((topic, topic_partitions))
     });
-    reply.structs(named.collect::<Vec<_>>(), |reply, (topic, of_topic)| {
+    reply.structs(with_topics.collect::<Vec<_>>(), |reply, (topic, topic_partitions)| {
         reply.uuid(topic.topic_id.as_uuid());
         reply.string(topic.name.as_str());
-        reply.array(of_topic, |reply, partition| {
-            reply.i32(index_number(partition.partition))
+        reply.array(topic_partitions, |reply, partition| {
+            reply.i32(wire_partition_index(partition.partition))
         });
     });
     reply.tags();
 }
 
-/// The partitions in a `ConsumerProtocolAssignment` of any version; none where the bytes are something else. Their
-/// sender is a client, so any bytes may come.
-pub(crate) fn from_classic_words(assignment: &[u8]) -> Vec<TopicPartition> {
+/// Decodes the partitions in a `ConsumerProtocolAssignment` of any version. The bytes come from a
+/// client and may be arbitrary, so malformed input yields an empty list.
+pub(crate) fn decode_classic_assignment(assignment: &[u8]) -> Vec<TopicPartition> {
     let read = || {
-        let mut words = Reader::new(Bytes::copy_from_slice(assignment), false);
-        let _version = words.i16()?;
-        let topics = words.array(|words| Ok((words.string()?, words.array(Reader::i32)?)))?;
-        Ok::<_, Malformed>(topics)
+        let mut reader = Reader::new(Bytes::copy_from_slice(assignment), false);
+        let _version = reader.i16()?;
+        let topics = reader.array(|reader| Ok((reader.string()?, reader.array(Reader::i32)?)))?;
+        Ok::<_, DecodeError>(topics)
     };
     let topics = read().unwrap_or_default().into_iter();
     let partitions = topics.flat_map(|(topic, numbers)| {
-        let of_topic = numbers.into_iter();
-        of_topic.filter_map(move |number| partition(&topic, number))
+        let topic_partitions = numbers.into_iter();
+        topic_partitions.filter_map(move |number| parse_partition(&topic, number))
     });
     partitions.collect()
 }
 
-/// What a member wants and what it reads, in the words of classic consumers (`ConsumerProtocolSubscription`
-/// and `ConsumerProtocolAssignment`, version 0): tools read them, whichever protocol the group speaks.
-pub(super) fn in_classic_words(
+/// Returns a member's subscription and assignment in the classic format
+/// (`ConsumerProtocolSubscription` and `ConsumerProtocolAssignment`, version 0), which tools expect
+/// for both group protocols.
+pub(super) fn encode_classic_member(
     image: &MetadataImage,
     member: &MemberDescription,
 ) -> (Bytes, Bytes) {
@@ -78,23 +79,23 @@ pub(super) fn in_classic_words(
     }
     let mut subscription = Writer::plain();
     subscription.i16(0);
-    subscription.array(&member.subscription.names, |words, topic| {
-        words.string(topic.as_str());
+    subscription.array(&member.subscription.names, |writer, topic| {
+        writer.string(topic.as_str());
     });
-    // No data of the assignor's own.
+    // The assignor's user data is null.
     subscription.i32(-1);
     let mut assignment = Writer::plain();
-    let named = by_topic(&member.assignment)
+    let with_topics = by_topic(&member.assignment)
         .into_iter()
-        .filter_map(|of_topic| {
-            let topic = image.topics.get(of_topic[0].topic_id)?;
-            Some((topic, of_topic))
+        .filter_map(|topic_partitions| {
+            let topic = image.topics.get(topic_partitions[0].topic_id)?;
+            Some((topic, topic_partitions))
         });
     assignment.i16(0);
-    assignment.array(named.collect::<Vec<_>>(), |words, (topic, of_topic)| {
-        words.string(topic.name.as_str());
-        words.array(of_topic, |words, partition| {
-            words.i32(index_number(partition.partition))
+    assignment.array(with_topics.collect::<Vec<_>>(), |writer, (topic, topic_partitions)| {
+        writer.string(topic.name.as_str());
+        writer.array(topic_partitions, |writer, partition| {
+            writer.i32(wire_partition_index(partition.partition))
         });
     });
     assignment.i32(-1);
@@ -106,21 +107,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_classic_member_reads_is_understood_and_nonsense_is_nothing() {
-        let mut words = Writer::plain();
-        words.i16(3);
-        words.array(["t", "u"], |words, topic| {
-            words.string(topic);
-            words.array([0, 2], |words, number| words.i32(number));
+    fn classic_assignment_decodes_and_malformed_input_is_empty() {
+        let mut encoded = Writer::plain();
+        encoded.i16(3);
+        encoded.array(["t", "u"], |writer, topic| {
+            writer.string(topic);
+            writer.array([0, 2], |writer, number| writer.i32(number));
         });
-        words.i32(-1);
-        let words = words.into_bytes();
-        let read = from_classic_words(&words);
-        let read: Vec<String> = read.iter().map(ToString::to_string).collect();
-        assert_eq!(read, ["t-0", "t-2", "u-0", "u-2"]);
-        for end in 0..words.len() - 4 {
-            assert_eq!(from_classic_words(&words[..end]), []);
+        encoded.i32(-1);
+        let encoded = encoded.into_bytes();
+        let decoded = decode_classic_assignment(&encoded);
+        let decoded: Vec<String> = decoded.iter().map(ToString::to_string).collect();
+        assert_eq!(decoded, ["t-0", "t-2", "u-0", "u-2"]);
+        for end in 0..encoded.len() - 4 {
+            assert_eq!(decode_classic_assignment(&encoded[..end]), []);
         }
-        assert_eq!(from_classic_words(&[0xff; 40]), []);
+        assert_eq!(decode_classic_assignment(&[0xff; 40]), []);
     }
 }

@@ -1,4 +1,5 @@
-//! Members of classic groups, in every version of every key, by `kafka-protocol`.
+//! Tests the classic group protocol in every version of each API, using the `kafka-protocol` crate
+//! as the client.
 
 use std::time::Duration;
 
@@ -57,18 +58,18 @@ fn join(name: &str, member: &StrBytes) -> JoinGroupRequest {
         .with_protocols(vec![protocol])
 }
 
-/// Asks again until it is so, for ten seconds at the most.
-async fn until(mut is_so: impl AsyncFnMut() -> bool) {
-    let asking = async {
-        while !is_so().await {
+/// Polls `condition` until it holds, for at most ten seconds.
+async fn wait_until(mut condition: impl AsyncFnMut() -> bool) {
+    let polling = async {
+        while !condition().await {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    let told = tokio::time::timeout(Duration::from_secs(10), asking).await;
-    told.expect("it is not so after ten seconds");
+    let result = tokio::time::timeout(Duration::from_secs(10), polling).await;
+    result.expect("the condition did not hold within ten seconds");
 }
 
-/// A member of a group, in a generation.
+/// A group member and its generation.
 struct Member {
     group: String,
     id: StrBytes,
@@ -76,7 +77,7 @@ struct Member {
 }
 
 impl Member {
-    fn of(group: &str, joined: &JoinGroupResponse) -> Self {
+    fn from_response(group: &str, joined: &JoinGroupResponse) -> Self {
         assert_eq!(joined.error_code, 0);
         Self {
             group: group.to_owned(),
@@ -85,14 +86,14 @@ impl Member {
         }
     }
 
-    /// Joins; from version 4 on with the id that it is given first.
-    async fn joined(client: &mut Client, version: i16, name: &str) -> Self {
-        let mut told = client.ask(version, &join(name, &text(""))).await;
+    /// Joins the group. From version 4, the first attempt only obtains a member id.
+    async fn join_group(client: &mut Client, version: i16, name: &str) -> Self {
+        let mut response = client.call(version, &join(name, &text(""))).await;
         if version >= 4 {
-            assert_eq!(told.error_code, KafkaError::MemberIdRequired.code());
-            told = client.ask(version, &join(name, &told.member_id)).await;
+            assert_eq!(response.error_code, KafkaError::MemberIdRequired.code());
+            response = client.call(version, &join(name, &response.member_id)).await;
         }
-        Self::of(name, &told)
+        Self::from_response(name, &response)
     }
 
     fn sync(&self, assignments: &[(&StrBytes, &'static [u8])]) -> SyncGroupRequest {
@@ -133,8 +134,8 @@ impl Member {
     }
 }
 
-/// The offset of partition 0 and its note, and that there is none of partition 1.
-async fn committed(client: &mut Client, version: i16, name: &str) -> (i64, String) {
+/// Returns the committed offset and metadata of partition 0, and asserts that partition 1 has none.
+async fn fetch_committed(client: &mut Client, version: i16, name: &str) -> (i64, String) {
     let numbers = vec![0, 1];
     let request = if version >= 8 {
         let topic = OffsetFetchRequestTopics::default()
@@ -152,38 +153,38 @@ async fn committed(client: &mut Client, version: i16, name: &str) -> (i64, Strin
             .with_group_id(group(name))
             .with_topics(Some(vec![topic]))
     };
-    let told = client.ask(version, &request).await;
-    let found: Vec<(i64, String, i16)> = if version >= 8 {
-        assert_eq!(told.groups[0].error_code, 0);
-        let found = told.groups[0].topics[0].partitions.iter();
-        let found = found.map(|it| (it.committed_offset, &it.metadata, it.error_code));
-        found
-            .map(|(offset, note, error)| (offset, note.as_deref().unwrap().to_owned(), error))
+    let response = client.call(version, &request).await;
+    let offsets: Vec<(i64, String, i16)> = if version >= 8 {
+        assert_eq!(response.groups[0].error_code, 0);
+        let offsets = response.groups[0].topics[0].partitions.iter();
+        let offsets = offsets.map(|it| (it.committed_offset, &it.metadata, it.error_code));
+        offsets
+            .map(|(offset, commit_metadata, error)| (offset, commit_metadata.as_deref().unwrap().to_owned(), error))
             .collect()
     } else {
-        assert_eq!(told.error_code, 0);
-        let found = told.topics[0].partitions.iter();
-        let found = found.map(|it| (it.committed_offset, &it.metadata, it.error_code));
-        found
-            .map(|(offset, note, error)| (offset, note.as_deref().unwrap().to_owned(), error))
+        assert_eq!(response.error_code, 0);
+        let offsets = response.topics[0].partitions.iter();
+        let offsets = offsets.map(|it| (it.committed_offset, &it.metadata, it.error_code));
+        offsets
+            .map(|(offset, commit_metadata, error)| (offset, commit_metadata.as_deref().unwrap().to_owned(), error))
             .collect()
     };
-    assert_eq!(found[1], (-1, String::new(), 0));
-    assert_eq!(found[0].2, 0);
-    (found[0].0, found[0].1.clone())
+    assert_eq!(offsets[1], (-1, String::new(), 0));
+    assert_eq!(offsets[0].2, 0);
+    (offsets[0].0, offsets[0].1.clone())
 }
 
 #[tokio::test]
-async fn a_static_leader_that_is_back_hears_what_its_version_has_words_for() {
-    let mut client = Client::of(TestBroker::coordinating()).await;
+async fn rejoining_static_leader_skips_assignment_from_version_9() {
+    let mut client = Client::with_broker(TestBroker::coordinating()).await;
     for (version, leads) in [(8, false), (9, true)] {
         let name = format!("of version {version}");
         let request = join(&name, &text("")).with_group_instance_id(Some(text("one")));
-        let first = client.ask(version, &request).await;
-        let member = Member::of(&name, &first);
-        let synced = client.ask(5, &member.sync(&[(&member.id, b"all")])).await;
+        let first = client.call(version, &request).await;
+        let member = Member::from_response(&name, &first);
+        let synced = client.call(5, &member.sync(&[(&member.id, b"all")])).await;
         assert_eq!(synced.error_code, 0);
-        let again = client.ask(version, &request).await;
+        let again = client.call(version, &request).await;
         assert_eq!(again.generation_id, first.generation_id);
         assert_eq!(again.leader == again.member_id, leads);
         assert_eq!(
@@ -194,23 +195,23 @@ async fn a_static_leader_that_is_back_hears_what_its_version_has_words_for() {
 }
 
 #[tokio::test]
-async fn a_member_lives_and_goes_in_every_version() {
-    let mut client = Client::of(TestBroker::coordinating()).await;
+async fn member_joins_commits_and_leaves_in_every_version() {
+    let mut client = Client::with_broker(TestBroker::coordinating()).await;
     for version in versions::<JoinGroupRequest>() {
         let name = format!("of version {version}");
-        let member = Member::joined(&mut client, version, &name).await;
+        let member = Member::join_group(&mut client, version, &name).await;
         let at_most = |newest: i16| version.min(newest);
         let sync = member.sync(&[(&member.id, b"all")]);
-        let synced = client.ask(at_most(5), &sync).await;
+        let synced = client.call(at_most(5), &sync).await;
         assert_eq!((synced.error_code, &*synced.assignment), (0, &b"all"[..]));
-        let heard = client.ask(at_most(4), &member.heartbeat()).await;
-        assert_eq!(heard.error_code, 0);
+        let heartbeat_response = client.call(at_most(4), &member.heartbeat()).await;
+        assert_eq!(heartbeat_response.error_code, 0);
 
         let commit = member.commit(0, 7);
-        let told = client.ask(version.max(2), &commit).await;
-        assert_eq!(told.topics[0].partitions[0].error_code, 0);
-        let found = committed(&mut client, version.max(1), &name).await;
-        assert_eq!(found, (7, "note".to_owned()));
+        let response = client.call(version.max(2), &commit).await;
+        assert_eq!(response.topics[0].partitions[0].error_code, 0);
+        let offsets = fetch_committed(&mut client, version.max(1), &name).await;
+        assert_eq!(offsets, (7, "note".to_owned()));
 
         let leave = LeaveGroupRequest::default().with_group_id(group(&name));
         let leave = if version >= 3 {
@@ -219,41 +220,41 @@ async fn a_member_lives_and_goes_in_every_version() {
         } else {
             leave.with_member_id(member.id.clone())
         };
-        let left = client.ask(at_most(5), &leave).await;
+        let left = client.call(at_most(5), &leave).await;
         assert_eq!(left.error_code, 0);
         assert!(left.members.iter().all(|it| it.error_code == 0));
-        let heard = client.ask(at_most(4), &member.heartbeat()).await;
-        assert_eq!(heard.error_code, KafkaError::UnknownMemberId.code());
+        let heartbeat_response = client.call(at_most(4), &member.heartbeat()).await;
+        assert_eq!(heartbeat_response.error_code, KafkaError::UnknownMemberId.code());
     }
 }
 
 #[tokio::test]
-async fn two_members_share_and_what_comes_from_before_is_refused() {
-    let mut client = Client::of(TestBroker::coordinating()).await;
-    let mut other = client.another().await;
-    let first = Member::joined(&mut client, 9, "g").await;
-    let synced = client.ask(5, &first.sync(&[(&first.id, b"all")])).await;
+async fn second_member_triggers_rebalance_and_old_generation_is_rejected() {
+    let mut client = Client::with_broker(TestBroker::coordinating()).await;
+    let mut other = client.connect_again().await;
+    let first = Member::join_group(&mut client, 9, "g").await;
+    let synced = client.call(5, &first.sync(&[(&first.id, b"all")])).await;
     assert_eq!(synced.error_code, 0);
 
     let joining = tokio::spawn(async move {
-        let member = Member::joined(&mut other, 9, "g").await;
+        let member = Member::join_group(&mut other, 9, "g").await;
         (other, member)
     });
     let rebalancing = KafkaError::RebalanceInProgress.code();
-    until(async || client.ask(4, &first.heartbeat()).await.error_code == rebalancing).await;
-    // How far it came it may still tell, and then it joins again.
-    let told = client.ask(9, &first.commit(0, 5)).await;
-    assert_eq!(told.topics[0].partitions[0].error_code, 0);
-    let again = client.ask(9, &join("g", &first.id)).await;
+    wait_until(async || client.call(4, &first.heartbeat()).await.error_code == rebalancing).await;
+    // The member may still commit its offsets before it rejoins.
+    let response = client.call(9, &first.commit(0, 5)).await;
+    assert_eq!(response.topics[0].partitions[0].error_code, 0);
+    let again = client.call(9, &join("g", &first.id)).await;
     let (mut other, second) = joining.await.unwrap();
-    let leader = Member::of("g", &again);
+    let leader = Member::from_response("g", &again);
     assert_eq!((again.members.len(), &again.leader), (2, &leader.id));
     assert_eq!(leader.generation, second.generation);
 
-    let share = leader.sync(&[(&leader.id, b"one"), (&second.id, b"two")]);
+    let assignments = leader.sync(&[(&leader.id, b"one"), (&second.id, b"two")]);
     let (mine, others) = (
-        client.ask(5, &share).await,
-        other.ask(5, &second.sync(&[])).await,
+        client.call(5, &assignments).await,
+        other.call(5, &second.sync(&[])).await,
     );
     assert_eq!(
         (&*mine.assignment, &*others.assignment),
@@ -261,9 +262,9 @@ async fn two_members_share_and_what_comes_from_before_is_refused() {
     );
 
     let illegal = KafkaError::IllegalGeneration.code();
-    assert_eq!(client.ask(4, &first.heartbeat()).await.error_code, illegal);
-    let told = client.ask(9, &first.commit(0, 3)).await;
-    assert_eq!(told.topics[0].partitions[0].error_code, illegal);
+    assert_eq!(client.call(4, &first.heartbeat()).await.error_code, illegal);
+    let response = client.call(9, &first.commit(0, 3)).await;
+    assert_eq!(response.topics[0].partitions[0].error_code, illegal);
     let stranger = Member {
         group: "g".to_owned(),
         id: text("stranger"),
@@ -271,43 +272,43 @@ async fn two_members_share_and_what_comes_from_before_is_refused() {
     };
     let unknown = KafkaError::UnknownMemberId.code();
     assert_eq!(
-        client.ask(4, &stranger.heartbeat()).await.error_code,
+        client.call(4, &stranger.heartbeat()).await.error_code,
         unknown
     );
-    assert_eq!(client.ask(5, &stranger.sync(&[])).await.error_code, unknown);
-    let told = client.ask(9, &join("g", &stranger.id)).await;
-    assert_eq!(told.error_code, unknown);
-    assert_eq!(committed(&mut client, 9, "g").await.0, 5);
+    assert_eq!(client.call(5, &stranger.sync(&[])).await.error_code, unknown);
+    let response = client.call(9, &join("g", &stranger.id)).await;
+    assert_eq!(response.error_code, unknown);
+    assert_eq!(fetch_committed(&mut client, 9, "g").await.0, 5);
 }
 
-async fn described(client: &mut Client, version: i16, name: &str) -> DescribedGroup {
+async fn describe_group(client: &mut Client, version: i16, name: &str) -> DescribedGroup {
     let request = DescribeGroupsRequest::default().with_groups(vec![group(name)]);
-    let told = client.ask(version, &request).await;
-    assert_eq!(told.groups[0].error_code, 0);
-    told.groups[0].clone()
+    let response = client.call(version, &request).await;
+    assert_eq!(response.groups[0].error_code, 0);
+    response.groups[0].clone()
 }
 
 #[tokio::test]
-async fn who_is_silent_for_too_long_is_out() {
-    let mut client = Client::of(TestBroker::coordinating()).await;
+async fn member_is_removed_after_session_timeout() {
+    let mut client = Client::with_broker(TestBroker::coordinating()).await;
     let brief = join("g", &text("")).with_session_timeout_ms(50);
-    let member = Member::of("g", &client.ask(3, &brief).await);
-    let synced = client.ask(3, &member.sync(&[(&member.id, b"all")])).await;
+    let member = Member::from_response("g", &client.call(3, &brief).await);
+    let synced = client.call(3, &member.sync(&[(&member.id, b"all")])).await;
     assert_eq!(synced.error_code, 0);
-    until(async || described(&mut client, 5, "g").await.members.is_empty()).await;
-    let heard = client.ask(4, &member.heartbeat()).await;
-    assert_eq!(heard.error_code, KafkaError::UnknownMemberId.code());
-    let told = client
-        .ask(9, &join("g", &text("")).with_session_timeout_ms(1))
+    wait_until(async || describe_group(&mut client, 5, "g").await.members.is_empty()).await;
+    let heartbeat_response = client.call(4, &member.heartbeat()).await;
+    assert_eq!(heartbeat_response.error_code, KafkaError::UnknownMemberId.code());
+    let response = client
+        .call(9, &join("g", &text("")).with_session_timeout_ms(1))
         .await;
-    assert_eq!(told.error_code, KafkaError::InvalidSessionTimeout.code());
+    assert_eq!(response.error_code, KafkaError::InvalidSessionTimeout.code());
 }
 
 #[tokio::test]
-async fn a_coordinator_is_found() {
-    let mut client = Client::of(TestBroker::coordinating()).await;
+async fn find_coordinator_resolves_groups_and_transactional_ids() {
+    let mut client = Client::with_broker(TestBroker::coordinating()).await;
     for version in versions::<FindCoordinatorRequest>() {
-        let ask = |kind, key: &str| {
+        let build_request = |kind, key: &str| {
             let request = FindCoordinatorRequest::default().with_key_type(kind);
             if version >= 4 {
                 request.with_coordinator_keys(vec![text(key)])
@@ -315,59 +316,59 @@ async fn a_coordinator_is_found() {
                 request.with_key(text(key))
             }
         };
-        let mut found = async |kind, key: &str| {
-            let mut told = client.ask(version, &ask(kind, key)).await;
-            told.coordinators.pop().unwrap_or_else(|| {
+        let mut lookup = async |kind, key: &str| {
+            let mut response = client.call(version, &build_request(kind, key)).await;
+            response.coordinators.pop().unwrap_or_else(|| {
                 Coordinator::default()
-                    .with_node_id(told.node_id)
-                    .with_port(told.port)
-                    .with_error_code(told.error_code)
+                    .with_node_id(response.node_id)
+                    .with_port(response.port)
+                    .with_error_code(response.error_code)
             })
         };
-        let place = found(0, "g").await;
+        let coordinator = lookup(0, "g").await;
         assert_eq!(
-            (place.node_id, place.port, place.error_code),
+            (coordinator.node_id, coordinator.port, coordinator.error_code),
             (BrokerId(1), 201, 0)
         );
-        assert_eq!(found(0, "").await.error_code, 0);
+        assert_eq!(lookup(0, "").await.error_code, 0);
         if version >= 1 {
-            let place = found(1, "tx").await;
-            assert_eq!((place.node_id, place.error_code), (BrokerId(1), 0));
+            let coordinator = lookup(1, "tx").await;
+            assert_eq!((coordinator.node_id, coordinator.error_code), (BrokerId(1), 0));
             let invalid = KafkaError::InvalidRequest.code();
-            assert_eq!(found(1, "").await.error_code, 0);
-            assert_eq!(found(2, "share").await.error_code, invalid);
+            assert_eq!(lookup(1, "").await.error_code, 0);
+            assert_eq!(lookup(2, "share").await.error_code, invalid);
         }
     }
 }
 
 #[tokio::test]
-async fn operators_see_groups_and_clear_them_away() {
-    let mut client = Client::of(TestBroker::coordinating()).await;
-    let member = Member::joined(&mut client, 9, "g").await;
-    client.ask(5, &member.sync(&[(&member.id, b"all")])).await;
-    client.ask(9, &member.commit(0, 7)).await;
+async fn groups_can_be_described_listed_and_deleted() {
+    let mut client = Client::with_broker(TestBroker::coordinating()).await;
+    let member = Member::join_group(&mut client, 9, "g").await;
+    client.call(5, &member.sync(&[(&member.id, b"all")])).await;
+    client.call(9, &member.commit(0, 7)).await;
     for version in versions::<DescribeGroupsRequest>() {
-        let told = described(&mut client, version, "g").await;
+        let response = describe_group(&mut client, version, "g").await;
         assert_eq!(
-            (&*told.group_state, &*told.protocol_data),
+            (&*response.group_state, &*response.protocol_data),
             ("Stable", "range")
         );
-        let one = &told.members[0];
+        let first_member = &response.members[0];
         assert_eq!(
-            (&*one.client_id, &*one.client_host),
+            (&*first_member.client_id, &*first_member.client_host),
             ("a test", "/127.0.0.1")
         );
-        assert_eq!(&*one.member_assignment, b"all");
-        assert!(!one.member_metadata.is_empty());
-        let none = described(&mut client, version, "nobody").await;
-        assert_eq!(&*none.group_state, "Dead");
+        assert_eq!(&*first_member.member_assignment, b"all");
+        assert!(!first_member.member_metadata.is_empty());
+        let missing = describe_group(&mut client, version, "nobody").await;
+        assert_eq!(&*missing.group_state, "Dead");
     }
     for version in versions::<ListGroupsRequest>() {
-        let told = client.ask(version, &ListGroupsRequest::default()).await;
-        assert_eq!((told.error_code, told.groups.len()), (0, 1));
+        let response = client.call(version, &ListGroupsRequest::default()).await;
+        assert_eq!((response.error_code, response.groups.len()), (0, 1));
         if version >= 4 {
             let empty = ListGroupsRequest::default().with_states_filter(vec![text("Empty")]);
-            assert!(client.ask(version, &empty).await.groups.is_empty());
+            assert!(client.call(version, &empty).await.groups.is_empty());
         }
     }
     let partitions =
@@ -378,17 +379,17 @@ async fn operators_see_groups_and_clear_them_away() {
     let delete = OffsetDeleteRequest::default()
         .with_group_id(group("g"))
         .with_topics(vec![topics]);
-    let told = client.ask(0, &delete).await;
-    let reads = KafkaError::GroupSubscribedToTopic.code();
+    let response = client.call(0, &delete).await;
+    let subscribed = KafkaError::GroupSubscribedToTopic.code();
     assert_eq!(
-        (told.error_code, told.topics[0].partitions[0].error_code),
-        (0, reads)
+        (response.error_code, response.topics[0].partitions[0].error_code),
+        (0, subscribed)
     );
 
     let delete = DeleteGroupsRequest::default().with_groups_names(vec![group("g"), group("no")]);
     let code = KafkaError::code;
-    let told = client.ask(2, &delete).await;
-    let errors: Vec<i16> = told.results.iter().map(|it| it.error_code).collect();
+    let response = client.call(2, &delete).await;
+    let errors: Vec<i16> = response.results.iter().map(|it| it.error_code).collect();
     assert_eq!(
         errors,
         [
@@ -400,25 +401,25 @@ async fn operators_see_groups_and_clear_them_away() {
     let leave = LeaveGroupRequest::default()
         .with_group_id(group("g"))
         .with_members(vec![leaver]);
-    client.ask(5, &leave).await;
+    client.call(5, &leave).await;
     for version in versions::<DeleteGroupsRequest>() {
-        let told = client.ask(version, &delete).await;
+        let response = client.call(version, &delete).await;
         let expected = if version == 0 {
             0
         } else {
             code(KafkaError::GroupIdNotFound)
         };
-        assert_eq!(told.results[0].error_code, expected);
+        assert_eq!(response.results[0].error_code, expected);
     }
 }
 
 #[tokio::test]
-async fn a_length_that_lies_ends_the_connection_and_nothing_else() {
-    let first = Client::of(TestBroker::coordinating()).await;
+async fn invalid_length_closes_only_its_connection() {
+    let first = Client::with_broker(TestBroker::coordinating()).await;
     for api in APIS {
-        let mut client = first.another().await;
+        let mut client = first.connect_again().await;
         let version = *api.versions.end();
-        // A head, and then nothing but the largest lengths.
+        // A valid header, followed by bytes that decode as huge lengths.
         let mut request = [api.key.to_be_bytes(), version.to_be_bytes()].concat();
         request.extend(b"\0\0\0\x01\xff\xff");
         request.extend(api.is_flexible(version).then_some(0));
@@ -430,33 +431,33 @@ async fn a_length_that_lies_ends_the_connection_and_nothing_else() {
         assert_eq!(end.unwrap(), 0, "key {}", api.key);
     }
     let mut client = first;
-    assert!(Member::joined(&mut client, 9, "g").await.generation > 0);
+    assert!(Member::join_group(&mut client, 9, "g").await.generation > 0);
 }
 
 #[tokio::test]
-async fn nobody_is_told_what_was_not_committed() {
-    let mut client = Client::of(TestBroker::coordinating()).await;
-    let mut other = client.another().await;
-    let member = Member::joined(&mut client, 3, "g").await;
-    let synced = client.ask(3, &member.sync(&[(&member.id, b"all")])).await;
+async fn failed_log_append_exposes_no_uncommitted_state() {
+    let mut client = Client::with_broker(TestBroker::coordinating()).await;
+    let mut other = client.connect_again().await;
+    let member = Member::join_group(&mut client, 3, "g").await;
+    let synced = client.call(3, &member.sync(&[(&member.id, b"all")])).await;
     assert_eq!(synced.error_code, 0);
-    let joining = tokio::spawn(async move { other.ask(3, &join("g", &text(""))).await.error_code });
+    let joining = tokio::spawn(async move { other.call(3, &join("g", &text(""))).await.error_code });
     let rebalancing = KafkaError::RebalanceInProgress.code();
-    until(async || client.ask(4, &member.heartbeat()).await.error_code == rebalancing).await;
+    wait_until(async || client.call(4, &member.heartbeat()).await.error_code == rebalancing).await;
 
     for number in 0..3 {
-        let refusal = PartitionError::NoSpace {
+        let error = PartitionError::NoSpace {
             partition: "groups".into(),
         };
         let partition = partition(2, number);
-        client.broker.partitions.refuse(partition, refusal);
+        client.broker.partitions.fail_appends(partition, error);
     }
-    let elsewhere = KafkaError::NotCoordinator.code();
-    let told = client.ask(9, &member.commit(0, 7)).await;
-    assert_eq!(told.topics[0].partitions[0].error_code, elsewhere);
-    assert_eq!(joining.await.unwrap(), elsewhere);
-    assert_eq!(committed(&mut client, 9, "g").await.0, -1);
-    // The generation that the log knows goes on.
-    let heard = client.ask(4, &member.heartbeat()).await;
-    assert_eq!(heard.error_code, 0);
+    let not_coordinator = KafkaError::NotCoordinator.code();
+    let response = client.call(9, &member.commit(0, 7)).await;
+    assert_eq!(response.topics[0].partitions[0].error_code, not_coordinator);
+    assert_eq!(joining.await.unwrap(), not_coordinator);
+    assert_eq!(fetch_committed(&mut client, 9, "g").await.0, -1);
+    // The group continues with the last generation stored in the log.
+    let heartbeat_response = client.call(4, &member.heartbeat()).await;
+    assert_eq!(heartbeat_response.error_code, 0);
 }

@@ -1,19 +1,20 @@
-//! `ConsumerGroupDescribe` (69): groups whose assignment is computed here (KIP-848), with their members.
+//! `ConsumerGroupDescribe` (69): describes groups that use server-side assignment (KIP-848), and
+//! their members.
 
 use futures_util::future::join_all;
 use trimaran_coordinator::{GroupDescription, GroupKind, MemberDescription};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{KafkaError, TopicName};
 
-use super::assignment::write_named;
-use super::{authorized_operations, client_host, coordinator};
-use crate::kafka::{Answer, Context, Reader, Refused, Request, Writer, told};
+use super::assignment::write_with_names;
+use super::{authorized_operations, client_host, local_coordinator};
+use crate::kafka::{HandlerResult, Context, Reader, ResponseError, Request, Writer, error_code_and_message};
 
-/// Which protocol a member speaks (`MemberType`).
+/// Kafka's ids for a member's protocol (`MemberType`).
 const CLASSIC: i8 = 0;
 const CONSUMER: i8 = 1;
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let (version, body) = (request.version, &mut request.body);
     let names = body.array(Reader::string)?;
     let include_operations = body.bool()?;
@@ -22,7 +23,7 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     let image = context.service.image();
     reply.i32(0);
     reply.structs(names.iter().zip(&groups), |reply, (name, group)| {
-        let (code, message) = told(group);
+        let (code, message) = error_code_and_message(group);
         reply.i16(code);
         reply.nullable_string(message);
         reply.string(name);
@@ -41,26 +42,26 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-async fn describe(context: &Context, name: &str) -> Result<GroupDescription, Refused> {
-    let (group, handle) = coordinator(context, name).map_err(|error| {
-        Refused::new(
+async fn describe(context: &Context, name: &str) -> Result<GroupDescription, ResponseError> {
+    let (group, coordinator_handle) = local_coordinator(context, name).map_err(|error| {
+        ResponseError::new(
             error,
             format!("this broker does not coordinate a group '{name}'"),
         )
     })?;
-    // Tools ask for a classic group in the older way when they hear this.
-    let none = || {
-        let message = format!("there is no group '{name}' of the consumer protocol");
-        Refused::new(KafkaError::GroupIdNotFound, message)
+    // On this error, tools fall back to `DescribeGroups` to look for a classic group.
+    let not_found = || {
+        let message = format!("no group '{name}' uses the consumer protocol");
+        ResponseError::new(KafkaError::GroupIdNotFound, message)
     };
-    let found = handle
+    let stored_group = coordinator_handle
         .call(move |shard| Ok(shard.group(&group).ok()))
         .await?;
-    let description = found.ok_or_else(none)?.description;
+    let description = stored_group.ok_or_else(not_found)?.description;
     if description.kind == GroupKind::Consumer {
         Ok(description)
     } else {
-        Err(none())
+        Err(not_found())
     }
 }
 
@@ -80,8 +81,8 @@ fn write_member(
     reply.array(names, |reply, name| reply.string(name.as_str()));
     let pattern = member.subscription.pattern.as_ref();
     reply.string(pattern.map_or("", |pattern| pattern.as_str()));
-    write_named(reply, image, &member.assignment);
-    write_named(reply, image, &member.target);
+    write_with_names(reply, image, &member.assignment);
+    write_with_names(reply, image, &member.target);
     if version >= 1 {
         reply.i8(if member.is_classic { CLASSIC } else { CONSUMER });
     }

@@ -1,4 +1,4 @@
-//! `DeleteGroups` (42): groups without members, each by itself.
+//! `DeleteGroups` (42): deletes empty groups. Each group succeeds or fails independently.
 
 use std::collections::BTreeSet;
 
@@ -6,9 +6,9 @@ use futures_util::future::join_all;
 use trimaran_types::KafkaError;
 
 use super::coordinator_allowing_empty_id;
-use crate::kafka::{Answer, Context, Reader, Request, Writer, code};
+use crate::kafka::{HandlerResult, Context, Reader, Request, Writer, error_code};
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let mut names = request.read(|body, _| body.array(Reader::string))?;
     let mut seen = BTreeSet::new();
     names.retain(|name| seen.insert(name.clone()));
@@ -16,14 +16,14 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     reply.i32(0);
     reply.structs(names.iter().zip(&deleted), |reply, (name, deleted)| {
         reply.string(name);
-        reply.i16(code(deleted));
+        reply.i16(error_code(deleted));
     });
     reply.tags();
     Ok(())
 }
 
 async fn delete(context: &Context, name: &str) -> Result<(), KafkaError> {
-    let (group, handle) = coordinator_allowing_empty_id(context, name)?;
-    let deleted = handle.call(move |shard| shard.delete_group(&group));
-    deleted.await.map_err(|error| error.for_operators())
+    let (group, coordinator_handle) = coordinator_allowing_empty_id(context, name)?;
+    let deleted = coordinator_handle.call(move |shard| shard.delete_group(&group));
+    deleted.await.map_err(|error| error.to_admin_error())
 }

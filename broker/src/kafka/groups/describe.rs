@@ -1,19 +1,19 @@
-//! `DescribeGroups` (15): groups with their members, as tools show them.
+//! `DescribeGroups` (15): describes groups and their members.
 //!
-//! Kafka answers it for classic groups alone. Here the others are told in the same words, so that tools
-//! that know no newer question see them, too.
+//! Kafka supports this API only for classic groups. Trimaran also describes consumer protocol
+//! groups in the classic format, so that older tools can show them.
 
 use futures_util::future::join_all;
 use trimaran_coordinator::{GroupDescription, GroupError, GroupKind, GroupState};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::KafkaError;
 
-use super::assignment::in_classic_words;
+use super::assignment::encode_classic_member;
 use super::{authorized_operations, client_host, coordinator_allowing_empty_id};
 use crate::groups::CoordinationError;
-use crate::kafka::{Answer, Context, Reader, Request, Writer, code};
+use crate::kafka::{HandlerResult, Context, Reader, Request, Writer, error_code};
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let (version, body) = (request.version, &mut request.body);
     let names = body.array(Reader::string)?;
     let include_operations = version >= 3 && body.bool()?;
@@ -24,7 +24,7 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
         reply.i32(0);
     }
     reply.structs(names.iter().zip(&groups), |reply, (name, group)| {
-        reply.i16(code(group));
+        reply.i16(error_code(group));
         reply.string(name);
         reply.string(match group {
             Ok(Some(group)) => classic_state(group.state).as_str(),
@@ -32,7 +32,7 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
             Err(_) => "",
         });
         let description = group.as_ref().ok().and_then(Option::as_ref);
-        write(reply, version, &image, description);
+        write_group(reply, version, &image, description);
         if version >= 3 {
             reply.i32(authorized_operations(include_operations && group.is_ok()));
         }
@@ -41,17 +41,17 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-/// `None` where there is no such group, which is no error here.
+/// Returns `None` for an unknown group, which this API does not treat as an error.
 async fn describe(context: &Context, name: &str) -> Result<Option<GroupDescription>, KafkaError> {
-    let (group, handle) = coordinator_allowing_empty_id(context, name)?;
-    match handle.call(move |shard| shard.group(&group)).await {
+    let (group, coordinator_handle) = coordinator_allowing_empty_id(context, name)?;
+    match coordinator_handle.call(move |shard| shard.group(&group)).await {
         Ok(group) => Ok(Some(group.description)),
         Err(CoordinationError::Group(GroupError::UnknownGroup { .. })) => Ok(None),
-        Err(error) => Err(error.for_members()),
+        Err(error) => Err(error.to_member_error()),
     }
 }
 
-/// The states that were there before groups had their assignments computed.
+/// Maps the states of the consumer protocol to their classic equivalents.
 const fn classic_state(state: GroupState) -> GroupState {
     match state {
         GroupState::Assigning => GroupState::PreparingRebalance,
@@ -60,7 +60,7 @@ const fn classic_state(state: GroupState) -> GroupState {
     }
 }
 
-fn write(
+fn write_group(
     reply: &mut Writer,
     version: i16,
     image: &MetadataImage,
@@ -79,7 +79,7 @@ fn write(
         }
         reply.string(&member.client.id);
         reply.string(&client_host(&member.client));
-        let (subscription, assignment) = in_classic_words(image, member);
+        let (subscription, assignment) = encode_classic_member(image, member);
         reply.bytes(current.map(|_| subscription).unwrap_or_default());
         reply.bytes(assignment);
     });

@@ -1,64 +1,64 @@
-//! `FindCoordinator` (10): which broker a group or a transactional id belongs to. The first question makes the
-//! topic that holds them all.
+//! `FindCoordinator` (10): returns the coordinator of a group or transactional id. The first
+//! request creates the internal topic that stores the coordinator state.
 
 use futures_util::future::join_all;
 use trimaran_types::{BrokerId, KafkaError};
 
-use crate::coordination::Coordinator;
+use crate::coordination::CoordinatorLocation;
 use crate::http::Service;
-use crate::kafka::metadata::{kafka_address, number};
-use crate::kafka::{Answer, Context, Malformed, Reader, Refused, Request, Writer, told};
+use crate::kafka::metadata::{kafka_address, wire_broker_id};
+use crate::kafka::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
 
-/// The first version that asks for several at once.
-const SEVERAL_FROM: i16 = 4;
+/// The first version that can look up several keys in one request.
+const FIRST_BATCHED_VERSION: i16 = 4;
 
-/// What a key stands for (`CoordinatorType`).
+/// Kafka's ids for the key type (`CoordinatorType`).
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 
 /// A broker's id, host and port.
-type Place = (i32, String, u16);
+type Endpoint = (i32, String, u16);
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    let (version, (kind, keys)) = (request.version, request.read(read)?);
-    let found = join_all(keys.iter().map(|key| find(context, kind, key))).await;
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+    let (version, (kind, keys)) = (request.version, request.read(read_request)?);
+    let results = join_all(keys.iter().map(|key| find_coordinator(context, kind, key))).await;
     if version >= 1 {
         reply.i32(0);
     }
-    if version >= SEVERAL_FROM {
-        reply.structs(keys.iter().zip(&found), |reply, (key, found)| {
+    if version >= FIRST_BATCHED_VERSION {
+        reply.structs(keys.iter().zip(&results), |reply, (key, result)| {
             reply.string(key);
-            write_place(reply, found);
-            let (code, message) = told(found);
+            write_endpoint(reply, result);
+            let (code, message) = error_code_and_message(result);
             reply.i16(code);
             reply.nullable_string(message);
         });
-    } else if let Some(found) = found.first() {
-        let (code, message) = told(found);
+    } else if let Some(result) = results.first() {
+        let (code, message) = error_code_and_message(result);
         reply.i16(code);
         if version >= 1 {
             reply.nullable_string(message);
         }
-        write_place(reply, found);
+        write_endpoint(reply, result);
     }
     reply.tags();
     Ok(())
 }
 
-fn read(body: &mut Reader, version: i16) -> Result<(i8, Vec<String>), Malformed> {
+fn read_request(body: &mut Reader, version: i16) -> Result<(i8, Vec<String>), DecodeError> {
     let mut keys = Vec::new();
-    if version < SEVERAL_FROM {
+    if version < FIRST_BATCHED_VERSION {
         keys.push(body.string()?);
     }
     let kind = if version >= 1 { body.i8()? } else { GROUP };
-    if version >= SEVERAL_FROM {
+    if version >= FIRST_BATCHED_VERSION {
         keys = body.array(Reader::string)?;
     }
     Ok((kind, keys))
 }
 
-fn write_place(reply: &mut Writer, found: &Result<Place, Refused>) {
-    let (id, host, port) = match found {
+fn write_endpoint(reply: &mut Writer, result: &Result<Endpoint, ResponseError>) {
+    let (id, host, port) = match result {
         Ok((id, host, port)) => (*id, host.as_str(), i32::from(*port)),
         Err(_) => (-1, "", -1),
     };
@@ -67,30 +67,30 @@ fn write_place(reply: &mut Writer, found: &Result<Place, Refused>) {
     reply.i32(port);
 }
 
-async fn find(context: &Context, kind: i8, key: &str) -> Result<Place, Refused> {
+async fn find_coordinator(context: &Context, kind: i8, key: &str) -> Result<Endpoint, ResponseError> {
     let service = &context.service;
     let broker = match kind {
-        GROUP => broker_of(service, service.groups().find(key).await?),
-        TRANSACTION => broker_of(service, service.transactions().find(key).await?),
+        GROUP => coordinator_broker_id(service, service.groups().find(key).await?),
+        TRANSACTION => coordinator_broker_id(service, service.transactions().find(key).await?),
         _ => {
             let message = format!(
                 "coordinator type {kind} is unknown: expected 0 (group) or 1 (transaction)"
             );
-            return Err(Refused::new(KafkaError::InvalidRequest, message));
+            return Err(ResponseError::new(KafkaError::InvalidRequest, message));
         }
     };
     let image = service.image();
     let address = image.brokers.get(broker).and_then(kafka_address);
     let (host, port) = address.ok_or_else(|| {
         let message = format!("the coordinator, broker {broker}, is not in service");
-        Refused::new(KafkaError::CoordinatorNotAvailable, message)
+        ResponseError::new(KafkaError::CoordinatorNotAvailable, message)
     })?;
-    Ok((number(broker), host.to_owned(), port))
+    Ok((wire_broker_id(broker), host.to_owned(), port))
 }
 
-fn broker_of<S>(service: &Service, coordinator: Coordinator<S>) -> BrokerId {
+fn coordinator_broker_id<S>(service: &Service, coordinator: CoordinatorLocation<S>) -> BrokerId {
     match coordinator {
-        Coordinator::Here(_) => service.broker_id(),
-        Coordinator::There { broker_id, .. } => broker_id,
+        CoordinatorLocation::Local(_) => service.broker_id(),
+        CoordinatorLocation::Remote { broker_id, .. } => broker_id,
     }
 }

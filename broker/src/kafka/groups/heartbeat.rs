@@ -1,26 +1,27 @@
-//! `Heartbeat` (12): a member is alive, and learns whether it has to join again.
+//! `Heartbeat` (12): keeps a classic member's session alive and reports whether the member must
+//! rejoin.
 
 use trimaran_types::KafkaError;
 
-use super::coordinator;
+use super::local_coordinator;
 use super::sender::Sender;
-use crate::kafka::{Answer, Context, Request, Writer, code};
+use crate::kafka::{HandlerResult, Context, Request, Writer, error_code};
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let sender = Sender::read(&mut request.body, request.version >= 3)?;
     request.body.tags()?;
-    let heard = beat(context, &sender).await;
+    let result = process_heartbeat(context, &sender).await;
     if request.version >= 1 {
         reply.i32(0);
     }
-    reply.i16(code(&heard));
+    reply.i16(error_code(&result));
     reply.tags();
     Ok(())
 }
 
-async fn beat(context: &Context, sender: &Sender) -> Result<(), KafkaError> {
-    let (group, handle) = coordinator(context, &sender.group)?;
-    let sender = sender.of(group);
-    let heard = handle.call(move |shard| shard.classic_heartbeat(&sender));
-    heard.await.map_err(|error| error.for_members())
+async fn process_heartbeat(context: &Context, sender: &Sender) -> Result<(), KafkaError> {
+    let (group, coordinator_handle) = local_coordinator(context, &sender.group)?;
+    let sender = sender.to_classic_sender(group);
+    let result = coordinator_handle.call(move |shard| shard.classic_heartbeat(&sender));
+    result.await.map_err(|error| error.to_member_error())
 }

@@ -1,19 +1,21 @@
-//! `JoinGroup` (11): answered when all members have joined, or the slowest had its time.
+//! `JoinGroup` (11): joins a classic group. The response is sent when all members have joined or
+//! the rebalance timeout expires.
 
-use trimaran_coordinator::{ClassicJoin, GroupError, Joined, MemberId, WaiterId};
+use trimaran_coordinator::{ClassicJoin, GroupError, Join, MemberId, WaiterId};
 use trimaran_types::KafkaError;
 
-use super::sender::instance;
-use super::{CLIENT_ID_BYTES_MAX, client, coordinator};
+use super::sender::parse_instance_id;
+use super::{CLIENT_ID_BYTES_MAX, client_identity, local_coordinator};
 use crate::groups::CoordinationError;
-use crate::kafka::{Answer, Context, Malformed, Reader, Request, Unanswered, Writer, code};
+use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, NoResponse, Writer, error_code};
 
-/// The first version whose clients come back with the id that they are given (KIP-394).
-const ID_FIRST_FROM: i16 = 4;
-/// The first version whose clients may lead and leave the assignment as it is (KIP-814).
+/// The first version in which a new member must obtain a member id and then rejoin with it
+/// (KIP-394).
+const MEMBER_ID_REQUIRED_FROM: i16 = 4;
+/// The first version in which the group leader can be instructed to skip the assignment (KIP-814).
 const SKIPS_ASSIGNMENT_FROM: i16 = 9;
 
-struct Join {
+struct JoinGroupRequest {
     group: String,
     session_timeout_ms: i32,
     rebalance_timeout_ms: i32,
@@ -23,7 +25,7 @@ struct Join {
     protocols: Vec<(String, Vec<u8>)>,
 }
 
-fn read(body: &mut Reader, version: i16) -> Result<Join, Malformed> {
+fn read_request(body: &mut Reader, version: i16) -> Result<JoinGroupRequest, DecodeError> {
     let group = body.string()?;
     let session_timeout_ms = body.i32()?;
     let rebalance_timeout_ms = if version >= 1 {
@@ -31,7 +33,7 @@ fn read(body: &mut Reader, version: i16) -> Result<Join, Malformed> {
     } else {
         session_timeout_ms
     };
-    let join = Join {
+    let join = JoinGroupRequest {
         group,
         session_timeout_ms,
         rebalance_timeout_ms,
@@ -53,43 +55,43 @@ fn read(body: &mut Reader, version: i16) -> Result<Join, Malformed> {
     Ok(join)
 }
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    let asked = request.read(read)?;
-    let mut member = asked.member.clone();
-    // Who has closed the connection is not waited with. Its session ends, or it comes again.
-    let joining = context.peer.while_open(join(context, &request, asked));
-    let joined = joining.await.ok_or(Unanswered::NotWanted)?;
-    let joined = joined.map_err(|refused| {
-        if let Some(given) = refused.given {
-            member = given.to_string();
-        } else if refused.error == KafkaError::NotCoordinator {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+    let parsed = request.read(read_request)?;
+    let mut member = parsed.member.clone();
+    // Stop waiting if the client disconnects. It either rejoins or its session expires.
+    let joining = context.peer.while_open(join(context, &request, parsed));
+    let joined = joining.await.ok_or(NoResponse::NotRequested)?;
+    let joined = joined.map_err(|failure| {
+        if let Some(assigned_id) = failure.assigned_id {
+            member = assigned_id.to_string();
+        } else if failure.error == KafkaError::NotCoordinator {
             // Kafka does not echo the member id with this error.
             member.clear();
         }
-        refused.error
+        failure.error
     });
-    write(reply, request.version, &member, &joined);
+    write_response(reply, request.version, &member, &joined);
     Ok(())
 }
 
-/// Why a member is not in.
-struct Refused {
+/// The reason why a join failed.
+struct JoinError {
     error: KafkaError,
-    /// The id to come back with.
-    given: Option<MemberId>,
+    /// The member id with which the client must rejoin.
+    assigned_id: Option<MemberId>,
 }
 
-impl From<KafkaError> for Refused {
+impl From<KafkaError> for JoinError {
     fn from(error: KafkaError) -> Self {
-        Self { error, given: None }
+        Self { error, assigned_id: None }
     }
 }
 
-impl From<CoordinationError> for Refused {
+impl From<CoordinationError> for JoinError {
     fn from(error: CoordinationError) -> Self {
         Self {
-            error: error.for_members(),
-            given: match error {
+            error: error.to_member_error(),
+            assigned_id: match error {
                 CoordinationError::Group(GroupError::MemberIdRequired { member }) => Some(member),
                 _ => None,
             },
@@ -97,58 +99,58 @@ impl From<CoordinationError> for Refused {
     }
 }
 
-async fn join(context: &Context, request: &Request, asked: Join) -> Result<Joined, Refused> {
-    let (group, handle) = coordinator(context, &asked.group)?;
-    let client = client(context, request);
+async fn join(context: &Context, request: &Request, parsed: JoinGroupRequest) -> Result<Join, JoinError> {
+    let (group, coordinator_handle) = local_coordinator(context, &parsed.group)?;
+    let client = client_identity(context, request);
     let ms = |ms| u32::try_from(ms).unwrap_or_default();
-    let prefix = asked.instance.as_ref().unwrap_or(&client.id);
+    let prefix = parsed.instance.as_ref().unwrap_or(&client.id);
     let prefix = &prefix[..prefix.floor_char_boundary(CLIENT_ID_BYTES_MAX)];
     let fresh_member = format!("{prefix}-{}", uuid::Uuid::new_v4());
-    let member = Some(asked.member.as_str()).filter(|member| !member.is_empty());
+    let member = Some(parsed.member.as_str()).filter(|member| !member.is_empty());
     let id = |text: &str| MemberId::new(text).map_err(|_| KafkaError::UnknownMemberId);
     let join = ClassicJoin {
         group,
         member: member.map(id).transpose()?,
-        fresh_member: id(&fresh_member)?,
-        must_know_its_id: request.version >= ID_FIRST_FROM,
+        generated_member_id: id(&fresh_member)?,
+        requires_member_id: request.version >= MEMBER_ID_REQUIRED_FROM,
         may_skip_assignment: request.version >= SKIPS_ASSIGNMENT_FROM,
-        instance: instance(asked.instance.as_deref())?,
+        instance: parse_instance_id(parsed.instance.as_deref())?,
         client,
-        protocol_type: asked.protocol_type,
-        protocols: asked.protocols,
-        session_timeout_ms: ms(asked.session_timeout_ms),
-        rebalance_timeout_ms: ms(asked.rebalance_timeout_ms),
+        protocol_type: parsed.protocol_type,
+        protocols: parsed.protocols,
+        session_timeout_ms: ms(parsed.session_timeout_ms),
+        rebalance_timeout_ms: ms(parsed.rebalance_timeout_ms),
         waiter: WaiterId(0),
     };
-    Ok(handle.join(join).await?)
+    Ok(coordinator_handle.join(join).await?)
 }
 
-fn write(reply: &mut Writer, version: i16, member: &str, joined: &Result<Joined, KafkaError>) {
-    let told = joined.as_ref().ok();
+fn write_response(reply: &mut Writer, version: i16, member: &str, joined: &Result<Join, KafkaError>) {
+    let success = joined.as_ref().ok();
     if version >= 2 {
         reply.i32(0);
     }
-    reply.i16(code(joined));
-    reply.i32(told.map_or(-1, |joined| joined.generation));
-    let protocol = told.map(|joined| joined.protocol.as_str());
+    reply.i16(error_code(joined));
+    reply.i32(success.map_or(-1, |joined| joined.generation));
+    let protocol = success.map(|joined| joined.protocol.as_str());
     if version >= 7 {
-        reply.nullable_string(told.map(|joined| joined.protocol_type.as_str()));
+        reply.nullable_string(success.map(|joined| joined.protocol_type.as_str()));
         reply.nullable_string(protocol);
     } else {
         reply.string(protocol.unwrap_or_default());
     }
-    reply.string(told.map_or("", |joined| joined.leader.as_str()));
+    reply.string(success.map_or("", |joined| joined.leader.as_str()));
     if version >= SKIPS_ASSIGNMENT_FROM {
-        reply.bool(told.is_some_and(|joined| joined.skips_assignment));
+        reply.bool(success.is_some_and(|joined| joined.skips_assignment));
     }
-    reply.string(told.map_or(member, |joined| joined.member.as_str()));
-    let members = told.map_or(&[][..], |joined| &joined.members);
-    reply.structs(members, |reply, (member, instance, wish)| {
+    reply.string(success.map_or(member, |joined| joined.member.as_str()));
+    let members = success.map_or(&[][..], |joined| &joined.members);
+    reply.structs(members, |reply, (member, instance, subscription)| {
         reply.string(member.as_str());
         if version >= 5 {
             reply.nullable_string(instance.as_ref().map(|instance| instance.as_str()));
         }
-        reply.bytes(wish.clone().into());
+        reply.bytes(subscription.clone().into());
     });
     reply.tags();
 }

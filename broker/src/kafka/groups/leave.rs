@@ -1,17 +1,18 @@
-//! `LeaveGroup` (13): members go, each by itself; or an operator sends them away.
+//! `LeaveGroup` (13): removes members from a classic group, at their own or an operator's request.
+//! Each member gets its own result.
 
 use trimaran_coordinator::{ClassicLeave, InstanceId, MemberId};
 use trimaran_types::KafkaError;
 
-use super::coordinator;
-use crate::kafka::{Answer, Context, Malformed, Reader, Request, Writer, code};
+use super::local_coordinator;
+use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, Writer, error_code};
 
-/// The first version in which several members go at once.
-const SEVERAL_FROM: i16 = 3;
+/// The first version that can remove several members in one request.
+const FIRST_BATCHED_VERSION: i16 = 3;
 
-fn read(body: &mut Reader, version: i16) -> Result<(String, Vec<ClassicLeave>), Malformed> {
+fn read_request(body: &mut Reader, version: i16) -> Result<(String, Vec<ClassicLeave>), DecodeError> {
     let group = body.string()?;
-    let leavers = if version < SEVERAL_FROM {
+    let leavers = if version < FIRST_BATCHED_VERSION {
         vec![ClassicLeave {
             member: MemberId::unchecked(&body.string()?),
             instance: None,
@@ -34,23 +35,23 @@ fn read(body: &mut Reader, version: i16) -> Result<(String, Vec<ClassicLeave>), 
     Ok((group, leavers))
 }
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    let (group, leavers) = request.read(read)?;
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+    let (group, leavers) = request.read(read_request)?;
     let version = request.version;
     let results = leave(context, &group, &leavers).await;
     if version >= 1 {
         reply.i32(0);
     }
     match results.as_deref() {
-        Ok([only]) if version < SEVERAL_FROM => reply.i16(code(only)),
-        _ => reply.i16(code(&results)),
+        Ok([only]) if version < FIRST_BATCHED_VERSION => reply.i16(error_code(only)),
+        _ => reply.i16(error_code(&results)),
     }
-    if version >= SEVERAL_FROM {
+    if version >= FIRST_BATCHED_VERSION {
         let results = results.unwrap_or_default();
         reply.structs(leavers.iter().zip(&results), |reply, (leaver, result)| {
             reply.string(leaver.member.as_str());
             reply.nullable_string(leaver.instance.as_ref().map(InstanceId::as_str));
-            reply.i16(code(result));
+            reply.i16(error_code(result));
         });
     }
     reply.tags();
@@ -63,12 +64,12 @@ async fn leave(
     group: &str,
     leavers: &[ClassicLeave],
 ) -> Result<Vec<Result<(), KafkaError>>, KafkaError> {
-    let (group, handle) = coordinator(context, group)?;
+    let (group, coordinator_handle) = local_coordinator(context, group)?;
     let leavers = leavers.to_vec();
-    let results = handle.call(move |shard| Ok(shard.classic_leave(&group, &leavers)));
-    let results = results.await.map_err(|error| error.for_members())?;
+    let results = coordinator_handle.call(move |shard| Ok(shard.classic_leave(&group, &leavers)));
+    let results = results.await.map_err(|error| error.to_member_error())?;
     let results = results.into_iter();
     Ok(results
-        .map(|it| it.map_err(|error| error.kafka()))
+        .map(|it| it.map_err(|error| error.kafka_error()))
         .collect())
 }

@@ -1,7 +1,7 @@
-//! The keys of consumer groups, of both protocols, and of committed offsets.
+//! Handlers for the classic and consumer group protocols and for committed offsets.
 //!
-//! A group belongs to one broker, which `FindCoordinator` names. Every other one answers `NOT_COORDINATOR`,
-//! and the client asks again where the group is.
+//! Each group has one coordinator, which clients locate with `FindCoordinator`. Other brokers
+//! return `NOT_COORDINATOR`, which makes the client look up the coordinator again.
 
 mod assignment;
 pub(super) mod consumer_describe;
@@ -13,14 +13,14 @@ pub(super) mod heartbeat;
 pub(super) mod join;
 pub(super) mod leave;
 pub(super) mod list;
-pub(super) mod named_offsets;
+pub(super) mod partition_offsets;
 pub(super) mod offset_commit;
 pub(super) mod offset_delete;
 pub(super) mod offset_fetch;
 mod sender;
 pub(super) mod sync;
 
-pub(crate) use assignment::from_classic_words;
+pub(crate) use assignment::decode_classic_assignment;
 pub(super) use sender::Sender;
 
 #[cfg(test)]
@@ -35,15 +35,15 @@ use crate::groups::{CoordinationError, CoordinatorHandle};
 use crate::kafka::metadata::NO_OPERATIONS;
 use crate::kafka::{Context, Request};
 
-/// Longest name of a client that is kept.
+/// The maximum stored length of a client id. Longer ids are truncated.
 const CLIENT_ID_BYTES_MAX: usize = 255;
 
-/// What a client may do with a group while there are no ACLs: the bits of the operations `READ` (3),
+/// What a client may do with a group while there are no ACLs: the bits of the operations `READ_DESCRIPTION` (3),
 /// `DELETE` (6), `DESCRIBE` (8), `DESCRIBE_CONFIGS` (10) and `ALTER_CONFIGS` (11).
 const ALL_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
 
 /// Validates a group id, and returns the group's coordinator if it runs on this broker.
-pub(super) fn coordinator(
+pub(super) fn local_coordinator(
     context: &Context,
     group: &str,
 ) -> Result<(GroupId, CoordinatorHandle), KafkaError> {
@@ -53,13 +53,13 @@ pub(super) fn coordinator(
     coordinator_allowing_empty_id(context, group)
 }
 
-/// [`coordinator`] for the requests in which Kafka accepts the empty group id.
+/// [`local_coordinator`] for the requests in which Kafka accepts the empty group id.
 fn coordinator_allowing_empty_id(
     context: &Context,
     group: &str,
 ) -> Result<(GroupId, CoordinatorHandle), KafkaError> {
     let id = GroupId::allowing_empty(group).map_err(|_| KafkaError::InvalidGroupId)?;
-    let handle = context.service.groups().here(group);
+    let handle = context.service.groups().local_for_key(group);
     Ok((id, handle.ok_or(KafkaError::NotCoordinator)?))
 }
 
@@ -73,15 +73,15 @@ const fn authorized_operations(is_included: bool) -> i32 {
 }
 
 /// A member's address in the form that Kafka reports, with a leading slash.
-fn client_host(client: &Client) -> String {
-    match client.host.parse::<std::net::IpAddr>() {
+fn client_host(client_identity: &Client) -> String {
+    match client_identity.host.parse::<std::net::IpAddr>() {
         Ok(address) => format!("/{address}"),
-        Err(_) => client.host.clone(),
+        Err(_) => client_identity.host.clone(),
     }
 }
 
-/// Who a member says it is.
-fn client(context: &Context, request: &Request) -> Client {
+/// Returns the client id and host of the request's sender.
+fn client_identity(context: &Context, request: &Request) -> Client {
     let id = request.client_id.as_deref().unwrap_or_default();
     Client {
         id: id[..id.floor_char_boundary(CLIENT_ID_BYTES_MAX)].to_owned(),
@@ -89,24 +89,24 @@ fn client(context: &Context, request: &Request) -> Client {
     }
 }
 
-/// A partition as a client names it, if there can be one of this name.
-pub(super) fn partition(topic: &str, number: i32) -> Option<TopicPartition> {
+/// Converts a topic name and partition index from a request. Returns `None` if either is invalid.
+pub(super) fn parse_partition(topic: &str, index: i32) -> Option<TopicPartition> {
     Some(TopicPartition {
         topic: TopicName::new(topic).ok()?,
-        partition: PartitionIndex(u32::try_from(number).ok()?),
+        partition: PartitionIndex(u32::try_from(index).ok()?),
     })
 }
 
 impl CoordinationError {
-    /// The error as a group's members know how to go on after it.
-    pub(super) fn for_members(&self) -> KafkaError {
+    /// Converts the error to a Kafka error from which group members can recover.
+    pub(super) fn to_member_error(&self) -> KafkaError {
         match self {
-            // What Kafka calls a timeout or a missing coordinator, older clients take for the end. This one
-            // has all of them look for the coordinator and try again.
-            Self::NotCoordinator | Self::Slow { .. } | Self::Log(_) => KafkaError::NotCoordinator,
-            // Of a group that is gone nobody is a member: they join again.
+            // Older clients treat timeouts and an unavailable coordinator as fatal.
+            // `NOT_COORDINATOR` makes all clients look up the coordinator and retry.
+            Self::NotCoordinator | Self::TimedOut { .. } | Self::Log(_) => KafkaError::NotCoordinator,
+            // A deleted group has no members, so the client must rejoin.
             Self::Group(GroupError::UnknownGroup { .. }) => KafkaError::UnknownMemberId,
-            error => error.kafka(),
+            error => error.kafka_error(),
         }
     }
 
@@ -114,15 +114,15 @@ impl CoordinationError {
     pub(super) fn for_old_commits(&self) -> KafkaError {
         match self {
             Self::Group(GroupError::UnknownGroup { .. }) => KafkaError::IllegalGeneration,
-            error => error.for_members(),
+            error => error.to_member_error(),
         }
     }
 
-    /// The same for those who look after groups: that there is none is what they want to know.
-    fn for_operators(&self) -> KafkaError {
+    /// Converts the error for admin requests, which report an unknown group as such.
+    fn to_admin_error(&self) -> KafkaError {
         match self {
-            Self::Group(error) => error.kafka(),
-            error => error.for_members(),
+            Self::Group(error) => error.kafka_error(),
+            error => error.to_member_error(),
         }
     }
 }

@@ -4,9 +4,9 @@ use trimaran_coordinator::{CommitOptions, OffsetCommit, OffsetToCommit};
 use trimaran_types::TopicPartition;
 
 use super::coordinator_allowing_empty_id;
-use super::named_offsets::{self, ByTopic, Refusals, RequestedPartitions};
+use super::partition_offsets::{self, ByTopic, PartitionErrors, RequestedPartitions};
 use super::sender::Sender;
-use crate::kafka::{Answer, Context, Malformed, Reader, Request, Writer};
+use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, Writer};
 
 /// The versions in which a client can set the retention of its offsets.
 const WITH_RETENTION: std::ops::RangeInclusive<i16> = 2..=4;
@@ -19,7 +19,7 @@ struct CommitRequest {
     topics: ByTopic<OffsetToCommit>,
 }
 
-fn read(body: &mut Reader, version: i16) -> Result<CommitRequest, Malformed> {
+fn read_request(body: &mut Reader, version: i16) -> Result<CommitRequest, DecodeError> {
     let sender = Sender::read(body, version >= 7)?;
     let retention_ms = WITH_RETENTION.contains(&version).then(|| body.i64());
     let options = CommitOptions {
@@ -29,19 +29,19 @@ fn read(body: &mut Reader, version: i16) -> Result<CommitRequest, Malformed> {
     Ok(CommitRequest {
         sender,
         options,
-        topics: named_offsets::read(body, version >= 6)?,
+        topics: partition_offsets::read(body, version >= 6)?,
     })
 }
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    let commit_request = request.read(read)?;
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+    let commit_request = request.read(read_request)?;
     let image = context.service.image();
     let partitions = RequestedPartitions::new(&commit_request.topics, &image);
-    let refusals = commit(context, &commit_request, partitions.existing()).await;
+    let errors = commit(context, &commit_request, partitions.existing()).await;
     if request.version >= 3 {
         reply.i32(0);
     }
-    partitions.write_results(reply, &refusals);
+    partitions.write_results(reply, &errors);
     reply.tags();
     Ok(())
 }
@@ -50,23 +50,23 @@ async fn commit(
     context: &Context,
     request: &CommitRequest,
     offsets: Vec<(TopicPartition, OffsetToCommit)>,
-) -> Refusals {
+) -> PartitionErrors {
     if offsets.is_empty() {
         return Ok(Vec::new());
     }
-    let (group, handle) = coordinator_allowing_empty_id(context, &request.sender.group)?;
+    let (group, coordinator_handle) = coordinator_allowing_empty_id(context, &request.sender.group)?;
     let (committer, options) = (request.sender.committer(), request.options);
     let commit = OffsetCommit {
         group,
         committer,
         offsets,
     };
-    let rejected = handle.call(move |shard| shard.commit_offsets(&commit, options));
+    let rejected = coordinator_handle.call(move |shard| shard.commit_offsets(&commit, options));
     rejected.await.map_err(|error| {
         if options.predates_member_epochs {
             error.for_old_commits()
         } else {
-            error.for_operators()
+            error.to_admin_error()
         }
     })
 }

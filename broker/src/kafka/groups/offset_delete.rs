@@ -1,22 +1,23 @@
-//! `OffsetDelete` (47): forgets how far a group has come, except where it reads.
+//! `OffsetDelete` (47): deletes a group's committed offsets, except for topics to which the group
+//! subscribes.
 
 use trimaran_types::TopicPartition;
 
-use super::coordinator;
-use super::named_offsets::{Refusals, RequestedPartitions};
-use crate::kafka::{Answer, Context, Reader, Request, Writer, code};
+use super::local_coordinator;
+use super::partition_offsets::{PartitionErrors, RequestedPartitions};
+use crate::kafka::{HandlerResult, Context, Reader, Request, Writer, error_code};
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let body = &mut request.body;
     let group = body.string()?;
     let topics = body.array(|body| {
-        let numbers = |body: &mut Reader| Ok((body.i32()?, ()));
-        Ok((body.string()?, body.array(numbers)?))
+        let read_index = |body: &mut Reader| Ok((body.i32()?, ()));
+        Ok((body.string()?, body.array(read_index)?))
     })?;
     let image = context.service.image();
     let partitions = RequestedPartitions::new(&topics, &image);
     let refusals = delete(context, &group, partitions.existing()).await;
-    reply.i16(code(&refusals));
+    reply.i16(error_code(&refusals));
     reply.i32(0);
     if refusals.is_ok() {
         partitions.write_results(reply, &refusals);
@@ -27,9 +28,9 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-async fn delete(context: &Context, group: &str, partitions: Vec<(TopicPartition, ())>) -> Refusals {
-    let (group, handle) = coordinator(context, group)?;
+async fn delete(context: &Context, group: &str, partitions: Vec<(TopicPartition, ())>) -> PartitionErrors {
+    let (group, coordinator_handle) = local_coordinator(context, group)?;
     let partitions: Vec<_> = partitions.into_iter().map(|(it, ())| it).collect();
-    let rejected = handle.call(move |shard| shard.delete_some_offsets(&group, &partitions));
-    rejected.await.map_err(|error| error.for_operators())
+    let rejected = coordinator_handle.call(move |shard| shard.delete_partition_offsets(&group, &partitions));
+    rejected.await.map_err(|error| error.to_admin_error())
 }

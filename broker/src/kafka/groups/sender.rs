@@ -1,23 +1,24 @@
-//! [`Sender`]: how a member says who it is.
+//! [`Sender`]: the fields that identify the group member that sent a request.
 
 use trimaran_coordinator::{ClassicSender, Committer, GroupId, InstanceId, MemberEpoch, MemberId};
 use trimaran_types::KafkaError;
 
-use crate::kafka::{Malformed, Reader};
+use crate::kafka::{DecodeError, Reader};
 
-/// How a member says who it is, and in which generation or epoch it acts.
+/// A member's identity and its generation or member epoch, as sent in a request.
 #[derive(Debug)]
 pub(in crate::kafka) struct Sender {
     pub(in crate::kafka) group: String,
-    /// -1 of somebody who is no member.
+    /// -1 if the sender is not a member.
     pub(in crate::kafka) generation: i32,
     pub(in crate::kafka) member: String,
     pub(in crate::kafka) instance: Option<String>,
 }
 
 impl Sender {
-    /// `has_instance` since there are static members (KIP-345).
-    pub(super) fn read(body: &mut Reader, has_instance: bool) -> Result<Self, Malformed> {
+    /// Reads the identity fields. `has_instance` is set for versions that support static membership
+    /// (KIP-345).
+    pub(super) fn read(body: &mut Reader, has_instance: bool) -> Result<Self, DecodeError> {
         Ok(Self {
             group: body.string()?,
             generation: body.i32()?,
@@ -31,7 +32,7 @@ impl Sender {
     }
 
     /// An invalid id needs no check here, because it matches no member.
-    pub(super) fn of(&self, group: GroupId) -> ClassicSender {
+    pub(super) fn to_classic_sender(&self, group: GroupId) -> ClassicSender {
         ClassicSender {
             group,
             member: MemberId::unchecked(&self.member),
@@ -53,8 +54,8 @@ impl Sender {
     }
 }
 
-/// The lasting name of a static member.
-pub(super) fn instance(name: Option<&str>) -> Result<Option<InstanceId>, KafkaError> {
+/// Validates the instance id of a static member.
+pub(super) fn parse_instance_id(name: Option<&str>) -> Result<Option<InstanceId>, KafkaError> {
     let instance = name.map(InstanceId::new).transpose();
     instance.map_err(|_| KafkaError::InvalidRequest)
 }

@@ -1,24 +1,24 @@
-//! `SyncGroup` (14): what a member is to read, once the leader has said it.
+//! `SyncGroup` (14): returns a member's assignment once the group leader has submitted it.
 
-use trimaran_coordinator::{ClassicSync, MemberId, Synced, WaiterId};
+use trimaran_coordinator::{ClassicSync, MemberId, Sync, WaiterId};
 use trimaran_types::KafkaError;
 
-use super::coordinator;
+use super::local_coordinator;
 use super::sender::Sender;
-use crate::kafka::{Answer, Context, Malformed, Reader, Request, Unanswered, Writer, code};
+use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, NoResponse, Writer, error_code};
 
 /// The first version that must state the protocol type and name (KIP-559).
 const PROTOCOL_FROM: i16 = 5;
 
-struct Sync {
+struct SyncGroupRequest {
     sender: Sender,
     protocol_type: Option<String>,
     protocol: Option<String>,
-    /// From the leader: a member, and what it is to read.
+    /// Each member's id and assignment. Only the group leader sends these.
     assignments: Vec<(String, Vec<u8>)>,
 }
 
-fn read(body: &mut Reader, version: i16) -> Result<Sync, Malformed> {
+fn read_request(body: &mut Reader, version: i16) -> Result<SyncGroupRequest, DecodeError> {
     let sender = Sender::read(body, version >= 3)?;
     let (mut protocol_type, mut protocol) = (None, None);
     if version >= PROTOCOL_FROM {
@@ -29,7 +29,7 @@ fn read(body: &mut Reader, version: i16) -> Result<Sync, Malformed> {
         let member = body.string()?;
         Ok((member, body.nullable_bytes()?.unwrap_or_default().to_vec()))
     })?;
-    Ok(Sync {
+    Ok(SyncGroupRequest {
         sender,
         protocol_type,
         protocol,
@@ -37,41 +37,41 @@ fn read(body: &mut Reader, version: i16) -> Result<Sync, Malformed> {
     })
 }
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    let asked = request.read(read)?;
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+    let parsed = request.read(read_request)?;
     let version = request.version;
-    let syncing = context.peer.while_open(sync(context, version, asked));
-    let synced = syncing.await.ok_or(Unanswered::NotWanted)?;
-    let told = synced.as_ref().ok();
+    let syncing = context.peer.while_open(sync(context, version, parsed));
+    let synced = syncing.await.ok_or(NoResponse::NotRequested)?;
+    let success = synced.as_ref().ok();
     if version >= 1 {
         reply.i32(0);
     }
-    reply.i16(code(&synced));
+    reply.i16(error_code(&synced));
     if version >= PROTOCOL_FROM {
-        reply.nullable_string(told.map(|synced| synced.protocol_type.as_str()));
-        reply.nullable_string(told.map(|synced| synced.protocol.as_str()));
+        reply.nullable_string(success.map(|synced| synced.protocol_type.as_str()));
+        reply.nullable_string(success.map(|synced| synced.protocol.as_str()));
     }
-    let assignment = told.map(|synced| synced.assignment.clone());
+    let assignment = success.map(|synced| synced.assignment.clone());
     reply.bytes(assignment.unwrap_or_default().into());
     reply.tags();
     Ok(())
 }
 
-async fn sync(context: &Context, version: i16, asked: Sync) -> Result<Synced, KafkaError> {
-    if version >= PROTOCOL_FROM && (asked.protocol_type.is_none() || asked.protocol.is_none()) {
+async fn sync(context: &Context, version: i16, parsed: SyncGroupRequest) -> Result<Sync, KafkaError> {
+    if version >= PROTOCOL_FROM && (parsed.protocol_type.is_none() || parsed.protocol.is_none()) {
         return Err(KafkaError::InconsistentGroupProtocol);
     }
-    let (group, handle) = coordinator(context, &asked.sender.group)?;
-    // Whoever is no member gets nothing.
-    let known =
+    let (group, coordinator_handle) = local_coordinator(context, &parsed.sender.group)?;
+    // Drop assignments with an invalid member id.
+    let parse_assignment =
         |(member, assignment): (String, _)| Some((MemberId::new(&member).ok()?, assignment));
     let sync = ClassicSync {
-        sender: asked.sender.of(group),
-        protocol_type: asked.protocol_type,
-        protocol: asked.protocol,
-        assignments: asked.assignments.into_iter().filter_map(known).collect(),
+        sender: parsed.sender.to_classic_sender(group),
+        protocol_type: parsed.protocol_type,
+        protocol: parsed.protocol,
+        assignments: parsed.assignments.into_iter().filter_map(parse_assignment).collect(),
         waiter: WaiterId(0),
     };
-    let synced = handle.sync(sync).await;
-    synced.map_err(|error| error.for_members())
+    let synced = coordinator_handle.sync(sync).await;
+    synced.map_err(|error| error.to_member_error())
 }

@@ -7,9 +7,9 @@ use trimaran_records::{RejectedRecord, ValidationError};
 use trimaran_types::{KafkaError, Offset, Timestamp, TopicIdPartition};
 
 use crate::kafka::leader_hint::{current_leader, node_endpoints};
-use crate::kafka::refusal::with_disks;
-use crate::kafka::topics::Named;
-use crate::kafka::{Context, Refused, Writer};
+use crate::kafka::error::downgrade_storage_error;
+use crate::kafka::topics::TopicRef;
+use crate::kafka::{Context, ResponseError, Writer};
 
 /// Most record errors in one response, apart from the first one of each partition.
 pub(super) const RECORD_ERRORS_MAX: usize = 100_000;
@@ -34,12 +34,12 @@ pub(super) struct Appended {
 }
 
 pub(super) struct Failure {
-    pub(super) cause: Refused,
+    pub(super) cause: ResponseError,
     records: Vec<RejectedRecord>,
 }
 
-impl From<Refused> for Failure {
-    fn from(cause: Refused) -> Self {
+impl From<ResponseError> for Failure {
+    fn from(cause: ResponseError) -> Self {
         let records = Vec::new();
         Self { cause, records }
     }
@@ -48,7 +48,7 @@ impl From<Refused> for Failure {
 impl Failure {
     /// Lists as many of the invalid records as `budget` still allows, and at least one.
     pub(super) fn of_validation(error: ValidationError, budget: &AtomicUsize) -> Self {
-        let cause = Refused::new(error.kafka_error(), error.to_string());
+        let cause = ResponseError::new(error.kafka_error(), error.to_string());
         let ValidationError::Records { mut rejected, .. } = error else {
             return cause.into();
         };
@@ -67,7 +67,7 @@ pub(super) fn write(
     context: &Context,
     reply: &mut Writer,
     version: i16,
-    topics: &[(Named, Vec<i32>)],
+    topics: &[(TopicRef, Vec<i32>)],
     results: Vec<PartitionResult>,
 ) {
     let mut results = results.into_iter();
@@ -97,7 +97,7 @@ pub(super) fn write(
 
 fn write_result(context: &Context, reply: &mut Writer, version: i16, result: &PartitionResult) {
     let (appended, failure) = (result.outcome.as_ref().ok(), result.outcome.as_ref().err());
-    let error = failure.map(|it| with_disks(it.cause.error, version >= STORAGE_ERROR_FROM));
+    let error = failure.map(|it| downgrade_storage_error(it.cause.error, version >= STORAGE_ERROR_FROM));
     reply.i16(error.map_or(0, KafkaError::code));
     reply.i64(
         appended

@@ -5,7 +5,7 @@ use trimaran_records::{RecordRules, TimestampType, TopicCompression};
 use trimaran_types::limits::{BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX};
 use trimaran_types::{BrokerId, KafkaError, TopicName};
 
-use crate::kafka::Refused;
+use crate::kafka::ResponseError;
 use crate::produce::{cluster_batch_bytes_max, timestamp_bounds, topic_compression};
 
 /// The settings of one topic, read once for each request.
@@ -20,7 +20,7 @@ pub(super) struct TopicRules {
 
 impl TopicRules {
     pub(super) fn of(image: &MetadataImage, broker: BrokerId, topic: &TopicName) -> Self {
-        let setting = |key| image.effective_config_on(broker, topic, key);
+        let setting = |key| image.effective_config_on_broker(broker, topic, key);
         let size = |key| setting(key)?.trim().parse::<usize>().ok();
         let mut policies = setting("cleanup.policy").unwrap_or_default().split(',');
         Self {
@@ -47,10 +47,10 @@ impl TopicRules {
     ///
     /// A transactional batch above `max.message.bytes` passes. The partition rejects it and records its sequence
     /// number, so that the producer's next batch cannot overtake it.
-    pub(super) fn check_size(&self, bytes: usize, is_transactional: bool) -> Result<(), Refused> {
+    pub(super) fn check_size(&self, bytes: usize, is_transactional: bool) -> Result<(), ResponseError> {
         let reject = |error, limit: &str, bytes_max: usize| {
             let message = format!("the batch has {bytes} bytes, but {limit} is {bytes_max}");
-            Err(Refused::new(error, message))
+            Err(ResponseError::new(error, message))
         };
         if bytes > self.cluster_bytes_max && self.message_bytes_max > self.cluster_bytes_max {
             let limit = "until metadata.version is upgraded to 3, the limit";

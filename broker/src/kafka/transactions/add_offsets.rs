@@ -1,23 +1,24 @@
-//! `AddOffsetsToTxn` (25): a producer is about to commit offsets of a group.
+//! `AddOffsetsToTxn` (25): adds a group's offsets partition to a transaction before the producer
+//! commits offsets.
 
 use std::collections::BTreeSet;
 
 use trimaran_coordinator::ProducerIdentity;
 use trimaran_types::{KafkaError, TopicName, TopicPartition};
 
-use super::add_partitions::add;
-use super::{as_known_before, read_identity};
+use super::add_partitions::add_to_transaction;
+use super::{downgrade_fenced_error, read_identity};
 use crate::groups::OFFSETS_TOPIC;
-use crate::kafka::{Answer, Context, Request, Writer, code};
+use crate::kafka::{HandlerResult, Context, Request, Writer, error_code};
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let body = &mut request.body;
     let (id, sender, group) = (body.string()?, read_identity(body)?, body.string()?);
     body.tags()?;
     let added = add_group(context, &id, sender, &group).await;
-    let added = added.map_err(|error| as_known_before(error, request.version >= 2));
+    let added = added.map_err(|error| downgrade_fenced_error(error, request.version >= 2));
     reply.i32(0);
-    reply.i16(code(&added));
+    reply.i16(error_code(&added));
     reply.tags();
     Ok(())
 }
@@ -29,19 +30,19 @@ async fn add_group(
     group: &str,
 ) -> Result<(), KafkaError> {
     let groups = context.service.groups();
-    // The first offsets of all make the topic.
-    let found = groups.find(group).await;
-    found.map_err(|_| KafkaError::CoordinatorNotAvailable)?;
-    let place = groups_place(context, group).ok_or(KafkaError::CoordinatorNotAvailable)?;
-    add(context, id, sender, BTreeSet::from([place])).await
+    // The lookup creates the offsets topic if it does not exist yet.
+    let lookup = groups.find(group).await;
+    lookup.map_err(|_| KafkaError::CoordinatorNotAvailable)?;
+    let group_partition = offsets_partition(context, group).ok_or(KafkaError::CoordinatorNotAvailable)?;
+    add_to_transaction(context, id, sender, BTreeSet::from([group_partition])).await
 }
 
-/// The partition that the group's offsets are in.
-pub(super) fn groups_place(context: &Context, group: &str) -> Option<TopicPartition> {
+/// Returns the partition of the offsets topic that stores the group's offsets.
+pub(super) fn offsets_partition(context: &Context, group: &str) -> Option<TopicPartition> {
     let image = context.service.image();
-    let place = context.service.groups().partition_of(&image, group)?;
+    let group_partition = context.service.groups().partition_of(&image, group)?;
     Some(TopicPartition {
         topic: TopicName::new(OFFSETS_TOPIC).ok()?,
-        partition: place.partition,
+        partition: group_partition.partition,
     })
 }

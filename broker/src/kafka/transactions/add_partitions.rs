@@ -1,34 +1,34 @@
-//! `AddPartitionsToTxn` (24): what a producer is about to write to. Those that do as KIP-890 has it need not
-//! say it.
+//! `AddPartitionsToTxn` (24): adds partitions to a transaction before the producer writes to them.
+//! Producers that implement KIP-890 do not send it.
 
 use std::collections::BTreeSet;
 
 use trimaran_coordinator::ProducerIdentity;
 use trimaran_types::{KafkaError, TopicPartition};
 
-use super::{as_known_before, connection_id, coordinator, read_identity};
-use crate::coordination::kept_in;
-use crate::kafka::groups::partition;
-use crate::kafka::{Answer, Context, Malformed, Reader, Request, Writer, code};
-use crate::transactions::patiently;
+use super::{downgrade_fenced_error, connection_id, local_coordinator, read_identity};
+use crate::coordination::internal_topic_kind;
+use crate::kafka::groups::parse_partition;
+use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, Writer, error_code};
+use crate::transactions::retry_concurrent_transactions;
 
-/// Topics with numbers of partitions.
+/// Topic names with their partition indexes.
 type Topics = Vec<(String, Vec<i32>)>;
 
-fn read(body: &mut Reader, _: i16) -> Result<(String, ProducerIdentity, Topics), Malformed> {
+fn read_request(body: &mut Reader, _: i16) -> Result<(String, ProducerIdentity, Topics), DecodeError> {
     let (id, sender) = (body.string()?, read_identity(body)?);
     let topics = body.structs(|body| Ok((body.string()?, body.array(Reader::i32)?)))?;
     Ok((id, sender, topics))
 }
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    let (id, sender, topics) = request.read(read)?;
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+    let (id, sender, topics) = request.read(read_request)?;
     let image = context.service.image();
-    let resolve = |topic: &str, index: i32| match kept_in(topic) {
+    let resolve = |topic: &str, index: i32| match internal_topic_kind(topic) {
         // Only coordinators write to internal topics.
         Some(_) => Err(KafkaError::TopicAuthorizationFailed),
-        None => partition(topic, index)
-            .filter(|partition| image.id_of(partition).is_some())
+        None => parse_partition(topic, index)
+            .filter(|partition| image.resolve_partition_id(partition).is_some())
             .ok_or(KafkaError::UnknownTopicOrPartition),
     };
     let partitions = topics
@@ -36,17 +36,17 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
         .flat_map(|(topic, indexes)| indexes.iter().map(|index| resolve(topic, *index)));
     let partitions: Result<_, _> = partitions.collect();
     let added = match partitions {
-        Ok(partitions) => add(context, &id, sender, partitions).await,
+        Ok(partitions) => add_to_transaction(context, &id, sender, partitions).await,
         // One invalid partition fails all of them.
         Err(_) => Err(KafkaError::OperationNotAttempted),
     };
-    let added = added.map_err(|error| as_known_before(error, request.version >= 2));
+    let added = added.map_err(|error| downgrade_fenced_error(error, request.version >= 2));
     reply.i32(0);
     reply.structs(&topics, |reply, (topic, indexes)| {
         reply.string(topic);
         reply.structs(indexes, |reply, index| {
             reply.i32(*index);
-            reply.i16(code(&resolve(topic, *index).and(added)));
+            reply.i16(error_code(&resolve(topic, *index).and(added)));
         });
     });
     reply.tags();
@@ -54,17 +54,17 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
 }
 
 /// Adds partitions to a transaction that this broker coordinates.
-pub(super) async fn add(
+pub(super) async fn add_to_transaction(
     context: &Context,
     id: &str,
     sender: ProducerIdentity,
     partitions: BTreeSet<TopicPartition>,
 ) -> Result<(), KafkaError> {
-    let (id, handle) = coordinator(context, id)?;
+    let (id, coordinator_handle) = local_coordinator(context, id)?;
     let connection = connection_id(context);
-    let added = patiently(|| {
+    let added = retry_concurrent_transactions(|| {
         let (id, partitions) = (id.clone(), partitions.clone());
-        handle.call(move |shard| shard.add_partitions_from(connection, &id, sender, partitions))
+        coordinator_handle.call(move |shard| shard.add_partitions_from(connection, &id, sender, partitions))
     });
-    added.await.map_err(|error| error.for_producers())
+    added.await.map_err(|error| error.to_producer_error())
 }

@@ -1,34 +1,35 @@
-//! `TxnOffsetCommit` (28): how far a group has come, once the producer's transaction is committed.
+//! `TxnOffsetCommit` (28): stores group offsets that take effect when the producer's transaction
+//! commits.
 
 use trimaran_api::replica::TransactionPartition;
 use trimaran_coordinator::{OffsetCommit, OffsetToCommit, ProducerIdentity};
 use trimaran_types::{KafkaError, TopicPartition};
 
-use super::add_offsets::groups_place;
-use super::{as_known_before, read_identity};
-use crate::groups::CommitInTransaction;
-use crate::kafka::groups::named_offsets::{self, ByTopic, Refusals, RequestedPartitions};
-use crate::kafka::groups::{Sender, coordinator};
-use crate::kafka::{Answer, Context, Malformed, Reader, Request, Writer};
-use crate::transactions::take_part;
+use super::add_offsets::offsets_partition;
+use super::{downgrade_fenced_error, read_identity};
+use crate::groups::TransactionalCommit;
+use crate::kafka::groups::partition_offsets::{self, ByTopic, PartitionErrors, RequestedPartitions};
+use crate::kafka::groups::{Sender, local_coordinator};
+use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, Writer};
+use crate::transactions::verify_partition;
 
-/// The first version that tells the member who has read the records (KIP-447).
+/// The first version that identifies the group member that consumed the records (KIP-447).
 const MEMBER_FROM: i16 = 3;
 /// The first version that adds the group to the transaction (KIP-890).
 const ADDS_GROUP_FROM: i16 = 5;
-/// The first version whose senders know that a transaction is to be aborted.
-const KNOWS_ABORTABLE_FROM: i16 = 4;
+/// The first version whose clients understand `TRANSACTION_ABORTABLE`.
+const ABORTABLE_ERROR_FROM: i16 = 4;
 
-struct Commit {
+struct TxnOffsetCommitRequest {
     id: String,
-    writer: ProducerIdentity,
+    producer: ProducerIdentity,
     sender: Sender,
     topics: ByTopic<OffsetToCommit>,
 }
 
-fn read(body: &mut Reader, version: i16) -> Result<Commit, Malformed> {
+fn read_request(body: &mut Reader, version: i16) -> Result<TxnOffsetCommitRequest, DecodeError> {
     let (id, group) = (body.string()?, body.string()?);
-    let writer = read_identity(body)?;
+    let producer = read_identity(body)?;
     let mut sender = Sender {
         group,
         generation: -1,
@@ -40,28 +41,28 @@ fn read(body: &mut Reader, version: i16) -> Result<Commit, Malformed> {
         sender.member = body.string()?;
         sender.instance = body.nullable_string()?;
     }
-    let topics = named_offsets::read(body, version >= 2)?;
-    Ok(Commit {
+    let topics = partition_offsets::read(body, version >= 2)?;
+    Ok(TxnOffsetCommitRequest {
         id,
-        writer,
+        producer,
         sender,
         topics,
     })
 }
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let version = request.version;
-    let asked = request.read(read)?;
+    let parsed = request.read(read_request)?;
     let image = context.service.image();
-    let partitions = RequestedPartitions::new(&asked.topics, &image);
-    let refusals = commit(context, version, &asked, partitions.existing()).await;
-    let refusals = refusals.map_err(|error| match error {
+    let partitions = RequestedPartitions::new(&parsed.topics, &image);
+    let errors = commit(context, version, &parsed, partitions.existing()).await;
+    let errors = errors.map_err(|error| match error {
         // Clients of versions 0 and 1 do not retry this error.
         KafkaError::CoordinatorLoadInProgress if version < 2 => KafkaError::CoordinatorNotAvailable,
-        error => as_known_before(error, version >= 2),
+        error => downgrade_fenced_error(error, version >= 2),
     });
     reply.i32(0);
-    partitions.write_results(reply, &refusals);
+    partitions.write_results(reply, &errors);
     reply.tags();
     Ok(())
 }
@@ -69,28 +70,28 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
 async fn commit(
     context: &Context,
     version: i16,
-    asked: &Commit,
+    parsed: &TxnOffsetCommitRequest,
     offsets: Vec<(TopicPartition, OffsetToCommit)>,
-) -> Refusals {
+) -> PartitionErrors {
     if offsets.is_empty() {
         return Ok(Vec::new());
     }
-    let (group, handle) = coordinator(context, &asked.sender.group)?;
+    let (group, coordinator_handle) = local_coordinator(context, &parsed.sender.group)?;
     let request = OffsetCommit {
-        committer: asked.sender.committer(),
+        committer: parsed.sender.committer(),
         group,
         offsets,
     };
-    let (writer, mut checked) = (asked.writer, None);
+    let (producer, mut checked) = (parsed.producer, None);
     loop {
         let request = request.clone();
         let written =
-            handle.call(move |shard| shard.commit_in_transaction(writer, &request, checked));
+            coordinator_handle.call(move |shard| shard.commit_in_transaction(producer, &request, checked));
         let written = written.await;
-        match written.map_err(|error| as_known_to_producers(error.for_old_commits()))? {
-            CommitInTransaction::Written(rejected) => return Ok(rejected),
-            CommitInTransaction::Unchecked(ended) => {
-                check(context, version, asked).await?;
+        match written.map_err(|error| to_abortable_error(error.for_old_commits()))? {
+            TransactionalCommit::Written(rejected) => return Ok(rejected),
+            TransactionalCommit::NeedsVerification(ended) => {
+                verify_transaction(context, version, parsed).await?;
                 checked = Some(ended);
             }
         }
@@ -98,29 +99,31 @@ async fn commit(
 }
 
 /// A producer treats `STALE_MEMBER_EPOCH` as fatal, but aborts and continues after `ILLEGAL_GENERATION`.
-const fn as_known_to_producers(error: KafkaError) -> KafkaError {
+const fn to_abortable_error(error: KafkaError) -> KafkaError {
     match error {
         KafkaError::StaleMemberEpoch => KafkaError::IllegalGeneration,
         error => error,
     }
 }
 
-/// Asks the transaction's coordinator whether the group is part of it.
-async fn check(context: &Context, version: i16, asked: &Commit) -> Result<(), KafkaError> {
-    let place = groups_place(context, &asked.sender.group);
-    let question = TransactionPartition {
-        transactional_id: asked.id.clone(),
-        producer_id: asked.writer.producer,
-        producer_epoch: asked.writer.epoch,
-        partition: place.ok_or(KafkaError::CoordinatorNotAvailable)?,
+/// Verifies with the transaction coordinator that the group's offsets partition is part of the
+/// transaction.
+async fn verify_transaction(context: &Context, version: i16, parsed: &TxnOffsetCommitRequest) -> Result<(), KafkaError> {
+    let partition = offsets_partition(context, &parsed.sender.group);
+    let verification = TransactionPartition {
+        transactional_id: parsed.id.clone(),
+        producer_id: parsed.producer.producer,
+        producer_epoch: parsed.producer.epoch,
+        partition: partition.ok_or(KafkaError::CoordinatorNotAvailable)?,
         adds: version >= ADDS_GROUP_FROM,
     };
-    let checked = take_part(&context.service, &question).await;
-    checked.map_err(|refusal| match refusal.body.kafka_error {
-        Some(KafkaError::TransactionAbortable) if version < KNOWS_ABORTABLE_FROM => {
+    let checked = verify_partition(&context.service, &verification).await;
+    checked.map_err(|api_error| match api_error.body.kafka_error {
+        Some(KafkaError::TransactionAbortable) if version < ABORTABLE_ERROR_FROM => {
             KafkaError::InvalidTxnState
         }
-        // It is the group's coordinator that the client would look for.
+        // `NOT_COORDINATOR` would make the client look up the group coordinator rather than the
+        // transaction coordinator, so make it retry here instead.
         Some(KafkaError::NotCoordinator | KafkaError::ConcurrentTransactions) | None => {
             KafkaError::CoordinatorLoadInProgress
         }

@@ -5,29 +5,29 @@ use futures_util::future::join_all;
 use trimaran_commit_log::SnapshotProducer;
 use trimaran_types::{KafkaError, TopicName};
 
-use crate::kafka::groups::partition;
-use crate::kafka::{Answer, Context, Reader, Refused, Request, Writer, told};
+use crate::kafka::groups::parse_partition;
+use crate::kafka::{HandlerResult, Context, Reader, ResponseError, Request, Writer, error_code_and_message};
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
     let topics = request
         .body
         .structs(|body| Ok((body.string()?, body.array(Reader::i32)?)))?;
     request.body.tags()?;
-    let all = topics.iter().flat_map(|(topic, numbers)| {
-        let of_topic = |number: &i32| find(context, topic, *number);
-        numbers.iter().map(of_topic).collect::<Vec<_>>()
+    let lookups = topics.iter().flat_map(|(topic, numbers)| {
+        let lookup = |number: &i32| partition_producers(context, topic, *number);
+        numbers.iter().map(lookup).collect::<Vec<_>>()
     });
-    let mut found = join_all(all).await.into_iter();
+    let mut result = join_all(lookups).await.into_iter();
     reply.i32(0);
     reply.structs(&topics, |reply, (topic, numbers)| {
         reply.string(topic);
         reply.structs(numbers, |reply, number| {
-            let found = found.next().unwrap_or_else(|| Ok(Vec::new()));
-            let (code, message) = told(&found);
+            let result = result.next().unwrap_or_else(|| Ok(Vec::new()));
+            let (code, message) = error_code_and_message(&result);
             reply.i32(*number);
             reply.i16(code);
             reply.nullable_string(message);
-            let producers = found.as_deref().unwrap_or_default();
+            let producers = result.as_deref().unwrap_or_default();
             reply.structs(producers, write_producer);
         });
     });
@@ -41,21 +41,21 @@ fn write_producer(reply: &mut Writer, producer: &SnapshotProducer) {
     reply.i32(producer.last_sequence.0);
     reply.i64(producer.last_timestamp.0);
     reply.i32(producer.coordinator_epoch.unwrap_or(-1));
-    reply.i64(producer.transaction_first.map_or(-1, |first| first.0));
+    reply.i64(producer.transaction_start.map_or(-1, |first| first.0));
 }
 
-async fn find(
+async fn partition_producers(
     context: &Context,
     topic: &str,
     number: i32,
-) -> Result<Vec<SnapshotProducer>, Refused> {
+) -> Result<Vec<SnapshotProducer>, ResponseError> {
     TopicName::new(topic)
-        .map_err(|error| Refused::new(KafkaError::InvalidTopicException, error.to_string()))?;
+        .map_err(|error| ResponseError::new(KafkaError::InvalidTopicException, error.to_string()))?;
     let image = context.service.image();
-    let id = partition(topic, number).and_then(|place| image.id_of(&place));
+    let id = parse_partition(topic, number).and_then(|topic_partition| image.resolve_partition_id(&topic_partition));
     let id = id.ok_or_else(|| {
         let message = format!("there is no partition {topic}-{number}");
-        Refused::new(KafkaError::UnknownTopicOrPartition, message)
+        ResponseError::new(KafkaError::UnknownTopicOrPartition, message)
     })?;
     Ok(context.service.router().local().producers(id).await?)
 }

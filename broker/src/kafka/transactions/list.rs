@@ -1,4 +1,5 @@
-//! `ListTransactions` (66): the transactional ids that this broker coordinates. Tools ask every broker.
+//! `ListTransactions` (66): lists the transactional ids that this broker coordinates. Tools query
+//! every broker.
 
 use std::collections::BTreeSet;
 
@@ -7,24 +8,26 @@ use trimaran_coordinator::{Pattern, Transaction, TransactionState, Transactional
 use trimaran_types::{KafkaError, ProducerId};
 
 use crate::coordination::CoordinationError;
-use crate::kafka::{Answer, Context, Malformed, Reader, Request, Writer, code};
+use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, Writer, error_code};
 use crate::wall_clock;
 
-/// Which ids are wanted; an empty list takes all.
+/// Selects the transactions to list. An empty list matches all.
 #[derive(Debug, Clone)]
-struct Wanted {
+struct TransactionFilter {
     states: Vec<String>,
     producers: Vec<i64>,
-    /// Only transactions that have lasted for so long; below 0 all.
+    /// Matches only transactions that have been open for longer than this. A negative value matches
+    /// all.
     duration_ms: i64,
-    /// What the ids look like.
+    /// A regular expression that the transactional id must match.
     pattern: Option<Pattern>,
 }
 
-impl Wanted {
-    /// What is wanted; a pattern that cannot be read is refused in the answer.
-    fn read(body: &mut Reader, version: i16) -> Result<Result<Self, KafkaError>, Malformed> {
-        let mut wanted = Self {
+impl TransactionFilter {
+    /// Reads the filter. An invalid pattern yields the inner error, which is returned to the
+    /// client.
+    fn read(body: &mut Reader, version: i16) -> Result<Result<Self, KafkaError>, DecodeError> {
+        let mut filter = Self {
             states: body.array(Reader::string)?,
             producers: body.array(Reader::i64)?,
             duration_ms: if version >= 1 { body.i64()? } else { -1 },
@@ -38,8 +41,8 @@ impl Wanted {
         let pattern = pattern.filter(|text| !text.is_empty());
         Ok(match pattern.map(|text| Pattern::new(&text)).transpose() {
             Ok(pattern) => {
-                wanted.pattern = pattern;
-                Ok(wanted)
+                filter.pattern = pattern;
+                Ok(filter)
             }
             Err(_) => Err(KafkaError::InvalidRegularExpression),
         })
@@ -56,22 +59,22 @@ impl Wanted {
     }
 }
 
-type Found = (TransactionalId, ProducerId, TransactionState);
+type TransactionListing = (TransactionalId, ProducerId, TransactionState);
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    let wanted = request.read(Wanted::read)?;
-    let found = match &wanted {
-        Ok(wanted) => all(context, wanted).await,
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+    let filter = request.read(TransactionFilter::read)?;
+    let listings = match &filter {
+        Ok(filter) => local_transactions(context, filter).await,
         Err(error) => Err(*error),
     };
     let is_state = |name: &&String| TransactionState::ALL.iter().any(|it| it.as_str() == *name);
-    let states = wanted.iter().flat_map(|wanted| &wanted.states);
+    let states = filter.iter().flat_map(|filter| &filter.states);
     let unknown: BTreeSet<_> = states.filter(|name| !is_state(name)).collect();
     reply.i32(0);
-    reply.i16(code(&found));
+    reply.i16(error_code(&listings));
     reply.array(unknown, |reply, name| reply.string(name));
-    let found = found.unwrap_or_default();
-    reply.structs(&found, |reply, (id, producer, state)| {
+    let listings = listings.unwrap_or_default();
+    reply.structs(&listings, |reply, (id, producer, state)| {
         reply.string(id.as_str());
         reply.i64(producer.0);
         reply.string(state.as_str());
@@ -80,22 +83,22 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-async fn all(context: &Context, wanted: &Wanted) -> Result<Vec<Found>, KafkaError> {
-    let handles = context.service.transactions().all_here();
-    let asked = handles.iter().map(|handle| {
-        let wanted = wanted.clone();
-        handle.call(move |shard| {
-            Ok(shard.all(|id, transaction| {
-                let found = (id.clone(), transaction.producer, transaction.state);
-                wanted.includes(id, transaction).then_some(found)
+async fn local_transactions(context: &Context, filter: &TransactionFilter) -> Result<Vec<TransactionListing>, KafkaError> {
+    let handles = context.service.transactions().all_local();
+    let calls = handles.iter().map(|coordinator_handle| {
+        let filter = filter.clone();
+        coordinator_handle.call(move |shard| {
+            Ok(shard.filter_map(|id, transaction| {
+                let listing = (id.clone(), transaction.producer, transaction.state);
+                filter.includes(id, transaction).then_some(listing)
             }))
         })
     });
     let mut all = Vec::new();
-    for found in join_all(asked).await {
-        match found {
-            Ok(found) => all.extend(found),
-            // Another broker has them now.
+    for listings in join_all(calls).await {
+        match listings {
+            Ok(listings) => all.extend(listings),
+            // These ids have moved to another broker.
             Err(CoordinationError::NotCoordinator) => {}
             Err(_) => return Err(KafkaError::CoordinatorLoadInProgress),
         }

@@ -1,7 +1,7 @@
-//! The keys of transactions.
+//! Handlers for the transaction APIs.
 //!
-//! A transactional id belongs to one broker, which `FindCoordinator` names. Every other one answers
-//! `NOT_COORDINATOR`, and the client asks again where it is.
+//! Each transactional id has one coordinator, which clients locate with `FindCoordinator`. Other
+//! brokers return `NOT_COORDINATOR`, which makes the client look up the coordinator again.
 
 pub(super) mod add_offsets;
 pub(super) mod add_partitions;
@@ -22,19 +22,20 @@ use trimaran_coordinator::{ProducerIdentity, TransactionalId};
 use trimaran_types::{KafkaError, ProducerEpoch, ProducerId};
 
 use crate::coordination::{CoordinationError, Handle};
-use crate::kafka::{Context, Malformed, Reader};
-use crate::transactions::{ConnectionId, TransactionShard, patiently};
+use crate::kafka::{Context, DecodeError, Reader};
+use crate::transactions::{ConnectionId, TransactionShard, retry_concurrent_transactions};
 
 type CoordinatorHandle = Handle<TransactionShard>;
 
-/// A transactional id, and its coordinator if that is here.
-pub(super) fn coordinator(
+/// Validates the transactional id and returns it with a handle to its coordinator, which must be on
+/// this broker.
+pub(super) fn local_coordinator(
     context: &Context,
     id: &str,
 ) -> Result<(TransactionalId, CoordinatorHandle), KafkaError> {
-    let known = TransactionalId::new(id).map_err(|_| KafkaError::InvalidRequest)?;
-    let handle = context.service.transactions().here(id);
-    Ok((known, handle.ok_or(KafkaError::NotCoordinator)?))
+    let transactional_id = TransactionalId::new(id).map_err(|_| KafkaError::InvalidRequest)?;
+    let handle = context.service.transactions().local_for_key(id);
+    Ok((transactional_id, handle.ok_or(KafkaError::NotCoordinator)?))
 }
 
 /// The connection on which the request arrived.
@@ -42,55 +43,57 @@ fn connection_id(context: &Context) -> ConnectionId {
     ConnectionId(context.peer.accepted_at().unwrap_or_else(Instant::now))
 }
 
-/// Who a producer says it is.
-pub(super) fn read_identity(body: &mut Reader) -> Result<ProducerIdentity, Malformed> {
+/// Reads a producer id and epoch.
+pub(super) fn read_identity(body: &mut Reader) -> Result<ProducerIdentity, DecodeError> {
     Ok(ProducerIdentity {
         producer: ProducerId(body.i64()?),
         epoch: ProducerEpoch(body.i16()?),
     })
 }
 
-/// Has the coordinator do something that may need a new producer id: one is drawn only then.
+/// Runs `operation` on the coordinator. If it needs a new producer id, allocates one and runs it
+/// again.
 pub(super) async fn with_producer_id<T: Send + 'static>(
     context: &Context,
     handle: &CoordinatorHandle,
-    ask: impl Fn(&mut TransactionShard, Option<ProducerId>) -> Result<T, CoordinationError>
+    operation: impl Fn(&mut TransactionShard, Option<ProducerId>) -> Result<T, CoordinationError>
     + Clone
     + Send
     + 'static,
 ) -> Result<T, KafkaError> {
-    let answer = patiently(move || {
-        let (first, again) = (ask.clone(), ask.clone());
+    let result = retry_concurrent_transactions(move || {
+        let (first, retry) = (operation.clone(), operation.clone());
         async move {
             match handle.call(move |shard| first(shard, None)).await {
                 Err(error) if error.needs_producer_id() => {
-                    let Ok(fresh) = context.service.draw_producer_id().await else {
+                    let Ok(fresh) = context.service.allocate_producer_id().await else {
                         return Err(error);
                     };
-                    handle.call(move |shard| again(shard, Some(fresh))).await
+                    handle.call(move |shard| retry(shard, Some(fresh))).await
                 }
-                answer => answer,
+                result => result,
             }
         }
     });
-    answer.await.map_err(|error| error.for_producers())
+    result.await.map_err(|error| error.to_producer_error())
 }
 
 impl CoordinationError {
-    /// The error as a transactional producer knows how to go on after it.
-    fn for_producers(&self) -> KafkaError {
+    /// Converts the error to a Kafka error from which a transactional producer can recover.
+    fn to_producer_error(&self) -> KafkaError {
         match self {
-            // It looks for the coordinator and tries again; each request may be done twice.
-            Self::NotCoordinator | Self::Slow { .. } | Self::Log(_) => KafkaError::NotCoordinator,
-            error => error.kafka(),
+            // The producer looks up the coordinator and retries, which is safe because every
+            // request is idempotent.
+            Self::NotCoordinator | Self::TimedOut { .. } | Self::Log(_) => KafkaError::NotCoordinator,
+            error => error.kafka_error(),
         }
     }
 }
 
-/// Before there was a name for it, who was fenced heard of its epoch.
-pub(super) const fn as_known_before(error: KafkaError, knows_fenced: bool) -> KafkaError {
+/// Replaces `PRODUCER_FENCED` with `INVALID_PRODUCER_EPOCH` for API versions that predate it.
+pub(super) const fn downgrade_fenced_error(error: KafkaError, supports_fenced: bool) -> KafkaError {
     match error {
-        KafkaError::ProducerFenced if !knows_fenced => KafkaError::InvalidProducerEpoch,
+        KafkaError::ProducerFenced if !supports_fenced => KafkaError::InvalidProducerEpoch,
         error => error,
     }
 }

@@ -3,12 +3,12 @@
 use tokio::time::Instant;
 use trimaran_api::ApiError;
 use trimaran_api::replica::{AppendResponse, RequiredAcks, TransactionPartition};
-use trimaran_data_plane::partition::{Author, PartitionError};
+use trimaran_data_plane::partition::{AppendOrigin, PartitionError};
 use trimaran_records::RecordBatch;
 use trimaran_types::{KafkaError, TopicIdPartition, TopicPartition};
 
-use crate::kafka::{Context, Refused};
-use crate::transactions::take_part;
+use crate::kafka::{Context, ResponseError};
+use crate::transactions::verify_partition;
 
 /// The first version whose records add their partition to the transaction (KIP-890).
 const ADDS_PARTITIONS_FROM: i16 = 12;
@@ -32,21 +32,21 @@ impl Transaction<'_> {
         batches: Vec<RecordBatch>,
         acks: RequiredAcks,
         deadline: Instant,
-    ) -> Result<AppendResponse, Refused> {
+    ) -> Result<AppendResponse, ResponseError> {
         let service = &context.service;
         let Some(producer) = batches.first().and_then(|batch| batch.header().producer) else {
             let message = "a transactional batch has no producer id";
-            return Err(Refused::new(KafkaError::InvalidRecord, message));
+            return Err(ResponseError::new(KafkaError::InvalidRecord, message));
         };
         let adds_partition = self.version >= ADDS_PARTITIONS_FROM;
-        let mut author = Author::Client;
+        let mut author = AppendOrigin::Client;
         // This repeats only after a new marker, and ends at the deadline.
         loop {
             let timeout = deadline.saturating_duration_since(Instant::now());
             let local = service.router().local();
             let appended = local.append_from(author, id, batches.clone(), acks, timeout);
             let mark = match appended.await {
-                Err(PartitionError::UncheckedTransaction { mark, .. }) => mark,
+                Err(PartitionError::UnverifiedTransaction { mark, .. }) => mark,
                 result => return Ok(result?),
             };
             let request = TransactionPartition {
@@ -56,7 +56,7 @@ impl Transaction<'_> {
                 partition: name.clone(),
                 adds: adds_partition,
             };
-            let verified = take_part(service, &request).await;
+            let verified = verify_partition(service, &request).await;
             verified.map_err(|error| self.verification_error(error))?;
             // With KIP-890 each transaction has a new epoch, whose sequences start at 0. The log checks that for
             // the producers that it knows.
@@ -65,15 +65,15 @@ impl Transaction<'_> {
                     "the first batch of a transaction has sequence {}, expected 0",
                     producer.base_sequence
                 );
-                return Err(Refused::new(KafkaError::OutOfOrderSequenceNumber, message));
+                return Err(ResponseError::new(KafkaError::OutOfOrderSequenceNumber, message));
             }
-            author = Author::CheckedClient(mark);
+            author = AppendOrigin::VerifiedClient(mark);
         }
     }
 
     /// Converts the coordinator's error to one that clients expect in a produce response of this version.
-    fn verification_error(&self, error: ApiError) -> Refused {
-        let rejection = Refused::from(error);
+    fn verification_error(&self, error: ApiError) -> ResponseError {
+        let rejection = ResponseError::from(error);
         let error = match rejection.error {
             KafkaError::TransactionAbortable if self.version < KNOWS_ABORTABLE_FROM => {
                 KafkaError::InvalidTxnState
@@ -88,6 +88,6 @@ impl Transaction<'_> {
             | KafkaError::CoordinatorLoadInProgress => KafkaError::NotEnoughReplicas,
             error => error,
         };
-        Refused { error, ..rejection }
+        ResponseError { error, ..rejection }
     }
 }

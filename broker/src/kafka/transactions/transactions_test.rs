@@ -1,4 +1,4 @@
-//! The keys of transactions, asked in every version as clients do.
+//! Tests the transaction APIs in every version, calling them as a client would.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ fn tx(id: &str) -> TransactionalId {
     TransactionalId(text(id))
 }
 
-fn t() -> TopicName {
+fn topic_name() -> TopicName {
     TopicName(text("t"))
 }
 
@@ -48,40 +48,40 @@ async fn initialize(client: &mut Client, version: i16, id: &str) -> (i16, Identi
     let request = InitProducerIdRequest::default()
         .with_transactional_id(Some(tx(id)))
         .with_transaction_timeout_ms(60_000);
-    let told = client.ask(version, &request).await;
-    (told.error_code, (told.producer_id.0, told.producer_epoch))
+    let response = client.call(version, &request).await;
+    (response.error_code, (response.producer_id.0, response.producer_epoch))
 }
 
-async fn add(client: &mut Client, version: i16, id: &str, me: Identity, number: i32) -> i16 {
+async fn add_partition(client: &mut Client, version: i16, id: &str, identity: Identity, number: i32) -> i16 {
     let topic = AddPartitionsToTxnTopic::default()
-        .with_name(t())
+        .with_name(topic_name())
         .with_partitions(vec![number]);
     let request = AddPartitionsToTxnRequest::default()
         .with_v3_and_below_transactional_id(tx(id))
-        .with_v3_and_below_producer_id(ProducerId(me.0))
-        .with_v3_and_below_producer_epoch(me.1)
+        .with_v3_and_below_producer_id(ProducerId(identity.0))
+        .with_v3_and_below_producer_epoch(identity.1)
         .with_v3_and_below_topics(vec![topic]);
-    let told = client.ask(version, &request).await;
-    told.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
+    let response = client.call(version, &request).await;
+    response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
 }
 
-async fn end(
+async fn end_transaction(
     client: &mut Client,
     version: i16,
     id: &str,
-    me: Identity,
+    identity: Identity,
     commits: bool,
 ) -> (i16, Identity) {
     let request = EndTxnRequest::default()
         .with_transactional_id(tx(id))
-        .with_producer_id(ProducerId(me.0))
-        .with_producer_epoch(me.1)
+        .with_producer_id(ProducerId(identity.0))
+        .with_producer_epoch(identity.1)
         .with_committed(commits);
-    let told = client.ask(version, &request).await;
-    (told.error_code, (told.producer_id.0, told.producer_epoch))
+    let response = client.call(version, &request).await;
+    (response.error_code, (response.producer_id.0, response.producer_epoch))
 }
 
-/// The ends of transactions in a partition, as they were written.
+/// Returns a partition's transaction markers in log order.
 fn markers(client: &Client, topic: u128, number: u32) -> Vec<(Identity, TransactionEnd)> {
     let stored = client.broker.partitions.stored(partition(topic, number));
     let marker = |batch: &trimaran_records::RecordBatch| {
@@ -92,7 +92,7 @@ fn markers(client: &Client, topic: u128, number: u32) -> Vec<(Identity, Transact
     stored.iter().filter_map(marker).collect()
 }
 
-async fn until_marked(client: &Client, count: usize) {
+async fn wait_for_markers(client: &Client, count: usize) {
     while markers(client, 1, 0).len() < count {
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
@@ -100,101 +100,101 @@ async fn until_marked(client: &Client, count: usize) {
 
 #[tokio::test]
 async fn a_transaction_begins_and_ends_in_every_version() {
-    let mut client = Client::of(TestBroker::coordinating()).await;
+    let mut client = Client::with_broker(TestBroker::coordinating()).await;
     let mut ended = 0;
     for version in versions::<EndTxnRequest>() {
         let id = format!("tx-{version}");
-        let (error, me) = initialize(&mut client, version, &id).await;
-        assert_eq!((error, me.1), (0, 0));
-        let at = version.min(3);
-        assert_eq!(add(&mut client, at, &id, me, 0).await, 0);
+        let (error, identity) = initialize(&mut client, version, &id).await;
+        assert_eq!((error, identity.1), (0, 0));
+        let api_version = version.min(3);
+        assert_eq!(add_partition(&mut client, api_version, &id, identity, 0).await, 0);
         let unknown = KafkaError::UnknownTopicOrPartition.code();
-        assert_eq!(add(&mut client, at, &id, me, 9).await, unknown);
-        let (error, next) = end(&mut client, version, &id, me, true).await;
+        assert_eq!(add_partition(&mut client, api_version, &id, identity, 9).await, unknown);
+        let (error, next) = end_transaction(&mut client, version, &id, identity, true).await;
         assert_eq!(error, 0);
         ended += 1;
-        until_marked(&client, ended).await;
-        let has_epoch_each = version >= 5;
-        let expected = if has_epoch_each { (me.0, 1) } else { me };
-        if has_epoch_each {
+        wait_for_markers(&client, ended).await;
+        let bumps_epoch = version >= 5;
+        let expected = if bumps_epoch { (identity.0, 1) } else { identity };
+        if bumps_epoch {
             assert_eq!(next, expected);
         }
         let written = markers(&client, 1, 0);
         assert_eq!(written.last(), Some(&(expected, TransactionEnd::Commit)));
-        // A repetition, and a change of mind.
-        assert_eq!(end(&mut client, version, &id, me, true).await.0, 0);
+        // Retrying the commit succeeds, but switching to an abort fails.
+        assert_eq!(end_transaction(&mut client, version, &id, identity, true).await.0, 0);
         let invalid = KafkaError::InvalidTxnState.code();
-        assert_eq!(end(&mut client, version, &id, me, false).await.0, invalid);
+        assert_eq!(end_transaction(&mut client, version, &id, identity, false).await.0, invalid);
     }
 }
 
 #[tokio::test]
-async fn who_was_fenced_is_told_so_in_the_words_of_its_version() {
-    let mut client = Client::of(TestBroker::coordinating()).await;
+async fn fenced_producer_gets_the_error_for_its_api_version() {
+    let mut client = Client::with_broker(TestBroker::coordinating()).await;
     let (_, zombie) = initialize(&mut client, 4, "tx").await;
-    assert_eq!(add(&mut client, 3, "tx", zombie, 0).await, 0);
-    // What it left is aborted meanwhile.
+    assert_eq!(add_partition(&mut client, 3, "tx", zombie, 0).await, 0);
+    // Reinitialising aborts the old producer's open transaction.
     let (error, next) = initialize(&mut client, 4, "tx").await;
     assert_eq!((error, next), (0, (zombie.0, 2)));
-    until_marked(&client, 1).await;
+    wait_for_markers(&client, 1).await;
     assert_eq!(markers(&client, 1, 0)[0].1, TransactionEnd::Abort);
     let fenced = KafkaError::ProducerFenced.code();
     let epoch = KafkaError::InvalidProducerEpoch.code();
-    assert_eq!(add(&mut client, 3, "tx", zombie, 0).await, fenced);
-    assert_eq!(add(&mut client, 1, "tx", zombie, 0).await, epoch);
-    assert_eq!(end(&mut client, 4, "tx", zombie, true).await.0, fenced);
-    assert_eq!(end(&mut client, 1, "tx", zombie, true).await.0, epoch);
-    let stranger = KafkaError::InvalidProducerIdMapping.code();
-    assert_eq!(end(&mut client, 4, "tx", (77, 0), true).await.0, stranger);
+    assert_eq!(add_partition(&mut client, 3, "tx", zombie, 0).await, fenced);
+    assert_eq!(add_partition(&mut client, 1, "tx", zombie, 0).await, epoch);
+    assert_eq!(end_transaction(&mut client, 4, "tx", zombie, true).await.0, fenced);
+    assert_eq!(end_transaction(&mut client, 1, "tx", zombie, true).await.0, epoch);
+    let invalid_mapping = KafkaError::InvalidProducerIdMapping.code();
+    assert_eq!(end_transaction(&mut client, 4, "tx", (77, 0), true).await.0, invalid_mapping);
     let request = InitProducerIdRequest::default()
         .with_transactional_id(Some(tx("tx")))
         .with_transaction_timeout_ms(-1);
-    let told = client.ask(4, &request).await;
+    let response = client.call(4, &request).await;
     let timeout = KafkaError::InvalidTransactionTimeout.code();
-    assert_eq!((told.error_code, told.producer_id.0), (timeout, -1));
+    assert_eq!((response.error_code, response.producer_id.0), (timeout, -1));
 }
 
 #[tokio::test]
 async fn end_txn_on_an_older_connection_must_be_repeated_from_the_second_transaction_on() {
-    let mut old = Client::of(TestBroker::coordinating()).await;
-    let mut new = old.another().await;
+    let mut old = Client::with_broker(TestBroker::coordinating()).await;
+    let mut new = old.connect_again().await;
     let (_, producer) = initialize(&mut old, 4, "tx").await;
-    assert_eq!(add(&mut new, 3, "tx", producer, 0).await, 0);
-    assert_eq!(end(&mut old, 3, "tx", producer, true).await.0, 0);
+    assert_eq!(add_partition(&mut new, 3, "tx", producer, 0).await, 0);
+    assert_eq!(end_transaction(&mut old, 3, "tx", producer, true).await.0, 0);
     let retriable = KafkaError::ConcurrentTransactions.code();
     for commits in [true, false] {
-        assert_eq!(add(&mut new, 3, "tx", producer, 0).await, 0);
-        assert_eq!(end(&mut old, 3, "tx", producer, commits).await.0, retriable);
-        assert_eq!(end(&mut old, 3, "tx", producer, commits).await.0, 0);
+        assert_eq!(add_partition(&mut new, 3, "tx", producer, 0).await, 0);
+        assert_eq!(end_transaction(&mut old, 3, "tx", producer, commits).await.0, retriable);
+        assert_eq!(end_transaction(&mut old, 3, "tx", producer, commits).await.0, 0);
     }
     // A connection that the transaction has used needs no retry.
-    assert_eq!(add(&mut new, 3, "tx", producer, 0).await, 0);
-    assert_eq!(add(&mut old, 3, "tx", producer, 1).await, 0);
-    assert_eq!(end(&mut old, 3, "tx", producer, true).await.0, 0);
+    assert_eq!(add_partition(&mut new, 3, "tx", producer, 0).await, 0);
+    assert_eq!(add_partition(&mut old, 3, "tx", producer, 1).await, 0);
+    assert_eq!(end_transaction(&mut old, 3, "tx", producer, true).await.0, 0);
     // Neither does a request whose epoch identifies its transaction.
-    assert_eq!(add(&mut new, 3, "tx", producer, 0).await, 0);
-    assert_eq!(end(&mut old, 5, "tx", producer, true).await.0, 0);
+    assert_eq!(add_partition(&mut new, 3, "tx", producer, 0).await, 0);
+    assert_eq!(end_transaction(&mut old, 5, "tx", producer, true).await.0, 0);
 }
 
 #[tokio::test]
 async fn end_txn_on_a_connection_from_before_the_coordinator_loaded_must_be_repeated() {
-    let mut client = Client::of(TestBroker::coordinating()).await;
+    let mut client = Client::with_broker(TestBroker::coordinating()).await;
     let (_, producer) = initialize(&mut client, 4, "tx").await;
-    assert_eq!(add(&mut client, 3, "tx", producer, 0).await, 0);
+    assert_eq!(add_partition(&mut client, 3, "tx", producer, 0).await, 0);
     // The broker loses the leadership and regains it.
     let image = client.broker.images.send_replace(std::sync::Arc::default());
     let coordinators = client.broker.app.service().unwrap().transactions();
-    assert!(coordinators.all_here().is_empty());
+    assert!(coordinators.all_local().is_empty());
     client.broker.images.send_replace(image);
 
     let retriable = KafkaError::ConcurrentTransactions.code();
-    assert_eq!(end(&mut client, 3, "tx", producer, true).await.0, retriable);
-    assert_eq!(end(&mut client, 3, "tx", producer, true).await.0, 0);
+    assert_eq!(end_transaction(&mut client, 3, "tx", producer, true).await.0, retriable);
+    assert_eq!(end_transaction(&mut client, 3, "tx", producer, true).await.0, 0);
 }
 
 async fn committed(client: &mut Client, stable_only: bool) -> (i64, i16) {
     let topic = OffsetFetchRequestTopics::default()
-        .with_name(t())
+        .with_name(topic_name())
         .with_partition_indexes(vec![0]);
     let group = OffsetFetchRequestGroup::default()
         .with_group_id(GroupId(text("g")))
@@ -202,45 +202,45 @@ async fn committed(client: &mut Client, stable_only: bool) -> (i64, i16) {
     let request = OffsetFetchRequest::default()
         .with_groups(vec![group])
         .with_require_stable(stable_only);
-    let told = client.ask(8, &request).await;
-    let found = &told.groups[0].topics[0].partitions[0];
-    (found.committed_offset, found.error_code)
+    let response = client.call(8, &request).await;
+    let actual = &response.groups[0].topics[0].partitions[0];
+    (actual.committed_offset, actual.error_code)
 }
 
 #[tokio::test]
-async fn offsets_count_when_their_transaction_is_committed() {
-    let mut client = Client::of(TestBroker::coordinating()).await;
-    let (mut me, mut last) = (initialize(&mut client, 4, "tx").await.1, -1);
+async fn offsets_take_effect_when_their_transaction_commits() {
+    let mut client = Client::with_broker(TestBroker::coordinating()).await;
+    let (mut identity, mut last) = (initialize(&mut client, 4, "tx").await.1, -1);
     for version in versions::<TxnOffsetCommitRequest>() {
         let adds_group = version >= 5;
         if !adds_group {
             let request = AddOffsetsToTxnRequest::default()
                 .with_transactional_id(tx("tx"))
-                .with_producer_id(ProducerId(me.0))
-                .with_producer_epoch(me.1)
+                .with_producer_id(ProducerId(identity.0))
+                .with_producer_epoch(identity.1)
                 .with_group_id(GroupId(text("g")));
-            let told = client.ask(version, &request).await;
-            assert_eq!(told.error_code, 0);
+            let response = client.call(version, &request).await;
+            assert_eq!(response.error_code, 0);
         }
         let offset = TxnOffsetCommitRequestPartition::default()
             .with_committed_offset(i64::from(version))
             .with_committed_metadata(Some(text("note")));
         let topic = TxnOffsetCommitRequestTopic::default()
-            .with_name(t())
+            .with_name(topic_name())
             .with_partitions(vec![offset]);
         let request = TxnOffsetCommitRequest::default()
             .with_transactional_id(tx("tx"))
             .with_group_id(GroupId(text("g")))
-            .with_producer_id(ProducerId(me.0))
-            .with_producer_epoch(me.1)
+            .with_producer_id(ProducerId(identity.0))
+            .with_producer_epoch(identity.1)
             .with_topics(vec![topic]);
-        let told = client.ask(version, &request).await;
-        assert_eq!(told.topics[0].partitions[0].error_code, 0);
+        let response = client.call(version, &request).await;
+        assert_eq!(response.topics[0].partitions[0].error_code, 0);
         let unstable = KafkaError::UnstableOffsetCommit.code();
         assert_eq!(committed(&mut client, true).await, (-1, unstable));
         assert_eq!(committed(&mut client, false).await, (last, 0));
-        let at = if adds_group { 5 } else { 4 };
-        let (error, next) = end(&mut client, at, "tx", me, true).await;
+        let api_version = if adds_group { 5 } else { 4 };
+        let (error, next) = end_transaction(&mut client, api_version, "tx", identity, true).await;
         assert_eq!(error, 0);
         while committed(&mut client, true).await.1 == unstable {
             tokio::time::sleep(Duration::from_millis(2)).await;
@@ -248,73 +248,73 @@ async fn offsets_count_when_their_transaction_is_committed() {
         last = version.into();
         assert_eq!(committed(&mut client, true).await, (last, 0));
         if adds_group {
-            me = next;
+            identity = next;
         }
     }
-    // Without a transaction nobody would ever decide on them.
+    // Offsets outside a transaction would never be committed or aborted.
     let request = TxnOffsetCommitRequest::default()
         .with_transactional_id(tx("tx"))
         .with_group_id(GroupId(text("g")))
-        .with_producer_id(ProducerId(me.0))
-        .with_producer_epoch(me.1)
+        .with_producer_id(ProducerId(identity.0))
+        .with_producer_epoch(identity.1)
         .with_topics(vec![
             TxnOffsetCommitRequestTopic::default()
-                .with_name(t())
+                .with_name(topic_name())
                 .with_partitions(vec![TxnOffsetCommitRequestPartition::default()]),
         ]);
-    let told = client.ask(4, &request).await;
+    let response = client.call(4, &request).await;
     let abortable = KafkaError::TransactionAbortable.code();
-    assert_eq!(told.topics[0].partitions[0].error_code, abortable);
+    assert_eq!(response.topics[0].partitions[0].error_code, abortable);
 }
 
 #[tokio::test]
-async fn a_producer_hears_of_its_groups_next_generation_as_it_can_bear() {
-    let mut client = Client::of(TestBroker::coordinating()).await;
-    let me = initialize(&mut client, 4, "tx").await.1;
+async fn stale_member_epoch_is_reported_to_producers_as_illegal_generation() {
+    let mut client = Client::with_broker(TestBroker::coordinating()).await;
+    let identity = initialize(&mut client, 4, "tx").await.1;
     // The epoch of "a" precedes its assignment, and that of "b" has not been reached.
-    for (member, behind) in [("a", 1), ("b", -1)] {
+    for (member, epoch_lag) in [("a", 1), ("b", -1)] {
         let join = ConsumerGroupHeartbeatRequest::default()
             .with_group_id(GroupId(text("g")))
             .with_member_id(text(member))
             .with_rebalance_timeout_ms(30_000)
-            .with_subscribed_topic_names(Some(vec![t()]))
+            .with_subscribed_topic_names(Some(vec![topic_name()]))
             .with_topic_partitions(Some(Vec::new()));
-        let joined = client.ask(1, &join).await;
+        let joined = client.call(1, &join).await;
         assert_eq!(joined.error_code, 0);
         let topic = TxnOffsetCommitRequestTopic::default()
-            .with_name(t())
+            .with_name(topic_name())
             .with_partitions(vec![TxnOffsetCommitRequestPartition::default()]);
         let request = TxnOffsetCommitRequest::default()
             .with_transactional_id(tx("tx"))
             .with_group_id(GroupId(text("g")))
             .with_member_id(text(member))
-            .with_generation_id(joined.member_epoch - behind)
-            .with_producer_id(ProducerId(me.0))
-            .with_producer_epoch(me.1)
+            .with_generation_id(joined.member_epoch - epoch_lag)
+            .with_producer_id(ProducerId(identity.0))
+            .with_producer_epoch(identity.1)
             .with_topics(vec![topic]);
-        let told = client.ask(5, &request).await;
+        let response = client.call(5, &request).await;
         let illegal = KafkaError::IllegalGeneration.code();
-        assert_eq!(told.topics[0].partitions[0].error_code, illegal, "{member}");
+        assert_eq!(response.topics[0].partitions[0].error_code, illegal, "{member}");
     }
 }
 
 #[tokio::test]
 async fn the_metrics_page_counts_transactions() {
-    let mut client = Client::of(TestBroker::coordinating()).await;
+    let mut client = Client::with_broker(TestBroker::coordinating()).await;
     for (id, commits) in [("a", Some(true)), ("b", Some(false)), ("open", None)] {
-        let (_, me) = initialize(&mut client, 4, id).await;
-        assert_eq!(add(&mut client, 3, id, me, 0).await, 0);
+        let (_, identity) = initialize(&mut client, 4, id).await;
+        assert_eq!(add_partition(&mut client, 3, id, identity, 0).await, 0);
         if let Some(commits) = commits {
-            assert_eq!(end(&mut client, 4, id, me, commits).await.0, 0);
+            assert_eq!(end_transaction(&mut client, 4, id, identity, commits).await.0, 0);
         }
     }
     let request = InitProducerIdRequest::default()
         .with_transactional_id(Some(tx("slow")))
         .with_transaction_timeout_ms(1);
-    let told = client.ask(4, &request).await;
-    let slow = (told.producer_id.0, told.producer_epoch);
-    assert_eq!(add(&mut client, 3, "slow", slow, 0).await, 0);
-    until_marked(&client, 3).await;
+    let response = client.call(4, &request).await;
+    let slow = (response.producer_id.0, response.producer_epoch);
+    assert_eq!(add_partition(&mut client, 3, "slow", slow, 0).await, 0);
+    wait_for_markers(&client, 3).await;
     let lines = [
         "trimaran_broker_transactions_open 1",
         "trimaran_broker_transactions_ending 0",
@@ -323,7 +323,7 @@ async fn the_metrics_page_counts_transactions() {
         "trimaran_broker_transactions_timed_out_total 1",
         r#"trimaran_broker_coordinators_loading{topic="__transaction_state"} 0"#,
     ];
-    // The last marker is noted a moment after it is written.
+    // The metrics are updated shortly after the last marker is written.
     let mut page = String::new();
     for _ in 0..1_000 {
         page = client.broker.get("/metrics").await.text;
@@ -337,47 +337,47 @@ async fn the_metrics_page_counts_transactions() {
 
 #[tokio::test]
 async fn transactions_are_listed_by_a_pattern_of_their_id() {
-    let mut client = Client::of(TestBroker::coordinating()).await;
+    let mut client = Client::with_broker(TestBroker::coordinating()).await;
     initialize(&mut client, 4, "tx").await;
-    let wrong = KafkaError::InvalidRegularExpression.code();
-    for (pattern, answer) in [
+    let invalid_regex = KafkaError::InvalidRegularExpression.code();
+    for (pattern, expected) in [
         (None, (0, 1)),
         (Some(""), (0, 1)),
         (Some("t."), (0, 1)),
-        // All of the id counts.
+        // The pattern must match the whole id.
         (Some("t"), (0, 0)),
-        (Some("("), (wrong, 0)),
+        (Some("("), (invalid_regex, 0)),
     ] {
         let request =
             ListTransactionsRequest::default().with_transactional_id_pattern(pattern.map(text));
-        let told = client.ask(2, &request).await;
-        let found = (told.error_code, told.transaction_states.len());
-        assert_eq!(found, answer, "{pattern:?}");
+        let response = client.call(2, &request).await;
+        let actual = (response.error_code, response.transaction_states.len());
+        assert_eq!(actual, expected, "{pattern:?}");
     }
 }
 
 #[tokio::test]
-async fn operators_see_transactions_and_end_one_that_hangs() {
-    let mut client = Client::of(TestBroker::coordinating()).await;
-    let (_, me) = initialize(&mut client, 4, "tx").await;
-    add(&mut client, 3, "tx", me, 0).await;
-    add(&mut client, 3, "tx", me, 1).await;
+async fn transactions_can_be_described_listed_and_forcibly_aborted() {
+    let mut client = Client::with_broker(TestBroker::coordinating()).await;
+    let (_, identity) = initialize(&mut client, 4, "tx").await;
+    add_partition(&mut client, 3, "tx", identity, 0).await;
+    add_partition(&mut client, 3, "tx", identity, 1).await;
     let request =
         DescribeTransactionsRequest::default().with_transactional_ids(vec![tx("tx"), tx("none")]);
-    let told = client.ask(0, &request).await;
-    let [known, unknown] = &told.transaction_states[..] else {
-        panic!("two answers: {told:?}");
+    let response = client.call(0, &request).await;
+    let [ongoing, unknown] = &response.transaction_states[..] else {
+        panic!("expected two results: {response:?}");
     };
-    assert_eq!(&*known.transaction_state, "Ongoing");
-    assert_eq!((known.producer_id.0, known.producer_epoch), me);
-    assert_eq!(known.topics[0].partitions, [0, 1]);
+    assert_eq!(&*ongoing.transaction_state, "Ongoing");
+    assert_eq!((ongoing.producer_id.0, ongoing.producer_epoch), identity);
+    assert_eq!(ongoing.topics[0].partitions, [0, 1]);
     let not_found = KafkaError::TransactionalIdNotFound.code();
     assert_eq!(unknown.error_code, not_found);
 
     for version in versions::<ListTransactionsRequest>() {
-        for (states, producer, found) in [
+        for (states, producer, expected_count) in [
             (&[][..], -1, 1),
-            (&["Ongoing"][..], me.0, 1),
+            (&["Ongoing"][..], identity.0, 1),
             (&["Empty"][..], -1, 0),
             (&["Ongoing", "Odd"][..], 99, 0),
         ] {
@@ -385,10 +385,10 @@ async fn operators_see_transactions_and_end_one_that_hangs() {
             let request = ListTransactionsRequest::default()
                 .with_state_filters(states.iter().map(|state| text(state)).collect())
                 .with_producer_id_filters(producers.into_iter().collect());
-            let told = client.ask(version, &request).await;
-            assert_eq!(told.transaction_states.len(), found, "{states:?}");
+            let response = client.call(version, &request).await;
+            assert_eq!(response.transaction_states.len(), expected_count, "{states:?}");
             assert_eq!(
-                told.unknown_state_filters.len(),
+                response.unknown_state_filters.len(),
                 usize::from(states.len() > 1)
             );
         }
@@ -396,13 +396,13 @@ async fn operators_see_transactions_and_end_one_that_hangs() {
 
     let topics = vec![
         TopicRequest::default()
-            .with_name(t())
+            .with_name(topic_name())
             .with_partition_indexes(vec![0, 9]),
     ];
-    let told = client
-        .ask(0, &DescribeProducersRequest::default().with_topics(topics))
+    let response = client
+        .call(0, &DescribeProducersRequest::default().with_topics(topics))
         .await;
-    let errors: Vec<i16> = told.topics[0]
+    let errors: Vec<i16> = response.topics[0]
         .partitions
         .iter()
         .map(|it| it.error_code)
@@ -410,22 +410,22 @@ async fn operators_see_transactions_and_end_one_that_hangs() {
     assert_eq!(errors, [0, KafkaError::UnknownTopicOrPartition.code()]);
 
     let topic = WritableTxnMarkerTopic::default()
-        .with_name(t())
+        .with_name(topic_name())
         .with_partition_indexes(vec![0]);
     let marker = WritableTxnMarker::default()
-        .with_producer_id(ProducerId(me.0))
-        .with_producer_epoch(me.1)
+        .with_producer_id(ProducerId(identity.0))
+        .with_producer_epoch(identity.1)
         .with_topics(vec![topic]);
     let request = WriteTxnMarkersRequest::default().with_markers(vec![marker]);
-    let told = client.ask(1, &request).await;
-    assert_eq!(told.markers[0].topics[0].partitions[0].error_code, 0);
-    assert_eq!(markers(&client, 1, 0), [(me, TransactionEnd::Abort)]);
+    let response = client.call(1, &request).await;
+    assert_eq!(response.markers[0].topics[0].partitions[0].error_code, 0);
+    assert_eq!(markers(&client, 1, 0), [(identity, TransactionEnd::Abort)]);
 }
 
-fn records(me: Identity) -> Bytes {
+fn records(identity: Identity) -> Bytes {
     let producer = BatchProducer {
-        id: trimaran_types::ProducerId(me.0),
-        epoch: ProducerEpoch(me.1),
+        id: trimaran_types::ProducerId(identity.0),
+        epoch: ProducerEpoch(identity.1),
         base_sequence: 0,
     };
     let mut builder = BatchBuilder::new(TimestampType::CreateTime)
@@ -436,31 +436,31 @@ fn records(me: Identity) -> Bytes {
 }
 
 #[tokio::test]
-async fn records_of_a_transaction_need_its_id_and_are_read_back() {
-    let mut client = Client::of(TestBroker::coordinating()).await;
-    let (_, me) = initialize(&mut client, 4, "tx").await;
-    add(&mut client, 3, "tx", me, 0).await;
-    let request = produce(9, 0, records(me), -1);
-    let told = client.ask(9, &request).await;
-    let answer = &told.responses[0].partition_responses[0];
-    assert_eq!(answer.error_code, KafkaError::InvalidTxnState.code());
+async fn transactional_records_require_a_transactional_id_and_can_be_fetched() {
+    let mut client = Client::with_broker(TestBroker::coordinating()).await;
+    let (_, identity) = initialize(&mut client, 4, "tx").await;
+    add_partition(&mut client, 3, "tx", identity, 0).await;
+    let request = produce(9, 0, records(identity), -1);
+    let response = client.call(9, &request).await;
+    let partition_response = &response.responses[0].partition_responses[0];
+    assert_eq!(partition_response.error_code, KafkaError::InvalidTxnState.code());
     let request = request.with_transactional_id(Some(tx("tx")));
-    let told = client.ask(9, &request).await;
-    assert_eq!(told.responses[0].partition_responses[0].error_code, 0);
+    let response = client.call(9, &request).await;
+    assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
 
     let from = FetchPartition::default().with_partition_max_bytes(1 << 20);
     let topic = FetchTopic::default()
-        .with_topic(t())
+        .with_topic(topic_name())
         .with_partitions(vec![from]);
     for (isolation, has_list) in [(0, false), (1, true)] {
         let request = FetchRequest::default()
             .with_isolation_level(isolation)
             .with_max_bytes(1 << 20)
             .with_topics(vec![topic.clone()]);
-        let told = client.ask(11, &request).await;
-        let found = &told.responses[0].partitions[0];
-        assert_eq!(found.last_stable_offset, 1);
-        assert_eq!(found.aborted_transactions.is_some(), has_list);
-        assert!(!found.records.as_ref().unwrap().is_empty());
+        let response = client.call(11, &request).await;
+        let actual = &response.responses[0].partitions[0];
+        assert_eq!(actual.last_stable_offset, 1);
+        assert_eq!(actual.aborted_transactions.is_some(), has_list);
+        assert!(!actual.records.as_ref().unwrap().is_empty());
     }
 }

@@ -1,5 +1,6 @@
-//! `WriteTxnMarkers` (27): ends a producer's transaction in partitions that this broker leads. Brokers do it in
-//! their own way here; operators do it to one that hangs (`kafka-transactions abort`).
+//! `WriteTxnMarkers` (27): writes transaction markers to partitions that this broker leads.
+//! Trimaran's coordinators do not use this API; it lets operators abort a hanging transaction
+//! (`kafka-transactions abort`).
 
 use std::collections::BTreeMap;
 
@@ -11,18 +12,18 @@ use trimaran_records::{EndMarker, RecordBatch, TransactionEnd};
 use trimaran_types::KafkaError;
 
 use super::read_identity;
-use crate::kafka::groups::partition;
-use crate::kafka::{Answer, Context, Malformed, Reader, Request, Writer, code, for_kafka_clients};
+use crate::kafka::groups::parse_partition;
+use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, Writer, error_code, to_kafka_error};
 use crate::wall_clock;
 
 struct Marker {
-    writer: ProducerIdentity,
+    identity: ProducerIdentity,
     batch: RecordBatch,
     topics: Vec<(String, Vec<i32>)>,
 }
 
-fn read(body: &mut Reader) -> Result<Marker, Malformed> {
-    let (writer, commits) = (read_identity(body)?, body.bool()?);
+fn read_marker(body: &mut Reader) -> Result<Marker, DecodeError> {
+    let (identity, commits) = (read_identity(body)?, body.bool()?);
     let topics = body.structs(|body| Ok((body.string()?, body.array(Reader::i32)?)))?;
     let marker = EndMarker {
         end: match commits {
@@ -33,31 +34,31 @@ fn read(body: &mut Reader) -> Result<Marker, Malformed> {
         timestamp: wall_clock::now(),
     };
     Ok(Marker {
-        writer,
-        batch: marker.to_batch(writer.producer, writer.epoch),
+        identity,
+        batch: marker.to_batch(identity.producer, identity.epoch),
         topics,
     })
 }
 
-pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut Writer) -> Answer {
-    let markers = request.read(|body, _| body.structs(read))?;
-    let all = markers.iter().flat_map(|marker| {
+pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+    let markers = request.read(|body, _| body.structs(read_marker))?;
+    let appends = markers.iter().flat_map(|marker| {
         marker.topics.iter().flat_map(|(topic, numbers)| {
-            let written = |number: &i32| write(context, topic, *number, &marker.batch);
+            let written = |number: &i32| append_marker(context, topic, *number, &marker.batch);
             numbers.iter().map(written).collect::<Vec<_>>()
         })
     });
-    let mut written = join_all(all).await.into_iter();
+    let mut written = join_all(appends).await.into_iter();
     // The response has one entry for each producer, however many markers the request has for it.
     let mut errors: BTreeMap<i64, BTreeMap<&str, BTreeMap<i32, i16>>> = BTreeMap::new();
     for marker in &markers {
         for (topic, indexes) in &marker.topics {
             for (index, result) in indexes.iter().zip(written.by_ref()) {
-                let topics = errors.entry(marker.writer.producer.0).or_default();
+                let topics = errors.entry(marker.identity.producer.0).or_default();
                 topics
                     .entry(topic)
                     .or_default()
-                    .insert(*index, code(&result));
+                    .insert(*index, error_code(&result));
             }
         }
     }
@@ -75,14 +76,14 @@ pub(crate) async fn answer(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-async fn write(
+async fn append_marker(
     context: &Context,
     topic: &str,
     number: i32,
     marker: &RecordBatch,
 ) -> Result<(), KafkaError> {
     let image = context.service.image();
-    let id = partition(topic, number).and_then(|place| image.id_of(&place));
+    let id = parse_partition(topic, number).and_then(|topic_partition| image.resolve_partition_id(&topic_partition));
     let id = id.ok_or(KafkaError::UnknownTopicOrPartition)?;
     let broker = context.service.broker_id();
     let is_replica = (image.partition(id)).is_some_and(|state| state.replicas.contains(&broker));
@@ -92,6 +93,6 @@ async fn write(
     let appended = local.append(id, batches, RequiredAcks::All, timeout).await;
     appended.map(drop).map_err(|error| match error {
         PartitionError::NoReplica { .. } if !is_replica => KafkaError::UnknownTopicOrPartition,
-        error => for_kafka_clients(&error),
+        error => to_kafka_error(&error),
     })
 }

@@ -1,14 +1,14 @@
-//! The bytes of Kafka's protocol: fields in the order of their message, big-endian, and in two forms.
-//! From some version on a message is *flexible* (KIP-482): lengths are varints, and each structure ends
-//! with tagged fields. Both sides here know which form they are in, so that a message is written down once.
+//! The Kafka wire encoding: big-endian fields in message order. Newer versions of a message are
+//! *flexible* (KIP-482), which means that lengths are varints and each struct ends with tagged
+//! fields. The reader and the writer track which encoding applies, so one function handles both.
 //!
-//! Ours, since the decoder of `kafka-protocol` reserves as much memory as a length claims, and a length may
-//! lie. That crate is the tests' second opinion.
+//! Trimaran has its own codec because the `kafka-protocol` decoder preallocates memory from
+//! untrusted lengths. The tests use that crate as an independent implementation.
 
 mod reader;
 mod response;
 mod writer;
 
-pub(crate) use reader::{Malformed, Reader};
+pub(crate) use reader::{DecodeError, Reader};
 pub(crate) use response::Response;
 pub(crate) use writer::Writer;

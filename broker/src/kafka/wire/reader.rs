@@ -1,159 +1,160 @@
-//! [`Reader`]: the fields of a request, one after the other.
+//! [`Reader`]: decodes the fields of a request in order.
 
 use bytes::{Buf as _, Bytes};
 use uuid::Uuid;
 
-/// Most elements of all arrays of one request: fifty times the partitions of a large cluster's busiest
-/// consumer. An element of one byte may take a hundred in memory.
+/// The maximum total number of array elements in one request: fifty times the partition count of a
+/// large cluster's busiest consumer. The limit is needed because a one-byte element can take a
+/// hundred bytes in memory.
 const ELEMENTS_MAX: usize = 500_000;
 /// The longest string. Kafka applies this limit in flexible versions too.
 const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
-/// Why bytes are not the message that they should be.
+/// An error in decoding a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Malformed {
-    /// They end within a field.
+pub(crate) enum DecodeError {
+    /// The input ends in the middle of a field.
     #[error("the request ends within a field")]
     Truncated,
     /// A string is longer than the protocol allows.
     #[error("the request has a string of {0} bytes, and the limit is {STRING_BYTES_MAX}")]
     StringTooLong(usize),
-    /// A field that must be there is absent.
-    #[error("the request lacks a field")]
-    Absent,
+    /// A non-nullable field is null.
+    #[error("the request has a null in a non-nullable field")]
+    UnexpectedNull,
     /// An enumeration in an ACL or ACL filter has the value 0, which the protocol reserves for "unknown".
     #[error(
         "the request has an ACL with an unknown resource type, pattern type, operation or permission"
     )]
     UnknownAclElement,
-    /// More elements than any client has to name.
+    /// The arrays have more elements than any client needs.
     #[error("the request has more than {ELEMENTS_MAX} elements")]
     TooManyElements,
 }
 
-/// Reads the fields of a message in their order.
+/// Decodes the fields of a message in order.
 #[derive(Debug)]
 pub(crate) struct Reader {
-    rest: Bytes,
+    remaining: Bytes,
     is_flexible: bool,
     elements_left: usize,
 }
 
 impl Reader {
-    pub(crate) const fn new(rest: Bytes, is_flexible: bool) -> Self {
+    pub(crate) const fn new(remaining: Bytes, is_flexible: bool) -> Self {
         Self {
-            rest,
+            remaining,
             is_flexible,
             elements_left: ELEMENTS_MAX,
         }
     }
 
-    /// Goes on in another form: that of the body, behind a header.
+    /// Switches the encoding, for reading the body after the header.
     pub(crate) const fn set_flexible(&mut self, is_flexible: bool) {
         self.is_flexible = is_flexible;
     }
 
-    fn take(&mut self, length: usize) -> Result<Bytes, Malformed> {
-        if length > self.rest.len() {
-            return Err(Malformed::Truncated);
+    fn take(&mut self, length: usize) -> Result<Bytes, DecodeError> {
+        if length > self.remaining.len() {
+            return Err(DecodeError::Truncated);
         }
-        Ok(self.rest.split_to(length))
+        Ok(self.remaining.split_to(length))
     }
 
-    pub(crate) fn bool(&mut self) -> Result<bool, Malformed> {
+    pub(crate) fn bool(&mut self) -> Result<bool, DecodeError> {
         Ok(self.i8()? != 0)
     }
 
-    pub(crate) fn i8(&mut self) -> Result<i8, Malformed> {
-        self.rest.try_get_i8().map_err(|_| Malformed::Truncated)
+    pub(crate) fn i8(&mut self) -> Result<i8, DecodeError> {
+        self.remaining.try_get_i8().map_err(|_| DecodeError::Truncated)
     }
 
-    pub(crate) fn i16(&mut self) -> Result<i16, Malformed> {
-        self.rest.try_get_i16().map_err(|_| Malformed::Truncated)
+    pub(crate) fn i16(&mut self) -> Result<i16, DecodeError> {
+        self.remaining.try_get_i16().map_err(|_| DecodeError::Truncated)
     }
 
-    pub(crate) fn i32(&mut self) -> Result<i32, Malformed> {
-        self.rest.try_get_i32().map_err(|_| Malformed::Truncated)
+    pub(crate) fn i32(&mut self) -> Result<i32, DecodeError> {
+        self.remaining.try_get_i32().map_err(|_| DecodeError::Truncated)
     }
 
-    pub(crate) fn i64(&mut self) -> Result<i64, Malformed> {
-        self.rest.try_get_i64().map_err(|_| Malformed::Truncated)
+    pub(crate) fn i64(&mut self) -> Result<i64, DecodeError> {
+        self.remaining.try_get_i64().map_err(|_| DecodeError::Truncated)
     }
 
-    pub(crate) fn uuid(&mut self) -> Result<Uuid, Malformed> {
-        let number = self.rest.try_get_u128();
+    pub(crate) fn uuid(&mut self) -> Result<Uuid, DecodeError> {
+        let number = self.remaining.try_get_u128();
         number
             .map(Uuid::from_u128)
-            .map_err(|_| Malformed::Truncated)
+            .map_err(|_| DecodeError::Truncated)
     }
 
-    fn varint(&mut self) -> Result<u32, Malformed> {
+    fn varint(&mut self) -> Result<u32, DecodeError> {
         let mut value = 0_u64;
         for shift in (0..35).step_by(7) {
             let byte = self.i8()?.cast_unsigned();
             value |= u64::from(byte & 0x7f) << shift;
             if byte < 0x80 {
-                return u32::try_from(value).map_err(|_| Malformed::Truncated);
+                return u32::try_from(value).map_err(|_| DecodeError::Truncated);
             }
         }
-        Err(Malformed::Truncated)
+        Err(DecodeError::Truncated)
     }
 
     /// Decodes a length or count, which flexible versions store plus one. Any negative length means null.
-    fn length(&mut self, plain: i64) -> Result<Option<usize>, Malformed> {
+    fn read_length(&mut self, fixed_width: i64) -> Result<Option<usize>, DecodeError> {
         let length = if self.is_flexible {
             i64::from(self.varint()?) - 1
         } else {
-            plain
+            fixed_width
         };
         Ok(usize::try_from(length).ok())
     }
 
-    fn long_length(&mut self) -> Result<Option<usize>, Malformed> {
-        let plain = if self.is_flexible { 0 } else { self.i32()? };
-        self.length(plain.into())
+    fn read_length32(&mut self) -> Result<Option<usize>, DecodeError> {
+        let fixed_width = if self.is_flexible { 0 } else { self.i32()? };
+        self.read_length(fixed_width.into())
     }
 
     /// Reads a nullable string. As in Kafka, invalid UTF-8 is replaced and not rejected.
-    pub(crate) fn nullable_string(&mut self) -> Result<Option<String>, Malformed> {
-        let plain = if self.is_flexible { 0 } else { self.i16()? };
-        let Some(length) = self.length(plain.into())? else {
+    pub(crate) fn nullable_string(&mut self) -> Result<Option<String>, DecodeError> {
+        let fixed_width = if self.is_flexible { 0 } else { self.i16()? };
+        let Some(length) = self.read_length(fixed_width.into())? else {
             return Ok(None);
         };
         if length > STRING_BYTES_MAX {
-            return Err(Malformed::StringTooLong(length));
+            return Err(DecodeError::StringTooLong(length));
         }
         let text = String::from_utf8_lossy(&self.take(length)?).into_owned();
         // Replacement characters take three bytes each, and responses and records must be able to hold the string.
         if text.len() > STRING_BYTES_MAX {
-            return Err(Malformed::StringTooLong(text.len()));
+            return Err(DecodeError::StringTooLong(text.len()));
         }
         Ok(Some(text))
     }
 
-    pub(crate) fn string(&mut self) -> Result<String, Malformed> {
-        self.nullable_string()?.ok_or(Malformed::Absent)
+    pub(crate) fn string(&mut self) -> Result<String, DecodeError> {
+        self.nullable_string()?.ok_or(DecodeError::UnexpectedNull)
     }
 
-    /// Bytes, shared with the request; or none.
-    pub(crate) fn nullable_bytes(&mut self) -> Result<Option<Bytes>, Malformed> {
-        let length = self.long_length()?;
+    /// Reads a nullable byte array without copying it from the request buffer.
+    pub(crate) fn nullable_bytes(&mut self) -> Result<Option<Bytes>, DecodeError> {
+        let length = self.read_length32()?;
         length.map(|length| self.take(length)).transpose()
     }
 
-    /// An array, each element read by `element`; or none.
+    /// Reads a nullable array, decoding each element with `element`.
     pub(crate) fn nullable_array<T>(
         &mut self,
-        mut element: impl FnMut(&mut Self) -> Result<T, Malformed>,
-    ) -> Result<Option<Vec<T>>, Malformed> {
-        let Some(count) = self.long_length()? else {
+        mut element: impl FnMut(&mut Self) -> Result<T, DecodeError>,
+    ) -> Result<Option<Vec<T>>, DecodeError> {
+        let Some(count) = self.read_length32()? else {
             return Ok(None);
         };
         self.elements_left = self
             .elements_left
             .checked_sub(count)
-            .ok_or(Malformed::TooManyElements)?;
-        // Nothing is reserved for a count that may lie.
+            .ok_or(DecodeError::TooManyElements)?;
+        // The count is untrusted, so do not preallocate.
         let mut elements = Vec::new();
         for _ in 0..count {
             elements.push(element(self)?);
@@ -163,37 +164,37 @@ impl Reader {
 
     pub(crate) fn array<T>(
         &mut self,
-        element: impl FnMut(&mut Self) -> Result<T, Malformed>,
-    ) -> Result<Vec<T>, Malformed> {
-        self.nullable_array(element)?.ok_or(Malformed::Absent)
+        element: impl FnMut(&mut Self) -> Result<T, DecodeError>,
+    ) -> Result<Vec<T>, DecodeError> {
+        self.nullable_array(element)?.ok_or(DecodeError::UnexpectedNull)
     }
 
-    /// An array of structures, each of which ends with tagged fields; or none.
+    /// Reads a nullable array of structs, each of which ends with tagged fields.
     pub(crate) fn nullable_structs<T>(
         &mut self,
-        mut element: impl FnMut(&mut Self) -> Result<T, Malformed>,
-    ) -> Result<Option<Vec<T>>, Malformed> {
+        mut element: impl FnMut(&mut Self) -> Result<T, DecodeError>,
+    ) -> Result<Option<Vec<T>>, DecodeError> {
         self.nullable_array(|body| {
-            let read = element(body)?;
+            let value = element(body)?;
             body.tags()?;
-            Ok(read)
+            Ok(value)
         })
     }
 
     pub(crate) fn structs<T>(
         &mut self,
-        element: impl FnMut(&mut Self) -> Result<T, Malformed>,
-    ) -> Result<Vec<T>, Malformed> {
-        self.nullable_structs(element)?.ok_or(Malformed::Absent)
+        element: impl FnMut(&mut Self) -> Result<T, DecodeError>,
+    ) -> Result<Vec<T>, DecodeError> {
+        self.nullable_structs(element)?.ok_or(DecodeError::UnexpectedNull)
     }
 
     /// Skips the tagged fields that end a structure in flexible versions.
-    pub(crate) fn tags(&mut self) -> Result<(), Malformed> {
+    pub(crate) fn tags(&mut self) -> Result<(), DecodeError> {
         self.tagged_field(0).map(drop)
     }
 
     /// Consumes the tagged fields that end a structure, and returns a reader for the field `tag` if it is present.
-    pub(crate) fn tagged_field(&mut self, tag: u32) -> Result<Option<Self>, Malformed> {
+    pub(crate) fn tagged_field(&mut self, tag: u32) -> Result<Option<Self>, DecodeError> {
         if !self.is_flexible {
             return Ok(None);
         }
@@ -218,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn both_forms_say_the_same() {
+    fn classic_and_flexible_encodings_decode_to_the_same_values() {
         let classic = b"\x00\x02hi\xff\xff\x00\x00\x00\x02\x07\x08\xff\xff\xff\xff";
         let flexible = b"\x03hi\x00\x03\x07\x08\x00\x01\x05\x02ab";
         for (bytes, is_flexible) in [(&classic[..], false), (&flexible[..], true)] {
@@ -228,34 +229,34 @@ mod tests {
             assert_eq!(reader.array(Reader::i8).unwrap(), [7, 8]);
             assert_eq!(reader.nullable_bytes().unwrap(), None);
             reader.tags().unwrap();
-            assert_eq!(reader.i8(), Err(Malformed::Truncated));
+            assert_eq!(reader.i8(), Err(DecodeError::Truncated));
         }
     }
 
     #[test]
-    fn a_length_that_lies_costs_nothing() {
+    fn invalid_lengths_are_rejected_without_allocating() {
         let huge = b"\x7f\xff\xff\xff\x00";
         assert_eq!(
             reader(huge, false).array(Reader::i8),
-            Err(Malformed::TooManyElements)
+            Err(DecodeError::TooManyElements)
         );
         assert_eq!(
             reader(huge, false).nullable_bytes(),
-            Err(Malformed::Truncated)
+            Err(DecodeError::Truncated)
         );
         assert_eq!(
             reader(b"\x00\x04\x00\x00\x00", false).array(Reader::i8),
-            Err(Malformed::Truncated)
+            Err(DecodeError::Truncated)
         );
         assert_eq!(
             reader(b"\xff\xff\xff\xfe", false).array(Reader::i8),
-            Err(Malformed::Absent)
+            Err(DecodeError::UnexpectedNull)
         );
         assert_eq!(
             reader(b"\xff\xff\xff\xff\xff\xff", true).string(),
-            Err(Malformed::Truncated)
+            Err(DecodeError::Truncated)
         );
-        assert_eq!(reader(b"\x00", true).string(), Err(Malformed::Absent));
+        assert_eq!(reader(b"\x00", true).string(), Err(DecodeError::UnexpectedNull));
     }
 
     #[test]
@@ -263,9 +264,9 @@ mod tests {
         let latin_1 = reader(b"\x00\x04caf\xe9", false).string();
         assert_eq!(latin_1.unwrap(), "caf\u{fffd}");
         let too_long = reader(b"\x81\x80\x02", true).string();
-        assert_eq!(too_long, Err(Malformed::StringTooLong(32_768)));
+        assert_eq!(too_long, Err(DecodeError::StringTooLong(32_768)));
         let expanding = [&20_000_i16.to_be_bytes()[..], &[0xff; 20_000]].concat();
         let expanded = Reader::new(expanding.into(), false).string();
-        assert_eq!(expanded, Err(Malformed::StringTooLong(60_000)));
+        assert_eq!(expanded, Err(DecodeError::StringTooLong(60_000)));
     }
 }

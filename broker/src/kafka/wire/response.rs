@@ -1,4 +1,4 @@
-//! [`Response`]: an answer in pieces, of which those with records are shared with the log's readers.
+//! [`Response`]: an encoded response as a sequence of buffers. Record buffers are shared with the log's readers instead of being copied.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
@@ -6,29 +6,30 @@ use std::io::IoSlice;
 use bytes::{Buf, Bytes};
 use trimaran_data_plane::byte_budget::ByteShare;
 
-/// A whole answer, its length in front.
+/// A complete response, including its length prefix.
 #[derive(Debug)]
 pub(crate) struct Response {
-    pieces: VecDeque<Bytes>,
-    left: usize,
-    /// Given back when the answer is gone.
+    buffers: VecDeque<Bytes>,
+    remaining_bytes: usize,
+    /// The response's share of the memory budget, released on drop.
     _share: Option<ByteShare>,
 }
 
 impl Response {
-    /// The first piece begins with room for the length.
-    pub(super) fn new(mut pieces: Vec<Bytes>, share: Option<ByteShare>) -> Self {
-        let left: usize = pieces.iter().map(Bytes::len).sum();
-        let length = u32::try_from(left.saturating_sub(4)).unwrap_or(u32::MAX);
-        let mut front = VecDeque::with_capacity(pieces.len() + 1);
-        front.push_back(Bytes::copy_from_slice(&length.to_be_bytes()));
-        if let Some(first) = pieces.first_mut() {
+    /// Builds a response from `buffers`, the first of which must start with a four-byte placeholder
+    /// for the length.
+    pub(super) fn new(mut buffers: Vec<Bytes>, share: Option<ByteShare>) -> Self {
+        let remaining_bytes: usize = buffers.iter().map(Bytes::len).sum();
+        let length = u32::try_from(remaining_bytes.saturating_sub(4)).unwrap_or(u32::MAX);
+        let mut framed = VecDeque::with_capacity(buffers.len() + 1);
+        framed.push_back(Bytes::copy_from_slice(&length.to_be_bytes()));
+        if let Some(first) = buffers.first_mut() {
             first.advance(4.min(first.len()));
         }
-        front.extend(pieces);
+        framed.extend(buffers);
         Self {
-            pieces: front,
-            left,
+            buffers: framed,
+            remaining_bytes,
             _share: share,
         }
     }
@@ -36,29 +37,29 @@ impl Response {
 
 impl Buf for Response {
     fn remaining(&self) -> usize {
-        self.left
+        self.remaining_bytes
     }
 
     fn chunk(&self) -> &[u8] {
-        self.pieces.front().map_or(&[], |piece| piece)
+        self.buffers.front().map_or(&[], |buffer| buffer)
     }
 
     fn chunks_vectored<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {
-        let filled = slices.iter_mut().zip(&self.pieces);
+        let filled = slices.iter_mut().zip(&self.buffers);
         filled
-            .map(|(slice, piece)| *slice = IoSlice::new(piece))
+            .map(|(slice, buffer)| *slice = IoSlice::new(buffer))
             .count()
     }
 
     fn advance(&mut self, mut count: usize) {
-        self.left -= count;
-        while let Some(piece) = self.pieces.front_mut() {
-            if count < piece.len() {
-                piece.advance(count);
+        self.remaining_bytes -= count;
+        while let Some(buffer) = self.buffers.front_mut() {
+            if count < buffer.len() {
+                buffer.advance(count);
                 return;
             }
-            count -= piece.len();
-            self.pieces.pop_front();
+            count -= buffer.len();
+            self.buffers.pop_front();
         }
     }
 }

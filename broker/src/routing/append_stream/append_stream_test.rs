@@ -1,4 +1,4 @@
-//! The client's side of a stream, against a leader that is played by hand.
+//! Tests the client side of an append stream against a scripted leader.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use trimaran_api::ApiError;
 use trimaran_api::client::CallError;
-use trimaran_api::replica::append_stream::{AnswerFrame, AppendFrame, PROTOCOL};
+use trimaran_api::replica::append_stream::{AppendResponseFrame, AppendFrame, PROTOCOL};
 use trimaran_api::replica::{AppendResponse, RequiredAcks};
 use trimaran_types::{BrokerId, ClusterId, KafkaError, LeaderEpoch, Offset};
 
@@ -17,14 +17,14 @@ use crate::routing::remote::Callee;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A leader's listener, and streams that lead to it.
-struct Rig {
+/// A fake leader's listener and the streams that connect to it.
+struct Fixture {
     listener: TcpListener,
     streams: AppendStreams,
     callee: Callee,
 }
 
-impl Rig {
+impl Fixture {
     async fn new() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
@@ -41,7 +41,7 @@ impl Rig {
         }
     }
 
-    async fn append(&self, batches: &'static str, timeout: Duration) -> super::Answer {
+    async fn append(&self, batches: &'static str, timeout: Duration) -> super::AppendResult {
         let batches = Bytes::from_static(batches.as_bytes());
         let appended = self
             .streams
@@ -49,7 +49,7 @@ impl Rig {
         appended.await
     }
 
-    /// Takes the next connection and answers its head with `status`.
+    /// Accepts the next connection and responds to its upgrade request with `status`.
     async fn accept(&self, status: &str) -> Leader {
         let (mut stream, _) = self.listener.accept().await.unwrap();
         let mut head = Vec::new();
@@ -58,11 +58,11 @@ impl Rig {
         }
         let head = String::from_utf8(head).unwrap();
         assert!(head.starts_with("GET /v1/append-stream "), "{head}");
-        let answer = format!(
+        let response = format!(
             "HTTP/1.1 {status}\r\nconnection: upgrade\r\nupgrade: {PROTOCOL}\r\n\
              content-length: 0\r\n\r\n"
         );
-        stream.write_all(answer.as_bytes()).await.unwrap();
+        stream.write_all(response.as_bytes()).await.unwrap();
         Leader {
             stream,
             input: BytesMut::new(),
@@ -77,9 +77,9 @@ struct Leader {
 }
 
 impl Leader {
-    async fn next(&mut self) -> AppendFrame {
+    async fn next_frame(&mut self) -> AppendFrame {
         loop {
-            if let Some(frame) = AppendFrame::take(&mut self.input).unwrap() {
+            if let Some(frame) = AppendFrame::decode(&mut self.input).unwrap() {
                 return frame;
             }
             let count = self.stream.read_buf(&mut self.input).await.unwrap();
@@ -87,103 +87,103 @@ impl Leader {
         }
     }
 
-    async fn answer(&mut self, id: u64, answer: Result<AppendResponse, ApiError>) {
+    async fn result(&mut self, id: u64, respond: Result<AppendResponse, ApiError>) {
         let mut output = BytesMut::new();
-        AnswerFrame { id, answer }.put(&mut output).unwrap();
+        AppendResponseFrame { id, result: respond }.encode(&mut output).unwrap();
         self.stream.write_all(&output).await.unwrap();
     }
 }
 
-fn at(offset: i64) -> AppendResponse {
+fn appended_at(offset: i64) -> AppendResponse {
     AppendResponse {
         base_offset: Some(Offset(offset)),
         log_append_time: None,
         leader_epoch: LeaderEpoch(0),
-        is_repetition: false,
+        is_duplicate: false,
     }
 }
 
 #[tokio::test]
-async fn each_append_gets_its_own_answer_whatever_their_order() {
-    let rig = Rig::new().await;
+async fn out_of_order_responses_are_matched_to_their_appends() {
+    let fixture = Fixture::new().await;
     let leader = async {
-        let mut leader = rig.accept("101 Switching Protocols").await;
-        let (first, second) = (leader.next().await, leader.next().await);
-        assert_eq!(first.partition, rig.callee.partition);
+        let mut leader = fixture.accept("101 Switching Protocols").await;
+        let (first, second) = (leader.next_frame().await, leader.next_frame().await);
+        assert_eq!(first.partition, fixture.callee.partition);
         assert!(first.timeout_ms > 0);
-        let refusal = ApiError::kafka(KafkaError::NotEnoughReplicas, "too few");
+        let api_error = ApiError::kafka(KafkaError::NotEnoughReplicas, "too few");
         for frame in [second, first] {
             match &frame.batches[..] {
-                b"good" => leader.answer(frame.id, Ok(at(7))).await,
-                _ => leader.answer(frame.id, Err(refusal.clone())).await,
+                b"good" => leader.result(frame.id, Ok(appended_at(7))).await,
+                _ => leader.result(frame.id, Err(api_error.clone())).await,
             }
         }
         leader
     };
     let (good, bad, _leader) = tokio::join!(
-        rig.append("good", TIMEOUT),
-        rig.append("bad", TIMEOUT),
+        fixture.append("good", TIMEOUT),
+        fixture.append("bad", TIMEOUT),
         leader
     );
-    assert_eq!(good.unwrap(), at(7));
-    let Err(CallError::Refused(refusal)) = bad else {
+    assert_eq!(good.unwrap(), appended_at(7));
+    let Err(CallError::Refused(api_error)) = bad else {
         panic!("{bad:?}");
     };
     assert_eq!(
-        refusal.body.kafka_error,
+        api_error.body.kafka_error,
         Some(KafkaError::NotEnoughReplicas)
     );
 }
 
 #[tokio::test]
-async fn what_was_sent_is_unknown_when_the_connection_breaks_and_the_next_one_is_new() {
-    let rig = Rig::new().await;
+async fn broken_stream_gives_unknown_outcome_and_reconnects() {
+    let fixture = Fixture::new().await;
     let leader = async {
-        let mut leader = rig.accept("101 Switching Protocols").await;
-        leader.next().await;
+        let mut leader = fixture.accept("101 Switching Protocols").await;
+        leader.next_frame().await;
     };
-    let (answer, ()) = tokio::join!(rig.append("sent", TIMEOUT), leader);
-    let error = answer.unwrap_err();
+    let (result, ()) = tokio::join!(fixture.append("sent", TIMEOUT), leader);
+    let error = result.unwrap_err();
     assert!(!error.is_surely_without_effect(), "{error}");
 
     let leader = async {
-        let mut leader = rig.accept("101 Switching Protocols").await;
-        let frame = leader.next().await;
-        leader.answer(frame.id, Ok(at(1))).await;
+        let mut leader = fixture.accept("101 Switching Protocols").await;
+        let frame = leader.next_frame().await;
+        leader.result(frame.id, Ok(appended_at(1))).await;
         leader
     };
-    // An append that meets the end of the old stream was not sent, and says so.
-    let again = async {
+    // An append that races with the closing of the old stream reports that it was not sent.
+    let retry = async {
         loop {
-            match rig.append("again", TIMEOUT).await {
+            match fixture.append("again", TIMEOUT).await {
                 Err(error) if error.is_surely_without_effect() => {}
-                answer => return answer,
+                result => return result,
             }
         }
     };
-    let (answer, _leader) = tokio::join!(again, leader);
-    assert_eq!(answer.unwrap(), at(1));
+    let (result, _leader) = tokio::join!(retry, leader);
+    assert_eq!(result.unwrap(), appended_at(1));
 }
 
 #[tokio::test]
-async fn nothing_was_sent_to_a_leader_that_takes_no_stream() {
-    let rig = Rig::new().await;
-    let (answer, _refused) = tokio::join!(rig.append("a", TIMEOUT), rig.accept("200 OK"));
-    let error = answer.unwrap_err();
+async fn failed_upgrade_or_connect_sends_nothing() {
+    let fixture = Fixture::new().await;
+    let (result, _leader) = tokio::join!(fixture.append("a", TIMEOUT), fixture.accept("200 OK"));
+    let error = result.unwrap_err();
     assert!(error.is_surely_without_effect(), "{error}");
 
-    let rig = Rig::new().await;
-    let (answer, _refused) = tokio::join!(
-        rig.append("b", TIMEOUT),
-        rig.accept("503 Service Unavailable")
+    let fixture = Fixture::new().await;
+    let (result, _leader) = tokio::join!(
+        fixture.append("b", TIMEOUT),
+        fixture.accept("503 Service Unavailable")
     );
-    assert!(matches!(answer, Err(CallError::Refused(_))), "{answer:?}");
+    assert!(matches!(result, Err(CallError::Refused(_))), "{result:?}");
 
-    let Rig {
+    let Fixture {
         listener,
         streams,
         callee,
-    } = Rig::new().await;
+    } = Fixture::new().await;
     drop(listener);
     let appended = streams.append(&callee, Bytes::new(), RequiredAcks::All, TIMEOUT);
     let error = appended.await.unwrap_err();
@@ -191,18 +191,18 @@ async fn nothing_was_sent_to_a_leader_that_takes_no_stream() {
 }
 
 #[tokio::test]
-async fn a_stream_that_stays_silent_beyond_a_deadline_is_given_up() {
-    let rig = Rig::new().await;
+async fn silent_stream_is_closed_after_a_timeout() {
+    let fixture = Fixture::new().await;
     let leader = async {
-        let mut silent = rig.accept("101 Switching Protocols").await;
-        silent.next().await;
-        // The stream ends, although this side keeps it open.
+        let mut silent = fixture.accept("101 Switching Protocols").await;
+        silent.next_frame().await;
+        // The client closes the stream even though the leader keeps it open.
         let count = silent.stream.read_buf(&mut silent.input).await.unwrap();
         assert_eq!(count, 0);
     };
-    let (answer, ()) = tokio::join!(rig.append("lost", Duration::from_millis(20)), leader);
+    let (result, ()) = tokio::join!(fixture.append("lost", Duration::from_millis(20)), leader);
     assert!(
-        matches!(answer, Err(CallError::TimedOut { .. })),
-        "{answer:?}"
+        matches!(result, Err(CallError::TimedOut { .. })),
+        "{result:?}"
     );
 }

@@ -1,11 +1,12 @@
-//! Small appends on their way to other brokers: one stream for each leader, made when first used.
+//! Forwards small appends to other brokers over one stream per leader, opened on first use.
 //!
-//! Everything that waits when the stream can be written goes out in one write, and so do the
-//! answers on their way back; nothing is held back to make that happen. The fate of an append is
-//! known here or nowhere: what was never written to a connection may be sent again elsewhere, what
-//! was written is answered by the leader or counts as unknown, and is never sent twice.
+//! All appends that are queued when the stream becomes writable are sent in one write, as are the
+//! responses; no append is delayed to form larger writes. Only this module can determine whether an
+//! append was sent. One that was never written to a connection may be retried elsewhere. One that
+//! was written either gets the leader's response or has an unknown outcome, and this module never
+//! resends it.
 //!
-//! Bounds: appends that wait for a stream, appends without an answer, bytes that wait to be written.
+//! The numbers of queued appends, in-flight appends and unwritten bytes are all bounded.
 
 mod link;
 mod pending;
@@ -30,21 +31,21 @@ use trimaran_types::{BrokerId, ClusterId, TopicIdPartition};
 use self::link::Link;
 use super::remote::{Callee, NETWORK_SLACK};
 
-/// What comes back of an append.
-type Answer = Result<AppendResponse, CallError>;
+/// The result of a forwarded append.
+type AppendResult = Result<AppendResponse, CallError>;
 
-/// An append that no connection has seen yet.
+/// An append that has not been written to a connection yet.
 #[derive(Debug)]
 struct Outgoing {
     partition: TopicIdPartition,
     acks: RequiredAcks,
-    /// When the leader is to have answered.
+    /// The time by which the leader must respond.
     deadline: Instant,
     batches: Bytes,
-    reply: oneshot::Sender<Answer>,
+    reply: oneshot::Sender<AppendResult>,
 }
 
-/// The streams of this broker, by the leader's id, each with its address. Cheap to clone.
+/// This broker's append streams and their addresses, by leader id. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(super) struct AppendStreams {
     http: Client,
@@ -53,7 +54,7 @@ pub(super) struct AppendStreams {
 }
 
 impl AppendStreams {
-    /// None yet.
+    /// Creates an empty set of streams.
     pub(super) fn new(http: Client, cluster_id: ClusterId) -> Self {
         let links = Arc::default();
         Self {
@@ -63,20 +64,20 @@ impl AppendStreams {
         }
     }
 
-    /// Appends at the leader; `batches` fit into a frame.
+    /// Appends on the leader. `batches` must fit in one frame.
     ///
     /// # Errors
-    /// [`CallError::Unreachable`] says that nothing was sent.
+    /// [`CallError::Unreachable`] guarantees that nothing was sent.
     pub(super) async fn append(
         &self,
         callee: &Callee,
         batches: Bytes,
         acks: RequiredAcks,
         timeout: Duration,
-    ) -> Answer {
-        let (reply, answer) = oneshot::channel();
-        let (begun, address) = (Instant::now(), callee.address.as_str());
-        let deadline = begun + timeout;
+    ) -> AppendResult {
+        let (reply, result) = oneshot::channel();
+        let (started, address) = (Instant::now(), callee.address.as_str());
+        let deadline = started + timeout;
         let outgoing = Outgoing {
             partition: callee.partition,
             acks,
@@ -84,15 +85,15 @@ impl AppendStreams {
             batches,
             reply,
         };
-        let link = self.hand_over(callee, outgoing).await?;
-        match tokio::time::timeout_at(deadline + NETWORK_SLACK, answer).await {
-            Ok(Ok(answer)) => answer,
+        let link = self.enqueue(callee, outgoing).await?;
+        match tokio::time::timeout_at(deadline + NETWORK_SLACK, result).await {
+            Ok(Ok(result)) => result,
             Ok(Err(_)) => Err(CallError::Broken {
                 address: address.to_owned(),
-                cause: "the stream ended without a word".to_owned(),
+                cause: "the stream ended without a response".to_owned(),
             }),
             Err(_) => {
-                link.give_up_if_silent_since(begun);
+                link.close_if_idle_since(started);
                 Err(CallError::TimedOut {
                     address: address.to_owned(),
                 })
@@ -100,8 +101,8 @@ impl AppendStreams {
         }
     }
 
-    /// Queues an append for its stream; waits for room at most until its deadline.
-    async fn hand_over(&self, callee: &Callee, outgoing: Outgoing) -> Result<Link, CallError> {
+    /// Queues an append on its stream. If the queue is full, waits until the append's deadline.
+    async fn enqueue(&self, callee: &Callee, outgoing: Outgoing) -> Result<Link, CallError> {
         let not_sent = |cause: &str| CallError::Unreachable {
             address: callee.address.clone(),
             cause: cause.to_owned(),
@@ -109,20 +110,20 @@ impl AppendStreams {
         let link = self.link_to(callee);
         match link.appends.try_send(outgoing) {
             Ok(()) => Ok(link),
-            Err(TrySendError::Closed(_)) => Err(not_sent("its stream has just ended")),
+            Err(TrySendError::Closed(_)) => Err(not_sent("the append stream has just closed")),
             Err(TrySendError::Full(outgoing)) => {
                 let deadline = outgoing.deadline;
                 let sending = tokio::time::timeout_at(deadline, link.appends.send(outgoing));
                 match sending.await {
                     Ok(Ok(())) => Ok(link),
-                    Ok(Err(_)) => Err(not_sent("its stream has just ended")),
-                    Err(_) => Err(not_sent("too many appends wait for it")),
+                    Ok(Err(_)) => Err(not_sent("the append stream has just closed")),
+                    Err(_) => Err(not_sent("the append queue is full")),
                 }
             }
         }
     }
 
-    /// The stream to a leader; a new one in the place of one that has ended.
+    /// Returns the stream to a leader, opening a new one if there is none or it has closed.
     fn link_to(&self, callee: &Callee) -> Link {
         let mut links = self.links.lock();
         if let Some((address, link)) = links.get(&callee.broker_id)
@@ -131,11 +132,11 @@ impl AppendStreams {
         {
             return link.clone();
         }
-        // Leaders that died leave nothing behind.
+        // Remove closed streams, so that entries for dead leaders do not accumulate.
         links.retain(|_, (_, link)| !link.appends.is_closed());
         let link = Link::start(self.http.clone(), self.cluster_id, callee);
-        let place = (callee.address.clone(), link.clone());
-        links.insert(callee.broker_id, place);
+        let entry = (callee.address.clone(), link.clone());
+        links.insert(callee.broker_id, entry);
         link
     }
 }

@@ -1,4 +1,4 @@
-//! [`Pending`]: appends that were sent and wait for their answer.
+//! [`Pending`]: appends that have been sent and await a response.
 
 use std::collections::HashMap;
 
@@ -6,16 +6,16 @@ use bytes::BytesMut;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use trimaran_api::client::CallError;
-use trimaran_api::replica::append_stream::{AnswerFrame, AppendFrame, FrameError};
+use trimaran_api::replica::append_stream::{AppendResponseFrame, AppendFrame, FrameError};
 
-use super::{Answer, Outgoing};
+use super::{AppendResult, Outgoing};
 
-/// What one connection owes. An append enters before its first byte can be written, and leaves with
-/// its answer or with the end of the connection.
+/// The in-flight appends of one connection. An append is registered before its first byte can be
+/// written, and is removed when its response arrives or the connection ends.
 #[derive(Debug, Default)]
 pub(super) struct Pending {
     last_id: u64,
-    replies: HashMap<u64, oneshot::Sender<Answer>>,
+    replies: HashMap<u64, oneshot::Sender<AppendResult>>,
 }
 
 impl Pending {
@@ -23,9 +23,8 @@ impl Pending {
         self.replies.len()
     }
 
-    /// Writes an append behind what `output` has. One whose caller has gone is left out: nobody
-    /// would hear of it.
-    pub(super) fn put(&mut self, outgoing: Outgoing, address: &str, output: &mut BytesMut) {
+    /// Encodes an append at the end of `output`. Skips it if the caller is no longer waiting.
+    pub(super) fn encode_append(&mut self, outgoing: Outgoing, address: &str, output: &mut BytesMut) {
         if outgoing.reply.is_closed() {
             return;
         }
@@ -38,7 +37,7 @@ impl Pending {
             timeout_ms: u32::try_from(remaining.as_millis()).unwrap_or(u32::MAX),
             batches: outgoing.batches,
         };
-        match frame.put(output) {
+        match frame.encode(output) {
             Ok(()) => {
                 self.last_id = id;
                 self.replies.insert(id, outgoing.reply);
@@ -49,22 +48,22 @@ impl Pending {
         }
     }
 
-    /// Hands out the answers at the front of `input`.
+    /// Delivers the complete responses at the start of `input` to their callers.
     ///
     /// # Errors
-    /// The bytes are no answers.
-    pub(super) fn answer(&mut self, input: &mut BytesMut) -> Result<(), FrameError> {
-        while let Some(AnswerFrame { id, answer }) = AnswerFrame::take(input)? {
+    /// Fails if the input is not a valid response frame.
+    pub(super) fn dispatch_responses(&mut self, input: &mut BytesMut) -> Result<(), FrameError> {
+        while let Some(AppendResponseFrame { id, result }) = AppendResponseFrame::decode(input)? {
             if let Some(reply) = self.replies.remove(&id) {
-                // A caller that is gone does not mind.
-                let _ = reply.send(answer.map_err(CallError::Refused));
+                // The caller may have stopped waiting.
+                let _ = reply.send(result.map_err(CallError::Refused));
             }
         }
         Ok(())
     }
 
-    /// The connection has ended: what was sent on it may be written or not.
-    pub(super) fn end(self, address: &str, cause: &str) {
+    /// Fails all in-flight appends after the connection has ended. Their outcome is unknown.
+    pub(super) fn fail_all(self, address: &str, cause: &str) {
         for reply in self.replies.into_values() {
             let _ = reply.send(Err(CallError::Broken {
                 address: address.to_owned(),
@@ -74,7 +73,7 @@ impl Pending {
     }
 }
 
-/// What an append is told that no connection has seen.
+/// Returns the error for an append that was never written to a connection.
 pub(super) fn unsent(address: &str, cause: &dyn std::fmt::Display) -> CallError {
     CallError::Unreachable {
         address: address.to_owned(),

@@ -1,4 +1,4 @@
-//! Images made by hand.
+//! Builds metadata images for tests.
 
 use trimaran_metadata::record::{Config, ConfigResourceType, Partition, RegisterBroker, Topic};
 use trimaran_metadata::{FenceReason, MetadataEntry, MetadataImage, MetadataRecord};
@@ -18,12 +18,12 @@ pub(crate) fn partition(topic: u128, number: u32) -> TopicIdPartition {
     }
 }
 
-/// An image with one topic, and a leader (or none) for each of its partitions.
+/// Returns an image with one topic whose partitions have the given leaders.
 pub(crate) fn image(name: &str, leaders: &[Option<u32>]) -> MetadataImage {
     image_with(name, leaders, &[])
 }
 
-/// The same with settings of the topic.
+/// Returns an image with one topic that has the given leaders and settings.
 pub(crate) fn image_with(
     name: &str,
     leaders: &[Option<u32>],
@@ -38,7 +38,7 @@ pub(crate) fn image_with(
     };
     records.push(topic.into());
     for (number, leader) in (0..).zip(leaders) {
-        records.push(one_partition(topic_id, number, *leader).into());
+        records.push(partition_record(topic_id, number, *leader).into());
     }
     for (key, value) in configs {
         let config = Config {
@@ -64,7 +64,7 @@ pub(crate) fn image_with(
     image
 }
 
-/// The same image with another topic, whose partitions broker 1 leads.
+/// Returns `image` with an additional topic whose partitions broker 1 leads.
 pub(crate) fn with_topic(
     image: &MetadataImage,
     name: &str,
@@ -77,17 +77,17 @@ pub(crate) fn with_topic(
         topic_id,
     };
     let mut records: Vec<MetadataRecord> = vec![topic.into()];
-    records.extend((0..partitions).map(|number| one_partition(topic_id, number, Some(1)).into()));
+    records.extend((0..partitions).map(|number| partition_record(topic_id, number, Some(1)).into()));
     image.replay_pending(&records).expect("a new topic")
 }
 
-/// The same image with `broker` listening at `address`.
+/// Returns `image` with the inter-node address of `broker` set to `address`.
 pub(crate) fn with_address(
     image: &MetadataImage,
     broker: BrokerId,
     address: &str,
 ) -> MetadataImage {
-    let mut snapshot = trimaran_metadata::Snapshot::of(image);
+    let mut snapshot = trimaran_metadata::Snapshot::from_image(image);
     for record in &mut snapshot.records {
         if let MetadataRecord::RegisterBroker(registration) = record
             && registration.broker_id == broker
@@ -98,9 +98,9 @@ pub(crate) fn with_address(
     snapshot.image().expect("the records of an image")
 }
 
-/// The same image with `broker` out of service since `at`.
+/// Returns `image` with `broker` fenced since `at`.
 pub(crate) fn with_fenced(image: &MetadataImage, broker: BrokerId, at: Timestamp) -> MetadataImage {
-    let mut snapshot = trimaran_metadata::Snapshot::of(image);
+    let mut snapshot = trimaran_metadata::Snapshot::from_image(image);
     for record in &mut snapshot.records {
         if let MetadataRecord::RegisterBroker(registration) = record
             && registration.broker_id == broker
@@ -108,7 +108,7 @@ pub(crate) fn with_fenced(image: &MetadataImage, broker: BrokerId, at: Timestamp
             registration.fenced = true;
             registration.reason = FenceReason::ConnectionRefused;
             let origin = registration.origin.as_mut();
-            origin.expect("one is in every snapshot").at = at;
+            origin.expect("every snapshot record has an origin").at = at;
         }
     }
     snapshot.image().expect("the records of an image")
@@ -131,7 +131,7 @@ fn broker(id: u32) -> RegisterBroker {
     }
 }
 
-fn one_partition(topic_id: TopicId, number: u32, leader: Option<u32>) -> Partition {
+fn partition_record(topic_id: TopicId, number: u32, leader: Option<u32>) -> Partition {
     let replicas: Vec<BrokerId> = (1..=3).map(BrokerId).collect();
     let directories = (1..=3).map(|id| DirectoryId::from_uuid(uuid(id)));
     let partition = PartitionIndex(number);

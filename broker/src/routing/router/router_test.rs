@@ -1,4 +1,4 @@
-//! When a call is given up, and when it is made again.
+//! Tests when the router abandons a call and when it retries.
 
 use trimaran_api::{ApiError, with_outcome};
 use trimaran_data_plane::partition::PartitionError;
@@ -9,9 +9,9 @@ use trimaran_types::KafkaError;
 use super::*;
 use crate::routing::fake::{FakePartitions, image, partition, uuid};
 
-/// The partition under its leader's next epoch.
-fn in_a_later_epoch(image: &MetadataImage) -> MetadataImage {
-    let mut snapshot = Snapshot::of(image);
+/// Returns `image` with every leader epoch bumped.
+fn with_bumped_epoch(image: &MetadataImage) -> MetadataImage {
+    let mut snapshot = Snapshot::from_image(image);
     for record in &mut snapshot.records {
         if let MetadataRecord::Partition(partition) = record {
             partition.leader_epoch = partition.leader_epoch.next();
@@ -20,8 +20,9 @@ fn in_a_later_epoch(image: &MetadataImage) -> MetadataImage {
     snapshot.image().unwrap()
 }
 
-/// Whether a leader that takes its time is waited for, when the metadata changes meanwhile.
-async fn is_waited_for(give_up: GiveUp, changed: MetadataImage) -> bool {
+/// Returns whether the router still waits for a slow leader after the metadata changes to
+/// `changed`.
+async fn is_waited_for(policy: AbandonPolicy, changed: MetadataImage) -> bool {
     let (sender, images) = watch::channel(Arc::new(image("t", &[Some(2)])));
     let cluster_id = trimaran_types::ClusterId::from_uuid(uuid(1));
     let remote = Remote::new(reqwest::Client::new(), cluster_id);
@@ -32,33 +33,33 @@ async fn is_waited_for(give_up: GiveUp, changed: MetadataImage) -> bool {
         address: address(),
         partition: partition(1, 0),
     };
-    let answer = async {
+    let response = async {
         tokio::time::sleep(Duration::from_secs(1)).await;
         sender.send_replace(Arc::new(changed));
         tokio::time::sleep(Duration::from_secs(60)).await;
         Ok::<(), CallError>(())
     };
     router
-        .unless_replaced(&callee, give_up, answer)
+        .unless_replaced(&callee, policy, response)
         .await
         .is_ok()
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_append_is_waited_for_until_another_broker_leads() {
-    let led = |leader| image("t", &[leader]);
-    let later = in_a_later_epoch(&led(Some(2)));
-    for (changed, append, question) in [
+async fn append_is_abandoned_only_when_another_broker_leads() {
+    let led_by = |leader| image("t", &[leader]);
+    let later = with_bumped_epoch(&led_by(Some(2)));
+    for (changed, append_waits, read_waits) in [
         (later, true, true),
-        (led(None), true, false),
-        (led(Some(3)), false, false),
+        (led_by(None), true, false),
+        (led_by(Some(3)), false, false),
         (MetadataImage::default(), false, false),
     ] {
         let text = format!("{:?}", changed.partition(partition(1, 0)));
-        let waits = is_waited_for(GiveUp::WhenAnotherLeads, changed.clone()).await;
-        assert_eq!(waits, append, "append, {text}");
-        let waits = is_waited_for(GiveUp::WhenItDoesNotLead, changed).await;
-        assert_eq!(waits, question, "question, {text}");
+        let waits = is_waited_for(AbandonPolicy::OnNewLeader, changed.clone()).await;
+        assert_eq!(waits, append_waits, "append, {text}");
+        let waits = is_waited_for(AbandonPolicy::OnLeadershipLoss, changed).await;
+        assert_eq!(waits, read_waits, "read, {text}");
     }
 }
 
@@ -67,7 +68,7 @@ fn address() -> String {
 }
 
 #[test]
-fn an_append_is_sent_again_only_when_it_surely_did_nothing() {
+fn append_is_retried_only_if_it_was_never_sent() {
     let cause = || "x".to_owned();
     let may_retry = |error| failed_append(error).may_retry;
     assert!(may_retry(CallError::Unreachable {
@@ -91,40 +92,40 @@ fn an_append_is_sent_again_only_when_it_surely_did_nothing() {
     }
 }
 
-/// What another broker's refusal is here, and what this broker's own is.
-fn refusals(error: KafkaError, outcome: Outcome) -> [RoutingError; 2] {
-    let told = match outcome {
+/// Returns the same error as it would come from a remote leader and from the local one.
+fn remote_and_local_errors(error: KafkaError, outcome: Outcome) -> [RoutingError; 2] {
+    let write_outcome = match outcome {
         Outcome::NothingWritten => WriteOutcome::NothingWritten,
         Outcome::Unknown => WriteOutcome::Unknown,
     };
-    let there = with_outcome(ApiError::kafka(error, "x"), told);
-    let here = PartitionError::Refused {
+    let remote_error = with_outcome(ApiError::kafka(error, "x"), write_outcome);
+    let local_error = PartitionError::Rejected {
         partition: Arc::from("t-0"),
         error,
         outcome,
     };
-    [CallError::Refused(there).into(), here.into()]
+    [CallError::Refused(remote_error).into(), local_error.into()]
 }
 
 #[test]
-fn a_deposed_leader_s_refusal_counts_by_what_it_says_of_the_records() {
-    let may_retry = |error, outcome| refusals(error, outcome).map(|it| failed_append(it).may_retry);
+fn not_leader_error_is_retried_only_if_nothing_was_written() {
+    let may_retry = |error, outcome| remote_and_local_errors(error, outcome).map(|it| failed_append(it).may_retry);
     let deposed = KafkaError::NotLeaderOrFollower;
     assert_eq!(may_retry(deposed, Outcome::NothingWritten), [true; 2]);
     assert_eq!(may_retry(deposed, Outcome::Unknown), [false; 2]);
     let too_few = KafkaError::NotEnoughReplicas;
     assert_eq!(may_retry(too_few, Outcome::NothingWritten), [false; 2]);
-    let silent = ApiError::kafka(deposed, "a word on the records is missing");
-    assert!(!failed_append(CallError::Refused(silent)).may_retry);
+    let without_outcome = ApiError::kafka(deposed, "a word on the records is missing");
+    assert!(!failed_append(CallError::Refused(without_outcome)).may_retry);
 }
 
 #[test]
-fn that_a_disk_is_full_is_heard_at_once() {
+fn full_disk_is_not_retried() {
     let full = ApiError::new(507, "the disk is full").retriable();
-    let there = CallError::Refused(with_outcome(full, WriteOutcome::NothingWritten));
+    let remote_error = CallError::Refused(with_outcome(full, WriteOutcome::NothingWritten));
     let partition = Arc::from("t-0");
     for full in [
-        RoutingError::There(there),
+        RoutingError::Remote(remote_error),
         PartitionError::NoSpace { partition }.into(),
     ] {
         assert_eq!(full.kafka_error(), KafkaError::KafkaStorageError);
@@ -133,10 +134,10 @@ fn that_a_disk_is_full_is_heard_at_once() {
 }
 
 #[test]
-fn a_question_is_asked_again_whatever_happened_to_it() {
-    assert!(failed_question(CallError::TimedOut { address: address() }).may_retry);
+fn reads_are_retried_after_timeouts_and_leadership_errors() {
+    assert!(failed_idempotent_request(CallError::TimedOut { address: address() }).may_retry);
     let may_retry =
-        |error| refusals(error, Outcome::NothingWritten).map(|it| failed_question(it).may_retry);
+        |error| remote_and_local_errors(error, Outcome::NothingWritten).map(|it| failed_idempotent_request(it).may_retry);
     assert_eq!(may_retry(KafkaError::NotLeaderOrFollower), [true; 2]);
     assert_eq!(may_retry(KafkaError::OffsetOutOfRange), [false; 2]);
 }

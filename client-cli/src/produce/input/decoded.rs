@@ -1,5 +1,5 @@
-//! [`DecodedText`]: the input as UTF-8, whatever it was saved in. Gives what has come, and never waits
-//! to fill a buffer.
+//! [`DecodedText`] transcodes the input to UTF-8. It returns data as it arrives and never blocks to
+//! fill a buffer.
 
 use std::io::{self, BufRead, ErrorKind, Read};
 
@@ -10,37 +10,37 @@ use super::BadLine;
 /// Bytes read at once.
 const READ_BYTES: usize = 64 * 1024;
 
-/// Room for what they become: no byte of a known encoding becomes more than three.
+/// Size of the output buffer. No supported encoding expands a byte to more than three.
 const TEXT_BYTES: usize = 3 * READ_BYTES + 16;
 
-/// Text without its byte-order mark. The mark, where there is one, names the encoding.
+/// A reader that yields UTF-8. A byte-order mark selects the encoding and is stripped.
 pub(super) struct DecodedText<R> {
     input: R,
     decoder: Decoder,
-    is_named: bool,
+    has_explicit_encoding: bool,
     raw: Buffer,
     text: Buffer,
     is_started: bool,
-    is_over: bool,
-    failed: Option<Undecodable>,
+    at_eof: bool,
+    failed: Option<DecodeError>,
 }
 
-/// Bytes from `start` to `end` are there to be read.
+/// A buffer whose unread bytes are `start..end`.
 struct Buffer {
     bytes: Vec<u8>,
     start: usize,
     end: usize,
 }
 
-/// Why bytes are not text; travels inside an I/O error.
+/// Why the input cannot be decoded as text. It is wrapped in an I/O error.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
 #[error("not text")]
-enum Undecodable {
+enum DecodeError {
     Byte {
         encoding: &'static str,
         byte: u8,
     },
-    Foreign {
+    UnsupportedFormat {
         what: &'static str,
         fix: &'static str,
     },
@@ -61,16 +61,16 @@ impl Buffer {
 }
 
 impl<R: Read> DecodedText<R> {
-    /// Reads `input` as `encoding`; where none is named as UTF-8.
+    /// Decodes `input` as `encoding`, which defaults to UTF-8.
     pub(super) fn new(input: R, encoding: Option<&'static Encoding>) -> Self {
         Self {
             input,
             decoder: encoding.unwrap_or(UTF_8).new_decoder(),
-            is_named: encoding.is_some(),
+            has_explicit_encoding: encoding.is_some(),
             raw: Buffer::new(READ_BYTES),
             text: Buffer::new(TEXT_BYTES),
             is_started: false,
-            is_over: false,
+            at_eof: false,
             failed: None,
         }
     }
@@ -83,10 +83,10 @@ impl<R: Read> DecodedText<R> {
             }
         };
         (self.raw.start, self.raw.end) = (0, read);
-        self.is_over = read == 0;
+        self.at_eof = read == 0;
         if !self.is_started {
             self.is_started = true;
-            self.failed = foreign(self.raw.filled(), self.is_named);
+            self.failed = detect_unsupported_format(self.raw.filled(), self.has_explicit_encoding);
         }
         Ok(())
     }
@@ -97,11 +97,11 @@ impl<R: Read> DecodedText<R> {
         let (result, read, written) = self.decoder.decode_to_utf8_without_replacement(
             raw,
             &mut self.text.bytes,
-            self.is_over,
+            self.at_eof,
         );
-        if let DecoderResult::Malformed(bad, behind) = result {
-            let at = read.saturating_sub(usize::from(bad) + usize::from(behind));
-            self.failed = Some(Undecodable::Byte {
+        if let DecoderResult::Malformed(bad, consumed_after) = result {
+            let at = read.saturating_sub(usize::from(bad) + usize::from(consumed_after));
+            self.failed = Some(DecodeError::Byte {
                 encoding: self.decoder.encoding().name(),
                 byte: raw.get(at).copied().unwrap_or_default(),
             });
@@ -117,7 +117,7 @@ impl<R: Read> BufRead for DecodedText<R> {
             if let Some(cause) = self.failed {
                 return Err(io::Error::new(ErrorKind::InvalidData, cause));
             }
-            if self.is_over {
+            if self.at_eof {
                 break;
             }
             if self.raw.filled().is_empty() {
@@ -143,8 +143,8 @@ impl<R: Read> Read for DecodedText<R> {
     }
 }
 
-/// What the first bytes are a mark of, other than of text that can be read.
-fn foreign(first: &[u8], is_named: bool) -> Option<Undecodable> {
+/// Detects compressed files, archives and unsupported encodings from the first bytes.
+fn detect_unsupported_format(first: &[u8], has_explicit_encoding: bool) -> Option<DecodeError> {
     let (what, fix) = match first {
         [0x1f, 0x8b, ..] => (
             "compressed (gzip)",
@@ -158,26 +158,26 @@ fn foreign(first: &[u8], is_named: bool) -> Option<Undecodable> {
             "unpack it; save a workbook's sheet as CSV",
         ),
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => ("UTF-32", "save it as UTF-8"),
-        _ if is_named => return None,
+        _ if has_explicit_encoding => return None,
         [1..=255, 0, 1..=255, 0, ..] => ("UTF-16 without a byte-order mark", "--encoding utf-16le"),
         [0, 1..=255, 0, 1..=255, ..] => ("UTF-16 without a byte-order mark", "--encoding utf-16be"),
         _ => return None,
     };
-    Some(Undecodable::Foreign { what, fix })
+    Some(DecodeError::UnsupportedFormat { what, fix })
 }
 
-/// What a failed read of line number `line` says.
+/// Converts a read error on `line` to a `BadLine`.
 pub(super) fn unreadable(line: u64, error: &io::Error) -> BadLine {
     let cause = error
         .get_ref()
-        .and_then(|cause| cause.downcast_ref::<Undecodable>());
+        .and_then(|cause| cause.downcast_ref::<DecodeError>());
     match cause {
-        Some(Undecodable::Byte { encoding, byte }) => BadLine::NotText {
+        Some(DecodeError::Byte { encoding, byte }) => BadLine::NotText {
             line,
             encoding,
             byte: *byte,
         },
-        Some(Undecodable::Foreign { what, fix }) => BadLine::Foreign { what, fix },
+        Some(DecodeError::UnsupportedFormat { what, fix }) => BadLine::BinaryFormat { what, fix },
         None => BadLine::Unreadable {
             line,
             cause: error.to_string(),
@@ -190,7 +190,7 @@ mod tests {
     use super::*;
     use encoding_rs::{UTF_16LE, WINDOWS_1252};
 
-    /// Gives one byte at a time, as a slow pipe does.
+    /// A reader that returns one byte at a time, like a slow pipe.
     struct Slow<'a>(&'a [u8]);
 
     impl Read for Slow<'_> {
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn every_mark_is_understood_and_left_out() {
+    fn byte_order_mark_selects_encoding_and_is_stripped() {
         let text = "Müller € 👨\r\n";
         assert_eq!(decoded(text.as_bytes(), None).unwrap(), text);
         let marked = format!("\u{feff}{text}");
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_named() {
+    fn undecodable_input_reports_cause_and_fix() {
         assert_eq!(
             decoded(b"M\xfcller", None),
             Err(BadLine::NotText {
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn long_text_comes_whole() {
+    fn decodes_text_larger_than_the_buffer() {
         let text = "Größe €\n".repeat(50_000);
         assert_eq!(
             decoded(&utf16(&format!("\u{feff}{text}"), u16::to_le_bytes), None).unwrap(),

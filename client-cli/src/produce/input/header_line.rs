@@ -1,4 +1,4 @@
-//! [`HeaderLine`]: where a table begins, and what stands between its fields.
+//! [`HeaderLine`] locates a table's header and detects its field delimiter.
 
 use std::io::BufRead;
 
@@ -9,20 +9,20 @@ use crate::produce::bad_line::shown;
 /// The longest header line.
 const HEADER_BYTES_MAX: usize = 1024 * 1024;
 
-/// What spreadsheets put between fields.
+/// Field delimiters that spreadsheets commonly use.
 const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
 
 /// The first line of a table that is not blank.
 pub(super) struct HeaderLine {
-    /// With its end.
+    /// The line, including its terminator.
     pub(super) text: Vec<u8>,
-    /// Its number, from 1.
+    /// The 1-based line number.
     pub(super) line: u64,
     pub(super) delimiter: u8,
     pub(super) end: LineEnd,
 }
 
-/// How the header line ends, and so the others.
+/// The header's line terminator, assumed for all rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum LineEnd {
     Lf,
@@ -31,35 +31,35 @@ pub(super) enum LineEnd {
 }
 
 impl HeaderLine {
-    /// Reads it behind `skip` lines; `None` where the input ends before it. `usual` is the delimiter that
-    /// the table should have by its name.
+    /// Skips `skip` lines and reads the header, or returns `None` if the input ends first.
+    /// `expected` is the delimiter implied by the format.
     pub(super) fn read<B: BufRead>(
         input: &mut B,
         skip: u64,
         delimiter: Option<u8>,
-        usual: Option<u8>,
+        expected: Option<u8>,
     ) -> Result<Option<Self>, BadLine> {
         let mut number = 0;
-        let mut named = None;
+        let mut declared = None;
         loop {
             number += 1;
-            let text = line(input, number)?;
+            let text = read_line(input, number)?;
             if text.is_empty() {
                 return Ok(None);
             }
             if number <= skip || text.trim_ascii().is_empty() {
                 continue;
             }
-            if named.is_none()
-                && let [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', delimiter] = without_end(&text)
+            if declared.is_none()
+                && let [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', delimiter] = strip_line_ending(&text)
             {
-                // Excel's own way to say it.
-                named = Some(*delimiter);
+                // Excel declares the delimiter in a `sep=` line.
+                declared = Some(*delimiter);
                 continue;
             }
-            let delimiter = match delimiter.or(named) {
+            let delimiter = match delimiter.or(declared) {
                 Some(delimiter) => delimiter,
-                None => found_delimiter(&text, number, usual, input)?,
+                None => detect_delimiter(&text, number, expected, input)?,
             };
             let end = match text.as_slice() {
                 [.., b'\r', b'\n'] => LineEnd::CrLf,
@@ -76,8 +76,8 @@ impl HeaderLine {
     }
 }
 
-/// The next line with its end, to the last byte; a line break between quotes is no end.
-fn line<B: BufRead>(input: &mut B, number: u64) -> Result<Vec<u8>, BadLine> {
+/// Reads the next line, including its terminator. A quoted line break does not end the line.
+fn read_line<B: BufRead>(input: &mut B, number: u64) -> Result<Vec<u8>, BadLine> {
     let failed = |error| unreadable(number, &error);
     let (mut text, mut is_quoted) = (Vec::new(), false);
     let mut byte = [0];
@@ -102,32 +102,32 @@ fn line<B: BufRead>(input: &mut B, number: u64) -> Result<Vec<u8>, BadLine> {
     Ok(text)
 }
 
-fn without_end(line: &[u8]) -> &[u8] {
+fn strip_line_ending(line: &[u8]) -> &[u8] {
     let line = line.strip_suffix(b"\n").unwrap_or(line);
     line.strip_suffix(b"\r").unwrap_or(line)
 }
 
-/// The one delimiter that the header has, or the usual one. A header without any may be that of a single
-/// column: then the lines that can be seen from here must have none, either.
-fn found_delimiter<B: BufRead>(
+/// Returns the expected delimiter or the only one in the header. A header without delimiters is
+/// accepted as a single column only if the buffered lines have none either.
+fn detect_delimiter<B: BufRead>(
     header: &[u8],
     number: u64,
-    usual: Option<u8>,
+    expected: Option<u8>,
     input: &mut B,
 ) -> Result<u8, BadLine> {
-    match (delimiters(header).as_slice(), usual) {
-        (found, Some(usual)) if found.contains(&usual) => return Ok(usual),
+    match (delimiters(header).as_slice(), expected) {
+        (found, Some(expected)) if found.contains(&expected) => return Ok(expected),
         ([], _) => {}
-        ([other, ..], Some(usual)) => {
+        ([other, ..], Some(expected)) => {
             return Err(BadLine::Table {
                 line: number,
                 cause: format!(
                     "the header has no {:?}, and {:?} may separate the fields",
-                    char::from(usual),
+                    char::from(expected),
                     char::from(*other)
                 ),
-                fix: "say which, for instance --delimiter ';', or --delimiter '\\t' where there is \
-                      one column only",
+                fix: "specify the delimiter, for instance --delimiter ';', or --delimiter '\\t' \
+                     if there is only one column",
             });
         }
         ([one], None) => return Ok(*one),
@@ -139,19 +139,19 @@ fn found_delimiter<B: BufRead>(
                     char::from(*one),
                     char::from(*other)
                 ),
-                fix: "say which, for instance --delimiter ';'",
+                fix: "specify the delimiter, for instance --delimiter ';'",
             });
         }
     }
-    let seen = input
+    let buffered = input
         .fill_buf()
         .map_err(|error| unreadable(number + 1, &error))?;
-    for (text, line) in seen.split(|byte| *byte == b'\n').zip(number + 1..) {
+    for (text, line) in buffered.split(|byte| *byte == b'\n').zip(number + 1..) {
         let found = delimiters(text).into_iter();
-        let mut found = found.filter(|one| usual.is_none_or(|usual| usual == *one));
+        let mut found = found.filter(|one| expected.is_none_or(|expected| expected == *one));
         if let Some(delimiter) = found.next() {
-            let text = String::from_utf8_lossy(without_end(text));
-            let header = String::from_utf8_lossy(without_end(header));
+            let text = String::from_utf8_lossy(strip_line_ending(text));
+            let header = String::from_utf8_lossy(strip_line_ending(header));
             return Err(BadLine::Table {
                 line,
                 cause: format!(
@@ -160,25 +160,26 @@ fn found_delimiter<B: BufRead>(
                     char::from(delimiter),
                     shown(&header)
                 ),
-                fix: "if the header stands further down: --skip-lines N; if there is one column \
-                      only: --delimiter ';' or another one that it does not have",
+                fix: "if the header is on a later line, use --skip-lines N; if there is only one \
+                     column, use --delimiter ';' or another character that the data does not \
+                     contain",
             });
         }
     }
-    Ok(usual.unwrap_or(b','))
+    Ok(expected.unwrap_or(b','))
 }
 
-/// Those that stand outside of quotes.
+/// Returns the delimiters that occur outside quotes in `line`.
 fn delimiters(line: &[u8]) -> Vec<u8> {
     let mut is_quoted = false;
     let mut seen = [false; DELIMITERS.len()];
     for byte in line {
         is_quoted ^= *byte == b'"';
-        if !is_quoted && let Some(place) = DELIMITERS.iter().position(|one| one == byte) {
-            seen[place] = true;
+        if !is_quoted && let Some(index) = DELIMITERS.iter().position(|one| one == byte) {
+            seen[index] = true;
         }
     }
     let all = DELIMITERS.into_iter().zip(seen);
-    all.filter_map(|(one, is_there)| is_there.then_some(one))
+    all.filter_map(|(one, is_present)| is_present.then_some(one))
         .collect()
 }

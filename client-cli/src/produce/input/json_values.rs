@@ -1,4 +1,5 @@
-//! JSON values one after the other: one a line, over several lines, or as the elements of an array.
+//! Reads records from a sequence of JSON values: single-line values, multi-line values or array
+//! elements.
 
 use std::io::BufRead;
 
@@ -6,7 +7,7 @@ use serde_json::value::RawValue;
 
 use super::json_source::{Rest, elements, value};
 use super::text_lines::TextLines;
-use super::{BadLine, InputFormat, Keys, Plan, Stop, Take};
+use super::{BadLine, InputFormat, KeySource, InputOptions, StopReason, RecordCallback};
 use crate::produce::bad_line::shown;
 use crate::produce::{Datum, ProduceRecord};
 use crate::record_json::{self, CopiedRecord};
@@ -14,17 +15,17 @@ use crate::record_json::{self, CopiedRecord};
 /// Reads values to the end of the input.
 pub(super) fn read<B: BufRead>(
     mut lines: TextLines<B>,
-    plan: &Plan,
-    take: &mut Take<'_>,
-) -> Result<(), Stop> {
-    let mut values = Values {
+    plan: &InputOptions,
+    on_record: &mut RecordCallback<'_>,
+) -> Result<(), StopReason> {
+    let mut values = RecordEmitter {
         plan,
-        take,
-        are_copies: (plan.format == Some(InputFormat::Record)).then_some(true),
+        on_record,
+        is_export: (plan.format == Some(InputFormat::Record)).then_some(true),
     };
     let mut rest: Rest = String::new();
     loop {
-        // Files that were saved with a byte-order mark and then joined have one within.
+        // Concatenated files can contain a byte-order mark in the middle of the input.
         let text = rest.trim_start_matches('\u{feff}').trim_ascii();
         if text.is_empty() {
             let Some(line) = lines.next()? else {
@@ -39,21 +40,21 @@ pub(super) fn read<B: BufRead>(
         }
         let line = lines.number();
         rest = match serde_json::from_str::<Box<RawValue>>(text) {
-            Ok(whole) if values.splits(&whole, &mut lines)? => {
-                let take = &mut |line, element| values.take(line, element);
-                elements(whole.get().to_owned(), &mut lines, take)?
+            Ok(whole) if values.should_split(&whole, &mut lines)? => {
+                let on_element = &mut |line, element| values.emit(line, element);
+                elements(whole.get().to_owned(), &mut lines, on_element)?
             }
             Ok(whole) => {
-                values.take(line, whole)?;
+                values.emit(line, whole)?;
                 Rest::new()
             }
             Err(error) if error.is_eof() && text.starts_with('[') => {
-                let take = &mut |line, element| values.take(line, element);
-                elements(text.to_owned(), &mut lines, take)?
+                let on_element = &mut |line, element| values.emit(line, element);
+                elements(text.to_owned(), &mut lines, on_element)?
             }
             Err(_) if text.starts_with(['{', '[']) => {
                 let (value, rest) = value(text.to_owned(), &mut lines)?;
-                values.take(line, value)?;
+                values.emit(line, value)?;
                 rest
             }
             Err(error) => return Err(BadLine::json(line, text, &error).into()),
@@ -61,16 +62,18 @@ pub(super) fn read<B: BufRead>(
     }
 }
 
-struct Values<'a, 't> {
-    plan: &'a Plan,
-    take: &'a mut Take<'t>,
-    /// Whether values are what `trimaran consume` writes of records; unknown before the first one.
-    are_copies: Option<bool>,
+struct RecordEmitter<'a, 't> {
+    plan: &'a InputOptions,
+    on_record: &'a mut RecordCallback<'t>,
+    /// Whether the values are records exported by `trimaran consume`. `None` until the first value
+    /// is read.
+    is_export: Option<bool>,
 }
 
-impl Values<'_, '_> {
-    /// Whether the elements of a value that is all there is on its line are the records.
-    fn splits<B: BufRead>(
+impl RecordEmitter<'_, '_> {
+    /// Returns whether `value`, which fills its line, is an array to split into one record per
+    /// element.
+    fn should_split<B: BufRead>(
         &self,
         value: &RawValue,
         lines: &mut TextLines<B>,
@@ -84,65 +87,65 @@ impl Values<'_, '_> {
         if !is_array || self.plan.format.is_some() {
             return Ok(is_array && self.plan.format == Some(InputFormat::JsonArray));
         }
-        if matches!(self.plan.keys, Keys::Field(_)) {
-            // An array has no fields, so that those of its elements must be meant.
+        if matches!(self.plan.keys, KeySource::Field(_)) {
+            // An array has no fields, so the key field must refer to its elements.
             return Ok(true);
         }
-        // Lines of arrays are values. An array that is all there is, is a list of records: in a file, and
-        // where its elements are objects.
+        // One array per line normally means one record per line. An array that is the entire input
+        // is split if it comes from a file or contains objects.
         let is_file = self.plan.is_file;
         let has_objects = value.get().trim_start_matches(['[', ' ']).starts_with('{');
-        let splits = line == 1 && (is_file || has_objects) && lines.is_over()?;
-        if splits && !is_file {
-            note_split();
+        let should_split = line == 1 && (is_file || has_objects) && lines.is_exhausted()?;
+        if should_split && !is_file {
+            print_split_notice();
         }
-        Ok(splits)
+        Ok(should_split)
     }
 
-    fn take(&mut self, line: u64, value: Box<RawValue>) -> Result<(), Stop> {
-        let are_copies = *self
-            .are_copies
-            .get_or_insert_with(|| self.plan.format.is_none() && record_json::is_copy(value.get()));
-        if are_copies {
-            let record = self.copy(line, value.get())?;
-            return (self.take)((line, record));
+    fn emit(&mut self, line: u64, value: Box<RawValue>) -> Result<(), StopReason> {
+        let is_export = *self
+            .is_export
+            .get_or_insert_with(|| self.plan.format.is_none() && record_json::is_exported_record(value.get()));
+        if is_export {
+            let record = self.parse_exported_record(line, value.get())?;
+            return (self.on_record)((line, record));
         }
         if value.get().len() > self.plan.limit.record_bytes() {
             return Err(BadLine::TooLong { line }.into());
         }
-        (self.take)((line, self.plan.record(line, value)?))
+        (self.on_record)((line, self.plan.record(line, value)?))
     }
 
-    fn copy(&self, line: u64, text: &str) -> Result<ProduceRecord, BadLine> {
+    fn parse_exported_record(&self, line: u64, text: &str) -> Result<ProduceRecord, BadLine> {
         let CopiedRecord {
             partition,
             key,
             value,
             headers,
             timestamp,
-        } = record_json::read(text).map_err(|cause| BadLine::NoCopy { line, cause })?;
+        } = record_json::parse_record(text).map_err(|cause| BadLine::InvalidConsumedRecord { line, cause })?;
         let record = match &self.plan.keys {
-            Keys::None => ProduceRecord::new(key, value).out_of(partition),
-            Keys::Constant(key) => match value.map(Datum::into_json) {
+            KeySource::None => ProduceRecord::new(key, value).with_source_partition(partition),
+            KeySource::Constant(key) => match value.map(Datum::into_json) {
                 Some(Ok(json)) => ProduceRecord::new(Some(key.clone()), Some(Datum::Json(json))),
                 value => ProduceRecord::new(Some(key.clone()), value.and_then(Result::err)),
             },
-            Keys::Field(field) => match value.map(Datum::into_json) {
+            KeySource::Field(field) => match value.map(Datum::into_json) {
                 Some(Ok(json)) => ProduceRecord::with_key_field(json, line, field)?,
                 _ => return Err(BadLine::no_key(line, field)),
             },
         };
         let headers = headers.into_iter().chain(self.plan.headers.iter().cloned());
-        Ok(record.with_headers(headers).at(timestamp))
+        Ok(record.with_headers(headers).with_timestamp(timestamp))
     }
 }
 
-/// Some mean the array itself, so nobody should have to find out from the topic.
-fn note_split() {
+/// Warns that the array was split, since the user may have intended a single record.
+fn print_split_notice() {
     use std::io::Write as _;
     let note = "note: the input is one array, each of its elements is sent as a record; to send the \
                 array as one: --format json";
-    // Standard error that is gone needs no note.
+    // The notice is optional, so ignore a closed standard error.
     let _ = writeln!(std::io::stderr(), "{note}");
 }
 
@@ -150,12 +153,12 @@ fn note_split() {
 mod tests {
     use super::*;
 
-    fn values(plan: &Plan, text: &str) -> Vec<(u64, String)> {
+    fn values(plan: &InputOptions, text: &str) -> Vec<(u64, String)> {
         let value = |text: String| {
             let value = text.strip_prefix("{\"value\":").unwrap();
             value.strip_suffix('}').unwrap().to_owned()
         };
-        plan.all(text)
+        plan.parse_valid(text)
             .into_iter()
             .map(|(line, record)| (line, value(record)))
             .collect()
@@ -169,8 +172,8 @@ mod tests {
     }
 
     #[test]
-    fn values_come_as_people_save_them() {
-        let plan = Plan::of(None);
+    fn parses_common_json_layouts() {
+        let plan = InputOptions::with_format(None);
         for (text, lines) in [
             (
                 "{\"a\": 1.0}\n\n  \n17\n",
@@ -202,11 +205,11 @@ mod tests {
     }
 
     #[test]
-    fn an_array_on_one_line_is_split_where_that_is_meant() {
+    fn single_line_array_is_split_depending_on_format_and_source() {
         let text = "[{\"k\":1}, {\"k\":2}]\n";
         let split = expected(&[(1, "{\"k\":1}"), (1, "{\"k\":2}")]);
         let whole = expected(&[(1, text.trim())]);
-        let mut plan = Plan::of(None);
+        let mut plan = InputOptions::with_format(None);
         assert_eq!(values(&plan, text), split);
         assert_eq!(values(&plan, "[1,2]\n"), expected(&[(1, "[1,2]")]));
         let lines = values(&plan, &text.repeat(2));
@@ -218,25 +221,25 @@ mod tests {
             values(&plan, "[1]\n\n[2]\n"),
             expected(&[(1, "[1]"), (3, "[2]")])
         );
-        assert_eq!(values(&Plan::of(Some(InputFormat::Json)), text), whole);
-        let array = Plan::of(Some(InputFormat::JsonArray));
+        assert_eq!(values(&InputOptions::with_format(Some(InputFormat::Json)), text), whole);
+        let array = InputOptions::with_format(Some(InputFormat::JsonArray));
         assert_eq!(values(&array, text), split);
         assert!(
             array
-                .found("7\n")
+                .records("7\n")
                 .1
                 .unwrap()
                 .to_string()
                 .contains("line 1 has no JSON array: '7'")
         );
-        let mut keyed = Plan::of(None);
-        keyed.keys = Keys::Field("k".to_owned());
-        assert_eq!(keyed.all(text).len(), 2);
-        assert!(keyed.all(text)[1].1.starts_with("{\"key\":2,"));
+        let mut keyed = InputOptions::with_format(None);
+        keyed.keys = KeySource::Field("k".to_owned());
+        assert_eq!(keyed.parse_valid(text).len(), 2);
+        assert!(keyed.parse_valid(text)[1].1.starts_with("{\"key\":2,"));
     }
 
     #[test]
-    fn a_bad_line_is_named_and_ends_the_input_after_those_before_it() {
+    fn invalid_line_is_reported_after_preceding_records() {
         for (text, good, message) in [
             (
                 "1\n2\n{\n4\n",
@@ -272,7 +275,7 @@ mod tests {
             ),
             ("{\"a\":\n", 0, "line 1 is not JSON: EOF"),
         ] {
-            let (found, bad) = Plan::of(None).found(text);
+            let (found, bad) = InputOptions::with_format(None).records(text);
             let bad = bad.unwrap().to_string();
             assert!(bad.starts_with(message), "{text:?}: {bad}");
             assert_eq!(found.len(), good, "{text:?}");
@@ -284,64 +287,64 @@ mod tests {
         use crate::produce::record_limit::RecordLimit;
         let bytes = RecordLimit::default().record_bytes();
         let long = format!("1\n\"{}\"\n", "x".repeat(bytes));
-        let (found, bad) = Plan::of(None).found(&long);
+        let (found, bad) = InputOptions::with_format(None).records(&long);
         assert_eq!((found.len(), bad), (1, Some(BadLine::TooLong { line: 2 })));
-        let mut plan = Plan::of(None);
+        let mut plan = InputOptions::with_format(None);
         plan.limit = RecordLimit::new(bytes + 2);
-        assert_eq!(plan.all(&long).len(), 2);
+        assert_eq!(plan.parse_valid(&long).len(), 2);
     }
 
     #[test]
-    fn a_copy_gets_the_key_that_was_asked_for_or_keeps_its_own_place() {
+    fn exported_record_uses_requested_key_or_keeps_its_partition() {
         let copy = |value: &str, kind: &str| {
             format!(
                 r#"{{"partition":4,"offset":7,"key":null,"value":{value},"key_type":null,"value_type":{kind}}}"#
             )
         };
         let json = copy(r#"{"id":5}"#, r#""JSON""#);
-        let mut plan = Plan::of(None);
+        let mut plan = InputOptions::with_format(None);
         assert_eq!(
-            plan.all(&json),
+            plan.parse_valid(&json),
             expected(&[(1, r#"{"partition":4,"value":"eyJpZCI6NX0="}"#)])
         );
-        plan.keys = Keys::Field("id".to_owned());
+        plan.keys = KeySource::Field("id".to_owned());
         assert_eq!(
-            plan.all(&json),
+            plan.parse_valid(&json),
             expected(&[(1, r#"{"key":5,"value":{"id":5}}"#)])
         );
         for (value, kind) in [("null", "null"), (r#""x""#, r#""STRING""#)] {
-            let (_, bad) = plan.found(&copy(value, kind));
+            let (_, bad) = plan.records(&copy(value, kind));
             assert_eq!(bad, Some(BadLine::no_key(1, "id")));
         }
-        plan.keys = Keys::Constant(Datum::Text("k".to_owned()));
+        plan.keys = KeySource::Constant(Datum::Text("k".to_owned()));
         assert_eq!(
-            plan.all(&copy("null", "null")),
+            plan.parse_valid(&copy("null", "null")),
             expected(&[(1, r#"{"key":"k","value":null}"#)])
         );
     }
 
     #[test]
-    fn copies_are_recognised_by_their_first_line_alone() {
+    fn export_format_is_detected_from_first_line_only() {
         let copy = r#"{"partition":0,"offset":7,"timestamp":5,"key":"k","value":null,"key_type":"STRING","value_type":null,"headers":[]}"#;
-        let plan = Plan::of(None);
+        let plan = InputOptions::with_format(None);
         assert_eq!(
-            plan.all(copy),
+            plan.parse_valid(copy),
             expected(&[(1, r#"{"key":"aw==","value":null,"timestamp":5}"#)])
         );
-        let (found, bad) = plan.found(&format!("{copy}\n{{}}\n"));
+        let (found, bad) = plan.records(&format!("{copy}\n{{}}\n"));
         assert_eq!(found.len(), 1);
         assert!(
             bad.unwrap()
                 .to_string()
                 .starts_with("line 2 is not a record")
         );
-        for plan in [Plan::of(Some(InputFormat::Json)), plan] {
+        for plan in [InputOptions::with_format(Some(InputFormat::Json)), plan] {
             let text = if plan.format.is_some() {
                 copy.to_owned()
             } else {
                 format!("1\n{copy}")
             };
-            let all = plan.all(&text);
+            let all = plan.parse_valid(&text);
             assert!(all.last().unwrap().1.contains("\"offset\":7"));
         }
     }

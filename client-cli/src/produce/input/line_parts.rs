@@ -1,37 +1,36 @@
-//! Lines with more than a value on them: headers, a key, a mark that stands for null. As Kafka's console
-//! producer reads them.
+//! Parses lines with headers, a key or a null marker, as Kafka's console producer does.
 
 use std::io::BufRead;
 
 use super::text_lines::TextLines;
-use super::{BadLine, Keys, Plan, Stop, Take};
+use super::{BadLine, KeySource, InputOptions, StopReason, RecordCallback};
 use crate::produce::bad_line::shown;
 use crate::produce::property::Property;
 use crate::produce::{Datum, Header, ProduceRecord};
 
-/// What stands before the value, and what stands for no value.
+/// The syntax of the headers, key and null marker on a line.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct LineParts {
-    /// Behind the key.
+    /// Separates the key from the value.
     pub(super) key_separator: Option<String>,
     pub(crate) key_format: KeyFormat,
     pub(super) headers: Option<HeaderParts>,
-    /// A key, value or header's value that is this text is null.
+    /// A key, value or header value equal to this text is null.
     pub(super) null_marker: Option<String>,
 }
 
 /// How headers are written at the beginning of a line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct HeaderParts {
-    /// Behind all of them.
+    /// Terminates the list of headers.
     pub(super) delimiter: String,
-    /// Between two.
+    /// Separates one header from the next.
     pub(super) separator: String,
     /// Between a header's key and its value.
     pub(super) key_separator: String,
 }
 
-/// What a key that was typed is.
+/// How the text of a key is interpreted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum KeyFormat {
     /// JSON, as the keys of --key-field are.
@@ -44,7 +43,7 @@ pub(crate) enum KeyFormat {
 }
 
 impl KeyFormat {
-    /// The key that `text` is.
+    /// Parses `text` as a key in this format.
     pub(crate) fn key(self, text: &str, line: u64) -> Result<Datum, BadLine> {
         match self {
             Self::Text => Ok(Datum::Text(text.to_owned())),
@@ -58,8 +57,8 @@ impl KeyFormat {
 }
 
 impl LineParts {
-    /// What Kafka's console producer would do with these properties.
-    pub(crate) fn of_properties(properties: &[Property]) -> Self {
+    /// Builds the line syntax from Kafka console producer properties.
+    pub(crate) fn from_properties(properties: &[Property]) -> Self {
         let mut parts = Self::default();
         let (mut parses_key, mut parses_headers) = (false, false);
         let mut key_separator = "\t".to_owned();
@@ -84,8 +83,8 @@ impl LineParts {
         parts
     }
 
-    /// Lets what is there win.
-    pub(crate) fn set(&mut self, key_separator: Option<String>, null_marker: Option<String>) {
+    /// Overrides the key separator and null marker with the arguments that are `Some`.
+    pub(crate) fn apply_overrides(&mut self, key_separator: Option<String>, null_marker: Option<String>) {
         self.key_separator = key_separator.or(self.key_separator.take());
         self.null_marker = null_marker.or(self.null_marker.take());
     }
@@ -104,13 +103,13 @@ impl LineParts {
     }
 }
 
-/// Reads a record from each line. Blank lines are skipped, but where a line is nothing but text.
+/// Reads one record per line. Blank lines are skipped, except in plain text input.
 pub(super) fn read<B: BufRead>(
     mut lines: TextLines<B>,
-    plan: &Plan,
+    plan: &InputOptions,
     is_json: bool,
-    take: &mut Take<'_>,
-) -> Result<(), Stop> {
+    on_record: &mut RecordCallback<'_>,
+) -> Result<(), StopReason> {
     let is_plain_text = !is_json && !plan.parts.is_used();
     while let Some(text) = lines.next()? {
         if text.trim_ascii().is_empty() && !is_plain_text {
@@ -120,17 +119,17 @@ pub(super) fn read<B: BufRead>(
         if text.len() > plan.limit.record_bytes() {
             return Err(BadLine::TooLong { line }.into());
         }
-        take((line, record(&text, line, plan, is_json)?))?;
+        on_record((line, record(&text, line, plan, is_json)?))?;
     }
     Ok(())
 }
 
-fn record(text: &str, line: u64, plan: &Plan, is_json: bool) -> Result<ProduceRecord, BadLine> {
+fn record(text: &str, line: u64, plan: &InputOptions, is_json: bool) -> Result<ProduceRecord, BadLine> {
     let parts = &plan.parts;
     let (mut headers, mut rest) = (Vec::new(), text);
     if let Some(form) = &parts.headers {
-        let (all, behind) = split(rest, &form.delimiter, "headers", line)?;
-        rest = behind;
+        let (all, remainder) = split(rest, &form.delimiter, "headers", line)?;
+        rest = remainder;
         for header in all
             .split(form.separator.as_str())
             .filter(|it| !it.is_empty())
@@ -142,12 +141,12 @@ fn record(text: &str, line: u64, plan: &Plan, is_json: bool) -> Result<ProduceRe
     }
     let key = match (&parts.key_separator, &plan.keys) {
         (Some(separator), _) => {
-            let (key, behind) = split(rest, separator, "key", line)?;
-            rest = behind;
+            let (key, remainder) = split(rest, separator, "key", line)?;
+            rest = remainder;
             let key = parts.unless_null(key);
             key.map(|key| parts.key_format.key(key, line)).transpose()?
         }
-        (None, Keys::Constant(key)) => Some(key.clone()),
+        (None, KeySource::Constant(key)) => Some(key.clone()),
         (None, _) => None,
     };
     let value = parts.unless_null(rest);
@@ -179,10 +178,10 @@ mod tests {
     use super::*;
     use crate::produce::input::InputFormat;
 
-    fn plan(format: Option<InputFormat>, parts: LineParts) -> Plan {
-        Plan {
+    fn plan(format: Option<InputFormat>, parts: LineParts) -> InputOptions {
+        InputOptions {
             parts,
-            ..Plan::of(format)
+            ..InputOptions::with_format(format)
         }
     }
 
@@ -200,10 +199,10 @@ mod tests {
     }
 
     #[test]
-    fn text_lines_are_values_blank_ones_too() {
+    fn every_text_line_is_a_value_including_blank_lines() {
         let plan = plan(Some(InputFormat::Text), LineParts::default());
         assert_eq!(
-            plan.all("a \"b\"\r\n\r\nNULL"),
+            plan.parse_valid("a \"b\"\r\n\r\nNULL"),
             [
                 line(1, r#"{"value":"a \"b\""}"#),
                 line(2, r#"{"value":""}"#),
@@ -213,17 +212,17 @@ mod tests {
     }
 
     #[test]
-    fn a_key_stands_before_its_separator_and_a_marker_is_null() {
+    fn parses_key_separator_and_null_marker() {
         let text = plan(Some(InputFormat::Text), parts(":", KeyFormat::Text));
         assert_eq!(
-            text.all("k:a:b\n\nk:NULL\nNULL:x\n"),
+            text.parse_valid("k:a:b\n\nk:NULL\nNULL:x\n"),
             [
                 line(1, r#"{"key":"k","value":"a:b"}"#),
                 line(3, r#"{"key":"k","value":null}"#),
                 line(4, r#"{"value":"x"}"#)
             ]
         );
-        let (found, bad) = text.found("k:v\nno key\n");
+        let (found, bad) = text.records("k:v\nno key\n");
         assert_eq!(found.len(), 1);
         assert_eq!(
             bad.unwrap().to_string(),
@@ -232,33 +231,33 @@ mod tests {
     }
 
     #[test]
-    fn a_bare_word_among_json_is_one_of_two_keys() {
-        let (found, bad) = plan(None, parts("\t", KeyFormat::Json)).found("7\t{\"a\":1}\nk\t1\n");
+    fn unquoted_key_requires_text_or_json_string_format() {
+        let (found, bad) = plan(None, parts("\t", KeyFormat::Json)).records("7\t{\"a\":1}\nk\t1\n");
         assert_eq!(found, [line(1, r#"{"key":7,"value":{"a":1}}"#)]);
         let bad = bad.unwrap();
         assert_eq!(bad.to_string(), "line 2: the key 'k' is not JSON");
         assert!(bad.fix().contains("--key-format text"));
-        let (_, bad) = plan(None, parts("\t", KeyFormat::Json)).found("7\tnull\n");
+        let (_, bad) = plan(None, parts("\t", KeyFormat::Json)).records("7\tnull\n");
         assert!(bad.unwrap().fix().contains("--null-marker null"));
         for (format, expected) in [
             (KeyFormat::JsonString, r#"{"key":"k","value":1}"#),
             (KeyFormat::Text, r#"{"key":"aw==","value":"MQ=="}"#),
         ] {
             assert_eq!(
-                plan(None, parts("\t", format)).all("k\t1"),
+                plan(None, parts("\t", format)).parse_valid("k\t1"),
                 [line(1, expected)]
             );
         }
     }
 
     #[test]
-    fn headers_stand_before_the_key() {
+    fn headers_precede_the_key() {
         let mut with_headers = parts("\t", KeyFormat::Text);
         let properties = ["parse.headers=true".parse().unwrap()];
-        with_headers.headers = LineParts::of_properties(&properties).headers;
+        with_headers.headers = LineParts::from_properties(&properties).headers;
         let plan = plan(Some(InputFormat::Text), with_headers);
         assert_eq!(
-            plan.all("a:hi,n:NULL\tk\tv\n\tk\tv"),
+            plan.parse_valid("a:hi,n:NULL\tk\tv\n\tk\tv"),
             [
                 line(
                     1,

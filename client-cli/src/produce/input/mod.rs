@@ -1,4 +1,4 @@
-//! The input as records: decoded, then read in the format that it has.
+//! Decodes the input of `trimaran produce` and parses it into records.
 
 mod decoded;
 mod header_line;
@@ -15,81 +15,81 @@ use encoding_rs::Encoding;
 use serde_json::value::RawValue;
 
 pub(super) use line_parts::{KeyFormat, LineParts};
-pub(super) use table::TableForm;
+pub(super) use table::TableOptions;
 
 use super::record_limit::RecordLimit;
 use super::{BadLine, Datum, Header, ProduceRecord};
 use decoded::DecodedText;
 use text_lines::TextLines;
 
-/// What the input is made of.
+/// The format of the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum InputFormat {
-    /// JSON values, each one record: one a line, or over several lines. Of an array over several lines
-    /// each element is a record; one on a single line is a value.
+    /// One record per JSON value; a value may span lines. A multi-line array yields one record per
+    /// element, while a single-line array is one value.
     Json,
     /// JSON arrays; each element is a record.
     JsonArray,
     /// Lines of text, stored without quotes.
     Text,
-    /// A table with a header line; each row is a JSON object, each of its fields a string as written.
+    /// A table with a header line. Each row becomes a JSON object whose fields are strings.
     Csv,
-    /// The same with tabs.
+    /// Like csv, but separated by tabs.
     Tsv,
-    /// What `trimaran consume --format json` writes: copies key, value, headers and timestamp. Records
-    /// without a key stay together by their partition.
+    /// The output of `trimaran consume --format json`. Copies the key, value, headers and
+    /// timestamp. Keyless records stay grouped by their source partition.
     Record,
 }
 
-/// How records are made of the input.
+/// Options that control how input is converted to records.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Plan {
-    /// Absent: JSON values, or records where the first line is one.
+pub(super) struct InputOptions {
+    /// If `None`, the first line determines whether the input is JSON values or exported records.
     pub(super) format: Option<InputFormat>,
     pub(super) encoding: Option<&'static Encoding>,
-    /// Whether it is a file of its own, and so one document.
+    /// Whether the input is a file, and therefore a single document.
     pub(super) is_file: bool,
-    pub(super) keys: Keys,
-    /// Headers of every record.
+    pub(super) keys: KeySource,
+    /// Headers added to every record.
     pub(super) headers: Vec<Header>,
-    /// What stands on a line beside the value.
+    /// How to parse the key, headers and null marker on each line.
     pub(super) parts: LineParts,
-    pub(super) table: TableForm,
+    pub(super) table: TableOptions,
     pub(super) limit: RecordLimit,
 }
 
 /// Where keys come from.
 #[derive(Debug, Clone, Default)]
-pub(super) enum Keys {
-    /// From the line or nowhere.
+pub(super) enum KeySource {
+    /// The key is parsed from the line, if it has one.
     #[default]
     None,
-    /// This field of each value.
+    /// The key is this field of each value.
     Field(String),
-    /// The same for all.
+    /// Every record has this key.
     Constant(Datum),
 }
 
-/// A record and the line where it begins, from 1.
-pub(super) type Found = (u64, ProduceRecord);
+/// A record and the 1-based number of the line on which it starts.
+pub(super) type NumberedRecord = (u64, ProduceRecord);
 
 /// Why reading ends before the input does.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Stop {
-    /// It cannot go on.
+pub(super) enum StopReason {
+    /// A line is invalid or unreadable.
     Bad(BadLine),
-    /// Nobody wants more.
-    Unwanted,
+    /// The caller needs no more records.
+    Cancelled,
 }
 
-/// Takes each record as it is read.
-pub(super) type Take<'a> = dyn FnMut(Found) -> Result<(), Stop> + 'a;
+/// Callback that receives each record as it is read.
+pub(super) type RecordCallback<'a> = dyn FnMut(NumberedRecord) -> Result<(), StopReason> + 'a;
 
-/// The JSON values of `input`, each with the key that its `field` is.
+/// Reads the JSON values of `input` as records keyed by `field`.
 pub(crate) fn keyed_values(input: impl Read, field: &str) -> Result<Vec<ProduceRecord>, BadLine> {
-    let plan = Plan {
-        keys: Keys::Field(field.to_owned()),
-        ..Plan::default()
+    let plan = InputOptions {
+        keys: KeySource::Field(field.to_owned()),
+        ..InputOptions::default()
     };
     let mut records = Vec::new();
     let read = plan.read(input, &mut |(_, record)| {
@@ -97,22 +97,22 @@ pub(crate) fn keyed_values(input: impl Read, field: &str) -> Result<Vec<ProduceR
         Ok(())
     });
     match read {
-        Err(Stop::Bad(bad)) => Err(bad),
-        Ok(()) | Err(Stop::Unwanted) => Ok(records),
+        Err(StopReason::Bad(bad)) => Err(bad),
+        Ok(()) | Err(StopReason::Cancelled) => Ok(records),
     }
 }
 
-impl From<BadLine> for Stop {
+impl From<BadLine> for StopReason {
     fn from(bad: BadLine) -> Self {
         Self::Bad(bad)
     }
 }
 
 impl InputFormat {
-    /// What the ending of a file's name says; `None` where it says nothing.
-    pub(super) fn of_name(path: &Path) -> Option<Self> {
-        let ending = path.extension()?.to_str()?.to_ascii_lowercase();
-        match ending.as_str() {
+    /// Infers the format from the file extension, or returns `None` if it is not recognised.
+    pub(super) fn from_extension(path: &Path) -> Option<Self> {
+        let extension = path.extension()?.to_str()?.to_ascii_lowercase();
+        match extension.as_str() {
             "csv" => Some(Self::Csv),
             "tsv" | "tab" => Some(Self::Tsv),
             "txt" | "log" => Some(Self::Text),
@@ -121,66 +121,67 @@ impl InputFormat {
     }
 }
 
-impl Plan {
-    /// Reads `input` to its end, or to the first line that is no record.
-    pub(super) fn read(&self, input: impl Read, take: &mut Take<'_>) -> Result<(), Stop> {
+impl InputOptions {
+    /// Reads `input` until it ends or a line is invalid.
+    pub(super) fn read(&self, input: impl Read, on_record: &mut RecordCallback<'_>) -> Result<(), StopReason> {
         let text = DecodedText::new(input, self.encoding);
         let format = self.format.unwrap_or(InputFormat::Json);
         match format {
-            InputFormat::Csv => table::read(text, self, None, take),
-            InputFormat::Tsv => table::read(text, self, Some(b'\t'), take),
+            InputFormat::Csv => table::read(text, self, None, on_record),
+            InputFormat::Tsv => table::read(text, self, Some(b'\t'), on_record),
             InputFormat::Text => {
-                line_parts::read(TextLines::new(text, self.limit), self, false, take)
+                line_parts::read(TextLines::new(text, self.limit), self, false, on_record)
             }
             InputFormat::Json if self.parts.is_used() => {
-                line_parts::read(TextLines::new(text, self.limit), self, true, take)
+                line_parts::read(TextLines::new(text, self.limit), self, true, on_record)
             }
             InputFormat::Json | InputFormat::JsonArray | InputFormat::Record => {
-                json_values::read(TextLines::new(text, self.limit), self, take)
+                json_values::read(TextLines::new(text, self.limit), self, on_record)
             }
         }
     }
 
-    /// The record of a JSON value.
+    /// Builds a record from a JSON value.
     fn record(&self, line: u64, value: Box<RawValue>) -> Result<ProduceRecord, BadLine> {
         let record = match &self.keys {
-            Keys::None => ProduceRecord::new(None, Some(Datum::Json(value))),
-            Keys::Constant(key) => {
+            KeySource::None => ProduceRecord::new(None, Some(Datum::Json(value))),
+            KeySource::Constant(key) => {
                 ProduceRecord::keyed(Some(key.clone()), Some(Datum::Json(value)), line)?
             }
-            Keys::Field(field) => ProduceRecord::with_key_field(value, line, field)?,
+            KeySource::Field(field) => ProduceRecord::with_key_field(value, line, field)?,
         };
         Ok(record.with_headers(self.headers.iter().cloned()))
     }
 }
 
 #[cfg(test)]
-impl Plan {
-    fn of(format: Option<InputFormat>) -> Self {
+impl InputOptions {
+    fn with_format(format: Option<InputFormat>) -> Self {
         Self {
             format,
             ..Self::default()
         }
     }
 
-    /// The records of `text` as requests have them, each with its line, and what ended them.
-    fn found(&self, text: &str) -> (Vec<(u64, String)>, Option<BadLine>) {
-        let mut found = Vec::new();
-        let ended = self.read(text.as_bytes(), &mut |(line, record)| {
-            found.push((line, serde_json::to_string(&record).unwrap()));
+    /// Parses `text` and returns the serialised records with their line numbers, and the first
+    /// error, if any.
+    fn records(&self, text: &str) -> (Vec<(u64, String)>, Option<BadLine>) {
+        let mut records = Vec::new();
+        let result = self.read(text.as_bytes(), &mut |(line, record)| {
+            records.push((line, serde_json::to_string(&record).unwrap()));
             Ok(())
         });
-        match ended {
-            Ok(()) => (found, None),
-            Err(Stop::Bad(bad)) => (found, Some(bad)),
-            Err(Stop::Unwanted) => unreachable!("all are wanted"),
+        match result {
+            Ok(()) => (records, None),
+            Err(StopReason::Bad(bad)) => (records, Some(bad)),
+            Err(StopReason::Cancelled) => unreachable!("the callback never cancels"),
         }
     }
 
-    /// The same where all of it is good.
-    fn all(&self, text: &str) -> Vec<(u64, String)> {
-        let (found, bad) = self.found(text);
+    /// Parses `text` and asserts that every line is valid.
+    fn parse_valid(&self, text: &str) -> Vec<(u64, String)> {
+        let (records, bad) = self.records(text);
         assert_eq!(bad, None, "{text:?}");
-        found
+        records
     }
 }

@@ -1,7 +1,7 @@
-//! Tables with a header line, as spreadsheets save them: each row becomes a JSON object.
+//! Reads CSV and TSV tables with a header line. Each row becomes a JSON object.
 //!
-//! Every field is a JSON string, as it is written and without the blanks around it: `007`, `1.234` and
-//! `01/02/2026` mean different things in different countries, and who reads the topic knows which.
+//! Every field becomes a JSON string, trimmed but otherwise unchanged. Values such as `007`,
+//! `1.234` and `01/02/2026` depend on the locale, so the consumer must interpret them.
 
 use std::cell::Cell;
 use std::io::{self, BufRead, Cursor, ErrorKind, Read};
@@ -12,45 +12,46 @@ use serde_json::value::{RawValue, to_raw_value};
 
 use super::decoded::unreadable;
 use super::header_line::{HeaderLine, LineEnd};
-use super::{BadLine, Keys, Plan, Stop, Take};
+use super::{BadLine, KeySource, InputOptions, StopReason, RecordCallback};
 use crate::produce::bad_line::shown;
 
-/// Stands behind the input. Where a quote is never closed, the last field swallows it.
+/// Sentinel appended to the input. If a quote is never closed, the sentinel ends up in the last
+/// field.
 const END: &str = "\u{1}\u{1}\u{1}";
 
 /// The most column names that an error lists.
 const LISTED_COLUMNS_MAX: usize = 100;
 
-/// How a table is written.
+/// Options for parsing a table.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct TableForm {
-    /// Absent: what the header line has.
+pub(crate) struct TableOptions {
+    /// If absent, the delimiter is detected from the header line.
     pub(crate) delimiter: Option<u8>,
-    /// Lines above the header.
+    /// The number of lines to skip before the header.
     pub(crate) skip_lines: u64,
 }
 
-/// Reads a record from each row; rows without anything in them are skipped. `usual` is the delimiter that
-/// the format is named after.
+/// Reads one record per row and skips empty rows. `format_delimiter` is the delimiter implied by
+/// the input format.
 pub(super) fn read<B: BufRead>(
     mut input: B,
-    plan: &Plan,
-    usual: Option<u8>,
-    take: &mut Take<'_>,
-) -> Result<(), Stop> {
-    let TableForm {
+    plan: &InputOptions,
+    format_delimiter: Option<u8>,
+    take: &mut RecordCallback<'_>,
+) -> Result<(), StopReason> {
+    let TableOptions {
         delimiter,
         skip_lines,
     } = plan.table;
-    let Some(header) = HeaderLine::read(&mut input, skip_lines, delimiter, usual)? else {
+    let Some(header) = HeaderLine::read(&mut input, skip_lines, delimiter, format_delimiter)? else {
         return Ok(());
     };
-    let left = Rc::new(Cell::new(plan.limit.line_bytes()));
+    let remaining_bytes = Rc::new(Cell::new(plan.limit.line_bytes()));
     let end = format!("\n{END}\n");
     let input = Cursor::new(header.text).chain(input).chain(end.as_bytes());
-    let input = Bounded {
+    let input = BoundedReader {
         input,
-        left: Rc::clone(&left),
+        remaining_bytes: Rc::clone(&remaining_bytes),
     };
     let mut rows = Rows {
         rows: ReaderBuilder::new()
@@ -59,7 +60,7 @@ pub(super) fn read<B: BufRead>(
             .delimiter(header.delimiter)
             .from_reader(input),
         fields: StringRecord::new(),
-        left,
+        remaining_bytes,
         row_bytes_max: plan.limit.line_bytes(),
         lines_before: header.line - 1,
         line_end: header.end,
@@ -69,7 +70,7 @@ pub(super) fn read<B: BufRead>(
         return Ok(());
     };
     let columns = columns(&rows.fields, line)?;
-    if let Keys::Field(field) = &plan.keys {
+    if let KeySource::Field(field) = &plan.keys {
         check_key_column(&rows.fields, field, line)?;
     }
     while let Some(line) = rows.next()? {
@@ -87,7 +88,7 @@ pub(super) fn read<B: BufRead>(
 struct Rows<R> {
     rows: Reader<R>,
     fields: StringRecord,
-    left: Rc<Cell<usize>>,
+    remaining_bytes: Rc<Cell<usize>>,
     /// A longer row is rejected; it probably has an unclosed quote.
     row_bytes_max: usize,
     lines_before: u64,
@@ -96,18 +97,18 @@ struct Rows<R> {
 }
 
 impl<R: Read> Rows<R> {
-    /// Reads the next row; the number of the line where it begins.
+    /// Reads the next row and returns the number of its first line.
     fn next(&mut self) -> Result<Option<u64>, BadLine> {
-        self.left.set(self.row_bytes_max);
-        let began = self.lines_before + self.rows.position().line();
+        self.remaining_bytes.set(self.row_bytes_max);
+        let start_line = self.lines_before + self.rows.position().line();
         let read = self.rows.read_record(&mut self.fields);
         let is_row = read.map_err(|error| match error.into_kind() {
             csv::ErrorKind::Io(error) if error.kind() == ErrorKind::FileTooLarge => {
-                open_quote(began)
+                unclosed_quote_error(start_line)
             }
-            csv::ErrorKind::Io(error) => unreadable(began, &error),
+            csv::ErrorKind::Io(error) => unreadable(start_line, &error),
             other => BadLine::Unreadable {
-                line: began,
+                line: start_line,
                 cause: format!("{other:?}"),
             },
         })?;
@@ -117,10 +118,10 @@ impl<R: Read> Rows<R> {
             return Ok(None);
         }
         let breaks = self.fields.as_slice().matches('\n').count() as u64;
-        // The parser stops behind the first letter of a line's end, and counts lines by their LF.
+        // The parser stops after the first byte of a line ending, and counts lines by LF.
         let at = self.lines_before + self.rows.position().line() - breaks;
         if last.trim_end().ends_with(END) {
-            return Err(open_quote(at));
+            return Err(unclosed_quote_error(at));
         }
         Ok(Some(match self.line_end {
             LineEnd::Lf => at - 1,
@@ -130,7 +131,7 @@ impl<R: Read> Rows<R> {
     }
 }
 
-fn open_quote(line: u64) -> BadLine {
+fn unclosed_quote_error(line: u64) -> BadLine {
     BadLine::Table {
         line,
         cause: "a quote is opened in this row and never closed".to_owned(),
@@ -138,11 +139,11 @@ fn open_quote(line: u64) -> BadLine {
     }
 }
 
-/// The names of the columns as JSON; none where the header is empty.
+/// Returns the column names as JSON strings, with `None` for unnamed columns.
 fn columns(header: &StringRecord, line: u64) -> Result<Vec<Option<String>>, BadLine> {
     let names: Vec<&str> = header.iter().map(str::trim).collect();
-    for (place, name) in names.iter().enumerate() {
-        if !name.is_empty() && names.iter().take(place).any(|other| other == name) {
+    for (index, name) in names.iter().enumerate() {
+        if !name.is_empty() && names.iter().take(index).any(|other| other == name) {
             return Err(BadLine::Table {
                 line,
                 cause: format!("two columns are named '{}'", shown(name)),
@@ -182,35 +183,35 @@ fn object(
     columns: &[Option<String>],
     fields: &StringRecord,
     line: u64,
-    plan: &Plan,
+    plan: &InputOptions,
 ) -> Result<Box<RawValue>, BadLine> {
     if fields.len() < columns.len() {
         return Err(BadLine::Table {
             line,
             cause: format!("{} fields for {} columns", fields.len(), columns.len()),
-            fix: "complete the row; if the header stands further down: --skip-lines N; if fields \
-                  are separated by something else: --delimiter",
+            fix: "complete the row; if the header is further down, use --skip-lines N; if the \
+                 fields have another separator, use --delimiter",
         });
     }
     let mut object = String::from("{");
-    for (place, field) in fields.iter().enumerate() {
+    for (index, field) in fields.iter().enumerate() {
         let text = field.trim();
-        let Some(Some(name)) = columns.get(place) else {
+        let Some(Some(name)) = columns.get(index) else {
             if text.is_empty() {
                 continue;
             }
             return Err(BadLine::Table {
                 line,
                 cause: format!("'{}' is in a column without a name", shown(text)),
-                fix: "name the column in the header line; if the header stands further down: \
-                      --skip-lines N; if the field has the delimiter in it: put it in quotes",
+                fix: "name the column in the header line; if the header is further down, use \
+                     --skip-lines N; if the field contains the delimiter, put it in quotes",
             });
         };
         if text.starts_with('"') && field.starts_with([' ', '\t']) {
             return Err(BadLine::Table {
                 line,
                 cause: format!("there is a space before the quote of '{}'", shown(text)),
-                fix: "remove the space, so that the quotes count",
+                fix: "remove the space so that the field is parsed as quoted",
             });
         }
         if object.len() > 1 {
@@ -232,17 +233,17 @@ fn json_string(text: &str) -> String {
     json.get().to_owned()
 }
 
-/// Fails where a row takes more than it may.
-struct Bounded<R> {
+/// A reader that fails when a row exceeds the size limit.
+struct BoundedReader<R> {
     input: R,
-    left: Rc<Cell<usize>>,
+    remaining_bytes: Rc<Cell<usize>>,
 }
 
-impl<R: Read> Read for Bounded<R> {
+impl<R: Read> Read for BoundedReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let read = self.input.read(buffer)?;
-        let left = self.left.get().checked_sub(read);
-        self.left.set(left.ok_or(ErrorKind::FileTooLarge)?);
+        let remaining_bytes = self.remaining_bytes.get().checked_sub(read);
+        self.remaining_bytes.set(remaining_bytes.ok_or(ErrorKind::FileTooLarge)?);
         Ok(read)
     }
 }
@@ -253,12 +254,12 @@ mod tests {
     use crate::produce::input::InputFormat;
 
     fn rows(text: &str) -> Vec<(u64, String)> {
-        Plan::of(Some(InputFormat::Csv)).all(text)
+        InputOptions::with_format(Some(InputFormat::Csv)).parse_valid(text)
     }
 
     fn bad(text: &str) -> (usize, BadLine) {
-        let (found, bad) = Plan::of(Some(InputFormat::Csv)).found(text);
-        (found.len(), bad.expect(text))
+        let (records, bad) = InputOptions::with_format(Some(InputFormat::Csv)).records(text);
+        (records.len(), bad.expect(text))
     }
 
     const TABLE: &str = "id,name,price\n1,Müller,1.50\n007,\"a, \"\"b\"\"\",2\n";
@@ -293,27 +294,27 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_names_the_delimiter_is_believed() {
-        let found = rows("sep=;\r\na;b,c\r\n1;2\r\n");
-        assert_eq!(found, [(3, r#"{"value":{"a":"1","b,c":"2"}}"#.to_owned())]);
+    fn sep_line_sets_the_delimiter() {
+        let records = rows("sep=;\r\na;b,c\r\n1;2\r\n");
+        assert_eq!(records, [(3, r#"{"value":{"a":"1","b,c":"2"}}"#.to_owned())]);
     }
 
     #[test]
-    fn a_quoted_field_may_have_lines_and_those_behind_it_keep_their_number() {
+    fn line_numbers_account_for_multiline_quoted_fields() {
         for end in ["\n", "\r\n"] {
             let text = "a,b\n\n\"x\ny\",1\nz,2\n".replace('\n', end);
-            let found = rows(&text);
+            let records = rows(&text);
             assert_eq!(
-                found.iter().map(|row| row.0).collect::<Vec<_>>(),
+                records.iter().map(|row| row.0).collect::<Vec<_>>(),
                 [3, 5],
                 "{end:?}"
             );
-            assert!(found[0].1.contains("x\\"), "{found:?}");
+            assert!(records[0].1.contains("x\\"), "{records:?}");
         }
     }
 
     #[test]
-    fn what_can_be_read_in_two_ways_is_refused_with_the_way_out() {
+    fn ambiguous_tables_are_rejected_with_a_suggested_fix() {
         for (text, good, line, part) in [
             ("a;b,c\n1;2,3\n", 0, 1, "--delimiter"),
             ("name\nMüller, Hans\n", 0, 2, "--delimiter"),
@@ -325,8 +326,8 @@ mod tests {
             ("a,b\n1,2\n3, \"4, 5\"\n", 1, 3, "space"),
             ("a,b\n1,2\n3,\"4\n5,6\n", 1, 3, "close"),
         ] {
-            let (found, error) = bad(text);
-            assert_eq!(found, good, "{text:?}");
+            let (records, error) = bad(text);
+            assert_eq!(records, good, "{text:?}");
             assert!(
                 error.to_string().starts_with(&format!("line {line}: ")),
                 "{text:?}: {error}"
@@ -336,8 +337,8 @@ mod tests {
     }
 
     #[test]
-    fn a_table_with_tabs_is_one_or_says_so() {
-        let read = |text: &str| Plan::of(Some(InputFormat::Tsv)).found(text);
+    fn tsv_splits_on_tabs_or_suggests_a_delimiter() {
+        let read = |text: &str| InputOptions::with_format(Some(InputFormat::Tsv)).records(text);
         let row = |json: &str| vec![(2, format!("{{\"value\":{json}}}"))];
         for (text, expected) in [
             ("a\tb,c\n1\t2\n", r#"{"a":"1","b,c":"2"}"#),
@@ -346,8 +347,8 @@ mod tests {
             assert_eq!(read(text), (row(expected), None));
         }
         for (text, line) in [("a;b\n1;2\n", 1), ("# by me\na\tb\n1\t2\n", 2)] {
-            let (found, bad) = read(text);
-            assert!(found.is_empty(), "{found:?}");
+            let (records, bad) = read(text);
+            assert!(records.is_empty(), "{records:?}");
             let bad = bad.unwrap();
             assert!(
                 bad.to_string().starts_with(&format!("line {line}: ")),
@@ -359,29 +360,29 @@ mod tests {
 
     #[test]
     fn an_unknown_key_field_is_reported_with_the_columns() {
-        let mut plan = Plan::of(Some(InputFormat::Csv));
-        plan.keys = Keys::Field("ID".to_owned());
-        let (found, bad) = plan.found(TABLE);
-        assert!(found.is_empty());
+        let mut plan = InputOptions::with_format(Some(InputFormat::Csv));
+        plan.keys = KeySource::Field("ID".to_owned());
+        let (records, bad) = plan.records(TABLE);
+        assert!(records.is_empty());
         assert_eq!(
             bad.unwrap().to_string(),
             "line 1: the header has no column 'ID' to take the key from; its columns are 'id', \
              'name', 'price'"
         );
         let wide: Vec<_> = (0..103).map(|column| format!("c{column}")).collect();
-        let (_, bad) = plan.found(&format!("{0}\n{0}\n", wide.join(",")));
+        let (_, bad) = plan.records(&format!("{0}\n{0}\n", wide.join(",")));
         assert!(bad.unwrap().to_string().ends_with("'c99', and 3 more"));
     }
 
     #[test]
-    fn skipped_lines_a_delimiter_and_a_marker_are_taken_as_told() {
-        let mut plan = Plan::of(Some(InputFormat::Csv));
+    fn skip_lines_delimiter_and_null_marker_are_applied() {
+        let mut plan = InputOptions::with_format(Some(InputFormat::Csv));
         plan.table.skip_lines = 2;
         plan.table.delimiter = Some(b':');
         plan.parts.null_marker = Some("NA".to_owned());
-        plan.keys = crate::produce::input::Keys::Field("a".to_owned());
+        plan.keys = crate::produce::input::KeySource::Field("a".to_owned());
         assert_eq!(
-            plan.all("Report, old\n\na:b,c\n1:NA\n"),
+            plan.parse_valid("Report, old\n\na:b,c\n1:NA\n"),
             [(4, r#"{"key":"1","value":{"a":"1","b,c":null}}"#.to_owned())]
         );
         assert!(rows("").is_empty() && rows("a,b\n").is_empty());

@@ -1,4 +1,4 @@
-//! [`TextLines`]: text by lines that end as the file's first one does.
+//! [`TextLines`] splits text into lines, using the line ending of the first line.
 
 use std::io::{BufRead, Cursor, Read as _};
 
@@ -6,13 +6,13 @@ use super::BadLine;
 use super::decoded::unreadable;
 use crate::produce::record_limit::RecordLimit;
 
-/// Lines end with LF or CRLF. Only where a text has no LF at all, or none within the bytes that a line
-/// may have, a CR ends them.
+/// A line reader. Lines end with LF or CRLF. A bare CR ends lines only if the text has no LF within
+/// the maximum line length.
 pub(super) struct TextLines<B> {
-    /// What was read before it was known how lines end, or is to be read again.
-    ahead: Cursor<Vec<u8>>,
+    /// Bytes to read again, buffered by line ending detection or by a lookahead.
+    lookahead: Cursor<Vec<u8>>,
     input: B,
-    end: u8,
+    terminator: u8,
     buffer: Vec<u8>,
     number: u64,
     limit: RecordLimit,
@@ -21,9 +21,9 @@ pub(super) struct TextLines<B> {
 impl<B: BufRead> TextLines<B> {
     pub(super) fn new(input: B, limit: RecordLimit) -> Self {
         Self {
-            ahead: Cursor::default(),
+            lookahead: Cursor::default(),
             input,
-            end: b'\n',
+            terminator: b'\n',
             buffer: Vec::new(),
             number: 0,
             limit,
@@ -34,27 +34,27 @@ impl<B: BufRead> TextLines<B> {
         self.limit
     }
 
-    /// The number of the last line read, from 1.
+    /// Returns the number of the last line read, counted from 1.
     pub(super) fn number(&self) -> u64 {
         self.number
     }
 
-    /// The next line, without its end.
+    /// Returns the next line without its line ending.
     pub(super) fn next(&mut self) -> Result<Option<&str>, BadLine> {
         self.number += 1;
         let line = self.number;
         self.read()?;
         if line == 1 && ends_with_cr(&self.buffer) {
-            self.end = b'\r';
-            self.ahead = Cursor::new(std::mem::take(&mut self.buffer));
+            self.terminator = b'\r';
+            self.lookahead = Cursor::new(std::mem::take(&mut self.buffer));
             self.read()?;
         }
         if self.buffer.is_empty() {
             return Ok(None);
         }
         let mut text: &[u8] = &self.buffer;
-        if self.end == b'\r' {
-            // The other half of a CRLF behind lines that ended with a CR alone.
+        if self.terminator == b'\r' {
+            // Strip the LF of a CRLF that follows lines ending in a bare CR.
             text = text.strip_prefix(b"\n").unwrap_or(text);
         }
         text = text.strip_suffix(b"\n").unwrap_or(text);
@@ -69,11 +69,12 @@ impl<B: BufRead> TextLines<B> {
         text.map(Some)
     }
 
-    /// Whether nothing but blank lines follows. Waits for the next line that is not blank, or the end.
-    pub(super) fn is_over(&mut self) -> Result<bool, BadLine> {
+    /// Returns whether only blank lines remain. Blocks until the next non-blank line or the end of
+    /// the input.
+    pub(super) fn is_exhausted(&mut self) -> Result<bool, BadLine> {
         let number = self.number;
         let mut skipped = Vec::new();
-        let is_over = loop {
+        let is_exhausted = loop {
             self.read()?;
             skipped.extend_from_slice(&self.buffer);
             if self.buffer.is_empty() {
@@ -83,25 +84,26 @@ impl<B: BufRead> TextLines<B> {
                 break false;
             }
         };
-        // What was read comes again, before what was ahead already.
-        self.ahead.read_to_end(&mut skipped).unwrap_or_default();
-        self.ahead = Cursor::new(skipped);
+        // Put the consumed bytes back, in front of the remaining lookahead.
+        self.lookahead.read_to_end(&mut skipped).unwrap_or_default();
+        self.lookahead = Cursor::new(skipped);
         self.number = number;
-        Ok(is_over)
+        Ok(is_exhausted)
     }
 
     fn read(&mut self) -> Result<(), BadLine> {
         self.buffer.clear();
-        (&mut self.ahead)
+        (&mut self.lookahead)
             .chain(&mut self.input)
             .take(self.limit.line_bytes() as u64 + 2)
-            .read_until(self.end, &mut self.buffer)
+            .read_until(self.terminator, &mut self.buffer)
             .map_err(|error| unreadable(self.number, &error))?;
         Ok(())
     }
 }
 
-/// Whether a first line that goes to an LF, or to the end, has its ends inside.
+/// Returns whether the first line, read up to an LF or the end of the input, uses bare CR line
+/// endings.
 fn ends_with_cr(line: &[u8]) -> bool {
     !line.ends_with(b"\n") && line.contains(&b'\r')
 }
@@ -121,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_end_as_people_s_editors_end_them() {
+    fn lf_crlf_and_cr_line_endings_are_accepted() {
         for text in [
             "a\nb\n\nc",
             "a\r\nb\r\n\r\nc\r\n",
@@ -137,16 +139,16 @@ mod tests {
     }
 
     #[test]
-    fn a_look_ahead_loses_nothing() {
+    fn lookahead_does_not_consume_lines() {
         let mut lines = TextLines::new("a\n\n \nb\n\n".as_bytes(), RecordLimit::default());
         assert_eq!(lines.next().unwrap(), Some("a"));
-        assert!(!lines.is_over().unwrap());
-        assert!(!lines.is_over().unwrap());
+        assert!(!lines.is_exhausted().unwrap());
+        assert!(!lines.is_exhausted().unwrap());
         for expected in ["", " ", "b"] {
             assert_eq!(lines.next().unwrap(), Some(expected));
         }
         assert_eq!(lines.number(), 4);
-        assert!(lines.is_over().unwrap());
+        assert!(lines.is_exhausted().unwrap());
     }
 
     #[test]

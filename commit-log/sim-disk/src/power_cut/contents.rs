@@ -1,4 +1,4 @@
-//! [`Content`]: everything that one file may hold after a power cut.
+//! [`Content`]: enumerates the possible contents of one file after a power cut.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use super::{Change, FileState, PAGE_BYTES};
 
-/// What a file may hold after the cut, and how it came to that.
+/// One possible content of a file, and the changes that produced it.
 pub(super) struct Content {
-    /// Of all changes, the first so many decide the length; and so many each page.
+    /// The number of changes that determine the file length. `pages` holds that number for each
+    /// page.
     pub(super) length: usize,
     pub(super) pages: Vec<(usize, usize)>,
     pub(super) bytes: Arc<Vec<u8>>,
@@ -21,14 +22,15 @@ pub(super) fn fingerprint(content: &[u8]) -> u64 {
     hasher.finish()
 }
 
-/// Counts up: the first place is the lowest. `false` behind the last.
-pub(super) fn count_up(places: &mut [usize], ends: &[usize]) -> bool {
-    for (place, end) in places.iter_mut().zip(ends) {
-        *place += 1;
-        if *place < *end {
+/// Increments a mixed-radix counter whose first digit is the least significant. Returns `false` on
+/// overflow.
+pub(super) fn next_combination(digits: &mut [usize], ends: &[usize]) -> bool {
+    for (digit, end) in digits.iter_mut().zip(ends) {
+        *digit += 1;
+        if *digit < *end {
             return true;
         }
-        *place = 0;
+        *digit = 0;
     }
     false
 }
@@ -38,13 +40,13 @@ pub(super) fn product(factors: impl IntoIterator<Item = usize>) -> usize {
 }
 
 impl FileState {
-    /// Every content that a cut may leave, where no page is torn; `None` when there are too many
-    /// ways.
+    /// Returns every possible content without torn pages, or `None` if there are more than `max`
+    /// combinations.
     pub(super) fn contents(&self, max: usize) -> Option<Vec<Content>> {
         let mut lengths = vec![0];
         let mut pages: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
         let mut length = self.synced.len();
-        for (number, change) in self.since.iter().enumerate() {
+        for (number, change) in self.unsynced.iter().enumerate() {
             let next = match change {
                 Change::Write(at, bytes) => {
                     for page in at / PAGE_BYTES..=(at + bytes.len() - 1) / PAGE_BYTES {
@@ -66,12 +68,12 @@ impl FileState {
         let mut contents: Vec<Content> = Vec::new();
         let ends: Vec<usize> = pages.values().map(Vec::len).collect();
         for length in lengths {
-            let mut places = vec![0; ends.len()];
+            let mut digits = vec![0; ends.len()];
             loop {
                 let counts: BTreeMap<usize, usize> = pages
                     .iter()
-                    .zip(&places)
-                    .map(|((page, counts), place)| (*page, counts[*place]))
+                    .zip(&digits)
+                    .map(|((page, counts), digit)| (*page, counts[*digit]))
                     .collect();
                 let bytes = self.content(&|page, _| counts[&page], length);
                 let fingerprint = fingerprint(&bytes);
@@ -86,7 +88,7 @@ impl FileState {
                         fingerprint,
                     });
                 }
-                if !count_up(&mut places, &ends) {
+                if !next_combination(&mut digits, &ends) {
                     break;
                 }
             }

@@ -1,13 +1,13 @@
-//! [`PowerCut`]: what a power cut may leave, by what ext4 promises and no more.
+//! [`PowerCut`]: models the disk states that a power cut can leave, assuming no more than ext4 guarantees.
 //!
-//! * `sync_data` keeps the contents and the length that the file then has, and nothing about names.
-//! * `sync_dir` keeps the names that the directory then has.
-//! * Since then, each page of 4 KiB, alone, shows what any of the later writes left in it, or what
-//!   was synced; where it is torn, each sector of 512 bytes does so alone.
-//! * The length is one that the file had since then. Lengths are metadata: they come in order, but
-//!   not in order with pages. Beyond its pages that came through, a longer file reads as zeros.
-//! * Each change of a name since then came through or did not, alone. (ext4 keeps their order;
-//!   other systems keep less, so this is stricter.) A rename is atomic.
+//! * `sync_data` persists a file's current content and length, but not its directory entry.
+//! * `sync_dir` persists a directory's current entries.
+//! * Each 4 KiB page independently holds its synced content or the result of any later write. In a
+//! torn page, this applies to each 512-byte sector.
+//! * A file has any length that it had since its last sync. Length changes persist in order, but
+//! independently of pages. Unpersisted pages of a longer file read as zeros.
+//! * Each unsynced directory change independently persists or is lost. This is stricter than ext4,
+//! which preserves their order, because other file systems do not. A rename is atomic.
 
 mod contents;
 mod pending;
@@ -16,7 +16,7 @@ mod subsets;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub use subsets::{Limits, Subsets, Tried};
+pub use subsets::{Limits, Subsets, Coverage};
 
 use crate::seeded::Seeded;
 use crate::sim_disk::{Names, Node, Op, Tree};
@@ -33,32 +33,32 @@ enum Change {
 #[derive(Debug, Clone)]
 enum NameChange {
     Put(String, Node),
-    Gone(String),
+    Removed(String),
     Moved(String, String, Node),
 }
 
 #[derive(Debug, Clone, Default)]
 struct FileState {
     synced: Arc<Vec<u8>>,
-    since: Vec<Change>,
+    unsynced: Vec<Change>,
 }
 
 #[derive(Debug, Clone, Default)]
 struct DirState {
     synced: Names,
-    since: Vec<NameChange>,
+    unsynced: Vec<NameChange>,
 }
 
-/// A disk at the moment before the cut.
+/// The synced and unsynced state of a disk just before a power cut.
 #[derive(Debug, Clone, Default)]
 pub struct PowerCut {
     files: BTreeMap<Node, FileState>,
     dirs: BTreeMap<Node, DirState>,
 }
 
-/// What comes through.
+/// Selects which unsynced changes survive a power cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Survives {
+pub enum CrashOutcome {
     Nothing,
     Everything,
     /// New lengths without their bytes.
@@ -71,12 +71,12 @@ pub enum Survives {
     OnlyPage(Node, usize),
     AllButName(Node, usize),
     OnlyName(Node, usize),
-    /// By chance; sectors too.
-    Some(u64),
+    /// A random selection from this seed, which may include torn pages.
+    Random(u64),
 }
 
 impl PowerCut {
-    pub fn before_anything(base: &Tree) -> Self {
+    pub fn from_synced(base: &Tree) -> Self {
         let mut cut = Self::default();
         for (file, content) in &base.files {
             cut.files.entry(*file).or_default().synced = Arc::clone(content);
@@ -87,30 +87,30 @@ impl PowerCut {
         cut
     }
 
-    /// Takes note of one more change.
-    pub fn after(&mut self, op: &Op) {
+    /// Records a disk operation.
+    pub fn record(&mut self, op: &Op) {
         let name_change = |cut: &mut Self, dir: &Node, change| {
-            cut.dirs.entry(*dir).or_default().since.push(change);
+            cut.dirs.entry(*dir).or_default().unsynced.push(change);
         };
         match op {
             Op::Write { file, at, bytes } => {
                 let change = Change::Write(*at, Arc::clone(bytes));
-                self.files.entry(*file).or_default().since.push(change);
+                self.files.entry(*file).or_default().unsynced.push(change);
             }
             Op::SetLen { file, bytes } => {
                 let state = self.files.entry(*file).or_default();
-                state.since.push(Change::SetLen(*bytes));
+                state.unsynced.push(Change::SetLen(*bytes));
             }
             Op::SyncData { file } => {
                 let state = self.files.entry(*file).or_default();
-                if !state.since.is_empty() {
-                    let count = state.since.len();
+                if !state.unsynced.is_empty() {
+                    let count = state.unsynced.len();
                     state.synced = Arc::new(state.content(&|_, _| count, count));
-                    state.since.clear();
+                    state.unsynced.clear();
                 }
             }
-            Op::SyncFailed { file } => self.files.entry(*file).or_default().since.clear(),
-            Op::Make {
+            Op::SyncFailed { file } => self.files.entry(*file).or_default().unsynced.clear(),
+            Op::Create {
                 dir,
                 name,
                 node,
@@ -123,7 +123,7 @@ impl PowerCut {
                 }
                 name_change(self, dir, NameChange::Put(name.clone(), *node));
             }
-            Op::Unlink { dir, name } => name_change(self, dir, NameChange::Gone(name.clone())),
+            Op::Unlink { dir, name } => name_change(self, dir, NameChange::Removed(name.clone())),
             Op::Rename {
                 dir,
                 from,
@@ -136,73 +136,73 @@ impl PowerCut {
             Op::SyncDir { dir } => {
                 let state = self.dirs.entry(*dir).or_default();
                 state.synced = state.names(&|_| true);
-                state.since.clear();
+                state.unsynced.clear();
             }
         }
     }
 
-    /// The ways in which the cut may go: the plain ones, every single page and name lost or kept
-    /// alone, and some by chance.
-    pub fn ways(&self, chances: usize, random: &mut Seeded) -> Vec<Survives> {
-        let mut ways = vec![Survives::Nothing];
-        let dirty = |state: &&FileState| !state.since.is_empty();
+    /// Returns the outcomes to test: the basic cases, each page or directory change as the only one
+    /// lost or preserved, and `random_count` random ones.
+    pub fn outcomes(&self, random_count: usize, random: &mut Seeded) -> Vec<CrashOutcome> {
+        let mut outcomes = vec![CrashOutcome::Nothing];
+        let dirty = |state: &&FileState| !state.unsynced.is_empty();
         let any_file = self.files.values().any(|state| dirty(&state));
-        let any_name = self.dirs.values().any(|state| !state.since.is_empty());
+        let any_name = self.dirs.values().any(|state| !state.unsynced.is_empty());
         if !any_file && !any_name {
-            return ways;
+            return outcomes;
         }
-        ways.push(Survives::Everything);
+        outcomes.push(CrashOutcome::Everything);
         if any_file {
-            ways.extend([Survives::LengthsOnly, Survives::PagesOnly]);
+            outcomes.extend([CrashOutcome::LengthsOnly, CrashOutcome::PagesOnly]);
         }
         if any_name && any_file {
-            ways.extend([Survives::NamesOnly, Survives::AllButNames]);
+            outcomes.extend([CrashOutcome::NamesOnly, CrashOutcome::AllButNames]);
         }
         for (file, state) in self.files.iter().filter(|(_, state)| dirty(state)) {
             for page in state.dirty_pages() {
-                ways.push(Survives::AllButPage(*file, page));
-                ways.push(Survives::OnlyPage(*file, page));
+                outcomes.push(CrashOutcome::AllButPage(*file, page));
+                outcomes.push(CrashOutcome::OnlyPage(*file, page));
             }
         }
         for (dir, state) in &self.dirs {
-            for change in 0..state.since.len() {
-                ways.push(Survives::AllButName(*dir, change));
-                ways.push(Survives::OnlyName(*dir, change));
+            for change in 0..state.unsynced.len() {
+                outcomes.push(CrashOutcome::AllButName(*dir, change));
+                outcomes.push(CrashOutcome::OnlyName(*dir, change));
             }
         }
-        ways.extend((0..chances).map(|_| Survives::Some(random.next())));
-        ways
+        outcomes.extend((0..random_count).map(|_| CrashOutcome::Random(random.next())));
+        outcomes
     }
 
-    /// What the disk holds afterwards.
-    pub fn leaves(&self, survives: Survives) -> Tree {
-        let mut random = Seeded(match survives {
-            Survives::Some(seed) => seed,
+    /// Returns the disk contents after a power cut with this outcome.
+    pub fn tree_after(&self, outcome: CrashOutcome) -> Tree {
+        let mut random = Seeded(match outcome {
+            CrashOutcome::Random(seed) => seed,
             _ => 0,
         });
         let mut tree = Tree::default();
         for (file, state) in &self.files {
-            let content = if state.since.is_empty() {
+            let content = if state.unsynced.is_empty() {
                 Arc::clone(&state.synced)
             } else {
-                Arc::new(state.left(*file, survives, &mut random))
+                Arc::new(state.content_after(*file, outcome, &mut random))
             };
             tree.files.insert(*file, content);
         }
         for (dir, state) in &self.dirs {
-            let lucky: Vec<bool> = state.since.iter().map(|_| random.one_in(2)).collect();
-            let names = state.names(&|at| match survives {
-                Survives::Nothing
-                | Survives::LengthsOnly
-                | Survives::PagesOnly
-                | Survives::AllButNames => false,
-                Survives::AllButName(other, change) => (other, change) != (*dir, at),
-                Survives::OnlyName(other, change) => (other, change) == (*dir, at),
-                Survives::OnlyPage(..)
-                | Survives::Everything
-                | Survives::NamesOnly
-                | Survives::AllButPage(..) => true,
-                Survives::Some(_) => lucky[at],
+            let preserved: Vec<bool> = state.unsynced.iter().map(|_| random.one_in(2)).collect();
+            let names = state.names(&|at| match outcome {
+                CrashOutcome::Nothing
+                | CrashOutcome::LengthsOnly
+                | CrashOutcome::PagesOnly
+                | CrashOutcome::AllButNames => false,
+                CrashOutcome::AllButName(other, change) => (other, change) != (*dir, at),
+                CrashOutcome::OnlyName(other, change) => (other, change) == (*dir, at),
+                CrashOutcome::OnlyPage(..)
+                | CrashOutcome::Everything
+                | CrashOutcome::NamesOnly
+                | CrashOutcome::AllButPage(..) => true,
+                CrashOutcome::Random(_) => preserved[at],
             });
             tree.dirs.insert(*dir, names);
         }
@@ -213,7 +213,7 @@ impl PowerCut {
 impl FileState {
     fn dirty_pages(&self) -> BTreeSet<usize> {
         let mut pages = BTreeSet::new();
-        for change in &self.since {
+        for change in &self.unsynced {
             if let Change::Write(at, bytes) = change {
                 pages.extend(at / PAGE_BYTES..=(at + bytes.len() - 1) / PAGE_BYTES);
             }
@@ -221,10 +221,10 @@ impl FileState {
         pages
     }
 
-    /// The length after so many of the changes.
+    /// Returns the file length after the first `changes` changes.
     fn length(&self, changes: usize) -> usize {
         let mut length = self.synced.len();
-        for change in &self.since[..changes] {
+        for change in &self.unsynced[..changes] {
             match change {
                 Change::Write(at, bytes) => length = length.max(at + bytes.len()),
                 Change::SetLen(bytes) => length = *bytes,
@@ -233,27 +233,27 @@ impl FileState {
         length
     }
 
-    fn left(&self, file: Node, survives: Survives, random: &mut Seeded) -> Vec<u8> {
-        let all = self.since.len();
-        match survives {
-            Survives::Nothing | Survives::NamesOnly | Survives::OnlyName(..) => {
+    fn content_after(&self, file: Node, outcome: CrashOutcome, random: &mut Seeded) -> Vec<u8> {
+        let all = self.unsynced.len();
+        match outcome {
+            CrashOutcome::Nothing | CrashOutcome::NamesOnly | CrashOutcome::OnlyName(..) => {
                 self.synced.to_vec()
             }
-            Survives::Everything | Survives::AllButNames | Survives::AllButName(..) => {
+            CrashOutcome::Everything | CrashOutcome::AllButNames | CrashOutcome::AllButName(..) => {
                 self.content(&|_, _| all, all)
             }
-            Survives::LengthsOnly => self.content(&|_, _| 0, all),
-            Survives::PagesOnly => self.content(&|_, _| all, 0),
-            Survives::AllButPage(other, lost) => {
+            CrashOutcome::LengthsOnly => self.content(&|_, _| 0, all),
+            CrashOutcome::PagesOnly => self.content(&|_, _| all, 0),
+            CrashOutcome::AllButPage(other, lost) => {
                 let keeps = |page| other != file || page != lost;
                 self.content(&|page, _| if keeps(page) { all } else { 0 }, all)
             }
-            Survives::OnlyPage(other, kept) => {
-                let keeps = |page| other == file && page == kept;
+            CrashOutcome::OnlyPage(other, preserved_page) => {
+                let keeps = |page| other == file && page == preserved_page;
                 let lengths = if other == file { all } else { 0 };
                 self.content(&|page, _| if keeps(page) { all } else { 0 }, lengths)
             }
-            Survives::Some(_) => {
+            CrashOutcome::Random(_) => {
                 let lengths = random.below(all + 1);
                 let (seed, is_torn) = (random.next(), random.one_in(2));
                 let chosen = |page: usize, sector: usize| {
@@ -265,16 +265,16 @@ impl FileState {
         }
     }
 
-    /// The content where each sector, named by its page and its number, shows so many of the
-    /// changes, and the length shows `lengths` of them.
+    /// Builds the file content. Each sector reflects the first `changes(page, sector)` changes, and
+    /// the length reflects the first `lengths` changes.
     fn content(&self, changes: &dyn Fn(usize, usize) -> usize, lengths: usize) -> Vec<u8> {
         let length = self.length(lengths);
         let mut content = self.synced.to_vec();
         content.resize(length.max(content.len()), 0);
-        for (number, change) in self.since.iter().enumerate() {
+        for (number, change) in self.unsynced.iter().enumerate() {
             let (mut at, bytes): (usize, &[u8]) = match change {
                 Change::Write(at, bytes) => (*at, bytes),
-                // What lies behind a cut reads as zeros from then on.
+                // Bytes beyond a truncation point read as zeros afterwards.
                 Change::SetLen(_) if number >= lengths => continue,
                 Change::SetLen(bytes) => {
                     let from = content.len().min(*bytes);
@@ -302,7 +302,7 @@ impl DirState {
     fn names(&self, survives: &dyn Fn(usize) -> bool) -> Names {
         let mut names = self.synced.clone();
         for (_, change) in self
-            .since
+            .unsynced
             .iter()
             .enumerate()
             .filter(|(at, _)| survives(*at))
@@ -311,7 +311,7 @@ impl DirState {
                 NameChange::Put(name, node) => {
                     names.insert(name.clone(), *node);
                 }
-                NameChange::Gone(name) => {
+                NameChange::Removed(name) => {
                     names.remove(name);
                 }
                 NameChange::Moved(from, to, node) => {

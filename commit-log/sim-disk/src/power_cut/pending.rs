@@ -1,11 +1,11 @@
-//! [`Pending`]: what a power cut may take one by one, and what is left when it takes some of it.
+//! [`Pending`]: unsynced changes that a power cut can lose independently, and the resulting disk contents.
 
 use std::sync::Arc;
 
 use super::{Change, FileState, PAGE_BYTES, PowerCut};
 use crate::sim_disk::{Node, Tree};
 
-/// Something that comes through alone, or not.
+/// An unsynced change that independently survives or is lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Pending {
     Length(Node),
@@ -13,12 +13,12 @@ pub(super) enum Pending {
     Name(Node, usize),
 }
 
-/// Two that share a fate.
+/// Two pending changes that are lost or preserved together.
 #[derive(Debug)]
 pub(super) enum Pair {
     Lost(Pending, Pending),
-    Kept(Pending, Pending),
-    /// Of all pages, these; and all lengths and names.
+    Preserved(Pending, Pending),
+    /// Only these two pages survive, along with all lengths and directory changes.
     OnlyPages(Pending, Pending),
 }
 
@@ -27,19 +27,19 @@ impl Pair {
         let is_page = matches!(pending, Pending::Page(..));
         match self {
             Self::Lost(a, b) => pending != *a && pending != *b,
-            Self::Kept(a, b) => pending == *a || pending == *b,
+            Self::Preserved(a, b) => pending == *a || pending == *b,
             Self::OnlyPages(a, b) => !is_page || pending == *a || pending == *b,
         }
     }
 }
 
 impl PowerCut {
-    /// Writes, one for each page that they touch, changes of lengths and changes of names.
+    /// Counts the unsynced page writes, length changes and directory changes.
     pub(super) fn pending_operations(&self) -> usize {
         let of_file = |state: &FileState| {
             let mut length = state.synced.len();
             let mut count = 0;
-            for change in &state.since {
+            for change in &state.unsynced {
                 let next = match change {
                     Change::Write(at, bytes) => {
                         count += (at + bytes.len() - 1) / PAGE_BYTES - at / PAGE_BYTES + 1;
@@ -52,7 +52,7 @@ impl PowerCut {
             }
             count
         };
-        let names: usize = self.dirs.values().map(|state| state.since.len()).sum();
+        let names: usize = self.dirs.values().map(|state| state.unsynced.len()).sum();
         names + self.files.values().map(of_file).sum::<usize>()
     }
 
@@ -61,34 +61,35 @@ impl PowerCut {
         for (file, state) in self
             .files
             .iter()
-            .filter(|(_, state)| !state.since.is_empty())
+            .filter(|(_, state)| !state.unsynced.is_empty())
         {
             let pages = state.dirty_pages().into_iter();
             all.extend(pages.map(|page| Pending::Page(*file, page)));
-            if state.length(state.since.len()) != state.synced.len() {
+            if state.length(state.unsynced.len()) != state.synced.len() {
                 all.push(Pending::Length(*file));
             }
         }
         for (dir, state) in &self.dirs {
-            all.extend((0..state.since.len()).map(|at| Pending::Name(*dir, at)));
+            all.extend((0..state.unsynced.len()).map(|at| Pending::Name(*dir, at)));
         }
         all
     }
 
-    /// What the disk holds when the names that are pending are lost, or none, and the bytes of some files.
-    pub fn leaves_but(&self, loses_names: bool, loses_bytes: &dyn Fn(Node) -> bool) -> Tree {
-        self.leaves_of(&|pending| match pending {
+    /// Returns the disk contents after losing the pending directory changes if `loses_names` is
+    /// set, and the unsynced data of the files selected by `loses_bytes`.
+    pub fn tree_losing(&self, loses_names: bool, loses_bytes: &dyn Fn(Node) -> bool) -> Tree {
+        self.tree_keeping(&|pending| match pending {
             Pending::Name(..) => !loses_names,
             Pending::Page(file, _) | Pending::Length(file) => !loses_bytes(file),
         })
     }
 
-    /// What the disk holds when of all that is pending this comes through, each page and length with
-    /// all of its changes or none.
-    pub(super) fn leaves_of(&self, keeps: &dyn Fn(Pending) -> bool) -> Tree {
+    /// Returns the disk contents if only the changes selected by `keeps` survive. Each page and
+    /// length has all of its changes or none.
+    pub(super) fn tree_keeping(&self, keeps: &dyn Fn(Pending) -> bool) -> Tree {
         let mut tree = Tree::default();
         for (file, state) in &self.files {
-            let all = state.since.len();
+            let all = state.unsynced.len();
             let content = if all == 0 {
                 Arc::clone(&state.synced)
             } else {

@@ -1,13 +1,13 @@
-//! [`Subsets`]: which of the trees that a power cut may leave are tried, each once.
+//! [`Subsets`]: selects the file trees to test after a power cut, without duplicates.
 //!
-//! What is pending are writes, page by page, changes of lengths and changes of names. Where the legal
-//! subsets of a state leave few enough trees, **all** of them are tried: each page with any number of
-//! the writes to it, each length that a file had, each choice of names. Of a larger state: nothing,
-//! everything, all lengths, pages or names, each page and name alone lost or alone kept, pairs of
-//! them, and some by chance. Torn pages are tried by chance in every state.
+//! The pending changes are page writes, length changes and directory changes. If their legal
+//! subsets yield few enough trees, **all** are tested: every prefix of the writes to each page,
+//! every length of each file, and every subset of directory changes. Larger states are sampled:
+//! nothing, everything, all lengths, pages or names, each page or name as the only one lost or
+//! preserved, pairs of them, and random subsets. Torn pages are sampled randomly in every state.
 //!
-//! Trees that differ only in what has no name are the same. A tree that was tried under the same
-//! promises is not tried again.
+//! Trees that differ only in unreachable files are equal. A tree is tested only once for each set
+//! of durability guarantees.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt::Debug;
@@ -15,39 +15,39 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use super::PowerCut;
-use super::contents::{Content, count_up, fingerprint, product};
+use super::contents::{Content, next_combination, fingerprint, product};
 use super::pending::Pair;
 use crate::seeded::Seeded;
 use crate::sim_disk::{Names, Node, Tree};
 
-/// Changes of names in one directory of which all choices are tried.
-const NAMES_WHOLE_MAX: usize = 14;
+/// Maximum pending changes in one directory for exhaustive enumeration.
+const EXHAUSTIVE_NAME_CHANGES_MAX: usize = 14;
 
-/// How much is tried of one state.
+/// Limits on the number of trees tested for one disk state.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// All legal subsets are tried if they leave no more trees than this.
-    pub trees_whole_max: usize,
-    /// Pairs of pending operations of a larger state, lost together and kept together.
+    /// A state is tested exhaustively if it yields at most this many trees.
+    pub exhaustive_trees_max: usize,
+    /// Maximum pairs of pending changes to test in a sampled state.
     pub pairs_max: usize,
-    /// Subsets by chance, with torn pages.
-    pub chances: usize,
+    /// The number of random subsets, which may include torn pages.
+    pub random_subsets: usize,
 }
 
 impl Limits {
-    /// These, or many more when asked; fewer in a build that is slow.
-    fn of_run(self) -> Self {
+    /// Raises the limits for long test runs and lowers them for debug builds.
+    fn scaled_for_run(self) -> Self {
         if cfg!(debug_assertions) && !crate::is_long() {
             Self {
-                trees_whole_max: self.trees_whole_max.min(1 << 5),
+                exhaustive_trees_max: self.exhaustive_trees_max.min(1 << 5),
                 pairs_max: self.pairs_max.min(1),
-                chances: self.chances.min(1),
+                random_subsets: self.random_subsets.min(1),
             }
         } else if crate::is_long() {
             Self {
-                trees_whole_max: self.trees_whole_max.max(1 << 14),
+                exhaustive_trees_max: self.exhaustive_trees_max.max(1 << 14),
                 pairs_max: usize::MAX,
-                chances: self.chances * 8,
+                random_subsets: self.random_subsets * 8,
             }
         } else {
             self
@@ -56,27 +56,27 @@ impl Limits {
 }
 
 #[derive(Debug, Default, Clone, Copy)]
-pub struct Tried {
-    /// States all of whose legal subsets were tried.
-    pub states_whole: usize,
-    /// States of which a choice was tried.
-    pub states_chosen: usize,
-    /// The fewest operations that were pending in one of these.
-    pub pending_chosen_min: Option<usize>,
-    /// Subsets that left another tree than those before.
+pub struct Coverage {
+    /// States that were tested exhaustively.
+    pub states_exhaustive: usize,
+    /// States that were sampled.
+    pub states_sampled: usize,
+    /// The fewest pending operations in any sampled state.
+    pub pending_sampled_min: Option<usize>,
+    /// Distinct trees tested.
     pub trees: usize,
-    /// Subsets that left one that was tried already.
+    /// Subsets skipped because their tree was already tested.
     pub repeated: usize,
     pub pairs: usize,
     pub pairs_left_out: usize,
 }
 
-impl Tried {
+impl Coverage {
     pub fn add(&mut self, other: &Self) {
-        self.states_whole += other.states_whole;
-        self.states_chosen += other.states_chosen;
-        let least = self.pending_chosen_min.into_iter();
-        self.pending_chosen_min = least.chain(other.pending_chosen_min).min();
+        self.states_exhaustive += other.states_exhaustive;
+        self.states_sampled += other.states_sampled;
+        let least = self.pending_sampled_min.into_iter();
+        self.pending_sampled_min = least.chain(other.pending_sampled_min).min();
         self.trees += other.trees;
         self.repeated += other.repeated;
         self.pairs += other.pairs;
@@ -88,29 +88,29 @@ impl Tried {
 pub struct Subsets {
     limits: Limits,
     random: Seeded,
-    /// Under which promises, and the tree's fingerprint.
+    /// The guarantee set and fingerprint of each tested tree.
     seen: HashSet<(usize, u64)>,
-    /// Fingerprints of synced contents, which stay the same for long. The content is held, so that
-    /// its address is no other's.
+    /// Cached fingerprints of synced contents, keyed by address. Holding the `Arc` prevents the
+    /// address from being reused.
     synced: HashMap<usize, (Arc<Vec<u8>>, u64)>,
-    pub tried: Tried,
+    pub coverage: Coverage,
 }
 
 type Contents = BTreeMap<Node, Vec<Content>>;
 
-/// Named directories, and the files in them that may hold one thing or another.
+/// One possible directory structure, and its files that have unsynced changes.
 struct Shape {
     dirs: BTreeMap<Node, Names>,
     dirty: Vec<Node>,
 }
 
-/// One of all subsets, to be printed.
-struct OneOfAll<'a> {
+/// Describes one exhaustively enumerated subset in failure messages.
+struct SubsetDescription<'a> {
     dirs: &'a BTreeMap<Node, Names>,
     files: &'a BTreeMap<Node, &'a Content>,
 }
 
-impl Debug for OneOfAll<'_> {
+impl Debug for SubsetDescription<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "names {:?}", self.dirs)?;
         for (node, content) in self.files {
@@ -151,52 +151,52 @@ fn fingerprint_of(dirs: &BTreeMap<Node, Names>, of_file: &dyn Fn(Node) -> u64) -
 impl Subsets {
     pub fn new(limits: Limits, seed: u64) -> Self {
         Self {
-            limits: limits.of_run(),
+            limits: limits.scaled_for_run(),
             random: Seeded(seed),
             seen: HashSet::new(),
             synced: HashMap::new(),
-            tried: Tried::default(),
+            coverage: Coverage::default(),
         }
     }
 
-    /// Calls `on_tree` with each tree that is to be tried of this state and was not tried under the
-    /// promises of this number, and with what tells how it came about.
-    pub fn each(
+    /// Calls `on_tree` with a description and the contents of each selected tree that has not been
+    /// tested under the guarantee set `guarantees_id`.
+    pub fn for_each_tree(
         &mut self,
         cut: &PowerCut,
-        promises: usize,
+        guarantees_id: usize,
         mut on_tree: impl FnMut(&dyn Debug, Tree),
     ) {
         match self.shapes(cut) {
             Some((shapes, contents)) => {
-                self.tried.states_whole += 1;
+                self.coverage.states_exhaustive += 1;
                 for shape in &shapes {
-                    self.each_of(cut, promises, shape, &contents, &mut on_tree);
+                    self.for_each_tree_of_shape(cut, guarantees_id, shape, &contents, &mut on_tree);
                 }
             }
             None => {
-                self.tried.states_chosen += 1;
+                self.coverage.states_sampled += 1;
                 let pending = cut.pending_operations();
-                let least = self.tried.pending_chosen_min.into_iter();
-                self.tried.pending_chosen_min = least.chain([pending]).min();
-                self.each_pair(cut, promises, &mut on_tree);
+                let least = self.coverage.pending_sampled_min.into_iter();
+                self.coverage.pending_sampled_min = least.chain([pending]).min();
+                self.each_pair(cut, guarantees_id, &mut on_tree);
             }
         }
-        // Where all were tried whole, these add the torn pages.
-        for way in cut.ways(self.limits.chances, &mut self.random) {
-            let tree = cut.leaves(way);
-            self.offer(promises, &way, tree, &mut on_tree);
+        // For exhaustively tested states, this adds the torn pages.
+        for outcome in cut.outcomes(self.limits.random_subsets, &mut self.random) {
+            let tree = cut.tree_after(outcome);
+            self.offer(guarantees_id, &outcome, tree, &mut on_tree);
         }
     }
 
-    /// All directories that a cut may leave and all contents of the files in them; `None` when that
-    /// makes too many trees.
+    /// Enumerates all possible directory structures and file contents, or returns `None` if there
+    /// are too many trees.
     fn shapes(&self, cut: &PowerCut) -> Option<(Vec<Shape>, Contents)> {
-        let max = self.limits.trees_whole_max;
+        let max = self.limits.exhaustive_trees_max;
         let mut names: BTreeMap<Node, Vec<Names>> = BTreeMap::new();
         for (dir, state) in &cut.dirs {
-            let changes = state.since.len();
-            if changes > NAMES_WHOLE_MAX {
+            let changes = state.unsynced.len();
+            if changes > EXHAUSTIVE_NAME_CHANGES_MAX {
                 return None;
             }
             let all = 0..1_usize << changes;
@@ -210,15 +210,15 @@ impl Subsets {
         }
         let mut all_dirs = BTreeSet::new();
         let ends: Vec<usize> = names.values().map(Vec::len).collect();
-        let mut places = vec![0; ends.len()];
+        let mut digits = vec![0; ends.len()];
         loop {
             let chosen: BTreeMap<Node, &Names> = names
                 .iter()
-                .zip(&places)
-                .map(|((dir, all), place)| (*dir, &all[*place]))
+                .zip(&digits)
+                .map(|((dir, all), digit)| (*dir, &all[*digit]))
                 .collect();
             all_dirs.insert(reachable(&chosen));
-            if !count_up(&mut places, &ends) {
+            if !next_combination(&mut digits, &ends) {
                 break;
             }
         }
@@ -227,7 +227,7 @@ impl Subsets {
         for dirs in all_dirs {
             let mut dirty = Vec::new();
             for node in dirs.values().flat_map(BTreeMap::values) {
-                let Some(state) = cut.files.get(node).filter(|it| !it.since.is_empty()) else {
+                let Some(state) = cut.files.get(node).filter(|it| !it.unsynced.is_empty()) else {
                     continue;
                 };
                 if !contents.contains_key(node) {
@@ -244,10 +244,10 @@ impl Subsets {
         Some((shapes, contents))
     }
 
-    fn each_of(
+    fn for_each_tree_of_shape(
         &mut self,
         cut: &PowerCut,
-        promises: usize,
+        guarantees_id: usize,
         shape: &Shape,
         contents: &Contents,
         on_tree: &mut impl FnMut(&dyn Debug, Tree),
@@ -264,19 +264,19 @@ impl Subsets {
             .iter()
             .map(|node| contents[node].len())
             .collect();
-        let mut places = vec![0; ends.len()];
+        let mut digits = vec![0; ends.len()];
         loop {
             let chosen: BTreeMap<Node, &Content> = shape
                 .dirty
                 .iter()
-                .zip(&places)
-                .map(|(node, place)| (*node, &contents[node][*place]))
+                .zip(&digits)
+                .map(|(node, digit)| (*node, &contents[node][*digit]))
                 .collect();
             let of_file = |node: Node| match chosen.get(&node) {
                 Some(content) => content.fingerprint,
                 None => clean[&node].1,
             };
-            if self.is_new(promises, fingerprint_of(&shape.dirs, &of_file)) {
+            if self.is_new(guarantees_id, fingerprint_of(&shape.dirs, &of_file)) {
                 let clean = clean.iter().map(|(node, it)| (*node, Arc::clone(&it.0)));
                 let dirty = chosen
                     .iter()
@@ -285,13 +285,13 @@ impl Subsets {
                     files: clean.chain(dirty).collect(),
                     dirs: shape.dirs.clone(),
                 };
-                let one = OneOfAll {
+                let description = SubsetDescription {
                     dirs: &shape.dirs,
                     files: &chosen,
                 };
-                on_tree(&one, tree);
+                on_tree(&description, tree);
             }
-            if !count_up(&mut places, &ends) {
+            if !next_combination(&mut digits, &ends) {
                 return;
             }
         }
@@ -300,14 +300,14 @@ impl Subsets {
     fn each_pair(
         &mut self,
         cut: &PowerCut,
-        promises: usize,
+        guarantees_id: usize,
         on_tree: &mut impl FnMut(&dyn Debug, Tree),
     ) {
         let pending = cut.pending();
         let count = pending.len() * pending.len().saturating_sub(1) / 2;
         let max = self.limits.pairs_max;
-        self.tried.pairs += count.min(max);
-        self.tried.pairs_left_out += count.saturating_sub(max);
+        self.coverage.pairs += count.min(max);
+        self.coverage.pairs_left_out += count.saturating_sub(max);
         let pairs: Vec<(usize, usize)> = if count <= max {
             let all = (0..pending.len()).flat_map(|a| (0..a).map(move |b| (a, b)));
             all.collect()
@@ -326,17 +326,17 @@ impl Subsets {
         };
         for (a, b) in pairs {
             let (a, b) = (pending[a], pending[b]);
-            for pair in [Pair::Lost(a, b), Pair::Kept(a, b), Pair::OnlyPages(a, b)] {
-                let tree = cut.leaves_of(&|pending| pair.keeps(pending));
-                self.offer(promises, &pair, tree, on_tree);
+            for pair in [Pair::Lost(a, b), Pair::Preserved(a, b), Pair::OnlyPages(a, b)] {
+                let tree = cut.tree_keeping(&|pending| pair.keeps(pending));
+                self.offer(guarantees_id, &pair, tree, on_tree);
             }
         }
     }
 
     fn offer(
         &mut self,
-        promises: usize,
-        way: &dyn Debug,
+        guarantees_id: usize,
+        outcome: &dyn Debug,
         tree: Tree,
         on_tree: &mut impl FnMut(&dyn Debug, Tree),
     ) {
@@ -346,42 +346,43 @@ impl Subsets {
             .map(|(node, content)| (*node, self.fingerprint_in(content)))
             .collect();
         let print = fingerprint_of(&tree.dirs, &|node| fingerprints[&node]);
-        if self.is_new(promises, print) {
-            on_tree(way, tree);
+        if self.is_new(guarantees_id, print) {
+            on_tree(outcome, tree);
         }
     }
 
-    fn is_new(&mut self, promises: usize, fingerprint: u64) -> bool {
-        let is_new = self.seen.insert((promises, fingerprint));
+    fn is_new(&mut self, guarantees_id: usize, fingerprint: u64) -> bool {
+        let is_new = self.seen.insert((guarantees_id, fingerprint));
         if is_new {
-            self.tried.trees += 1;
+            self.coverage.trees += 1;
         } else {
-            self.tried.repeated += 1;
+            self.coverage.repeated += 1;
         }
         is_new
     }
 
-    /// Only synced contents are worth remembering: those of a choice are made for it alone.
+    /// Returns the fingerprint of `content`. Only synced contents are cached, because the others
+    /// are built for a single subset.
     fn fingerprint_in(&self, content: &Arc<Vec<u8>>) -> u64 {
-        let known = self.synced.get(&Arc::as_ptr(content).addr());
-        known.map_or_else(|| fingerprint(content), |known| known.1)
+        let cached = self.synced.get(&Arc::as_ptr(content).addr());
+        cached.map_or_else(|| fingerprint(content), |cached| cached.1)
     }
 
     fn synced(&mut self, content: &Arc<Vec<u8>>) -> (Arc<Vec<u8>>, u64) {
-        let known = self.synced.entry(Arc::as_ptr(content).addr());
-        let known = known.or_insert_with(|| (Arc::clone(content), fingerprint(content)));
-        (Arc::clone(&known.0), known.1)
+        let cached = self.synced.entry(Arc::as_ptr(content).addr());
+        let cached = cached.or_insert_with(|| (Arc::clone(content), fingerprint(content)));
+        (Arc::clone(&cached.0), cached.1)
     }
 }
 
-/// What can be reached from the root, with its names.
+/// Returns the directories reachable from the root, with their entries.
 fn reachable(dirs: &BTreeMap<Node, &Names>) -> BTreeMap<Node, Names> {
-    let mut found = BTreeMap::new();
+    let mut reached = BTreeMap::new();
     let mut next = vec![0];
     while let Some(dir) = next.pop() {
         let names = dirs[&dir];
         next.extend(names.values().filter(|node| dirs.contains_key(*node)));
-        found.insert(dir, names.clone());
+        reached.insert(dir, names.clone());
     }
-    found
+    reached
 }

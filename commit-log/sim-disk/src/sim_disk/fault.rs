@@ -1,52 +1,55 @@
-//! [`Fault`]: what a call of the disk comes to, and the gate where one waits.
+//! [`Fault`]: the faults that can be injected into a disk call, and the gate that blocks a call.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, mpsc};
 
-/// What to do to one call.
+/// A fault injected into one call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
     Errno(i32),
-    /// A write puts down half of its bytes and then fails like this; other calls just fail.
+    /// A write stores half of its bytes and then fails with this errno. Other calls simply fail.
     Short(i32),
-    /// The process is killed in it: it has no effect, and nothing that was done before is lost.
+    /// The process is killed during the call. The call has no effect, and earlier writes are not
+    /// lost.
     Killed,
-    /// It waits at the gate that [`super::SimDisk::hold_at`] gave, on the thread that made it, does what it
-    /// should and succeeds. Other calls go on meanwhile.
+    /// The call blocks its thread at the gate from [`super::SimDisk::hold_at`] and then succeeds.
+    /// Other calls continue meanwhile.
     Slow,
-    /// A sync does what it should and waits at the gate then: it keeps nothing that is written meanwhile.
+    /// A sync takes effect and then blocks at the gate, so it does not cover data written while it
+    /// is blocked.
     Late,
 }
 
 impl Fault {
-    /// Whether a call of this name fails like any other, as it does in the sweep of a plain error.
+    /// Returns whether this fault is equivalent to a plain error for `call`, a case that the
+    /// plain-error sweep already covers.
     pub fn is_plain_for(self, call: &str) -> bool {
         matches!(self, Self::Short(_)) && call != "write_all_at"
     }
 }
 
-/// Where a slow call waits.
+/// Blocks a call until it is released.
 #[derive(Debug, Clone)]
 pub(super) struct Gate {
     pub(super) entered: mpsc::Sender<HeldCall>,
     pub(super) is_open: Arc<(Mutex<bool>, Condvar)>,
 }
 
-/// A call that waits.
+/// A call that is blocked at the gate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HeldCall {
     pub name: &'static str,
-    /// What a rename gives a name to.
+    /// The destination path, if the call is a rename.
     pub target: Option<PathBuf>,
 }
 
-/// The other side of the gate. Dropping it opens it.
+/// A guard that releases the blocked call when dropped.
 #[derive(Debug)]
-pub struct GateKeeper(pub(super) Arc<(Mutex<bool>, Condvar)>);
+pub struct GateGuard(pub(super) Arc<(Mutex<bool>, Condvar)>);
 
 impl Gate {
     pub(super) fn pass(&self, call: HeldCall) {
-        // Who does not ask may be gone.
+        // The test may have dropped the receiver.
         let _ = self.entered.send(call);
         let (is_open, opened) = &*self.is_open;
         let waited = opened.wait_while(is_open.lock().unwrap(), |is_open| !*is_open);
@@ -54,7 +57,7 @@ impl Gate {
     }
 }
 
-impl Drop for GateKeeper {
+impl Drop for GateGuard {
     fn drop(&mut self) {
         *self.0.0.lock().unwrap() = true;
         self.0.1.notify_all();

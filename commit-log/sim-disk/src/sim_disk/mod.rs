@@ -1,8 +1,7 @@
-//! [`SimDisk`]: a file system in memory that records every change, so that a power cut can be
-//! played at any point, and that fails the call that it is told to fail, or holds it up.
+//! [`SimDisk`]: an in-memory file system that records every change, so that a test can simulate a power cut at any point. It can also fail or block a chosen call.
 //!
-//! Before a cut it behaves like a file system with a page cache: what was written can be read. What
-//! a cut may leave of it is for [`crate::power_cut`] to say.
+//! Until a power cut it behaves like a file system with a page cache: all written data is readable.
+//! [`crate::power_cut`] models what survives the cut.
 
 mod fault;
 mod op;
@@ -12,18 +11,18 @@ use std::io;
 use std::path::{Component, Path};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, mpsc};
 
-use trimaran_commit_log::{Disk, DiskDir, DiskEntry, DiskFile, OpenHow};
+use trimaran_commit_log::{Disk, DiskDir, DiskEntry, DiskFile, OpenMode};
 use trimaran_types::Timestamp;
 
 use crate::errno;
-use crate::power_cut::{PowerCut, Survives};
+use crate::power_cut::{PowerCut, CrashOutcome};
 use fault::Gate;
-pub use fault::{Fault, GateKeeper, HeldCall};
+pub use fault::{Fault, GateGuard, HeldCall};
 pub use op::{Names, Node, Op, Tree};
 
 #[derive(Debug, Default)]
 struct Inner {
-    /// What it began with; all of it durable.
+    /// The initial contents, all of which are durable.
     base: Tree,
     live: Tree,
     next: Node,
@@ -31,18 +30,18 @@ struct Inner {
     calls: usize,
     fault: Option<(usize, Fault)>,
     fault_hit: Option<&'static str>,
-    /// It has no more pages than these.
+    /// The disk's capacity in pages, if limited.
     pages_max: Option<usize>,
-    /// Changes before the call that failed.
+    /// The number of operations recorded before the injected fault.
     ops_before_fault: usize,
     gate: Option<Gate>,
-    /// Files of which the page cache shows, as clean, what a failed sync has lost.
+    /// Files whose page cache still holds, as clean pages, data that a failed sync lost.
     lost: BTreeSet<Node>,
-    /// Another process begins, which can have it dropped.
+    /// Whether a restart was simulated, after which `drop_page_cache` drops the lost data.
     drops_lost: bool,
     /// Pages that the device cannot read.
     unreadable: BTreeSet<(Node, usize)>,
-    /// Its clock; without one it cannot tell when a file was written.
+    /// The simulated clock. Without it, files have no modification time.
     now: Option<Timestamp>,
     written_at: BTreeMap<Node, Timestamp>,
 }
@@ -70,12 +69,12 @@ const PAGE_BYTES: usize = 4096;
 
 impl Inner {
     fn cut(&self) -> PowerCut {
-        let mut cut = PowerCut::before_anything(&self.base);
-        self.ops.iter().for_each(|op| cut.after(op));
+        let mut cut = PowerCut::from_synced(&self.base);
+        self.ops.iter().for_each(|op| cut.record(op));
         cut
     }
 
-    /// The directory of a path and the last name in it.
+    /// Returns the parent directory and the file name of `path`.
     fn parent<'a>(&self, path: &'a Path) -> io::Result<(Node, &'a str)> {
         let dir = self.find(path.parent().unwrap())?;
         if !self.live.dirs.contains_key(&dir) {
@@ -104,7 +103,7 @@ impl Inner {
         self.live.dirs.values().flat_map(of_log).collect()
     }
 
-    fn make(&mut self, dir: Node, name: &str, is_dir: bool) -> Node {
+    fn create_node(&mut self, dir: Node, name: &str, is_dir: bool) -> Node {
         let node = self.next;
         self.next += 1;
         if is_dir {
@@ -116,7 +115,7 @@ impl Inner {
         let name = name.to_owned();
         let names = self.live.dirs.get_mut(&dir).unwrap();
         names.insert(name.clone(), node);
-        self.ops.push(Op::Make {
+        self.ops.push(Op::Create {
             dir,
             name,
             node,
@@ -133,7 +132,7 @@ impl Inner {
             .sum()
     }
 
-    /// How many of `bytes` at `at` there is free space for.
+    /// Returns how many of `bytes` written at `at` fit in the free space.
     fn fitting(&self, file: Node, at: usize, bytes: usize) -> usize {
         let Some(pages_max) = self.pages_max else {
             return bytes;
@@ -165,8 +164,8 @@ impl Inner {
 }
 
 impl SimDisk {
-    /// A disk that holds this, durably.
-    pub fn holding(tree: Tree) -> Self {
+    /// Creates a disk whose durable contents are `tree`.
+    pub fn from_tree(tree: Tree) -> Self {
         let last = tree.files.keys().chain(tree.dirs.keys()).max();
         let next = last.map_or(1, |last| last + 1);
         let mut tree = tree;
@@ -180,44 +179,46 @@ impl SimDisk {
     }
 
     pub fn empty() -> Self {
-        Self::holding(Tree::default())
+        Self::from_tree(Tree::default())
     }
 
-    /// An empty one with a clock, which stands at `now`.
-    pub fn at(now: Timestamp) -> Self {
+    /// Creates an empty disk with a clock set to `now`.
+    pub fn with_clock(now: Timestamp) -> Self {
         let disk = Self::empty();
         disk.0.lock().unwrap().now = Some(now);
         disk
     }
 
-    /// What its clock says.
+    /// Returns the simulated time.
     pub fn now(&self) -> Timestamp {
         self.0.lock().unwrap().now.unwrap()
     }
 
-    /// Moves its clock on.
-    pub fn pass(&self, ms: i64) {
+    /// Advances the clock by `ms` milliseconds.
+    pub fn advance_clock(&self, ms: i64) {
         let now = self.now();
         self.0.lock().unwrap().now = Some(Timestamp(now.0 + ms));
     }
 
-    /// What is left, as another disk with such a clock, when the power is cut and takes the names that are not
-    /// synced, or none, and of some files the bytes that are not.
-    pub fn after_cut(&self, takes_names: bool, takes_bytes: impl Fn(Node) -> bool) -> Self {
+    /// Returns a new disk with the same clock and the contents after a power cut. The cut loses
+    /// unsynced directory changes if `loses_names` is set, and the unsynced data of the files
+    /// selected by `loses_bytes`.
+    pub fn after_cut(&self, loses_names: bool, loses_bytes: impl Fn(Node) -> bool) -> Self {
         let inner = self.0.lock().unwrap();
-        let left = Self::holding(inner.cut().leaves_but(takes_names, &takes_bytes));
-        let mut next = left.0.lock().unwrap();
+        let survivor = Self::from_tree(inner.cut().tree_losing(loses_names, &loses_bytes));
+        let mut next = survivor.0.lock().unwrap();
         (next.now, next.written_at) = (inner.now, inner.written_at.clone());
         drop(next);
-        left
+        survivor
     }
 
-    /// Name, content and last writing of each file in a directory that ends like this.
+    /// Returns the name, content and modification time of each file in `dir` that ends with
+    /// `suffix`.
     pub fn files(&self, dir: &Path, suffix: &str) -> Vec<(String, Vec<u8>, Timestamp)> {
         let inner = self.0.lock().unwrap();
         let names = inner.live.dirs[&inner.find(dir).unwrap()].iter();
-        let named = names.filter(|(name, _)| name.ends_with(suffix));
-        named
+        let matching = names.filter(|(name, _)| name.ends_with(suffix));
+        matching
             .map(|(name, file)| {
                 let content = inner.live.files[file].to_vec();
                 (name.clone(), content, inner.written_at[file])
@@ -229,13 +230,14 @@ impl SimDisk {
         self.0.lock().unwrap().cut()
     }
 
-    /// What it began with, and all that was done since.
+    /// Returns the initial contents and all operations since.
     pub fn recorded(&self) -> (Tree, Vec<Op>) {
         let inner = self.0.lock().unwrap();
         (inner.base.clone(), inner.ops.clone())
     }
 
-    /// What the page cache shows: what a process that died leaves to the next one.
+    /// Returns the contents of the page cache, which is what the next process sees after a process
+    /// crash.
     pub fn live(&self) -> Tree {
         self.0.lock().unwrap().live.clone()
     }
@@ -248,7 +250,7 @@ impl SimDisk {
         self.0.lock().unwrap().calls
     }
 
-    /// The number of what has this path.
+    /// Returns the node number of `path`.
     pub fn node(&self, path: &Path) -> Option<Node> {
         self.0.lock().unwrap().find(path).ok()
     }
@@ -261,64 +263,66 @@ impl SimDisk {
     pub fn segment_writes(&self) -> usize {
         let inner = self.0.lock().unwrap();
         let segments = inner.segments();
-        let is_one = |op: &&Op| matches!(op, Op::Write { file, .. } if segments.contains(file));
-        inner.ops.iter().filter(is_one).count()
+        let is_segment_write = |op: &&Op| matches!(op, Op::Write { file, .. } if segments.contains(file));
+        inner.ops.iter().filter(is_segment_write).count()
     }
 
-    /// Has the call of this number, counted from 1, fail.
+    /// Injects `fault` into call number `call`, counting from 1.
     pub fn fail_at(&self, call: usize, fault: Fault) {
         self.0.lock().unwrap().fault = Some((call, fault));
     }
 
-    /// From now on no page is free: what is written anew finds free space where something went.
+    /// Makes the disk full. New pages can then be written only after others are freed.
     pub fn fill_up(&self) {
-        self.fill_up_but(0);
+        self.limit_free_pages(0);
     }
 
-    /// The same, but for some pages.
-    pub fn fill_up_but(&self, pages: usize) {
+    /// Makes the disk full except for `pages` free pages.
+    pub fn limit_free_pages(&self, pages: usize) {
         let mut inner = self.0.lock().unwrap();
         inner.pages_max = Some(inner.pages() + pages);
     }
 
-    /// From now on files whose cache is to be forgotten show what a failed sync has left on the disk. Before
-    /// that, readers in the process that has seen the failure find what it had written.
+    /// Simulates a restart: from now on, `drop_page_cache` exposes the data loss of a failed sync.
+    /// Until then, readers still see the written data.
     pub fn begin_next_process(&self) {
         self.0.lock().unwrap().drops_lost = true;
     }
 
-    /// From now on there is free space again.
+    /// Removes the capacity limit.
     pub fn free_pages(&self) {
         self.0.lock().unwrap().pages_max = None;
     }
 
-    /// From now on the device cannot read a page of a file.
-    pub fn spoil(&self, path: &Path, page: usize) {
+    /// Makes reads of one page of a file fail.
+    pub fn make_page_unreadable(&self, path: &Path, page: usize) {
         let mut inner = self.0.lock().unwrap();
         let file = inner.find(path).unwrap();
         inner.unreadable.insert((file, page));
     }
 
-    /// Has the call of this number wait, and tell so, until the keeper is dropped.
-    pub fn hold_at(&self, call: usize, entered: mpsc::Sender<HeldCall>) -> GateKeeper {
+    /// Blocks call number `call` before it executes, reporting it on `entered`, until the returned
+    /// guard is dropped.
+    pub fn hold_at(&self, call: usize, entered: mpsc::Sender<HeldCall>) -> GateGuard {
         self.hold(call, Fault::Slow, entered)
     }
 
-    /// The same, of a sync, when it has done what it should.
-    pub fn hold_behind(&self, call: usize, entered: mpsc::Sender<HeldCall>) -> GateKeeper {
+    /// Blocks the sync with call number `call` after it has taken effect, until the returned guard
+    /// is dropped.
+    pub fn hold_after_sync(&self, call: usize, entered: mpsc::Sender<HeldCall>) -> GateGuard {
         self.hold(call, Fault::Late, entered)
     }
 
-    fn hold(&self, call: usize, fault: Fault, entered: mpsc::Sender<HeldCall>) -> GateKeeper {
+    fn hold(&self, call: usize, fault: Fault, entered: mpsc::Sender<HeldCall>) -> GateGuard {
         let is_open = Arc::new((Mutex::new(false), Condvar::new()));
-        let keeper = GateKeeper(Arc::clone(&is_open));
+        let keeper = GateGuard(Arc::clone(&is_open));
         let mut inner = self.0.lock().unwrap();
         inner.fault = Some((call, fault));
         inner.gate = Some(Gate { entered, is_open });
         keeper
     }
 
-    /// Counts a call, and tells what goes wrong with it if it is its turn.
+    /// Counts a call and returns the fault injected for it, if any.
     fn call(
         &self,
         name: &'static str,
@@ -346,7 +350,7 @@ impl SimDisk {
         plain(self.call(name, None))
     }
 
-    /// Changes since a call failed, that of the call included if it made one.
+    /// Returns the operations since the injected fault, including any that the failed call made.
     pub fn ops_since_fault(&self) -> Vec<Op> {
         let inner = self.0.lock().unwrap();
         inner.ops[inner.ops_before_fault..].to_vec()
@@ -357,7 +361,7 @@ impl SimDisk {
     }
 }
 
-/// A call that can only fail as a whole.
+/// Applies a fault to a call that cannot partially succeed.
 fn plain(
     (inner, fault): (MutexGuard<'_, Inner>, Option<Fault>),
 ) -> io::Result<MutexGuard<'_, Inner>> {
@@ -369,14 +373,14 @@ fn plain(
 }
 
 impl Disk for SimDisk {
-    fn open(&self, path: &Path, how: OpenHow) -> io::Result<Arc<dyn DiskFile>> {
+    fn open(&self, path: &Path, how: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
         let mut inner = self.plain_call("open")?;
         let (dir, name) = inner.parent(path)?;
-        let found = inner.live.dirs[&dir].get(name).copied();
-        let file = match (found, how) {
-            (None, OpenHow::Existing) => return Err(errno(ENOENT)),
-            (None, _) => inner.make(dir, name, false),
-            (Some(file), OpenHow::Empty) => {
+        let existing = inner.live.dirs[&dir].get(name).copied();
+        let file = match (existing, how) {
+            (None, OpenMode::Existing) => return Err(errno(ENOENT)),
+            (None, _) => inner.create_node(dir, name, false),
+            (Some(file), OpenMode::Empty) => {
                 inner.set_len(file, 0);
                 file
             }
@@ -393,8 +397,8 @@ impl Disk for SimDisk {
             if let Component::Normal(name) = part {
                 let name = name.to_str().unwrap();
                 at = match inner.live.dirs[&at].get(name) {
-                    Some(found) => *found,
-                    None => inner.make(at, name, true),
+                    Some(existing) => *existing,
+                    None => inner.create_node(at, name, true),
                 };
             }
         }
@@ -539,12 +543,12 @@ impl DiskFile for SimFile {
         Ok(inner.live.files[&self.file].len() as u64)
     }
 
-    fn written_at(&self) -> io::Result<Option<Timestamp>> {
+    fn modified_at(&self) -> io::Result<Option<Timestamp>> {
         let inner = self.disk.0.lock().unwrap();
         Ok(inner.written_at.get(&self.file).copied())
     }
 
-    fn set_written_at(&self, at: Timestamp) -> io::Result<()> {
+    fn set_modified_at(&self, at: Timestamp) -> io::Result<()> {
         let mut inner = self.disk.0.lock().unwrap();
         if inner.now.is_some() {
             inner.written_at.insert(self.file, at);
@@ -552,11 +556,11 @@ impl DiskFile for SimFile {
         Ok(())
     }
 
-    fn forget_cached(&self) {
+    fn drop_page_cache(&self) {
         let mut inner = self.disk.0.lock().unwrap();
         if inner.drops_lost && inner.lost.remove(&self.file) {
-            let mut left = inner.cut().leaves(Survives::Everything);
-            let content = left.files.remove(&self.file).unwrap();
+            let mut survivor = inner.cut().tree_after(CrashOutcome::Everything);
+            let content = survivor.files.remove(&self.file).unwrap();
             inner.live.files.insert(self.file, content);
         }
     }

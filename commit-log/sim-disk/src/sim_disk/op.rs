@@ -1,4 +1,4 @@
-//! [`Op`]: what is done to a disk, and [`Tree`], what it holds.
+//! [`Op`], a recorded disk operation, and [`Tree`], the contents of a disk.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ pub type Node = usize;
 
 pub type Names = BTreeMap<String, Node>;
 
-/// A change, as the disk would have it in its journal if it kept one.
+/// A recorded change to the disk, similar to a file system journal entry.
 #[derive(Debug, Clone)]
 pub enum Op {
     Write {
@@ -23,11 +23,12 @@ pub enum Op {
     SyncData {
         file: Node,
     },
-    /// What was not synced is gone for good, whatever the page cache shows (Rebello et al.).
+    /// A sync failed. Unsynced data is permanently lost, even if the page cache still shows it
+    /// (Rebello et al.).
     SyncFailed {
         file: Node,
     },
-    Make {
+    Create {
         dir: Node,
         name: String,
         node: Node,

@@ -1,10 +1,11 @@
-//! The slots of `flushed-ends`.
+//! The slot format of the `flushed-ends` file.
 //!
 //! ```text
 //! slot 0   "TRIMFLE1", zeros
-//! slot n   topic id 16 bytes, partition u32, offset i64, CRC-32C u32 over what comes before
+//! slot n   topic id 16 bytes, partition u32, offset i64, CRC-32C u32 of the preceding fields
 //! ```
-//! All big-endian. A slot is 32 bytes, so it never crosses a sector and is written whole or not.
+//! All fields are big-endian. A slot is 32 bytes, so it never crosses a sector and is written
+//! atomically.
 
 use trimaran_types::{Offset, PartitionIndex, TopicId};
 
@@ -33,12 +34,12 @@ pub(super) fn encode(key: &Key, end: Offset) -> Slot {
     slot
 }
 
-/// What a slot says; `None` when it is free or damaged.
+/// Decodes a slot. Returns `None` if it is free or corrupt.
 pub(super) fn decode(slot: &Slot) -> Option<(Key, Offset)> {
-    let (said, crc) = slot.split_last_chunk::<4>()?;
-    let (key, end) = said.split_first_chunk::<KEY_BYTES>()?;
+    let (payload, crc) = slot.split_last_chunk::<4>()?;
+    let (key, end) = payload.split_first_chunk::<KEY_BYTES>()?;
     let end = i64::from_be_bytes(end.try_into().ok()?);
-    (crc32c::crc32c(said).to_be_bytes() == *crc && end >= 0).then_some((*key, Offset(end)))
+    (crc32c::crc32c(payload).to_be_bytes() == *crc && end >= 0).then_some((*key, Offset(end)))
 }
 
 #[cfg(test)]

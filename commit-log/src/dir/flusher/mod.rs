@@ -1,18 +1,17 @@
-//! [`Flusher`]: syncs the files of many logs, several at once, and never the same one twice for
-//! requests that a single sync serves.
+//! [`Flusher`] syncs the files of many logs in parallel, and merges requests that one sync can
+//! serve.
 //!
-//! While a file is being synced, requests for it gather and are served by the next sync: that is
-//! the group commit. A request joins only a sync that has not begun, since one that has begun may
-//! not see its bytes. The first sync that fails takes the directory offline; after that nothing is
-//! synced.
+//! While a file is being synced, new requests for it accumulate and share the next sync (group
+//! commit). A request never joins a sync that has already started, because that sync may miss its
+//! bytes. The first failed sync takes the directory offline, and nothing is synced after that.
 //!
-//! Requests that a journal can serve gather for its next group in the same way. What the journal has
-//! no place for goes to the files. Files that it wants synced to be free again are synced beside, one
-//! after the other, and nobody waits for them.
+//! Requests that can use the journal accumulate for its next group in the same way. Entries that do
+//! not fit in the journal fall back to syncing their segment files. The files that must be synced
+//! before journal space can be reused are synced one at a time in the background.
 
 mod queue;
 mod request;
-mod synced;
+mod monitor;
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -23,40 +22,40 @@ use std::thread::JoinHandle;
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
-use crate::dir::journal::{Entry, Journal, address};
+use crate::dir::journal::{PendingEntry, Journal, file_id};
 use crate::disk::{DirFailed, DirHealth, DiskDir, DiskFile};
-use queue::{Done, Job, Key, Queue};
+use queue::{JobOutput, Job, JobKey, Queue};
 pub use request::{FlushRequest, FlushToken};
-pub use synced::Synced;
-use synced::{Began, Watch};
+pub use monitor::SyncEvent;
+use monitor::{SyncTimer, SyncMonitor};
 
-/// Syncs that run at once by default. Threads that wait for a device cost no core.
+/// The default number of concurrent syncs. A thread that waits for the device uses no CPU.
 pub const FLUSH_THREADS_DEFAULT: usize = 16;
 
-/// What is called when a request is done. It runs on a thread of the flusher: it must be short.
+/// The callback for a completed request. It runs on a flusher thread, so it must be short.
 pub type OnFlushed = Box<dyn FnOnce(Result<(), DirFailed>) + Send>;
 
-/// What a job does.
-pub(super) enum Target {
+/// What a job syncs.
+pub(super) enum SyncTarget {
     File {
         file: Arc<dyn DiskFile>,
         log_dir: PathBuf,
-        /// Told when the file is synced.
+        /// The journal to notify when the file is synced.
         journal: Option<Arc<Journal>>,
     },
-    Names(Arc<dyn DiskDir>, PathBuf),
-    Journal(Arc<Journal>, Vec<Entry>),
-    /// Some file that this journal has bytes of.
-    Cleaning(Arc<Journal>),
+    Directory(Arc<dyn DiskDir>, PathBuf),
+    Journal(Arc<Journal>, Vec<PendingEntry>),
+    /// The next file that must be synced before this journal can reuse its inactive half.
+    JournalReclaim(Arc<Journal>),
 }
 
-impl Target {
-    fn key(&self) -> Key {
+impl SyncTarget {
+    fn key(&self) -> JobKey {
         match self {
-            Self::File { file, .. } => Key::File(address(file)),
-            Self::Names(_, dir) => Key::Names(dir.clone()),
-            Self::Journal(journal, _) => Key::Journal(Arc::as_ptr(journal).addr()),
-            Self::Cleaning(journal) => Key::Cleaning(Arc::as_ptr(journal).addr()),
+            Self::File { file, .. } => JobKey::File(file_id(file)),
+            Self::Directory(_, dir) => JobKey::Directory(dir.clone()),
+            Self::Journal(journal, _) => JobKey::Journal(Arc::as_ptr(journal).addr()),
+            Self::JournalReclaim(journal) => JobKey::JournalReclaim(Arc::as_ptr(journal).addr()),
         }
     }
 }
@@ -65,12 +64,12 @@ struct Inner {
     health: Arc<DirHealth>,
     queue: Mutex<Queue>,
     changed: Condvar,
-    /// Jobs that no thread was woken for yet.
-    gathered: AtomicUsize,
-    watch: Watch,
+    /// The number of queued jobs for which no thread has been woken yet.
+    pending_wakeups: AtomicUsize,
+    monitor: SyncMonitor,
 }
 
-/// The flusher of one log directory. Dropping it finishes what waits.
+/// The flusher of one log directory. Dropping it completes all pending requests.
 pub struct Flusher {
     inner: Arc<Inner>,
     threads: Vec<JoinHandle<()>>,
@@ -85,27 +84,27 @@ impl std::fmt::Debug for Flusher {
 }
 
 impl Flusher {
-    /// Starts `threads` threads for the directory of this `health`. Each log has one request under way, so
-    /// that no more wait than there are logs.
+    /// Starts `threads` threads for the directory that `health` tracks. Each log has at most one
+    /// request in flight, so the number of logs bounds the queue.
     pub fn start(health: Arc<DirHealth>, threads: usize) -> io::Result<Self> {
         let mut flusher = Self::without_threads(health);
         for number in 0..threads.max(1) {
             let inner = Arc::clone(&flusher.inner);
             let thread = std::thread::Builder::new().name(format!("flush-{number}"));
-            flusher.threads.push(thread.spawn(move || inner.work())?);
+            flusher.threads.push(thread.spawn(move || inner.run_worker())?);
         }
         Ok(flusher)
     }
 
-    /// One that does nothing by itself: its owner calls [`Self::run_waiting`] and
-    /// [`Self::run_cleaning`]. For those who must know what happens when.
+    /// Creates a flusher without threads, for deterministic execution. The caller drives it with
+    /// [`Self::run_pending`] and [`Self::run_reclaim`].
     pub fn without_threads(health: Arc<DirHealth>) -> Self {
         let inner = Arc::new(Inner {
             health,
             queue: Mutex::new(Queue::default()),
             changed: Condvar::new(),
-            gathered: AtomicUsize::new(0),
-            watch: Watch::default(),
+            pending_wakeups: AtomicUsize::new(0),
+            monitor: SyncMonitor::default(),
         });
         Self {
             inner,
@@ -113,56 +112,58 @@ impl Flusher {
         }
     }
 
-    /// Has everything in `request` synced, then calls `on_done`, once. Returns at once; when the
-    /// request is refused, `on_done` has been called on this thread.
+    /// Queues `request` and returns immediately. `on_done` is called exactly once, when everything
+    /// is synced or the request fails. A rejected request calls it on this thread.
     pub fn submit(&self, request: FlushRequest, on_done: OnFlushed) {
-        self.gather(request, on_done);
-        self.begin();
+        self.enqueue(request, on_done);
+        self.dispatch();
     }
 
-    /// The same, but nobody need begin with it before [`Self::begin`]: what several logs want at the same
-    /// moment is then one group.
-    pub fn gather(&self, request: FlushRequest, on_done: OnFlushed) {
+    /// Queues a request like `submit`, but wakes no thread until [`Self::dispatch`]. This lets
+    /// simultaneous requests from several logs share one journal group.
+    pub fn enqueue(&self, request: FlushRequest, on_done: OnFlushed) {
         if let Some((on_done, result)) = self.inner.submit(request, on_done) {
             on_done(result);
         }
     }
 
-    /// Has threads begin with all that was gathered, by whomever.
-    pub fn begin(&self) {
+    /// Wakes threads for all queued requests, including those of other callers.
+    pub fn dispatch(&self) {
         self.inner
-            .wake(self.inner.gathered.swap(0, Ordering::Relaxed));
+            .wake(self.inner.pending_wakeups.swap(0, Ordering::Relaxed));
     }
 
-    /// Tells `observer` of every sync from now on, on the thread that did it. Counts once.
-    pub fn observe(&self, observer: impl Fn(Synced) + Send + Sync + 'static) {
-        self.inner.watch.set(Box::new(observer));
+    /// Sets a callback that is called after every sync, on the thread that ran it. Only the first
+    /// observer takes effect.
+    pub fn set_observer(&self, observer: impl Fn(SyncEvent) + Send + Sync + 'static) {
+        self.inner.monitor.set(Box::new(observer));
     }
 
-    /// How many requests wait or are being served.
-    pub fn waiting(&self) -> usize {
-        self.inner.queue.lock().waiting()
+    /// Returns the number of queued and running requests.
+    pub fn pending_requests(&self) -> usize {
+        self.inner.queue.lock().pending_requests()
     }
 
-    /// Does on this thread all that requests wait for and nobody else does.
-    pub fn run_waiting(&self) {
-        self.run(Queue::take_waited_for);
+    /// Runs on this thread all jobs that requests are waiting for and that no other thread is
+    /// running.
+    pub fn run_pending(&self) {
+        self.run(Queue::take_foreground);
     }
 
-    /// Does on this thread one sync that nobody waits for, and tells whether there was one.
-    pub fn run_cleaning(&self) -> bool {
+    /// Runs one background journal reclaim job on this thread, and returns whether there was one.
+    pub fn run_reclaim(&self) -> bool {
         let mut queue = self.inner.queue.lock();
-        let Some(job) = queue.take_cleaning() else {
+        let Some(job) = queue.take_reclaim() else {
             return false;
         };
-        drop(self.inner.carry_out(queue, job));
+        drop(self.inner.run_job(queue, job));
         true
     }
 
     fn run(&self, take: fn(&mut Queue) -> Option<Job>) {
         let mut queue = self.inner.queue.lock();
         while let Some(job) = take(&mut queue) {
-            queue = self.inner.carry_out(queue, job);
+            queue = self.inner.run_job(queue, job);
         }
     }
 }
@@ -172,13 +173,13 @@ impl Drop for Flusher {
         self.inner.queue.lock().stop();
         self.inner.changed.notify_all();
         if self.threads.is_empty() {
-            self.run_waiting();
+            self.run_pending();
         }
-        let this = std::thread::current().id();
+        let current_thread = std::thread::current().id();
         for thread in self
             .threads
             .drain(..)
-            .filter(|thread| thread.thread().id() != this)
+            .filter(|thread| thread.thread().id() != current_thread)
         {
             if thread.join().is_err() {
                 tracing::error!("a flush thread has panicked, please report it");
@@ -190,22 +191,23 @@ impl Drop for Flusher {
 type Outcome = (OnFlushed, Result<(), DirFailed>);
 
 impl Inner {
-    /// Queues a request, or gives it back with its outcome.
+    /// Queues a request, or returns its callback and result if it completes immediately.
     fn submit(&self, request: FlushRequest, on_done: OnFlushed) -> Option<Outcome> {
         let mut queue = self.queue.lock();
-        // Under the lock: a failure empties the queue under it, so nothing is left behind.
+        // Check under the lock, because a failure drains the queue under the same lock. No request
+        // can then be left in the queue.
         if let Err(failed) = self.health.check() {
             return Some((on_done, Err(failed)));
         }
         if let Some(journal) = &request.journal {
-            journal.note_waiting(queue.waiting() + 1);
+            journal.record_queue_depth(queue.pending_requests() + 1);
         }
         let jobs = match queue.submit(targets(request), on_done) {
             Ok(jobs) => jobs,
             Err(on_done) => return Some((on_done, Ok(()))),
         };
-        // Under the lock, so that whoever begins afterwards wakes a thread for it.
-        self.gathered.fetch_add(jobs, Ordering::Relaxed);
+        // Update under the lock, so that any later `dispatch` wakes a thread for this request.
+        self.pending_wakeups.fetch_add(jobs, Ordering::Relaxed);
         None
     }
 
@@ -215,12 +217,12 @@ impl Inner {
         }
     }
 
-    fn work(&self) {
+    fn run_worker(&self) {
         let mut queue = self.queue.lock();
         loop {
             if let Some(job) = queue.take_job(|_| true) {
-                queue = self.carry_out(queue, job);
-            } else if queue.has_ended() {
+                queue = self.run_job(queue, job);
+            } else if queue.is_stopped() {
                 self.changed.notify_all();
                 return;
             } else {
@@ -229,19 +231,19 @@ impl Inner {
         }
     }
 
-    /// Does a job without the lock, tells those who waited for it, and takes the lock again.
-    fn carry_out<'a>(&'a self, queue: MutexGuard<'a, Queue>, job: Job) -> MutexGuard<'a, Queue> {
+    /// Releases the lock, runs a job, calls the callbacks of completed requests, and locks again.
+    fn run_job<'a>(&'a self, queue: MutexGuard<'a, Queue>, job: Job) -> MutexGuard<'a, Queue> {
         drop(queue);
         let (key, requests) = (job.key, job.requests);
-        let began = Began::now(&job.target, requests.len());
+        let timer = SyncTimer::start(&job.target, requests.len());
         let result = self.sync(job.target);
-        self.watch.ended(&began);
+        self.monitor.record(&timer);
         let mut queue = self.queue.lock();
-        let (outcomes, woken) = queue.finish(&key, requests, result);
+        let (outcomes, wakeups) = queue.finish(&key, requests, result);
         drop(queue);
-        self.wake(woken);
+        self.wake(wakeups);
         for (on_done, result) in outcomes {
-            // A callback that panics must not take the thread with it.
+            // A panicking callback must not kill the flusher thread.
             if catch_unwind(AssertUnwindSafe(|| on_done(result))).is_err() {
                 tracing::error!("a task that waited for a flush has panicked, please report it");
             }
@@ -249,63 +251,63 @@ impl Inner {
         self.queue.lock()
     }
 
-    fn sync(&self, target: Target) -> Result<Done, DirFailed> {
+    fn sync(&self, target: SyncTarget) -> Result<JobOutput, DirFailed> {
         self.health.check()?;
         match target {
-            Target::File {
+            SyncTarget::File {
                 file,
                 log_dir,
                 journal,
             } => {
-                let noted = journal.as_ref().map(|journal| journal.noted());
+                let write_seq = journal.as_ref().map(|journal| journal.write_seq());
                 let synced = file.sync_data();
                 synced.map_err(|error| self.health.fail("sync a file in", &log_dir, &error))?;
-                if let (Some(journal), Some(noted)) = (journal, noted) {
-                    journal.synced(address(&file), noted);
+                if let (Some(journal), Some(write_seq)) = (journal, write_seq) {
+                    journal.record_sync(file_id(&file), write_seq);
                 }
-                Ok(Done::default())
+                Ok(JobOutput::default())
             }
-            Target::Names(names, dir) => {
-                let synced = names.sync();
+            SyncTarget::Directory(dir_handle, dir) => {
+                let synced = dir_handle.sync();
                 synced.map_err(|error| self.health.fail("sync", &dir, &error))?;
-                Ok(Done::default())
+                Ok(JobOutput::default())
             }
-            Target::Journal(journal, entries) => {
-                let refused = journal.write(entries)?;
-                Ok(Done {
+            SyncTarget::Journal(journal, entries) => {
+                let rejected = journal.write(entries)?;
+                Ok(JobOutput {
                     journal: Some(journal),
-                    refused,
+                    rejected,
                 })
             }
-            Target::Cleaning(journal) => {
-                journal.clean_next()?;
-                Ok(Done {
+            SyncTarget::JournalReclaim(journal) => {
+                journal.reclaim_next()?;
+                Ok(JobOutput {
                     journal: Some(journal),
-                    refused: Vec::new(),
+                    rejected: Vec::new(),
                 })
             }
         }
     }
 }
 
-/// What has to be done for a request: a note in the journal, or all the syncs.
-fn targets(request: FlushRequest) -> Vec<Target> {
+/// Returns the jobs for a request: one journal write, or a sync of each file and the directory.
+fn targets(request: FlushRequest) -> Vec<SyncTarget> {
     let FlushRequest {
         files,
-        names,
+        dir_handle,
         log_dir,
         entry,
         journal,
         ..
     } = request;
     if let (Some(entry), Some(journal)) = (entry, &journal) {
-        return vec![Target::Journal(Arc::clone(journal), vec![entry])];
+        return vec![SyncTarget::Journal(Arc::clone(journal), vec![entry])];
     }
-    let files = files.into_iter().map(|file| Target::File {
+    let files = files.into_iter().map(|file| SyncTarget::File {
         file,
         log_dir: log_dir.clone(),
         journal: journal.clone(),
     });
-    let names = names.map(|names| Target::Names(names, log_dir.clone()));
-    files.chain(names).collect()
+    let dir_handle = dir_handle.map(|dir_handle| SyncTarget::Directory(dir_handle, log_dir.clone()));
+    files.chain(dir_handle).collect()
 }

@@ -1,174 +1,175 @@
-//! [`Queue`]: what waits to be synced, for whom, and in which order. Pure.
+//! [`Queue`] orders the pending sync jobs and tracks which requests wait for them. It performs no
+//! I/O.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::{OnFlushed, Outcome, Target};
-use crate::dir::journal::{Entry, Journal};
+use super::{OnFlushed, Outcome, SyncTarget};
+use crate::dir::journal::{PendingEntry, Journal};
 use crate::disk::DirFailed;
 
-/// What a job syncs; one job at a time for each.
+/// Identifies what a job syncs. At most one job per key runs at a time.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) enum Key {
-    /// The address of an open file, which stays while anyone holds it.
+pub(super) enum JobKey {
+    /// The address of an open file, which is stable while any reference to it exists.
     File(usize),
-    /// The names in a directory.
-    Names(PathBuf),
+    /// The path of a directory.
+    Directory(PathBuf),
     /// The address of a journal.
     Journal(usize),
-    /// A file that nobody waits for, so that the journal at this address may be written over.
-    Cleaning(usize),
+    /// A background sync that lets the journal at this address reuse its inactive half.
+    JournalReclaim(usize),
 }
 
-/// What came of a job.
+/// The output of a successful job.
 #[derive(Default)]
-pub(super) struct Done {
+pub(super) struct JobOutput {
     /// The journal that was written, or that a file was synced for.
     pub(super) journal: Option<Arc<Journal>>,
-    /// Entries that it has not taken.
-    pub(super) refused: Vec<Entry>,
+    /// The entries that the journal did not write.
+    pub(super) rejected: Vec<PendingEntry>,
 }
 
-/// A job that was taken.
+/// A job that has been taken from the queue to run.
 pub(super) struct Job {
-    pub(super) key: Key,
-    pub(super) target: Target,
+    pub(super) key: JobKey,
+    pub(super) target: SyncTarget,
     pub(super) requests: Vec<u64>,
 }
 
-struct Gathering {
-    target: Target,
+struct QueuedJob {
+    target: SyncTarget,
     requests: Vec<u64>,
 }
 
-/// Where a request found its place.
+/// How a request was added to the queue.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Gathered {
-    /// In a job that no thread was woken for.
+enum EnqueueResult {
+    /// It created a job that needs a thread to be woken.
     New,
-    /// In a job that a thread is coming for, or in the next one of a target that is being synced: the
-    /// thread that ends the one before looks for another job.
+    /// It needs no wakeup: it joined a queued job, or its target is being synced and that thread
+    /// picks up the next job.
     Joined,
-    /// It was there already.
-    Twice,
+    /// The request is already part of this job.
+    Duplicate,
 }
 
-struct Waiting {
+struct PendingRequest {
     jobs_left: usize,
     on_done: OnFlushed,
 }
 
-fn is_cleaning(key: &Key) -> bool {
-    matches!(key, Key::Cleaning(_))
+fn is_reclaim(key: &JobKey) -> bool {
+    matches!(key, JobKey::JournalReclaim(_))
 }
 
-/// What waits.
+/// The pending jobs and requests.
 #[derive(Default)]
 pub(super) struct Queue {
-    order: VecDeque<Key>,
-    jobs: HashMap<Key, Gathering>,
-    running: HashSet<Key>,
-    requests: HashMap<u64, Waiting>,
+    order: VecDeque<JobKey>,
+    jobs: HashMap<JobKey, QueuedJob>,
+    running: HashSet<JobKey>,
+    requests: HashMap<u64, PendingRequest>,
     last_request: u64,
     stopping: bool,
 }
 
 impl Queue {
-    pub(super) fn waiting(&self) -> usize {
+    pub(super) fn pending_requests(&self) -> usize {
         self.requests.len()
     }
 
-    /// Nothing more is done than what somebody waits for.
+    /// Starts shutdown. Background jobs are dropped; jobs with waiting requests still run.
     pub(super) fn stop(&mut self) {
         self.stopping = true;
-        self.order.retain(|key| !is_cleaning(key));
-        self.jobs.retain(|key, _| !is_cleaning(key));
+        self.order.retain(|key| !is_reclaim(key));
+        self.jobs.retain(|key, _| !is_reclaim(key));
     }
 
-    pub(super) fn has_ended(&self) -> bool {
+    pub(super) fn is_stopped(&self) -> bool {
         self.stopping && self.jobs.is_empty()
     }
 
-    /// Queues a request and tells how many jobs there are more for threads; gives it back if there is
-    /// nothing to do.
+    /// Queues a request and returns the number of threads to wake. Returns the callback as an error
+    /// if there is nothing to sync.
     pub(super) fn submit(
         &mut self,
-        targets: Vec<Target>,
+        targets: Vec<SyncTarget>,
         on_done: OnFlushed,
     ) -> Result<usize, OnFlushed> {
         self.last_request += 1;
         let id = self.last_request;
-        let (mut jobs_left, mut woken) = (0, 0);
+        let (mut jobs_left, mut wakeups) = (0, 0);
         for target in targets {
-            let gathered = self.gather(target, id);
-            jobs_left += usize::from(gathered != Gathered::Twice);
-            woken += usize::from(gathered == Gathered::New);
+            let enqueued = self.enqueue(target, id);
+            jobs_left += usize::from(enqueued != EnqueueResult::Duplicate);
+            wakeups += usize::from(enqueued == EnqueueResult::New);
         }
         if jobs_left == 0 {
             return Err(on_done);
         }
-        self.requests.insert(id, Waiting { jobs_left, on_done });
-        Ok(woken)
+        self.requests.insert(id, PendingRequest { jobs_left, on_done });
+        Ok(wakeups)
     }
 
-    /// Adds a request to the job of a target that has not begun.
-    fn gather(&mut self, target: Target, id: u64) -> Gathered {
+    /// Adds a request to the target's queued job, creating the job if necessary.
+    fn enqueue(&mut self, target: SyncTarget, id: u64) -> EnqueueResult {
         let target = match target {
-            Target::Journal(journal, mut entries) => {
+            SyncTarget::Journal(journal, mut entries) => {
                 for entry in &mut entries {
-                    entry.ticket = id;
+                    entry.request_id = id;
                 }
-                Target::Journal(journal, entries)
+                SyncTarget::Journal(journal, entries)
             }
             other => other,
         };
         let key = target.key();
         match self.jobs.get_mut(&key) {
-            Some(job) if job.requests.last() == Some(&id) => Gathered::Twice,
+            Some(job) if job.requests.last() == Some(&id) => EnqueueResult::Duplicate,
             Some(job) => {
                 job.requests.push(id);
-                if let (Target::Journal(_, gathered), Target::Journal(_, entries)) =
+                if let (SyncTarget::Journal(_, queued_entries), SyncTarget::Journal(_, entries)) =
                     (&mut job.target, target)
                 {
-                    gathered.extend(entries);
+                    queued_entries.extend(entries);
                 }
-                Gathered::Joined
+                EnqueueResult::Joined
             }
             None => {
-                let gathered = if self.running.contains(&key) {
-                    Gathered::Joined
+                let enqueued = if self.running.contains(&key) {
+                    EnqueueResult::Joined
                 } else {
-                    Gathered::New
+                    EnqueueResult::New
                 };
                 self.order.push_back(key.clone());
                 let requests = vec![id];
-                self.jobs.insert(key, Gathering { target, requests });
-                gathered
+                self.jobs.insert(key, QueuedJob { target, requests });
+                enqueued
             }
         }
     }
 
-    /// Has one more file of a journal synced, unless that waits or runs already. Tells whether there is a job
-    /// more for threads.
-    fn clean(&mut self, journal: Arc<Journal>) -> usize {
-        let target = Target::Cleaning(journal);
+    /// Queues a reclaim job for a journal, unless one is already queued or running. Returns the
+    /// number of threads to wake.
+    fn enqueue_reclaim(&mut self, journal: Arc<Journal>) -> usize {
+        let target = SyncTarget::JournalReclaim(journal);
         let key = target.key();
         if self.stopping || self.jobs.contains_key(&key) || self.running.contains(&key) {
             return 0;
         }
         self.order.push_back(key.clone());
         let requests = Vec::new();
-        self.jobs.insert(key, Gathering { target, requests });
+        self.jobs.insert(key, QueuedJob { target, requests });
         1
     }
 
-    /// The oldest job whose target nobody is syncing, of those that are `wanted`.
-    pub(super) fn take_job(&mut self, wanted: fn(&Key) -> bool) -> Option<Job> {
-        let is_free = |key: &Key| wanted(key) && !self.running.contains(key);
+    /// Takes the oldest job that matches `filter` and whose target is not being synced.
+    pub(super) fn take_job(&mut self, filter: fn(&JobKey) -> bool) -> Option<Job> {
+        let is_free = |key: &JobKey| filter(key) && !self.running.contains(key);
         let at = self.order.iter().position(is_free)?;
         let key = self.order.remove(at)?;
-        let Gathering { target, requests } = self.jobs.remove(&key)?;
+        let QueuedJob { target, requests } = self.jobs.remove(&key)?;
         self.running.insert(key.clone());
         Some(Job {
             key,
@@ -177,46 +178,46 @@ impl Queue {
         })
     }
 
-    /// The oldest job that somebody waits for.
-    pub(super) fn take_waited_for(&mut self) -> Option<Job> {
-        self.take_job(|key| !is_cleaning(key))
+    /// Takes the oldest job that a request is waiting for.
+    pub(super) fn take_foreground(&mut self) -> Option<Job> {
+        self.take_job(|key| !is_reclaim(key))
     }
 
-    /// The oldest sync that nobody waits for.
-    pub(super) fn take_cleaning(&mut self) -> Option<Job> {
-        self.take_job(is_cleaning)
+    /// Takes the oldest background reclaim job.
+    pub(super) fn take_reclaim(&mut self) -> Option<Job> {
+        self.take_job(is_reclaim)
     }
 
-    /// Takes note of a job that has ended: tells who need not wait any more, and how many jobs more
-    /// there are for threads. One that failed ends every request.
+    /// Finishes a job, and returns the completed requests and the number of threads to wake. A
+    /// failed job fails all requests.
     pub(super) fn finish(
         &mut self,
-        key: &Key,
+        key: &JobKey,
         mut ids: Vec<u64>,
-        result: Result<Done, DirFailed>,
+        result: Result<JobOutput, DirFailed>,
     ) -> (Vec<Outcome>, usize) {
         self.running.remove(key);
-        let done = match result {
-            Ok(done) => done,
+        let output = match result {
+            Ok(output) => output,
             Err(failed) => return (self.fail_all(&failed), 0),
         };
-        // The thread that asks takes one job itself, such as what has gathered for the same target.
-        let mut woken = 0;
-        let refused: HashSet<u64> = done.refused.iter().map(|it| it.ticket).collect();
-        ids.retain(|id| !refused.contains(id));
-        for entry in done.refused {
-            // Its file is synced instead; the request waits on.
-            let target = Target::File {
+        // The calling thread takes one job itself, such as the next job for the same target.
+        let mut wakeups = 0;
+        let rejected: HashSet<u64> = output.rejected.iter().map(|it| it.request_id).collect();
+        ids.retain(|id| !rejected.contains(id));
+        for entry in output.rejected {
+            // Sync the entry's file instead; the request stays pending.
+            let target = SyncTarget::File {
                 file: entry.file,
                 log_dir: entry.log_dir,
-                journal: done.journal.clone(),
+                journal: output.journal.clone(),
             };
-            woken += usize::from(self.gather(target, entry.ticket) == Gathered::New);
+            wakeups += usize::from(self.enqueue(target, entry.request_id) == EnqueueResult::New);
         }
-        if let Some(journal) = done.journal.filter(|journal| journal.is_to_clean()) {
-            woken += self.clean(journal);
+        if let Some(journal) = output.journal.filter(|journal| journal.needs_reclaim()) {
+            wakeups += self.enqueue_reclaim(journal);
         }
-        (self.done(&ids), woken)
+        (self.complete_requests(&ids), wakeups)
     }
 
     fn fail_all(&mut self, failed: &DirFailed) -> Vec<Outcome> {
@@ -224,23 +225,23 @@ impl Queue {
         self.jobs.clear();
         let all = std::mem::take(&mut self.requests);
         all.into_values()
-            .map(|waiting| (waiting.on_done, Err(failed.clone())))
+            .map(|request| (request.on_done, Err(failed.clone())))
             .collect()
     }
 
-    fn done(&mut self, ids: &[u64]) -> Vec<Outcome> {
-        let mut done = Vec::new();
+    fn complete_requests(&mut self, ids: &[u64]) -> Vec<Outcome> {
+        let mut outcomes = Vec::new();
         for id in ids {
-            let Some(waiting) = self.requests.get_mut(id) else {
+            let Some(request) = self.requests.get_mut(id) else {
                 continue;
             };
-            waiting.jobs_left -= 1;
-            if waiting.jobs_left == 0
-                && let Some(waiting) = self.requests.remove(id)
+            request.jobs_left -= 1;
+            if request.jobs_left == 0
+                && let Some(request) = self.requests.remove(id)
             {
-                done.push((waiting.on_done, Ok(())));
+                outcomes.push((request.on_done, Ok(())));
             }
         }
-        done
+        outcomes
     }
 }

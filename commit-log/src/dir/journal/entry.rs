@@ -1,4 +1,4 @@
-//! [`Entry`]: the bytes that a log has been appended since it was last durable, for the journal.
+//! [`PendingEntry`]: the bytes appended to a log since it was last durable, waiting to be written to the journal.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
@@ -9,34 +9,34 @@ use trimaran_types::Offset;
 use super::format::ENTRY_OVERHEAD_BYTES;
 use crate::disk::DiskFile;
 
-/// Bytes of one segment, from the place up to which it is durable to its end.
+/// The bytes of one segment from its durable position to its end.
 #[derive(Debug)]
-pub(crate) struct Entry {
-    /// The name of the log's folder.
+pub(crate) struct PendingEntry {
+    /// The name of the log's directory.
     pub(crate) name: Arc<str>,
-    /// Gone when the log has taken the entry back, or is gone itself.
-    pub(crate) pass: Weak<()>,
-    /// The segment.
+    /// Expires when the log cancels the entry or is dropped.
+    pub(crate) validity_token: Weak<()>,
+    /// The segment's base offset.
     pub(crate) base: Offset,
-    /// Where in its file the bytes stand.
+    /// The position of the bytes in the segment file.
     pub(crate) position: u64,
-    pub(crate) pieces: Vec<Bytes>,
-    /// The open file that they were written through.
+    pub(crate) chunks: Vec<Bytes>,
+    /// The open segment file that the bytes were written to.
     pub(crate) file: Arc<dyn DiskFile>,
     /// The log's directory, for messages.
     pub(crate) log_dir: PathBuf,
-    /// Whose flush it is; the flusher's number.
-    pub(crate) ticket: u64,
+    /// The flusher's id for the request that this entry belongs to.
+    pub(crate) request_id: u64,
 }
 
-impl Entry {
-    /// Whether the log's files are still what they were.
+impl PendingEntry {
+    /// Returns whether the log's files have changed only by appends since the entry was created.
     pub(super) fn is_valid(&self) -> bool {
-        self.pass.strong_count() > 0
+        self.validity_token.strong_count() > 0
     }
 
-    /// What it takes in a group, at most.
+    /// Returns the maximum encoded size of the entry.
     pub(super) fn bytes_max(&self) -> usize {
-        self.pieces.iter().map(Bytes::len).sum::<usize>() + ENTRY_OVERHEAD_BYTES
+        self.chunks.iter().map(Bytes::len).sum::<usize>() + ENTRY_OVERHEAD_BYTES
     }
 }

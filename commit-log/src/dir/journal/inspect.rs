@@ -1,4 +1,4 @@
-//! [`inspect_journal`]: the groups of a journal, for the command line. Changes nothing.
+//! [`inspect_journal`] lists the groups of a journal for the CLI, without modifying anything.
 
 use std::io;
 use std::ops::ControlFlow;
@@ -6,50 +6,50 @@ use std::path::{Path, PathBuf};
 
 use trimaran_types::Offset;
 
-use super::format::{BLOCK, Group, Noted};
-use super::scan::{HALVES, Place, Scanned};
+use super::format::{BLOCK, Group, DecodedEntry};
+use super::scan::{HALVES, GroupLocation, JournalScan};
 use crate::dir::is_marked_clean;
 use crate::disk::Disk;
 
-/// Ends the names of a journal that was damaged and set aside.
+/// The file suffix of a corrupt journal that was renamed out of use.
 const DAMAGED_SUFFIX: &str = ".damaged";
 
-/// Which journal, and which of its two files.
+/// Selects a journal, and optionally one of its two files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JournalFiles {
     logs_dir: PathBuf,
-    is_set_aside: bool,
+    is_retired: bool,
     half: Option<usize>,
 }
 
 impl JournalFiles {
-    /// Both files of the journal in use in `logs_dir`.
+    /// Selects both files of the active journal in `logs_dir`.
     pub fn in_dir(logs_dir: &Path) -> Self {
         Self {
             logs_dir: logs_dir.to_owned(),
-            is_set_aside: false,
+            is_retired: false,
             half: None,
         }
     }
 
-    /// One file, which may be of a journal that was damaged and set aside; `None` when it is not named
-    /// like one.
-    pub fn of_file(path: &Path) -> Option<Self> {
+    /// Selects one file, of either the active or a retired journal. Returns `None` if `path` is not
+    /// named like a journal file.
+    pub fn from_file(path: &Path) -> Option<Self> {
         let name = path.file_name()?.to_str()?;
-        let (name, is_set_aside) = match name.strip_suffix(DAMAGED_SUFFIX) {
+        let (name, is_retired) = match name.strip_suffix(DAMAGED_SUFFIX) {
             Some(name) => (name, true),
             None => (name, false),
         };
         let half = HALVES.iter().position(|half| *half == name)?;
         Some(Self {
             logs_dir: path.parent()?.to_owned(),
-            is_set_aside,
+            is_retired,
             half: Some(half),
         })
     }
 
     fn paths(&self) -> [PathBuf; 2] {
-        let suffix = if self.is_set_aside {
+        let suffix = if self.is_retired {
             DAMAGED_SUFFIX
         } else {
             ""
@@ -58,152 +58,153 @@ impl JournalFiles {
     }
 }
 
-/// One thing that a group notes of a log.
+/// One entry of a journal group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum JournalEntry {
     /// Bytes of a segment.
     Bytes {
-        /// The log's folder.
+        /// The log's directory name.
         log: String,
         /// The segment's base offset.
         base: Offset,
-        /// Where in the segment's file they stand.
+        /// The position of the bytes in the segment file.
         position: u64,
-        /// How many there are.
+        /// The number of bytes.
         bytes: usize,
-        /// A later entry has the log forgotten.
-        is_void: bool,
+        /// Whether a later forget entry invalidates this entry.
+        is_invalidated: bool,
     },
-    /// What was noted of the log before is void.
+    /// Invalidates all earlier entries of the log.
     Forget {
-        /// The log's folder.
+        /// The log's directory name.
         log: String,
     },
 }
 
-/// One good group.
+/// A valid journal group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JournalGroup {
-    /// Its file.
+    /// The journal file that contains the group.
     pub file: PathBuf,
-    /// Where it starts there.
+    /// The group's position in that file.
     pub position: u64,
-    /// How long it is.
+    /// The group's size in bytes.
     pub bytes: u64,
-    /// Its number, which grows by one over both files.
+    /// The group's sequence number, which is consecutive across both files.
     pub number: u64,
-    /// Groups below this number did not count when an earlier release wrote it; 0 since then.
+    /// In journals of earlier releases, groups below this number were obsolete. The current release
+    /// writes 0.
     pub low_water: u64,
-    /// The next start puts in place what it has, unless it is void.
-    pub counts: bool,
-    /// What it notes, in order.
+    /// Whether the next start replays the group's entries, except invalidated ones.
+    pub is_live: bool,
+    /// The entries, in order.
     pub entries: Vec<JournalEntry>,
 }
 
-/// What a journal holds.
+/// A summary of a journal's content.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JournalSummary {
-    /// The files that are there.
+    /// The journal files that exist.
     pub files: Vec<PathBuf>,
-    /// Good groups, those that do not count any more included.
+    /// The number of valid groups, including obsolete ones.
     pub groups: usize,
-    /// Groups that count.
-    pub groups_counting: usize,
+    /// The number of groups that the next start replays.
+    pub live_groups: usize,
     /// The number of the newest group.
     pub newest: Option<u64>,
-    /// Where groups begin that are not whole, a hundred at most: the newest was torn, or they are damaged.
+    /// The locations of up to 100 incomplete groups, which are either a torn last write or corrupt.
     pub torn: Vec<(PathBuf, u64)>,
-    /// What is missing from the journal of an earlier release, if anything is.
-    pub unsound: Option<String>,
-    /// The last stop was clean: nothing in it counts.
+    /// A description of a missing group in an earlier release's journal, if there is one.
+    pub gap: Option<String>,
+    /// Whether the last shutdown was clean, in which case nothing is replayed.
     pub was_clean: bool,
 }
 
-/// Shows the groups in the order of their numbers, and tells what the journal amounts to; `None` where
-/// there is none. Reads one group at a time.
+/// Calls `on_group` for each group in sequence order, reading one at a time. Returns a summary, or
+/// `None` if there is no journal.
 pub fn inspect_journal(
     disk: &dyn Disk,
     files: &JournalFiles,
     on_group: &mut dyn FnMut(&JournalGroup) -> ControlFlow<()>,
 ) -> io::Result<Option<JournalSummary>> {
     let paths = files.paths();
-    let scanned = Scanned::read_files(disk, &paths)?;
-    if !(0..paths.len()).any(|half| scanned.is_there(half)) {
+    let scanned = JournalScan::read_files(disk, &paths)?;
+    if !(0..paths.len()).any(|half| scanned.half_exists(half)) {
         return Ok(None);
     }
-    let was_clean = !files.is_set_aside && is_marked_clean(disk, &files.logs_dir)?;
-    let counts = !files.is_set_aside && !was_clean;
-    let looked = Looked {
+    let was_clean = !files.is_retired && is_marked_clean(disk, &files.logs_dir)?;
+    let is_live = !files.is_retired && !was_clean;
+    let converter = GroupConverter {
         scanned: &scanned,
-        counts,
+        is_live,
         paths: &paths,
     };
-    for (number, place) in scanned.places() {
-        if files.half.is_some_and(|half| half != place.half) {
+    for (number, location) in scanned.locations() {
+        if files.half.is_some_and(|half| half != location.half) {
             continue;
         }
-        // Or written over by the broker that runs.
-        if let Some(group) = scanned.group(number, place)?
-            && on_group(&looked.group(place, &group)).is_break()
+        // A running broker may have overwritten the group since the scan.
+        if let Some(group) = scanned.group(number, location)?
+            && on_group(&converter.group(location, &group)).is_break()
         {
             break;
         }
     }
     let torn = scanned.torn().iter();
     Ok(Some(JournalSummary {
-        groups: scanned.places().count(),
-        groups_counting: scanned
-            .places()
-            .filter(|(number, _)| counts && scanned.is_counting(*number))
+        groups: scanned.locations().count(),
+        live_groups: scanned
+            .locations()
+            .filter(|(number, _)| is_live && scanned.is_group_live(*number))
             .count(),
         newest: scanned.newest().map(|(number, _)| number),
         torn: torn
             .map(|(half, position)| (paths[*half].clone(), *position))
             .collect(),
-        unsound: scanned
-            .missing()
+        gap: scanned
+            .missing_group()
             .map(|group| format!("group {group} is damaged or gone, and nothing before it counts")),
         was_clean,
         files: (0..paths.len())
-            .filter(|half| scanned.is_there(*half))
+            .filter(|half| scanned.half_exists(*half))
             .map(|half| paths[half].clone())
             .collect(),
     }))
 }
 
-struct Looked<'a> {
-    scanned: &'a Scanned,
-    /// A start will put something in place.
-    counts: bool,
+struct GroupConverter<'a> {
+    scanned: &'a JournalScan,
+    /// Whether the next start replays this journal.
+    is_live: bool,
     paths: &'a [PathBuf; 2],
 }
 
-impl Looked<'_> {
-    fn group(&self, place: Place, group: &Group) -> JournalGroup {
-        let counts = self.counts && self.scanned.is_counting(group.sequence);
-        let entry = |(number, (log, noted)): (usize, (&str, Noted<'_>))| match noted {
-            Noted::Bytes {
+impl GroupConverter<'_> {
+    fn group(&self, location: GroupLocation, group: &Group) -> JournalGroup {
+        let is_live = self.is_live && self.scanned.is_group_live(group.sequence);
+        let entry = |(number, (log, decoded)): (usize, (&str, DecodedEntry<'_>))| match decoded {
+            DecodedEntry::Bytes {
                 base,
                 position,
                 bytes,
             } => JournalEntry::Bytes {
-                is_void: counts && !self.scanned.counts(log, (group.sequence, number)),
+                is_invalidated: is_live && !self.scanned.is_entry_live(log, (group.sequence, number)),
                 log: log.to_owned(),
                 base,
                 position,
                 bytes: bytes.len(),
             },
-            Noted::Forget => JournalEntry::Forget {
+            DecodedEntry::Forget => JournalEntry::Forget {
                 log: log.to_owned(),
             },
         };
         JournalGroup {
-            file: self.paths[place.half].clone(),
-            position: place.position,
-            bytes: place.blocks as u64 * BLOCK,
+            file: self.paths[location.half].clone(),
+            position: location.position,
+            bytes: location.blocks as u64 * BLOCK,
             number: group.sequence,
             low_water: group.low_water,
-            counts,
+            is_live,
             entries: group.entries().enumerate().map(entry).collect(),
         }
     }

@@ -1,29 +1,31 @@
-//! [`Journal`]: two files in front of the segments of a directory, so that one sync makes the small
-//! appends of many logs durable. All of it on one page:
+//! [`Journal`]: the flush journal of a log directory. It lets one sync make the small appends of many logs durable.
 //!
-//! **Whatever stands in the journal is a true copy** of what its log has at that place of its segment. So a
-//! start may put all of it in place, in any order and as often as it likes ([`Replayed`]).
+//! **Every entry is an exact copy** of a byte range in a segment. Recovery can therefore replay all
+//! entries in any order and any number of times ([`ReplayedJournal`]).
 //!
-//! **A group** (`format`) is what several logs were appended since each was last durable: one write, one
-//! sync. The segments have the same bytes, written and not synced.
+//! **A group** (`format`) holds the bytes appended to several logs since each was last durable, and
+//! takes one write and one sync. The same bytes are also written to the segments, but not synced.
 //!
-//! **Who comes here** (`limits`): a small flush of nothing but bytes, while many logs wait at once. All else
-//! goes to the files, and so does what finds no place: nobody ever waits for the journal to have space.
+//! **Eligible flushes** (`limits`) are small, consist only of appended bytes, and happen while many
+//! logs are waiting. All other flushes sync the segment files, as do entries that do not fit. No
+//! flush ever waits for journal space.
 //!
-//! **Two halves** (`writer`). When one is full the other is written over, from its beginning. Before that, the
-//! files that it has bytes of are synced, one after the other (`unsynced_files`).
+//! **The journal has two halves** (`writer`), one file each. When one is full, the other is
+//! overwritten from its start. Before that, all segment files with entries in it are synced one by
+//! one (`unsynced_files`).
 //!
-//! **An entry** (`entry`) has all bytes of its log from the place up to which the log is durable. So whoever
-//! acknowledges it acknowledges nothing that only another request in flight covers.
+//! **An entry** (`entry`) holds all bytes of its log from the durable position onwards.
+//! Acknowledging it therefore never depends on another request that is still in flight.
 //!
-//! **Before a log's files change** in any way but by appends, the log takes back its entries that still wait,
-//! and [`Journal::forget`] empties the halves that have bytes of it. An entry that is not written has its file
-//! synced instead: that costs time, never safety.
+//! **Before a log's files change** other than by an append, the log cancels its pending entries,
+//! and [`Journal::purge`] empties the halves that contain its data. An entry that is not written
+//! has its file synced instead, which is slower but equally safe.
 //!
-//! **A damaged group** is not put in place. Later entries of its logs begin where those were durable, so a log
-//! that lacks bytes is found out when it is opened. A failed write or sync ends the directory.
+//! **A corrupt group** is not replayed. Later entries of the same logs start at their durable
+//! positions, so the missing bytes are detected when a log is opened. A failed write or sync fails
+//! the directory.
 //!
-//! The rules behind this are in `docs/invariants.md`.
+//! `docs/invariants.md` states the underlying rules.
 
 mod distrust;
 mod entry;
@@ -43,232 +45,236 @@ use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 
-pub(super) use distrust::leave_distrusted;
-pub(crate) use entry::Entry;
+pub(super) use distrust::retire_distrusted_logs;
+pub(crate) use entry::PendingEntry;
 pub use inspect::{JournalEntry, JournalFiles, JournalGroup, JournalSummary, inspect_journal};
 pub use limits::{JOURNAL_BYTES_DEFAULT, JOURNAL_BYTES_MAX, JOURNAL_BYTES_MIN, JournalLimits};
 pub use overlay::ReadThroughJournal;
-pub(crate) use replay::Replayed;
+pub(crate) use replay::ReplayedJournal;
 use unsynced_files::DirtyFile;
-pub(crate) use unsynced_files::address;
+pub(crate) use unsynced_files::file_id;
 
-use crate::disk::change_error::{ChangeError, sync_names};
-use crate::disk::{DirFailed, DirHealth, Disk, OpenHow};
+use crate::disk::change_error::{ChangeError, sync_entries};
+use crate::disk::{DirFailed, DirHealth, Disk, OpenMode};
 use format::BLOCK_BYTES;
 use scan::HALVES;
 use unsynced_files::UnsyncedFiles;
 use writer::Writer;
 
-/// Bytes of entries in one group, about; more go into another one.
+/// The approximate maximum size of a group's entries. Further entries go into another group.
 const GROUP_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// Flushes that may go through the journal after enough logs have waited at once: the few that wait now
-/// may be few because it serves them well.
-const CROWDED_FLUSHES: u32 = 1_024;
+/// The number of flushes that may still use the journal after enough logs were last waiting at
+/// once. This hysteresis is needed because the journal itself keeps the queue short.
+const CONTENDED_FLUSHES: u32 = 1_024;
 
-/// The journal of one directory of logs.
+/// The flush journal of one log directory.
 #[derive(Debug)]
 pub struct Journal {
     logs_dir: PathBuf,
     health: Arc<DirHealth>,
     limits: JournalLimits,
-    /// Locked before `unsynced_files`, and while a group is written.
+    /// This lock is taken before `unsynced_files`, and is held while a group is written.
     writer: Mutex<Writer>,
     unsynced_files: Mutex<UnsyncedFiles>,
-    kept_bytes: AtomicUsize,
-    /// How many flushes more count as crowded.
-    crowded: AtomicU32,
+    buffered_bytes: AtomicUsize,
+    /// The number of further flushes that count as contended.
+    contended_flushes: AtomicU32,
 }
 
 impl Journal {
-    /// Opens the journal in `logs_dir`, which a start has emptied.
+    /// Opens the journal in `logs_dir`. Recovery must already have emptied it.
     ///
     /// # Errors
-    /// Those of the system; it may be tried again unless a sync failed.
+    /// Returns the I/O error. The call may be retried unless a sync failed.
     pub(crate) fn open(
         disk: &dyn Disk,
         health: Arc<DirHealth>,
         logs_dir: &Path,
         limits: JournalLimits,
     ) -> Result<Arc<Self>, ChangeError> {
-        let names = disk.open_dir(logs_dir)?;
-        let open = |name: &str| disk.open(&logs_dir.join(name), OpenHow::OrCreate);
+        let dir_handle = disk.open_dir(logs_dir)?;
+        let open = |name: &str| disk.open(&logs_dir.join(name), OpenMode::OrCreate);
         let files = [open(HALVES[0])?, open(HALVES[1])?];
-        sync_names(names.as_ref())?;
+        sync_entries(dir_handle.as_ref())?;
         Ok(Arc::new(Self {
             logs_dir: logs_dir.to_owned(),
             health,
             limits,
             writer: Mutex::new(Writer::new(files, limits)),
             unsynced_files: Mutex::default(),
-            kept_bytes: AtomicUsize::new(0),
-            crowded: AtomicU32::new(u32::from(limits.logs_min <= 1)),
+            buffered_bytes: AtomicUsize::new(0),
+            contended_flushes: AtomicU32::new(u32::from(limits.logs_min <= 1)),
         }))
     }
 
-    /// A flush of so many bytes, or more, does not go through the journal.
-    pub(crate) const fn flush_bytes_end(&self) -> usize {
-        self.limits.flush_bytes_end
+    /// Returns the size at and above which a flush bypasses the journal.
+    pub(crate) const fn flush_bytes_limit(&self) -> usize {
+        self.limits.flush_bytes_limit
     }
 
-    /// Whether the journal is that of the directory of the log in `dir`.
-    pub(crate) fn is_of(&self, dir: &Path) -> bool {
+    /// Returns whether the log in `dir` is in this journal's log directory.
+    pub(crate) fn covers(&self, dir: &Path) -> bool {
         dir.parent() == Some(&self.logs_dir)
     }
 
-    /// Leaves nothing in the journal, durably, of these logs. Entries that still wait must have been taken
-    /// back.
+    /// Durably removes all data of these logs from the journal. Their pending entries must already
+    /// be cancelled.
     ///
-    /// Comes before any change of a log's files but an append. The other half is written meanwhile, so that
-    /// small flushes of other logs go on while files are synced.
-    pub(crate) fn forget(&self, names: &[Arc<str>]) -> Result<(), DirFailed> {
+    /// Call this before any change to a log's files other than an append. The other half stays
+    /// writable, so small flushes of other logs continue while files are synced.
+    pub(crate) fn purge(&self, names: &[Arc<str>]) -> Result<(), DirFailed> {
         self.health.check()?;
         while let Some(half) = self.half_to_empty(names) {
             self.sync_files_of(half)?;
             let mut writer = self.writer.lock();
-            // It may have been begun anew meanwhile.
-            let may_go = {
+            // The writer may have switched back to this half in the meantime.
+            let can_empty = {
                 let unsynced_files = self.unsynced_files.lock();
-                unsynced_files.has(half, names) && unsynced_files.is_clean(half)
+                unsynced_files.contains_any(half, names) && unsynced_files.is_clean(half)
             };
-            if writer.other() == half && may_go {
-                self.empty(&mut writer, half)?;
+            if writer.inactive_half() == half && can_empty {
+                self.empty_half(&mut writer, half)?;
             }
         }
         Ok(())
     }
 
-    /// Syncs the files that [`Self::forget`] would have to, and forgets nothing: for somebody who can wait,
-    /// before the owner of the log in `dir`, who cannot, comes to it. Ends early when `goes_on` says no.
+    /// Syncs the files that [`Self::purge`] would have to sync for the log in `dir`, without
+    /// purging anything. A background task calls this first, so that the log's owner is not blocked
+    /// for long. Stops early when `should_continue` returns false.
     pub(crate) fn sync_files(
         &self,
         dir: &Path,
-        goes_on: impl Fn() -> bool,
+        should_continue: impl Fn() -> bool,
     ) -> Result<(), DirFailed> {
         self.health.check()?;
         let name = dir.file_name().and_then(OsStr::to_str);
-        let Some(name) = name.filter(|_| self.is_of(dir)) else {
+        let Some(name) = name.filter(|_| self.covers(dir)) else {
             return Ok(());
         };
-        let halves = self.unsynced_files.lock().halves_to_clean(name);
+        let halves = self.unsynced_files.lock().halves_to_sync(name);
         for half in halves {
             let dirty = self.unsynced_files.lock().dirty(half);
-            self.sync(dirty.into_iter().take_while(|_| goes_on()))?;
+            self.sync(dirty.into_iter().take_while(|_| should_continue()))?;
         }
         Ok(())
     }
 
-    /// The half to empty next, so that none has bytes of these logs; it is not being written.
+    /// Returns the next half that must be emptied to purge these logs. The returned half is
+    /// inactive.
     fn half_to_empty(&self, names: &[Arc<str>]) -> Option<usize> {
         let mut writer = self.writer.lock();
-        let other = writer.other();
-        let (is_other, is_current, is_clean) = {
+        let other = writer.inactive_half();
+        let (in_inactive, in_active, is_clean) = {
             let unsynced_files = self.unsynced_files.lock();
-            let has = |half| unsynced_files.has(half, names);
+            let has = |half| unsynced_files.contains_any(half, names);
             (has(other), has(1 - other), unsynced_files.is_clean(other))
         };
-        if is_current && !is_other && is_clean {
+        if in_active && !in_inactive && is_clean {
             writer.switch();
             return Some(1 - other);
         }
-        (is_current || is_other).then_some(other)
+        (in_active || in_inactive).then_some(other)
     }
 
-    fn empty(&self, writer: &mut Writer, half: usize) -> Result<(), DirFailed> {
+    fn empty_half(&self, writer: &mut Writer, half: usize) -> Result<(), DirFailed> {
         let emptied = writer.empty(half);
-        emptied.map_err(|error| self.failed(&error))?;
-        self.unsynced_files.lock().emptied(half);
+        emptied.map_err(|error| self.fail_dir(&error))?;
+        self.unsynced_files.lock().mark_emptied(half);
         Ok(())
     }
 
-    /// Makes entries durable, and gives back those that there is no place for, or that count no more: their
-    /// files are to be synced.
-    pub(crate) fn write(&self, entries: Vec<Entry>) -> Result<Vec<Entry>, DirFailed> {
+    /// Makes entries durable. Returns those that were cancelled or did not fit; the caller must
+    /// sync their files instead.
+    pub(crate) fn write(&self, entries: Vec<PendingEntry>) -> Result<Vec<PendingEntry>, DirFailed> {
         self.health.check()?;
         let mut writer = self.writer.lock();
-        let (valid, mut refused): (_, Vec<Entry>) = entries.into_iter().partition(Entry::is_valid);
-        for entries in self.batches(valid) {
-            let mut group = writer.begin();
+        let (valid, mut rejected): (_, Vec<PendingEntry>) = entries.into_iter().partition(PendingEntry::is_valid);
+        for entries in self.split_into_groups(valid) {
+            let mut group = writer.new_group();
             for entry in &entries {
-                group.push_bytes(&entry.name, entry.base, entry.position, &entry.pieces);
+                group.push_bytes(&entry.name, entry.base, entry.position, &entry.chunks);
             }
-            let note = |half| self.unsynced_files.lock().note(half, &entries);
-            let put = writer.put(&self.unsynced_files, group, note);
-            if !put.map_err(|error| self.failed(&error))? {
-                refused.extend(entries);
+            let track_files = |half| self.unsynced_files.lock().record_write(half, &entries);
+            let was_written = writer.try_write(&self.unsynced_files, group, track_files);
+            if !was_written.map_err(|error| self.fail_dir(&error))? {
+                rejected.extend(entries);
             }
         }
-        Ok(refused)
+        Ok(rejected)
     }
 
-    /// Entries for one group each.
-    fn batches(&self, entries: Vec<Entry>) -> Vec<Vec<Entry>> {
+    /// Splits entries into lists that each fit one group.
+    fn split_into_groups(&self, entries: Vec<PendingEntry>) -> Vec<Vec<PendingEntry>> {
         let bytes_max = self.group_bytes_max();
-        let mut batches: Vec<Vec<Entry>> = Vec::new();
+        let mut groups: Vec<Vec<PendingEntry>> = Vec::new();
         let mut bytes = 0;
         for entry in entries {
             bytes += entry.bytes_max();
-            match batches.last_mut() {
-                Some(batch) if bytes <= bytes_max => batch.push(entry),
+            match groups.last_mut() {
+                Some(group) if bytes <= bytes_max => group.push(entry),
                 _ => {
                     bytes = entry.bytes_max();
-                    batches.push(vec![entry]);
+                    groups.push(vec![entry]);
                 }
             }
         }
-        batches
+        groups
     }
 
-    /// Bytes of entries in one group, about.
+    /// Returns the approximate maximum size of a group's entries.
     fn group_bytes_max(&self) -> usize {
         let half_bytes = usize::try_from(self.limits.half_bytes).unwrap_or(usize::MAX);
         GROUP_BYTES_MAX.min(half_bytes / 4).max(BLOCK_BYTES)
     }
 
-    /// Takes note of how many logs wait for a flush now.
-    pub(crate) fn note_waiting(&self, logs: usize) {
-        let crowded = if logs >= self.limits.logs_min {
-            CROWDED_FLUSHES
+    /// Records how many logs are currently waiting for a flush.
+    pub(crate) fn record_queue_depth(&self, logs: usize) {
+        let contended_flushes = if logs >= self.limits.logs_min {
+            CONTENDED_FLUSHES
         } else {
-            self.crowded.load(Ordering::Relaxed).saturating_sub(1)
+            self.contended_flushes.load(Ordering::Relaxed).saturating_sub(1)
         };
-        self.crowded.store(crowded, Ordering::Relaxed);
+        self.contended_flushes.store(contended_flushes, Ordering::Relaxed);
     }
 
-    /// Whether so many logs flush at the same time that the journal is worth it.
-    pub(crate) fn is_crowded(&self) -> bool {
-        self.crowded.load(Ordering::Relaxed) > 0
+    /// Returns whether enough logs are flushing concurrently for the journal to pay off.
+    pub(crate) fn is_contended(&self) -> bool {
+        self.contended_flushes.load(Ordering::Relaxed) > 0
     }
 
-    /// What a sync that begins now covers; for [`Self::synced`].
-    pub(crate) fn noted(&self) -> u64 {
-        self.unsynced_files.lock().noted()
+    /// Returns the write sequence number that a file sync starting now covers, to pass to
+    /// [`Self::record_sync`].
+    pub(crate) fn write_seq(&self) -> u64 {
+        self.unsynced_files.lock().write_seq()
     }
 
-    /// A sync of the open file that began when [`Self::noted`] said `noted` has succeeded.
-    pub(crate) fn synced(&self, file: usize, noted: u64) {
-        self.unsynced_files.lock().synced(file, noted);
+    /// Records the success of a file sync that started when [`Self::write_seq`] returned
+    /// `write_seq`.
+    pub(crate) fn record_sync(&self, file: usize, write_seq: u64) {
+        self.unsynced_files.lock().record_sync(file, write_seq);
     }
 
-    /// Whether files are to be synced before the other half may be written over.
-    pub(crate) fn is_to_clean(&self) -> bool {
-        self.unsynced_files.lock().next_to_clean().is_some()
+    /// Returns whether files must be synced before the inactive half can be overwritten.
+    pub(crate) fn needs_reclaim(&self) -> bool {
+        self.unsynced_files.lock().next_to_reclaim().is_some()
     }
 
-    /// Syncs one of them.
-    pub(crate) fn clean_next(&self) -> Result<(), DirFailed> {
-        let next = self.unsynced_files.lock().next_to_clean().cloned();
+    /// Syncs one of the files that prevent reuse of the inactive half.
+    pub(crate) fn reclaim_next(&self) -> Result<(), DirFailed> {
+        let next = self.unsynced_files.lock().next_to_reclaim().cloned();
         self.sync(next)
     }
 
-    /// Empties the journal for good: syncs every file that it has bytes of first.
+    /// Syncs every file that has entries in the journal, then empties and closes the journal.
     pub(crate) fn close(&self) -> Result<(), DirFailed> {
         self.health.check()?;
         let mut writer = self.writer.lock();
         writer.is_closed = true;
         for half in [0, 1] {
             self.sync_files_of(half)?;
-            self.empty(&mut writer, half)?;
+            self.empty_half(&mut writer, half)?;
         }
         Ok(())
     }
@@ -280,33 +286,34 @@ impl Journal {
 
     fn sync(&self, files: impl IntoIterator<Item = DirtyFile>) -> Result<(), DirFailed> {
         for dirty in files {
-            let noted = self.noted();
+            let write_seq = self.write_seq();
             let synced = dirty.file.sync_data();
             synced.map_err(|error| self.health.fail("sync a file in", &dirty.log_dir, &error))?;
-            self.synced(address(&dirty.file), noted);
+            self.record_sync(file_id(&dirty.file), write_seq);
         }
         Ok(())
     }
 
-    fn failed(&self, error: &std::io::Error) -> DirFailed {
-        let doing = "write the flush journal in";
-        self.health.fail(doing, &self.logs_dir, error)
+    fn fail_dir(&self, error: &std::io::Error) -> DirFailed {
+        let operation = "write the flush journal in";
+        self.health.fail(operation, &self.logs_dir, error)
     }
 
-    /// Takes so much of the memory that logs may keep for the journal, if it is left.
-    pub(crate) fn keep(&self, bytes: usize) -> bool {
-        let taken = |kept: usize| {
-            let after = kept.checked_add(bytes)?;
-            (after <= self.limits.kept_bytes_max).then_some(after)
+    /// Reserves `bytes` of the memory in which logs buffer data for the journal, and returns
+    /// whether they were available.
+    pub(crate) fn try_reserve_buffer(&self, bytes: usize) -> bool {
+        let add_within_limit = |buffered: usize| {
+            let after = buffered.checked_add(bytes)?;
+            (after <= self.limits.buffered_bytes_max).then_some(after)
         };
         let ordering = Ordering::Relaxed;
-        self.kept_bytes
-            .fetch_update(ordering, ordering, taken)
+        self.buffered_bytes
+            .fetch_update(ordering, ordering, add_within_limit)
             .is_ok()
     }
 
-    /// Gives back what [`Self::keep`] took.
-    pub(crate) fn give_back(&self, bytes: usize) {
-        self.kept_bytes.fetch_sub(bytes, Ordering::Relaxed);
+    /// Releases memory reserved by [`Self::try_reserve_buffer`].
+    pub(crate) fn release_buffer(&self, bytes: usize) {
+        self.buffered_bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
 }

@@ -1,8 +1,8 @@
-//! What a start does with a journal, before it opens any log: what the segments may lack is put in
-//! place and synced, then the journal is emptied.
+//! Journal replay, which runs at startup before any log is opened. It writes missing bytes to the
+//! segments, syncs them and then empties the journal.
 //!
-//! Every step may be repeated: bytes that are in place are left, and the journal is emptied only when all
-//! files are synced.
+//! Replay is idempotent: bytes that already match are not rewritten, and the journal is emptied
+//! only after all files are synced.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -12,38 +12,40 @@ use std::sync::Arc;
 use trimaran_records::BatchHeader;
 use trimaran_types::{Offset, TopicPartition};
 
-use super::format::{BLOCK, Noted};
-use super::scan::{Scanned, again};
+use super::format::{BLOCK, DecodedEntry};
+use super::scan::{JournalScan, retry_unreadable};
 use crate::dir::parse_partition_dir;
 use crate::disk::change_error::{ChangeError, sync_data};
-use crate::disk::{Disk, DiskFile, OpenHow, is_exhausted, is_unreadable};
+use crate::disk::{Disk, DiskFile, OpenMode, is_exhausted, is_unreadable};
 use crate::segment::names::SegmentFile;
 
-/// Segments that are open at once while bytes are put in place.
+/// The maximum number of segment files that replay keeps open.
 const FILES_MAX: usize = 256;
 
-/// A journal whose bytes are in place.
+/// A journal that has been replayed but not yet emptied.
 #[derive(Debug)]
-pub(crate) struct Replayed {
-    scanned: Scanned,
-    /// Up to where each log was flushed at least: where its last entry ends. So a log is found out that lacks
-    /// what another group had of it, which is damaged, or what could not be put in place.
+pub(crate) struct ReplayedJournal {
+    scanned: JournalScan,
+    /// The end offset of each log's last entry, which is a lower bound on its flushed end offset.
+    /// Recovery uses it to detect data lost to a corrupt group or to an entry that could not be
+    /// replayed.
     pub(crate) flushed: BTreeMap<TopicPartition, Offset>,
 }
 
-impl Replayed {
-    /// Puts in place what the last process left of its journal in `logs_dir`. After a clean stop the
-    /// segments have it all, and another release may have changed them since.
+impl ReplayedJournal {
+    /// Replays the journal that the previous process left in `logs_dir`. After a clean shutdown
+    /// nothing is replayed: the segments are complete, and another release may have modified them
+    /// since.
     ///
     /// # Errors
-    /// The system refused; it may be begun anew unless a sync failed.
-    pub(crate) fn read(
+    /// Returns the I/O error. The call may be retried unless a sync failed.
+    pub(crate) fn replay(
         disk: &dyn Disk,
         logs_dir: &Path,
         was_clean: bool,
     ) -> Result<Self, ChangeError> {
-        let scanned = Scanned::read(disk, logs_dir)?;
-        if let Some(group) = scanned.missing().filter(|_| !was_clean) {
+        let scanned = JournalScan::read(disk, logs_dir)?;
+        if let Some(group) = scanned.missing_group().filter(|_| !was_clean) {
             tracing::error!(
                 dir = %logs_dir.display(),
                 group,
@@ -51,7 +53,7 @@ impl Replayed {
                  the disk. Logs that lack synced records are copied again"
             );
         }
-        let mut replay = Replay {
+        let mut replay = Replayer {
             disk,
             open: HashMap::new(),
             flushed: BTreeMap::new(),
@@ -67,13 +69,13 @@ impl Replayed {
         })
     }
 
-    /// Empties the journal, durably: from now on logs may change.
+    /// Durably empties the journal. Logs may be modified only after this.
     pub(crate) fn empty(&self) -> Result<(), ChangeError> {
         self.scanned.empty()
     }
 }
 
-struct Replay<'a> {
+struct Replayer<'a> {
     disk: &'a dyn Disk,
     /// Files that are not synced yet.
     open: HashMap<PathBuf, Arc<dyn DiskFile>>,
@@ -82,21 +84,21 @@ struct Replay<'a> {
     bytes: u64,
 }
 
-impl Replay<'_> {
-    fn run(&mut self, logs_dir: &Path, scanned: &Scanned) -> Result<(), ChangeError> {
-        for group in scanned.counting() {
+impl Replayer<'_> {
+    fn run(&mut self, logs_dir: &Path, scanned: &JournalScan) -> Result<(), ChangeError> {
+        for group in scanned.live_groups() {
             let Some(group) = group? else { continue };
-            for (number, (name, noted)) in group.entries().enumerate() {
-                if let Noted::Bytes {
+            for (number, (name, entry)) in group.entries().enumerate() {
+                if let DecodedEntry::Bytes {
                     base,
                     position,
                     bytes,
-                } = noted
-                    && scanned.counts(name, (group.sequence, number))
+                } = entry
+                    && scanned.is_entry_live(name, (group.sequence, number))
                 {
                     let path = SegmentFile::Log.path(&logs_dir.join(name), base);
-                    self.note_flushed(name, bytes);
-                    self.put(&path, position, bytes)?;
+                    self.record_flushed_end(name, bytes);
+                    self.restore(&path, position, bytes)?;
                 }
             }
         }
@@ -111,24 +113,24 @@ impl Replay<'_> {
         Ok(())
     }
 
-    fn note_flushed(&mut self, name: &str, bytes: &[u8]) {
-        if let (Some(partition), Some(end)) = (parse_partition_dir(name), end_of(bytes)) {
+    fn record_flushed_end(&mut self, name: &str, bytes: &[u8]) {
+        if let (Some(partition), Some(end)) = (parse_partition_dir(name), end_offset(bytes)) {
             let flushed = self.flushed.entry(partition).or_insert(end);
             *flushed = end.max(*flushed);
         }
     }
 
-    /// Puts bytes in place. Where the device cannot read the segment, or it ends before them, the log is
-    /// found damaged when it is opened.
-    fn put(&mut self, path: &Path, position: u64, bytes: &[u8]) -> Result<(), ChangeError> {
-        let file = match self.file(path) {
+    /// Writes an entry's bytes to its segment. If the segment is unreadable or ends before
+    /// `position`, the entry is skipped, and opening the log detects the damage.
+    fn restore(&mut self, path: &Path, position: u64, bytes: &[u8]) -> Result<(), ChangeError> {
+        let file = match self.open_segment(path) {
             Ok(Some(file)) => file,
-            // Deleted, by retention or with its log.
+            // The segment was deleted by retention or with its log.
             Ok(None) => return Ok(()),
-            Err(ChangeError::Refused(error)) if is_unreadable(&error) => return Ok(()),
+            Err(ChangeError::Io(error)) if is_unreadable(&error) => return Ok(()),
             Err(error) => return Err(error),
         };
-        match again(|| lacks(file.as_ref(), position, bytes)) {
+        match retry_unreadable(|| needs_restore(file.as_ref(), position, bytes)) {
             Ok(true) => {
                 file.write_all_at(position, bytes)?;
                 self.bytes += bytes.len() as u64;
@@ -140,25 +142,25 @@ impl Replay<'_> {
         }
     }
 
-    /// The open file, which is synced later whether anything is written or not: what can be read may
-    /// still not be on the device.
-    fn file(&mut self, path: &Path) -> Result<Option<Arc<dyn DiskFile>>, ChangeError> {
+    /// Opens a segment file and queues it for a sync. It is synced even if nothing is written,
+    /// because readable data may exist only in the page cache.
+    fn open_segment(&mut self, path: &Path) -> Result<Option<Arc<dyn DiskFile>>, ChangeError> {
         if let Some(file) = self.open.get(path) {
             return Ok(Some(Arc::clone(file)));
         }
         if self.open.len() >= FILES_MAX {
             self.sync()?;
         }
-        let open = || self.disk.open(path, OpenHow::Existing);
-        let mut opened = again(open);
+        let open = || self.disk.open(path, OpenMode::Existing);
+        let mut opened = retry_unreadable(open);
         if matches!(&opened, Err(error) if is_exhausted(error)) && !self.open.is_empty() {
-            // Lets go of all that are open.
+            // Syncing closes all open files, which frees descriptors.
             self.sync()?;
             opened = open();
         }
         match opened {
             Ok(file) => {
-                file.forget_cached();
+                file.drop_page_cache();
                 self.open.insert(path.to_owned(), Arc::clone(&file));
                 self.files += 1;
                 Ok(Some(file))
@@ -183,8 +185,8 @@ impl Replay<'_> {
     }
 }
 
-/// The first offset behind some batches.
-fn end_of(mut batches: &[u8]) -> Option<Offset> {
+/// Returns the offset after the last of the concatenated batches.
+fn end_offset(mut batches: &[u8]) -> Option<Offset> {
     let mut end = None;
     while let Ok(header) = BatchHeader::parse(batches) {
         end = Some(header.next_offset());
@@ -193,17 +195,18 @@ fn end_of(mut batches: &[u8]) -> Option<Offset> {
     end
 }
 
-/// Whether a segment has something else in the place of these bytes, and all that comes before them.
-fn lacks(file: &dyn DiskFile, position: u64, bytes: &[u8]) -> io::Result<bool> {
+/// Returns whether the segment reaches `position` but does not have `bytes` there.
+fn needs_restore(file: &dyn DiskFile, position: u64, bytes: &[u8]) -> io::Result<bool> {
     if file.bytes()? < position {
         return Ok(false);
     }
-    // From the beginning of a block: a write has to read it, too, and that may be what cannot be done.
-    let before = position % BLOCK;
-    let skipped = usize::try_from(before).unwrap_or(usize::MAX);
-    let mut there = Vec::with_capacity(skipped + bytes.len());
-    file.read_at(position - before, skipped + bytes.len(), &mut there)?;
-    Ok(there.get(skipped..) != Some(bytes))
+    // Read from the start of the block: a partial write has to read that block too, and it may be
+    // unreadable.
+    let block_offset = position % BLOCK;
+    let skipped = usize::try_from(block_offset).unwrap_or(usize::MAX);
+    let mut existing = Vec::with_capacity(skipped + bytes.len());
+    file.read_at(position - block_offset, skipped + bytes.len(), &mut existing)?;
+    Ok(existing.get(skipped..) != Some(bytes))
 }
 
 #[cfg(test)]
@@ -213,11 +216,12 @@ mod tests {
     use crate::dir::journal::scan::HALVES;
     use crate::disk::RealDisk;
 
-    /// Number, low-water mark, log, and where which bytes stand; without bytes the log is forgotten.
+    /// Sequence number, low-water mark, log name, and the position and bytes (`None` for a forget
+    /// entry).
     type Group<'a> = (u64, u64, &'a str, Option<(u64, &'a [u8])>);
 
-    /// What a start puts into the segments of two logs that are empty.
-    fn put(groups: &[Group<'_>]) -> [Vec<u8>; 2] {
+    /// Replays the groups into two empty logs and returns the content of their segments.
+    fn replay_groups(groups: &[Group<'_>]) -> [Vec<u8>; 2] {
         let root = tempfile::tempdir().unwrap();
         let segments = ["t-0", "t-1"].map(|name| {
             std::fs::create_dir(root.path().join(name)).unwrap();
@@ -227,9 +231,9 @@ mod tests {
             std::fs::write(segment, b"").unwrap();
         }
         let mut journal = Vec::new();
-        for &(number, low_water, name, noted) in groups {
+        for &(number, low_water, name, entry) in groups {
             let mut group = GroupBuilder::new();
-            match noted {
+            match entry {
                 Some((position, bytes)) => {
                     let bytes = bytes::Bytes::copy_from_slice(bytes);
                     group.push_bytes(name, Offset::ZERO, position, &[bytes]);
@@ -240,7 +244,7 @@ mod tests {
         }
         std::fs::write(root.path().join(HALVES[0]), journal).unwrap();
         std::fs::write(root.path().join(HALVES[1]), b"").unwrap();
-        let replayed = Replayed::read(&RealDisk, root.path(), false).unwrap();
+        let replayed = ReplayedJournal::replay(&RealDisk, root.path(), false).unwrap();
         replayed.empty().unwrap();
         for half in HALVES {
             assert!(std::fs::read(root.path().join(half)).unwrap().is_empty());
@@ -252,32 +256,32 @@ mod tests {
     const B: Option<(u64, &[u8])> = Some((1, b"b"));
 
     #[test]
-    fn all_that_is_there_counts() {
+    fn every_valid_group_is_replayed() {
         let both = [b"ab".to_vec(), b"a".to_vec()];
         assert_eq!(
-            put(&[(1, 0, "t-0", A), (2, 0, "t-1", A), (3, 0, "t-0", B)]),
+            replay_groups(&[(1, 0, "t-0", A), (2, 0, "t-1", A), (3, 0, "t-0", B)]),
             both
         );
-        // Also around a gap, and in any order.
+        // Gaps and the order of sequence numbers do not matter.
         assert_eq!(
-            put(&[(7, 0, "t-0", A), (3, 0, "t-1", A), (9, 0, "t-0", B)]),
+            replay_groups(&[(7, 0, "t-0", A), (3, 0, "t-1", A), (9, 0, "t-0", B)]),
             both
         );
     }
 
     #[test]
-    fn what_an_earlier_release_called_void_stays_so() {
+    fn entries_invalidated_by_an_earlier_release_are_not_replayed() {
         let second = [Vec::new(), b"ab".to_vec()];
         let by_mark = [(1, 1, "t-0", A), (2, 1, "t-1", A), (3, 2, "t-1", B)];
-        assert_eq!(put(&by_mark), second);
+        assert_eq!(replay_groups(&by_mark), second);
         let forgotten = [
             (1, 1, "t-0", A),
             (2, 1, "t-1", A),
             (3, 1, "t-0", None),
             (4, 1, "t-1", B),
         ];
-        assert_eq!(put(&forgotten), second);
+        assert_eq!(replay_groups(&forgotten), second);
         let with_gap = [(1, 1, "t-0", A), (3, 1, "t-1", A), (4, 1, "t-1", B)];
-        assert_eq!(put(&with_gap), second);
+        assert_eq!(replay_groups(&with_gap), second);
     }
 }

@@ -1,73 +1,76 @@
-//! [`Scanned`]: which groups the two halves of a journal hold, and which of them count.
+//! [`JournalScan`] finds the groups in both halves of a journal, and determines which of them are
+//! live (must be replayed).
 //!
-//! Every block is looked at, so a bad group hides none behind it; one that the device cannot read is no
-//! group. Whatever is there is a true copy of its log, so all of it counts, in any order.
+//! Every block is examined, so a corrupt group does not hide later ones. Unreadable blocks are
+//! skipped. Every valid group is an exact copy of log data, so all groups are live, in any order.
 //!
-//! **Earlier releases** let groups stand that logs had moved on from, and said so in later ones: by a
-//! low-water mark, which is 0 now, and by entries that forget a log. Of theirs, what follows the last gap
-//! in the numbers counts: nobody knows what a lost group had made void.
+//! **Earlier releases** left obsolete groups in the journal and invalidated them in later groups,
+//! with a low-water mark (now always 0) and with forget entries. In their journals, only the groups
+//! after the last gap in the sequence are live, because a lost group may have invalidated earlier
+//! ones.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::format::{BLOCK, BLOCK_BYTES, Group, Noted, claim, decode};
+use super::format::{BLOCK, BLOCK_BYTES, Group, DecodedEntry, declared_blocks, decode};
 use super::limits::JOURNAL_BYTES_MAX;
 use crate::disk::change_error::{ChangeError, sync_data};
-use crate::disk::{Disk, DiskFile, OpenHow, if_there, is_unreadable};
+use crate::disk::{Disk, DiskFile, OpenMode, ignore_not_found, is_unreadable};
 
-/// The names of the halves, in a directory of logs.
+/// The file names of the two halves in a log directory.
 pub(super) const HALVES: [&str; 2] = ["flush-journal.0", "flush-journal.1"];
 
-/// Nothing is written beyond it.
+/// The maximum size of a half. Nothing is written beyond it.
 const HALF_BYTES_MAX: u64 = JOURNAL_BYTES_MAX / 2;
 
-/// So many groups that are not whole are noted for those who look.
+/// The maximum number of incomplete groups that are recorded for inspection.
 const TORN_MAX: usize = 100;
 
-/// How much of a half is looked at at once.
+/// The size of each read while scanning a half.
 const WINDOW_BYTES: usize = 256 * BLOCK_BYTES;
 
-/// Where a group stands.
+/// The location of a group in the journal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct GroupLocation {
     pub(super) half: usize,
     pub(super) position: u64,
     pub(super) blocks: usize,
     pub(super) low_water: u64,
 }
 
-/// What the halves hold.
+/// The result of scanning both halves.
 #[derive(Debug, Default)]
-pub(super) struct Scanned {
+pub(super) struct JournalScan {
     files: [Option<Arc<dyn DiskFile>>; 2],
-    groups: BTreeMap<u64, Place>,
-    /// Where a group begins that is not whole: half and position.
+    groups: BTreeMap<u64, GroupLocation>,
+    /// The half and position of each incomplete group.
     torn: Vec<(usize, u64)>,
-    /// The first group that counts.
-    from: u64,
-    /// Where each log was last forgotten: the group and the entry's number in it. What stands there or
-    /// before is void.
-    forgotten: HashMap<String, (u64, usize)>,
+    /// The sequence number of the first live group.
+    first_live: u64,
+    /// The group and entry index of each log's last forget entry. The log's entries up to that
+    /// point are invalid.
+    last_forget: HashMap<String, (u64, usize)>,
 }
 
-impl Scanned {
-    /// Reads both halves below `logs_dir`; one that is not there holds nothing.
+impl JournalScan {
+    /// Scans both halves in `logs_dir`. A missing half counts as empty.
     pub(super) fn read(disk: &dyn Disk, logs_dir: &Path) -> io::Result<Self> {
         Self::read_files(disk, &HALVES.map(|name| logs_dir.join(name)))
     }
 
-    /// The same for halves that may have other names.
+    /// Scans the two halves at the given paths.
     pub(super) fn read_files(disk: &dyn Disk, paths: &[PathBuf; 2]) -> io::Result<Self> {
-        let mut scanned = Self::default();
+        let mut scan = Self::default();
         for (half, path) in paths.iter().enumerate() {
-            let Some(file) = if_there(disk.open(path, OpenHow::Existing))? else {
+            let Some(file) = ignore_not_found(disk.open(path, OpenMode::Existing))? else {
                 continue;
             };
-            // A page that the system called clean after a failed write is not to be believed.
-            file.forget_cached();
-            let unreadable = scanned.read_half(half, file.as_ref())?;
+            // Bypass the page cache: after a failed write, it may hold pages that are marked clean
+            // but are not on disk.
+            file.drop_page_cache();
+            let unreadable = scan.read_half(half, file.as_ref())?;
             if unreadable > 0 {
                 tracing::error!(
                     file = %path.display(),
@@ -75,38 +78,38 @@ impl Scanned {
                     "blocks of a flush journal cannot be read: check the disk"
                 );
             }
-            scanned.files[half] = Some(file);
+            scan.files[half] = Some(file);
         }
-        scanned.from = scanned.first_counting();
-        Ok(scanned)
+        scan.first_live = scan.find_first_live();
+        Ok(scan)
     }
 
-    /// Notes the groups of a half, and tells how many blocks cannot be read.
+    /// Records the groups of one half and returns the number of unreadable blocks.
     fn read_half(&mut self, half: usize, file: &dyn DiskFile) -> io::Result<usize> {
         let end = file.bytes()?.min(HALF_BYTES_MAX);
         let (mut window, mut at, mut unreadable) = (Vec::new(), 0, 0);
         loop {
             unreadable += read_window(file, (at, end), &mut window)?;
-            let got = window.len();
-            if got < BLOCK_BYTES {
+            let window_bytes = window.len();
+            if window_bytes < BLOCK_BYTES {
                 return Ok(unreadable);
             }
-            let whole = (got - got % BLOCK_BYTES) as u64;
+            let aligned_bytes = (window_bytes - window_bytes % BLOCK_BYTES) as u64;
             let mut next = at;
-            while next < at + whole {
+            while next < at + aligned_bytes {
                 let from = usize::try_from(next - at).unwrap_or(usize::MAX);
-                let found = match claim(&window[from..from + BLOCK_BYTES]) {
-                    Some(blocks) => self.take(half, file, next, blocks)?,
+                let group_end = match declared_blocks(&window[from..from + BLOCK_BYTES]) {
+                    Some(blocks) => self.add_group(half, file, next, blocks)?,
                     None => None,
                 };
-                next = found.unwrap_or(next + BLOCK);
+                next = group_end.unwrap_or(next + BLOCK);
             }
             at = next;
         }
     }
 
-    /// Takes the group in, if it is a good one, and tells where it ends.
-    fn take(
+    /// Records the group at `position` if it is valid, and returns its end position.
+    fn add_group(
         &mut self,
         half: usize,
         file: &dyn DiskFile,
@@ -119,72 +122,75 @@ impl Scanned {
             }
             return Ok(None);
         };
-        let place = Place {
+        let location = GroupLocation {
             half,
             position,
             blocks,
             low_water: group.low_water,
         };
-        for (number, (name, noted)) in group.entries().enumerate() {
-            if noted == Noted::Forget {
-                let last = self.forgotten.entry(name.to_owned()).or_default();
+        for (number, (name, entry)) in group.entries().enumerate() {
+            if entry == DecodedEntry::Forget {
+                let last = self.last_forget.entry(name.to_owned()).or_default();
                 *last = (*last).max((group.sequence, number));
             }
         }
-        self.groups.insert(group.sequence, place);
+        self.groups.insert(group.sequence, location);
         Ok(Some(position + blocks as u64 * BLOCK))
     }
 
-    /// The newest group: its number and its place.
-    pub(super) fn newest(&self) -> Option<(u64, Place)> {
-        let (sequence, place) = self.groups.last_key_value()?;
-        Some((*sequence, *place))
+    /// Returns the sequence number and location of the newest group.
+    pub(super) fn newest(&self) -> Option<(u64, GroupLocation)> {
+        let (sequence, location) = self.groups.last_key_value()?;
+        Some((*sequence, *location))
     }
 
-    fn first_counting(&self) -> u64 {
-        let Some((newest, place)) = self.newest() else {
+    fn find_first_live(&self) -> u64 {
+        let Some((newest, location)) = self.newest() else {
             return u64::MAX;
         };
-        if place.low_water == 0 {
+        if location.low_water == 0 {
             return 0;
         }
-        let mut from = newest;
-        while from > place.low_water && self.groups.contains_key(&(from - 1)) {
-            from -= 1;
+        let mut first_live = newest;
+        while first_live > location.low_water && self.groups.contains_key(&(first_live - 1)) {
+            first_live -= 1;
         }
-        from
+        first_live
     }
 
-    /// The group of an earlier release that is damaged or gone, although later ones are there.
-    pub(super) fn missing(&self) -> Option<u64> {
-        let (_, place) = self.newest()?;
-        (self.from > place.low_water).then(|| self.from - 1)
+    /// Returns the sequence number of a corrupt or missing group in an earlier release's journal,
+    /// if later groups exist.
+    pub(super) fn missing_group(&self) -> Option<u64> {
+        let (_, location) = self.newest()?;
+        (self.first_live > location.low_water).then(|| self.first_live - 1)
     }
 
-    /// Whether a start puts the group in place, but for what is void.
-    pub(super) const fn is_counting(&self, sequence: u64) -> bool {
-        sequence >= self.from
+    /// Returns whether recovery replays the group, apart from its invalidated entries.
+    pub(super) const fn is_group_live(&self, sequence: u64) -> bool {
+        sequence >= self.first_live
     }
 
-    /// Whether an entry of a group counts.
-    pub(super) fn counts(&self, name: &str, at: (u64, usize)) -> bool {
-        let last = self.forgotten.get(name);
-        self.is_counting(at.0) && last.is_none_or(|last| at > *last)
+    /// Returns whether recovery replays the entry at `at` (group sequence number and entry index).
+    pub(super) fn is_entry_live(&self, name: &str, at: (u64, usize)) -> bool {
+        let last = self.last_forget.get(name);
+        self.is_group_live(at.0) && last.is_none_or(|last| at > *last)
     }
 
-    /// The groups that count, oldest first; `None` for one that somebody has written over since.
-    pub(super) fn counting(&self) -> impl Iterator<Item = io::Result<Option<Group>>> + '_ {
-        let places = self.groups.range(self.from..);
-        places.map(|(sequence, place)| self.group(*sequence, *place))
+    /// Reads the live groups, oldest first. Yields `None` for a group that was overwritten since
+    /// the scan.
+    pub(super) fn live_groups(&self) -> impl Iterator<Item = io::Result<Option<Group>>> + '_ {
+        let locations = self.groups.range(self.first_live..);
+        locations.map(|(sequence, location)| self.group(*sequence, *location))
     }
 
-    /// Empties both halves, durably. The one with the newest group goes last: it says what is void in the
-    /// other.
+    /// Durably empties both halves. The half with the newest group goes last, because it may
+    /// invalidate entries in the other.
     pub(super) fn empty(&self) -> Result<(), ChangeError> {
-        let last = self.newest().map_or(0, |(_, place)| place.half);
+        let last = self.newest().map_or(0, |(_, location)| location.half);
         for half in [1 - last, last] {
             if let Some(file) = &self.files[half] {
-                // Also when it is empty: a process that was killed may have truncated it and not synced.
+                // Do this even for an empty file: a killed process may have truncated it without
+                // syncing.
                 file.truncate(0)?;
                 sync_data(file.as_ref())?;
             }
@@ -192,41 +198,41 @@ impl Scanned {
         Ok(())
     }
 
-    /// Where every group stands, oldest first, also those that do not count any more.
-    pub(super) fn places(&self) -> impl Iterator<Item = (u64, Place)> + '_ {
-        let places = self.groups.iter();
-        places.map(|(sequence, place)| (*sequence, *place))
+    /// Returns the location of every group, including obsolete ones, oldest first.
+    pub(super) fn locations(&self) -> impl Iterator<Item = (u64, GroupLocation)> + '_ {
+        let locations = self.groups.iter();
+        locations.map(|(sequence, location)| (*sequence, *location))
     }
 
-    /// Where groups begin that are not whole: half and position. Not more than a hundred.
+    /// Returns the half and position of up to 100 incomplete groups.
     pub(super) fn torn(&self) -> &[(usize, u64)] {
         &self.torn
     }
 
-    /// Reads a group again; `None` when a running broker has put another one in its place.
-    pub(super) fn group(&self, sequence: u64, place: Place) -> io::Result<Option<Group>> {
-        let Some(file) = &self.files[place.half] else {
+    /// Re-reads a group. Returns `None` if a running broker has overwritten it.
+    pub(super) fn group(&self, sequence: u64, location: GroupLocation) -> io::Result<Option<Group>> {
+        let Some(file) = &self.files[location.half] else {
             return Ok(None);
         };
-        let group = read_group(file.as_ref(), place.position, place.blocks)?;
+        let group = read_group(file.as_ref(), location.position, location.blocks)?;
         Ok(group.filter(|group| group.sequence == sequence))
     }
 
-    pub(super) const fn is_there(&self, half: usize) -> bool {
+    pub(super) const fn half_exists(&self, half: usize) -> bool {
         self.files[half].is_some()
     }
 }
 
-/// Reads a window of a file that counts up to `end`, with zeros, which are no group, where the device
-/// cannot; tells how many blocks that are.
+/// Reads a window of the range `at..end`. Unreadable blocks are replaced with zeros, which never
+/// parse as a group. Returns the number of such blocks.
 fn read_window(
     file: &dyn DiskFile,
     (at, end): (u64, u64),
     window: &mut Vec<u8>,
 ) -> io::Result<usize> {
     window.clear();
-    let left = usize::try_from(end.saturating_sub(at)).unwrap_or(usize::MAX);
-    let bytes = left.min(WINDOW_BYTES);
+    let remaining = usize::try_from(end.saturating_sub(at)).unwrap_or(usize::MAX);
+    let bytes = remaining.min(WINDOW_BYTES);
     match file.read_at(at, bytes, window) {
         Err(error) if is_unreadable(&error) => window.clear(),
         read => return read.map(|_| 0),
@@ -251,11 +257,11 @@ fn read_window(
 fn read_group(file: &dyn DiskFile, position: u64, blocks: usize) -> io::Result<Option<Group>> {
     let claimed = blocks * BLOCK_BYTES;
     let mut bytes = Vec::new();
-    // Nothing is reserved for a claim that the file does not hold.
+    // Do not allocate for a declared size that exceeds the file.
     if file.bytes()?.saturating_sub(position) < claimed as u64 {
         return Ok(None);
     }
-    let read = again(|| {
+    let read = retry_unreadable(|| {
         bytes.clear();
         file.read_at(position, claimed, &mut bytes)
     });
@@ -266,11 +272,12 @@ fn read_group(file: &dyn DiskFile, position: u64, blocks: usize) -> io::Result<O
     }
 }
 
-/// Reads once more what the device could not read: it is damage for good only if it stays so.
-pub(super) fn again<T>(mut read: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+/// Retries a read once if the data is unreadable, so that a transient error does not count as
+/// corruption.
+pub(super) fn retry_unreadable<T>(mut read: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     match read() {
         Err(error) if is_unreadable(&error) => read(),
-        done => done,
+        result => result,
     }
 }
 
@@ -280,7 +287,7 @@ mod tests {
     use crate::dir::parse_partition_dir;
 
     #[test]
-    fn no_log_has_a_folder_by_the_name_of_a_half() {
+    fn journal_file_names_cannot_collide_with_partition_directories() {
         assert!(parse_partition_dir("flush-journal-0").is_some());
         assert!(
             HALVES

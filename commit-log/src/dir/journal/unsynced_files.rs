@@ -1,111 +1,114 @@
-//! [`UnsyncedFiles`]: which logs each half has bytes of, and which files are not synced because of that.
+//! [`UnsyncedFiles`] tracks which logs have data in each journal half, and which segment files are
+//! not yet synced.
 //!
-//! A file is listed for a half while the half has bytes of it that may be on the disk nowhere
-//! else. It goes when a sync of it that began after the last of them was noted has succeeded. A log's name
-//! stays until the half is emptied: its bytes are there as long, whether they are needed or not.
+//! A file is dirty for a half while that half may hold the only durable copy of some of its bytes.
+//! It becomes clean when a sync succeeds that started after its last entry was recorded. A log's
+//! name stays listed until the half is emptied, because its bytes remain in the half even when they
+//! are no longer needed.
 
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::entry::Entry;
+use super::entry::PendingEntry;
 use crate::disk::DiskFile;
 
-/// A file whose bytes in the journal may be on the disk nowhere else.
+/// A segment file for which the journal may hold the only durable copy of some bytes.
 #[derive(Debug, Clone)]
 pub(crate) struct DirtyFile {
     pub(crate) file: Arc<dyn DiskFile>,
     /// The directory of its log, for messages.
     pub(crate) log_dir: PathBuf,
-    /// The last note of it, counted from 1.
-    last: u64,
+    /// The write sequence number of the file's last entry, counted from 1.
+    last_write_seq: u64,
 }
 
-/// Logs and files that the journal has bytes of.
+/// The logs and files that have data in the journal.
 #[derive(Debug, Default)]
 pub(super) struct UnsyncedFiles {
     logs: [HashSet<Arc<str>>; 2],
     dirty: [HashMap<usize, DirtyFile>; 2],
-    /// The half that was noted last.
+    /// The half that was written most recently.
     current: usize,
-    /// How often groups were noted.
-    noted: u64,
+    /// The number of groups recorded so far.
+    write_seq: u64,
 }
 
-/// What makes a file the same one: the address of the open file, which stays while anyone holds it.
-pub(crate) fn address(file: &Arc<dyn DiskFile>) -> usize {
+/// Identifies an open file by its address, which is stable while any reference to it exists.
+pub(crate) fn file_id(file: &Arc<dyn DiskFile>) -> usize {
     Arc::as_ptr(file).cast::<()>().addr()
 }
 
 impl UnsyncedFiles {
-    /// Takes note of what is about to be written into a half, before it is: a sync that begins now does
-    /// not count for it unless it sees this.
-    pub(super) fn note(&mut self, half: usize, entries: &[Entry]) {
-        self.noted += 1;
-        let noted = self.noted;
+    /// Records entries that are about to be written to a half. Only a sync that starts after this
+    /// call covers them.
+    pub(super) fn record_write(&mut self, half: usize, entries: &[PendingEntry]) {
+        self.write_seq += 1;
+        let write_seq = self.write_seq;
         self.current = half;
         for entry in entries {
             if !self.logs[half].contains(&entry.name) {
                 self.logs[half].insert(Arc::clone(&entry.name));
             }
-            let dirty = self.dirty[half].entry(address(&entry.file));
+            let dirty = self.dirty[half].entry(file_id(&entry.file));
             let dirty = dirty.or_insert_with(|| DirtyFile {
                 file: Arc::clone(&entry.file),
                 log_dir: entry.log_dir.clone(),
-                last: noted,
+                last_write_seq: write_seq,
             });
-            dirty.last = noted;
+            dirty.last_write_seq = write_seq;
         }
     }
 
-    /// The last note whose bytes a sync that begins now covers.
-    pub(super) const fn noted(&self) -> u64 {
-        self.noted
+    /// Returns the write sequence number that a sync starting now covers.
+    pub(super) const fn write_seq(&self) -> u64 {
+        self.write_seq
     }
 
-    /// A sync of the file that began when [`Self::noted`] said `noted` has succeeded.
-    pub(super) fn synced(&mut self, file: usize, noted: u64) {
+    /// Records the success of a file sync that started when [`Self::write_seq`] returned
+    /// `write_seq`.
+    pub(super) fn record_sync(&mut self, file: usize, write_seq: u64) {
         for dirty in &mut self.dirty {
-            if dirty.get(&file).is_some_and(|dirty| dirty.last <= noted) {
+            if dirty.get(&file).is_some_and(|dirty| dirty.last_write_seq <= write_seq) {
                 dirty.remove(&file);
             }
         }
     }
 
-    /// Whether a half has bytes of one of these logs.
-    pub(super) fn has(&self, half: usize, names: &[Arc<str>]) -> bool {
+    /// Returns whether a half has data of any of these logs.
+    pub(super) fn contains_any(&self, half: usize, names: &[Arc<str>]) -> bool {
         names.iter().any(|name| self.logs[half].contains(name))
     }
 
-    /// The halves that must be clean before none has bytes of a log. The one that is being written comes
-    /// last: its files get new bytes meanwhile.
-    pub(super) fn halves_to_clean(&self, name: &str) -> Vec<usize> {
-        let has = |half: usize| self.logs[half].contains(name);
+    /// Returns the halves whose files must be synced before a log can be purged. The active half
+    /// comes last, because its files keep receiving writes.
+    pub(super) fn halves_to_sync(&self, name: &str) -> Vec<usize> {
+        let contains_log = |half: usize| self.logs[half].contains(name);
         let (other, current) = (1 - self.current, self.current);
-        if has(current) {
+        if contains_log(current) {
             vec![other, current]
-        } else if has(other) {
+        } else if contains_log(other) {
             vec![other]
         } else {
             Vec::new()
         }
     }
 
-    pub(super) fn emptied(&mut self, half: usize) {
+    pub(super) fn mark_emptied(&mut self, half: usize) {
         self.logs[half].clear();
     }
 
-    /// Whether no file is not synced because of a half.
+    /// Returns whether all files with entries in the half are synced.
     pub(super) fn is_clean(&self, half: usize) -> bool {
         self.dirty[half].is_empty()
     }
 
-    /// A file that is to be synced before the half that is not being written may be.
-    pub(super) fn next_to_clean(&self) -> Option<&DirtyFile> {
+    /// Returns a file that must be synced before the inactive half can be overwritten.
+    pub(super) fn next_to_reclaim(&self) -> Option<&DirtyFile> {
         self.dirty[1 - self.current].values().next()
     }
 
-    /// The files of a half that are not synced.
+    /// Returns the unsynced files of a half.
     pub(super) fn dirty(&self, half: usize) -> Vec<DirtyFile> {
         self.dirty[half].values().cloned().collect()
     }

@@ -1,7 +1,8 @@
-//! [`Writer`]: puts groups into the halves, one at a time, each synced before the next is begun.
+//! [`Writer`] writes groups to the journal halves one at a time, syncing each before it starts the
+//! next.
 //!
-//! A group goes behind the one before it, or to the beginning of the other half, once the files that the
-//! other half has bytes of are synced. Blocks that are not written over yet stay true.
+//! A group is written after the previous one, or at the start of the other half once all files with
+//! entries in that half are synced. Old groups that are not yet overwritten remain valid.
 
 use std::io;
 use std::sync::Arc;
@@ -13,13 +14,13 @@ use super::limits::JournalLimits;
 use super::unsynced_files::UnsyncedFiles;
 use crate::disk::{DiskFile, is_exhausted, zeros};
 
-/// Groups that are refused after the disk was found full, before it is tried again.
-const REFUSED_WHEN_FULL: u32 = 256;
+/// The number of groups that are rejected after a disk-full error before the writer tries again.
+const DISK_FULL_BACKOFF_GROUPS: u32 = 256;
 
-/// Most memory that is kept from one group for the next, for each of two buffers.
-const KEPT_BYTES_MAX: usize = 512 * 1024;
+/// The maximum capacity of each of the two buffers that are reused between groups.
+const REUSED_BUFFER_BYTES_MAX: usize = 512 * 1024;
 
-/// The halves, and where the next group goes.
+/// The two journal files and the current write position.
 #[derive(Debug)]
 pub(super) struct Writer {
     files: [Arc<dyn DiskFile>; 2],
@@ -27,22 +28,22 @@ pub(super) struct Writer {
     limits: JournalLimits,
     /// The half that is being written.
     current: usize,
-    /// Where its groups end.
+    /// The position after the last group in the active half.
     end: u64,
-    /// The number of the last group.
-    last: u64,
-    refusals_left: u32,
-    /// Memory of the last group, for the next: its stream, and its blocks.
+    /// The sequence number of the last group.
+    last_sequence: u64,
+    backoff_groups: u32,
+    /// A buffer reused between groups, as is `blocks`.
     stream: Vec<u8>,
     blocks: Vec<u8>,
-    /// It was emptied for good.
+    /// Whether the journal has been closed and accepts no more groups.
     pub(super) is_closed: bool,
 }
 
-pub(super) type Shared<'a> = &'a Mutex<UnsyncedFiles>;
+pub(super) type UnsyncedFilesRef<'a> = &'a Mutex<UnsyncedFiles>;
 
 impl Writer {
-    /// Writes into files that a start has emptied.
+    /// Creates a writer for files that recovery has emptied.
     pub(super) fn new(files: [Arc<dyn DiskFile>; 2], limits: JournalLimits) -> Self {
         Self {
             files,
@@ -50,8 +51,8 @@ impl Writer {
             limits,
             current: 0,
             end: 0,
-            last: 0,
-            refusals_left: 0,
+            last_sequence: 0,
+            backoff_groups: 0,
             stream: Vec::new(),
             blocks: Vec::new(),
             is_closed: false,
@@ -59,51 +60,51 @@ impl Writer {
     }
 
     /// The half that is not being written.
-    pub(super) const fn other(&self) -> usize {
+    pub(super) const fn inactive_half(&self) -> usize {
         1 - self.current
     }
 
-    /// A group without entries as yet.
-    pub(super) fn begin(&mut self) -> GroupBuilder {
-        GroupBuilder::within(std::mem::take(&mut self.stream))
+    /// Returns an empty group builder.
+    pub(super) fn new_group(&mut self) -> GroupBuilder {
+        GroupBuilder::with_buffer(std::mem::take(&mut self.stream))
     }
 
-    /// Writes and syncs a group, and tells whether there was a place for it. `note` is told the half
-    /// before.
-    pub(super) fn put(
+    /// Writes and syncs a group, and returns whether there was space for it. Calls `before_write`
+    /// with the chosen half first.
+    pub(super) fn try_write(
         &mut self,
-        unsynced_files: Shared<'_>,
+        unsynced_files: UnsyncedFilesRef<'_>,
         group: GroupBuilder,
-        note: impl FnOnce(usize),
+        before_write: impl FnOnce(usize),
     ) -> io::Result<bool> {
         let blocks = group.blocks() as u64;
         if self.is_closed {
             return Ok(false);
         }
-        if self.refusals_left > 0 {
-            self.refusals_left -= 1;
+        if self.backoff_groups > 0 {
+            self.backoff_groups -= 1;
             return Ok(false);
         }
-        if !self.has_place(self.current, self.end, blocks)? {
-            let other = self.other();
-            if !unsynced_files.lock().is_clean(other) || !self.has_place(other, 0, blocks)? {
+        if !self.ensure_space(self.current, self.end, blocks)? {
+            let other = self.inactive_half();
+            if !unsynced_files.lock().is_clean(other) || !self.ensure_space(other, 0, blocks)? {
                 return Ok(false);
             }
             self.switch();
         }
-        note(self.current);
+        before_write(self.current);
         let is_written = self.write(group)?;
-        self.refusals_left = if is_written { 0 } else { REFUSED_WHEN_FULL };
+        self.backoff_groups = if is_written { 0 } else { DISK_FULL_BACKOFF_GROUPS };
         Ok(is_written)
     }
 
-    /// Begins the other half anew, which must be clean.
+    /// Switches to the start of the other half, whose files must all be synced.
     pub(super) const fn switch(&mut self) {
-        self.current = self.other();
+        self.current = self.inactive_half();
         self.end = 0;
     }
 
-    /// Leaves nothing in a half, durably. The files that it has bytes of must be synced.
+    /// Durably empties a half. All files with entries in it must be synced.
     pub(super) fn empty(&mut self, half: usize) -> io::Result<()> {
         self.files[half].truncate(0)?;
         self.files[half].sync_data()?;
@@ -111,40 +112,40 @@ impl Writer {
         Ok(())
     }
 
-    /// Whether a half has room for so many blocks at `position`; lengthens the file if need be.
-    fn has_place(&mut self, half: usize, position: u64, blocks: u64) -> io::Result<bool> {
-        let most = self.limits.half_bytes - self.limits.half_bytes % BLOCK;
+    /// Returns whether `blocks` fit into a half at `position`, extending the file if necessary.
+    fn ensure_space(&mut self, half: usize, position: u64, blocks: u64) -> io::Result<bool> {
+        let half_bytes_max = self.limits.half_bytes - self.limits.half_bytes % BLOCK;
         let end = position + blocks * BLOCK;
-        if end > most || blocks > GROUP_BLOCKS_MAX as u64 {
+        if end > half_bytes_max || blocks > GROUP_BLOCKS_MAX as u64 {
             return Ok(false);
         }
         let length = self.lengths[half];
         if end <= length {
             return Ok(true);
         }
-        let wanted = end
+        let new_length = end
             .max(length.saturating_add(self.limits.chunk_bytes))
-            .min(most);
-        match zeros::write(self.files[half].as_ref(), length, wanted) {
+            .min(half_bytes_max);
+        match zeros::write(self.files[half].as_ref(), length, new_length) {
             Ok(()) => {
-                self.lengths[half] = wanted;
+                self.lengths[half] = new_length;
                 Ok(true)
             }
             Err(error) if is_exhausted(&error) => {
-                // What little space is left is for records.
+                // Leave the remaining disk space for records.
                 self.files[half].truncate(length)?;
-                self.refusals_left = REFUSED_WHEN_FULL;
+                self.backoff_groups = DISK_FULL_BACKOFF_GROUPS;
                 Ok(false)
             }
             Err(error) => Err(error),
         }
     }
 
-    /// Writes and syncs a group; false where the disk is full, as file systems that write anew what is
-    /// written over may be. The next group has its place then.
+    /// Writes and syncs a group. Returns `false` if the disk is full, which can happen on an
+    /// overwrite on copy-on-write file systems. The next group then reuses the position.
     fn write(&mut self, group: GroupBuilder) -> io::Result<bool> {
-        self.last += 1;
-        self.stream = group.finish_into(&mut self.blocks, self.last, 0);
+        self.last_sequence += 1;
+        self.stream = group.finish_into(&mut self.blocks, self.last_sequence, 0);
         let file = &self.files[self.current];
         match file.write_all_at(self.end, &self.blocks) {
             Err(error) if is_exhausted(&error) => return Ok(false),
@@ -152,7 +153,7 @@ impl Writer {
         }
         file.sync_data()?;
         self.end += self.blocks.len() as u64;
-        if self.blocks.capacity() > KEPT_BYTES_MAX {
+        if self.blocks.capacity() > REUSED_BUFFER_BYTES_MAX {
             (self.stream, self.blocks) = (Vec::new(), Vec::new());
         }
         Ok(true)

@@ -1,28 +1,28 @@
-//! [`CleanedSegment`]: a copy that is whole, durable, and waits to be swapped in.
+//! [`CleanedSegment`]: a complete, durable compacted copy that is ready to be swapped in.
 
 use trimaran_types::Offset;
 
 use crate::log::shared::SegmentView;
-use crate::segment::aborted::AbortedSum;
+use crate::segment::aborted::TxnIndexChecksum;
 
-/// The cleaned copy of neighbouring segments, under its `.cleaned` names.
+/// The compacted copy of adjacent segments, stored in `.cleaned` files.
 #[derive(Debug)]
 pub struct CleanedSegment {
     sources: Vec<SegmentView>,
     bytes: u64,
     truncations: u64,
-    aborted: AbortedSum,
+    aborted: TxnIndexChecksum,
     purged_end: Option<Offset>,
 }
 
 impl CleanedSegment {
-    /// Of `sources`, of which there is one at least, read when the log had been truncated `truncations`
-    /// times.
+    /// Describes a copy of the non-empty `sources`, which were read when the log's truncation count
+    /// was `truncations`.
     pub(super) const fn new(
         sources: Vec<SegmentView>,
         bytes: u64,
         truncations: u64,
-        aborted: AbortedSum,
+        aborted: TxnIndexChecksum,
         purged_end: Option<Offset>,
     ) -> Self {
         Self {
@@ -34,12 +34,12 @@ impl CleanedSegment {
         }
     }
 
-    /// Where it starts: with the first of its sources.
+    /// Returns the base offset, which is that of the first source segment.
     pub fn base(&self) -> Offset {
         self.sources[0].base
     }
 
-    /// Bytes of its batches.
+    /// Returns the total size of the batches.
     pub const fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -53,8 +53,9 @@ impl CleanedSegment {
         &self.sources
     }
 
-    /// Its index of aborted transactions; it has none without entries.
-    pub(crate) const fn aborted(&self) -> AbortedSum {
+    /// Returns the checksum of the copy's transaction index. No index file exists if it has no
+    /// entries.
+    pub(crate) const fn aborted(&self) -> TxnIndexChecksum {
         self.aborted
     }
 

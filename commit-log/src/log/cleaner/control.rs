@@ -1,17 +1,18 @@
-//! [`CleanControl`]: what a pass asks of whoever runs it.
+//! [`CleanControl`]: the interface between a cleaner pass and its caller.
 
 use std::time::Duration;
 
 use trimaran_types::Offset;
 
 use super::CleanedSegment;
-use crate::log::{ReplaceError, Replaced};
+use crate::log::{ReplaceError, ReplacedFiles};
 
-/// Whoever runs a pass: paces it, ends it, and reaches the log's owner.
+/// Implemented by the caller of a pass, to throttle it, stop it and connect it to the log's owner.
 pub trait CleanControl {
-    /// `bytes` were read or written. Tells how long the pass pauses now, to keep within a rate; `None`
-    /// ends it. Must not wait itself: the end of the log ends a pause.
-    fn go_on_after(&mut self, bytes: u64) -> Option<Duration>;
+    /// Reports that `bytes` were read or written. Returns how long the pass must pause to stay
+    /// within its rate, or `None` to stop it. Must not sleep itself, because closing the log has to
+    /// interrupt the pause.
+    fn throttle(&mut self, bytes: u64) -> Option<Duration>;
 
     /// The offset from which expired tombstones and transaction markers must stay, because another replica is still
     /// copying them. The pass calls this before each group of segments.
@@ -19,9 +20,9 @@ pub trait CleanControl {
         None
     }
 
-    /// Has the log's owner call [`crate::Log::replace_segments`].
+    /// Makes the log's owner call [`crate::Log::replace_segments`].
     ///
     /// # Errors
-    /// Those of the call; [`ReplaceError::Changed`] also when there is no owner any more.
-    fn replace(&mut self, cleaned: CleanedSegment) -> Result<Replaced, ReplaceError>;
+    /// Returns the error of that call, or [`ReplaceError::Changed`] if the owner no longer exists.
+    fn replace(&mut self, cleaned: CleanedSegment) -> Result<ReplacedFiles, ReplaceError>;
 }

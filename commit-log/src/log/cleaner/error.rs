@@ -1,4 +1,4 @@
-//! [`CleanError`]: why a pass ended early. What it had swapped in stays; the rest is as it was.
+//! [`CleanError`]: the reasons why a cleaner pass ends early. Segments that it already swapped in remain; the rest is unchanged.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -16,21 +16,22 @@ use trimaran_records::{CompressError, DecompressError};
 /// Why a pass ended early.
 #[derive(Debug, thiserror::Error)]
 pub enum CleanError {
-    /// It was asked to, or the log has ended, or another pass is at it.
+    /// The pass was stopped, the log was closed, or another pass is running.
     #[error("cleaning was stopped")]
     Stopped,
-    /// The log was truncated, or lost segments, since it was planned: plan again.
+    /// The log was truncated or lost segments since the pass was planned, so it must be planned
+    /// again.
     #[error("the log has changed since it was planned")]
     Changed,
-    /// The directory is out of service, perhaps since this pass.
+    /// The directory is out of service, possibly because of this pass.
     #[error(transparent)]
     DirFailed(#[from] DirFailed),
-    /// No free space is left on the disk, or no descriptor; a later pass may succeed.
+    /// Disk space or file descriptors are exhausted. A later pass may succeed.
     #[error("no free space is left to write {}: {cause}", path.display())]
     NoSpace {
         /// The file.
         path: PathBuf,
-        /// The system's answer.
+        /// The I/O error.
         cause: String,
     },
     /// A segment cannot be read.
@@ -38,7 +39,7 @@ pub enum CleanError {
     Read {
         /// The file.
         path: PathBuf,
-        /// The system's answer.
+        /// The I/O error.
         source: io::Error,
     },
     /// A segment is damaged.
@@ -46,47 +47,47 @@ pub enum CleanError {
     Corrupt {
         /// The file.
         path: PathBuf,
-        /// Where in the file.
+        /// The position in the file.
         position: u64,
         /// The offset that was expected there.
         offset: Offset,
-        /// What is wrong.
+        /// The kind of corruption.
         cause: Damage,
     },
-    /// The records of a batch cannot be read, or those that stay not be written again.
+    /// The records of a batch cannot be read, or the retained ones cannot be re-encoded.
     #[error("the batch at offset {offset} of {} cannot be compacted: {cause}", path.display())]
     Records {
         /// The file.
         path: PathBuf,
-        /// Its base offset.
+        /// The batch's base offset.
         offset: Offset,
-        /// What is wrong.
+        /// The underlying error.
         cause: RecordsError,
     },
 }
 
-/// Why the records of a batch cannot be read, or those that stay not be written again.
+/// The reason why a batch's records cannot be read, or the retained ones cannot be re-encoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecordsError {
-    /// A record makes no sense.
+    /// A record cannot be parsed.
     #[error(transparent)]
     Malformed(#[from] BatchError),
-    /// They cannot be decompressed.
+    /// The records cannot be decompressed.
     #[error(transparent)]
     Compressed(#[from] DecompressError),
-    /// Those that stay, compressed by our codec, are larger than a batch may be.
+    /// The retained records exceed the batch size limit after recompression.
     #[error("the compacted batch is too large: {0}")]
     TooLarge(#[from] BatchTooLarge),
-    /// Those that stay cannot be compressed now.
+    /// The retained records cannot be compressed at the moment.
     #[error(transparent)]
     Codec(#[from] CompressError),
 }
 
 impl CleanError {
-    /// Whether another try would end the same way, until someone looks at the log.
-    pub fn is_lasting(&self) -> bool {
+    /// Returns whether a retry would fail in the same way until an operator intervenes.
+    pub fn is_permanent(&self) -> bool {
         match self {
-            // A system that has run out of descriptors may have some again later.
+            // A shortage of file descriptors may be temporary.
             Self::Read { source, .. } => !is_exhausted(source),
             Self::Records {
                 cause: RecordsError::Codec(_),
@@ -97,8 +98,8 @@ impl CleanError {
         }
     }
 
-    /// Whether bytes are lost, and not merely out of reach for now: they are not what was written, the
-    /// device cannot read them, or the file is gone.
+    /// Returns whether data is lost rather than temporarily unavailable: it is corrupt or
+    /// unreadable, or its file is missing.
     pub fn is_damage(&self) -> bool {
         match self {
             Self::Corrupt { .. } => true,
@@ -107,7 +108,7 @@ impl CleanError {
         }
     }
 
-    /// The file in which it lies, when it is one that lasts.
+    /// Returns the file that could not be read or compacted, if the error has one.
     pub(super) const fn damaged_file(&self) -> Option<&PathBuf> {
         match self {
             Self::Read { path, .. } | Self::Corrupt { path, .. } | Self::Records { path, .. } => {
@@ -117,11 +118,11 @@ impl CleanError {
         }
     }
 
-    /// A write or sync that failed: want of free space or descriptors for a write ends the pass, anything
-    /// else the directory.
-    pub(super) fn of_write(health: &DirHealth, path: &Path, error: impl Into<ChangeError>) -> Self {
+    /// Converts a failed write or sync. Exhausted disk space or descriptors only end the pass; any
+    /// other error fails the directory.
+    pub(super) fn from_write_error(health: &DirHealth, path: &Path, error: impl Into<ChangeError>) -> Self {
         let error = error.into();
-        match health.refused("write", path, &error) {
+        match health.record_error("write", path, &error) {
             Ok(()) => Self::NoSpace {
                 path: path.to_owned(),
                 cause: error.to_string(),

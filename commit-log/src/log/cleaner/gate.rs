@@ -1,4 +1,5 @@
-//! [`CleaningGate`]: one pass over a log at a time, and none after its end, which waits for no pause.
+//! [`CleaningGate`] allows one cleaner pass per log at a time, and none after the log is closed.
+//! Closing interrupts a throttling pause.
 
 use std::time::Duration;
 
@@ -7,35 +8,35 @@ use parking_lot::{Condvar, Mutex};
 use crate::log::reader::LogReader;
 
 #[derive(Debug, Default)]
-struct Gate {
+struct GateState {
     is_closed: bool,
     is_running: bool,
-    /// The pass inside is to leave.
+    /// Whether the running pass must stop.
     is_interrupted: bool,
 }
 
-impl Gate {
-    const fn may_go_on(&self) -> bool {
+impl GateState {
+    const fn may_continue(&self) -> bool {
         !self.is_closed && !self.is_interrupted
     }
 }
 
-/// Lets one pass in, until it is closed.
+/// Admits one pass at a time, until it is closed.
 #[derive(Debug)]
 pub(crate) struct CleaningGate {
-    gate: Mutex<Gate>,
+    gate: Mutex<GateState>,
     changed: Condvar,
 }
 
-/// A pass that is inside; it leaves when this is dropped.
+/// Marks a pass as running until it is dropped.
 #[derive(Debug)]
-pub(super) struct Inside<'a>(&'a CleaningGate);
+pub(super) struct PassGuard<'a>(&'a CleaningGate);
 
 impl CleaningGate {
-    /// Nobody is inside.
-    pub(crate) const fn open() -> Self {
+    /// Creates an open gate with no running pass.
+    pub(crate) const fn new() -> Self {
         Self {
-            gate: Mutex::new(Gate {
+            gate: Mutex::new(GateState {
                 is_closed: false,
                 is_running: false,
                 is_interrupted: false,
@@ -44,41 +45,41 @@ impl CleaningGate {
         }
     }
 
-    /// Goes in; `None` when another pass is inside or the log has ended.
-    pub(super) fn enter(&self) -> Option<Inside<'_>> {
+    /// Starts a pass. Returns `None` if another pass is running or the gate is closed.
+    pub(super) fn enter(&self) -> Option<PassGuard<'_>> {
         let mut gate = self.gate.lock();
         if gate.is_closed || gate.is_running {
             return None;
         }
         gate.is_running = true;
         gate.is_interrupted = false;
-        Some(Inside(self))
+        Some(PassGuard(self))
     }
 
-    /// Waits for so long, unless the pass inside must leave; `false` as soon as it must.
+    /// Sleeps for `time` and returns `true`, or returns `false` as soon as the pass must stop.
     pub(super) fn pause(&self, time: Duration) -> bool {
         let mut gate = self.gate.lock();
-        if time.is_zero() || !gate.may_go_on() {
-            return gate.may_go_on();
+        if time.is_zero() || !gate.may_continue() {
+            return gate.may_continue();
         }
-        let goes_on = |gate: &mut Gate| gate.may_go_on();
-        self.changed.wait_while_for(&mut gate, goes_on, time);
-        gate.may_go_on()
+        let should_wait = |gate: &mut GateState| gate.may_continue();
+        self.changed.wait_while_for(&mut gate, should_wait, time);
+        gate.may_continue()
     }
 
-    /// Asks the pass inside to leave, if there is one; others may follow.
+    /// Stops the running pass, if any. Later passes are still admitted.
     fn interrupt(&self) {
         self.gate.lock().is_interrupted = true;
         self.changed.notify_all();
     }
 
-    /// Lets no pass in any more and asks the one inside to leave.
+    /// Stops the running pass and admits no further ones.
     pub(crate) fn close(&self) {
         self.gate.lock().is_closed = true;
         self.changed.notify_all();
     }
 
-    /// The same, and waits until it has left.
+    /// Closes the gate and waits until the running pass has ended.
     pub(crate) fn close_and_wait(&self) {
         let mut gate = self.gate.lock();
         gate.is_closed = true;
@@ -90,14 +91,14 @@ impl CleaningGate {
 }
 
 impl LogReader {
-    /// Ends the pass of a cleaner that is under way, if there is one: at its next step, or in its
-    /// pause. Does not wait for it.
+    /// Stops the running cleaner pass, if any, at its next step or during its pause. Does not wait
+    /// for it.
     pub fn interrupt_cleaning(&self) {
         self.shared.cleaning.interrupt();
     }
 }
 
-impl Drop for Inside<'_> {
+impl Drop for PassGuard<'_> {
     fn drop(&mut self) {
         self.0.gate.lock().is_running = false;
         self.0.changed.notify_all();
@@ -109,37 +110,37 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_pass_at_a_time_and_none_after_the_end() {
-        let gate = CleaningGate::open();
-        let inside = gate.enter().expect("nobody is inside");
+    fn gate_admits_one_pass_and_none_after_closing() {
+        let gate = CleaningGate::new();
+        let guard = gate.enter().expect("no pass is running");
         assert!(gate.enter().is_none());
-        drop(inside);
-        let inside = gate.enter().expect("it has left");
+        drop(guard);
+        let guard = gate.enter().expect("the first pass has ended");
         std::thread::scope(|scope| {
             let closing = scope.spawn(|| gate.close_and_wait());
             while gate.pause(Duration::ZERO) {
                 std::thread::yield_now();
             }
             assert!(!closing.is_finished());
-            drop(inside);
+            drop(guard);
         });
         assert!(gate.enter().is_none());
     }
 
     #[test]
-    fn a_pause_ends_when_the_pass_must_leave() {
+    fn interrupt_and_close_end_a_pause() {
         const FOR_EVER: Duration = Duration::from_secs(1 << 30);
-        let gate = CleaningGate::open();
+        let gate = CleaningGate::new();
         for end in [CleaningGate::interrupt, CleaningGate::close] {
-            let inside = gate.enter().expect("nobody is inside");
+            let guard = gate.enter().expect("no pass is running");
             assert!(gate.pause(Duration::ZERO));
             std::thread::scope(|scope| {
                 let pausing = scope.spawn(|| gate.pause(FOR_EVER));
                 end(&gate);
                 assert!(!pausing.join().expect("no panic"));
             });
-            assert!(!gate.pause(FOR_EVER), "nor does another one begin");
-            drop(inside);
+            assert!(!gate.pause(FOR_EVER), "a later pause returns immediately");
+            drop(guard);
         }
         assert!(gate.enter().is_none());
     }

@@ -1,7 +1,7 @@
-//! Which neighbouring segments become one.
+//! Groups adjacent segments that are compacted into one segment. Performs no I/O.
 //!
-//! Pure. What compaction leaves of several segments fits into one as long as all of them together
-//! would: by bytes, by index entries, and by relative offsets.
+//! Segments form a group as long as their combined size before compaction would fit one segment: in
+//! bytes, in index entries and in relative offsets.
 
 use std::ops::Range;
 
@@ -23,18 +23,18 @@ pub(super) struct GroupBounds {
     pub interval_bytes: u64,
 }
 
-/// The groups, in order; each has a member at least.
+/// Splits `members` into consecutive, non-empty groups.
 pub(super) fn groups(members: &[Member], bounds: GroupBounds) -> Vec<Range<usize>> {
     let mut groups = Vec::new();
     let mut start = 0;
     let mut bytes = 0_u64;
     for (at, member) in members.iter().enumerate() {
-        let together = bytes.saturating_add(member.bytes);
-        let entries = together / bounds.interval_bytes.max(1) + 1;
-        let reach = member.end.distance_from(members[start].base);
-        let fits = together <= bounds.segment_bytes
+        let combined_bytes = bytes.saturating_add(member.bytes);
+        let entries = combined_bytes / bounds.interval_bytes.max(1) + 1;
+        let offset_span = member.end.distance_from(members[start].base);
+        let fits = combined_bytes <= bounds.segment_bytes
             && entries < bounds.entries_max
-            && reach <= i64::from(i32::MAX);
+            && offset_span <= i64::from(i32::MAX);
         if at > start && !fits {
             groups.push(start..at);
             start = at;
@@ -70,22 +70,22 @@ mod tests {
     }
 
     #[test]
-    fn by_bytes() {
+    fn groups_are_limited_by_bytes() {
         let parts = members(&[(0, 1, 40), (1, 2, 60), (2, 3, 1), (3, 4, 500), (4, 5, 1)]);
         assert_eq!(groups(&parts, BOUNDS), [0..2, 2..3, 3..4, 4..5]);
         assert_eq!(groups(&[], BOUNDS), []);
     }
 
     #[test]
-    fn by_index_entries_and_by_relative_offsets() {
+    fn groups_are_limited_by_index_entries_and_relative_offsets() {
         let few = GroupBounds {
             entries_max: 7,
             ..BOUNDS
         };
         let parts = members(&[(0, 1, 40), (1, 2, 19), (2, 3, 1)]);
         assert_eq!(groups(&parts, few), [0..2, 2..3]);
-        let reach = i64::from(i32::MAX);
-        let far = members(&[(7, 8, 1), (8, 7 + reach, 1), (7 + reach, 8 + reach, 1)]);
-        assert_eq!(groups(&far, BOUNDS), [0..2, 2..3]);
+        let offset_span = i64::from(i32::MAX);
+        let wide = members(&[(7, 8, 1), (8, 7 + offset_span, 1), (7 + offset_span, 8 + offset_span, 1)]);
+        assert_eq!(groups(&wide, BOUNDS), [0..2, 2..3]);
     }
 }

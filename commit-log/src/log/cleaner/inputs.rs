@@ -1,4 +1,4 @@
-//! [`CleanInputs`]: what a pass must know about producers and transactions.
+//! [`CleanInputs`]: the producer and transaction state that a cleaner pass needs.
 
 use std::collections::HashMap;
 
@@ -6,22 +6,23 @@ use trimaran_records::BatchHeader;
 use trimaran_types::ProducerId;
 
 use crate::segment::aborted::AbortedTransaction;
-use crate::segment::producers::ProducerEnd;
+use crate::segment::producers::ProducerPosition;
 
-/// What a pass must know about producers and transactions of the log.
+/// The producer positions and aborted transactions of a log.
 #[derive(Debug, Clone, Default)]
 pub(super) struct CleanInputs {
-    /// Where each live producer stands, and where it stood at the end of the plan if that differs.
-    ends: HashMap<ProducerId, [Option<ProducerEnd>; 2]>,
+    /// The current position of each live producer, and its position at the end of the plan if that
+    /// differs.
+    positions: HashMap<ProducerId, [Option<ProducerPosition>; 2]>,
     aborted: HashMap<ProducerId, Vec<AbortedTransaction>>,
 }
 
 impl CleanInputs {
-    /// Of these live producers, of producers as they stood at the end of the plan, and of these
-    /// aborted transactions.
+    /// Combines the live producers, their positions at the end of the plan, and the aborted
+    /// transactions.
     pub(super) fn new(
-        live: impl IntoIterator<Item = ProducerEnd>,
-        at_end: impl IntoIterator<Item = ProducerEnd>,
+        live: impl IntoIterator<Item = ProducerPosition>,
+        at_end: impl IntoIterator<Item = ProducerPosition>,
         aborted: impl IntoIterator<Item = AbortedTransaction>,
     ) -> Self {
         let mut by_producer: HashMap<ProducerId, Vec<AbortedTransaction>> = HashMap::new();
@@ -31,30 +32,30 @@ impl CleanInputs {
         by_producer
             .values_mut()
             .for_each(|ranges| ranges.sort_by_key(|range| range.first));
-        let mut ends: HashMap<_, _> = live
+        let mut positions: HashMap<_, _> = live
             .into_iter()
             .map(|end| (end.producer, [Some(end), None]))
             .collect();
         for end in at_end {
-            if let Some([_, before]) = ends.get_mut(&end.producer) {
+            if let Some([_, before]) = positions.get_mut(&end.producer) {
                 *before = Some(end);
             }
         }
         Self {
-            ends,
+            positions,
             aborted: by_producer,
         }
     }
 
-    /// Whether the batch must stay, empty perhaps, for its producer's state to survive.
-    pub(super) fn is_producers_last(&self, header: &BatchHeader) -> bool {
-        let Some((producer, ends)) = header
+    /// Returns whether the batch must be retained, even if empty, to preserve its producer's state.
+    pub(super) fn is_last_of_producer(&self, header: &BatchHeader) -> bool {
+        let Some((producer, positions)) = header
             .producer
-            .and_then(|producer| Some((producer, self.ends.get(&producer.id)?)))
+            .and_then(|producer| Some((producer, self.positions.get(&producer.id)?)))
         else {
             return false;
         };
-        ends.iter().flatten().any(|end| match end.last_offset {
+        positions.iter().flatten().any(|end| match end.last_offset {
             Some(last) => header.last_offset() == last,
             None => header.attributes.is_control() && producer.epoch == end.epoch,
         })
@@ -69,7 +70,7 @@ impl CleanInputs {
             .producer
             .and_then(|producer| self.aborted.get(&producer.id));
         ranges.is_some_and(|ranges| {
-            // Transactions of one producer follow each other.
+            // A producer's transactions never overlap.
             let at = ranges.partition_point(|range| range.first <= header.base_offset);
             at > 0 && header.base_offset <= ranges[at - 1].last
         })

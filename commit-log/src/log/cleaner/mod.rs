@@ -1,27 +1,33 @@
-//! Compaction: of all records with one key, the last one stays.
+//! Log compaction, which retains only the latest record of each key.
 //!
-//! A pass over a log reads its dirty part into an [`offset_map`], key to last
-//! offset, then copies the segments in groups, without what is superseded, and has the log's owner
-//! swap each copy in ([`crate::Log::replace_segments`]). Planning, grouping and the rules of what
-//! stays are pure; the pass reads and writes and asks its [`CleanControl`] before it goes on.
+//! A pass reads the dirty part of a log into an [`offset_map`] from key to latest offset. It then
+//! copies the segments in groups, without the superseded records, and the log's owner swaps each
+//! copy in ([`crate::Log::replace_segments`]). Planning, grouping and the retention rules are pure.
+//! The pass does the I/O, and its [`CleanControl`] throttles or stops it.
 //!
-//! What always holds: offsets never change; the active segment, and what is not durable or not
-//! committed, is never looked at; for every key the last record that the pass has seen stays, as a
-//! tombstone until its delete horizon has passed (KIP-534); the last batch of every live producer
-//! stays, so that retries are recognised, and the last one below the end of the plan, should what
-//! follows be lost; the first batch of every leader epoch stays, so that who
-//! learns epochs from batches learns where they began; the last batch of every segment stays, so
-//! that the file tells how far it reaches. Batches that stay only for their place may be empty.
+//! Invariants:
+//!
+//! * Offsets never change.
+//! * The active segment, and records that are not durable or not committed, are never read.
+//! * The latest record that the pass has seen for each key is retained; a tombstone, until its
+//! delete horizon has passed (KIP-534).
+//! * The last batch of every live producer is retained, so that retries are detected. So is its
+//! last batch below the end of the plan, in case the later ones are lost.
+//! * The first batch of every leader epoch is retained, so that epoch start offsets can be rebuilt
+//! from the batches.
+//! * The last batch of every segment is retained, so that the file shows its end offset.
+//!
+//! A batch that is retained only for its header may be empty.
 
 mod cleaned_segment;
 mod control;
-mod copying;
+mod group_copier;
 mod error;
-mod facts;
+mod planning;
 mod gate;
 mod group;
 mod inputs;
-mod keeping;
+mod filter;
 mod offset_map;
 mod pass;
 mod plan;

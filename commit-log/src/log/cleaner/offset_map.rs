@@ -1,34 +1,34 @@
-//! [`OffsetMap`]: key to last offset, in bounded memory.
+//! [`OffsetMap`] maps each key to its latest offset, in bounded memory.
 //!
-//! A key is known by 128 bits of a keyed hash, not by its bytes: SipHash under two secrets that
-//! this map draws for itself. Two of n keys then share a hash with a chance of n² / 2^129, for the
-//! five million keys of a default map about 4e-26 a pass, and nobody who does not know the secrets
-//! can search for such a pair. Kafka takes MD5, for which pairs can be made.
+//! It stores a 128-bit keyed hash instead of the key: SipHash under two random secrets per map. The
+//! probability that two of n keys collide is n² / 2^129, or about 4e-26 per pass for the five
+//! million keys of a default map. An attacker cannot construct a collision without the secrets,
+//! unlike with the MD5 that Kafka uses.
 
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 
 use trimaran_types::Offset;
 
-/// Hash, hash, offset + 1; all zero is a free slot.
+/// The two hash halves and the offset plus 1. An all-zero slot is free.
 type Slot = [u64; 3];
 
 pub(super) const SLOT_BYTES: usize = size_of::<Slot>();
 
-/// Slots of the smallest map.
+/// The minimum number of slots.
 const SLOTS_MIN: usize = 17;
 
-/// Of ten slots, so many are used at most: beyond that a search takes many steps.
-const USED_OF_TEN: usize = 9;
+/// The maximum load factor, in tenths. Above it, probe sequences become long.
+const LOAD_FACTOR_TENTHS: usize = 9;
 
-/// The map is full; the key was not put in.
+/// The map is full, and the key was not inserted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct MapFull;
 
-/// Key to last offset. Its memory is kept from pass to pass.
+/// A hash table from key to latest offset. Its memory is reused between passes.
 #[derive(Debug)]
 pub(super) struct OffsetMap {
     slots: Vec<Slot>,
-    /// How many of them this pass uses: a prime number.
+    /// The number of slots that this pass uses, which is prime.
     size: usize,
     slots_max: usize,
     keys: usize,
@@ -36,7 +36,7 @@ pub(super) struct OffsetMap {
 }
 
 impl OffsetMap {
-    /// A map of at most `bytes_max`; it holds no memory yet.
+    /// Creates a map limited to `bytes_max`, without allocating yet.
     pub(super) fn new(bytes_max: usize) -> Self {
         Self {
             slots: Vec::new(),
@@ -50,12 +50,12 @@ impl OffsetMap {
     /// Empties the map and makes space for `keys` keys, or as many as it may hold.
     pub(super) fn clear_for(&mut self, keys: u64) {
         let keys = usize::try_from(keys).unwrap_or(usize::MAX);
-        let wanted = keys / USED_OF_TEN * 10 + 2 * SLOTS_MIN.max(keys % USED_OF_TEN);
-        self.size = prime_at_most(wanted.clamp(SLOTS_MIN, self.slots_max));
+        let target_slots = keys / LOAD_FACTOR_TENTHS * 10 + 2 * SLOTS_MIN.max(keys % LOAD_FACTOR_TENTHS);
+        self.size = prime_at_most(target_slots.clamp(SLOTS_MIN, self.slots_max));
         self.keys = 0;
         if self.slots.len() < self.size {
-            // Freed first, so that never more than the bound is held. Fresh zeroed memory costs
-            // nothing until it is touched.
+            // Free the old table first, so that memory never exceeds the limit. Fresh zeroed pages
+            // cost nothing until they are touched.
             self.slots = Vec::new();
             self.slots = vec![[0; 3]; self.size];
         } else {
@@ -63,19 +63,19 @@ impl OffsetMap {
         }
     }
 
-    /// Gives the memory back.
+    /// Frees the map's memory.
     pub(super) fn release(&mut self) {
         self.slots = Vec::new();
         self.size = 0;
         self.keys = 0;
     }
 
-    /// Notes that the last record of `key` so far is at `offset`.
+    /// Records `offset` as the latest offset of `key`.
     pub(super) fn put(&mut self, key: &[u8], offset: Offset) -> Result<(), MapFull> {
         let hash = self.hash(key);
         let at = self.find(hash);
         let is_new = self.slots[at][2] == 0;
-        if is_new && (self.keys + 1) * 10 > self.size * USED_OF_TEN {
+        if is_new && (self.keys + 1) * 10 > self.size * LOAD_FACTOR_TENTHS {
             return Err(MapFull);
         }
         self.keys += usize::from(is_new);
@@ -83,21 +83,21 @@ impl OffsetMap {
         Ok(())
     }
 
-    /// The last record of `key`, if the map has seen one.
+    /// Returns the latest offset of `key`, if it is in the map.
     pub(super) fn get(&self, key: &[u8]) -> Option<Offset> {
         if self.size == 0 {
             return None;
         }
-        let place = self.slots[self.find(self.hash(key))][2].checked_sub(1)?;
-        Some(Offset(place.cast_signed()))
+        let offset = self.slots[self.find(self.hash(key))][2].checked_sub(1)?;
+        Some(Offset(offset.cast_signed()))
     }
 
-    /// How many keys it holds.
+    /// Returns the number of keys.
     pub(super) const fn len(&self) -> usize {
         self.keys
     }
 
-    /// Bytes that it occupies in this pass.
+    /// Returns the size of the table in this pass.
     pub(super) const fn bytes(&self) -> usize {
         self.size * SLOT_BYTES
     }
@@ -110,7 +110,8 @@ impl OffsetMap {
         })
     }
 
-    /// The slot with this hash, or the free one where it belongs. There always is a free one.
+    /// Returns the slot with this hash, or the free slot for it. The load factor guarantees a free
+    /// slot.
     fn find(&self, hash: [u64; 2]) -> usize {
         let size = self.size as u64;
         let mut at = (hash[0] % size) as usize;
@@ -145,21 +146,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_map_refuses_new_keys_and_takes_known_ones() {
+    fn full_map_rejects_new_keys_and_updates_existing_ones() {
         let mut map = OffsetMap::new(100 * SLOT_BYTES);
         map.clear_for(1_000_000);
         assert_eq!(map.bytes(), 97 * SLOT_BYTES);
-        let held = (0_i64..)
+        let inserted = (0_i64..)
             .take_while(|n| map.put(&n.to_be_bytes(), Offset(*n)).is_ok())
             .count();
-        assert_eq!((held, map.len()), (87, 87));
+        assert_eq!((inserted, map.len()), (87, 87));
         assert_eq!(map.put(&3_i64.to_be_bytes(), Offset(900)), Ok(()));
         assert_eq!(map.get(&3_i64.to_be_bytes()), Some(Offset(900)));
         assert_eq!(map.get(&99_i64.to_be_bytes()), None);
     }
 
     #[test]
-    fn room_for_what_was_asked_is_enough() {
+    fn requested_capacity_is_sufficient() {
         let mut map = OffsetMap::new(1 << 20);
         for keys in [0, 1, 8, 9, 10, 15, 100, 1000] {
             map.clear_for(keys);
@@ -171,7 +172,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_a_map(passes in prop::collection::vec(
+        fn behaves_like_a_hash_map(passes in prop::collection::vec(
             prop::collection::vec((0_u8..60, 0_i64..i64::MAX), 0..200), 1..4)
         ) {
             let mut map = OffsetMap::new(70 * SLOT_BYTES);
@@ -179,11 +180,11 @@ mod tests {
                 map.clear_for(puts.len() as u64);
                 let mut model = HashMap::new();
                 for (key, offset) in puts {
-                    let known = model.contains_key(&key);
+                    let is_present = model.contains_key(&key);
                     if map.put(&[key], Offset(offset)).is_ok() {
                         model.insert(key, offset);
                     } else {
-                        prop_assert!(!known);
+                        prop_assert!(!is_present);
                     }
                 }
                 prop_assert_eq!(map.len(), model.len());

@@ -1,14 +1,14 @@
-//! [`Cleaner`]: one pass over one log.
+//! [`Cleaner`] runs a compaction pass over one log.
 
 use std::collections::HashSet;
 
 use trimaran_records::RecordBatch;
 use trimaran_types::{Offset, Timestamp};
 
-use super::copying::Copying;
-use super::facts::sealed;
+use super::group_copier::GroupCopier;
+use super::planning::sealed;
 use super::group::{GroupBounds, Member, groups};
-use super::keeping::{Counted, Keeping};
+use super::filter::{RecordCounts, BatchFilter};
 use super::offset_map::OffsetMap;
 use super::producers_at_end::producers_at_end;
 use super::recode;
@@ -24,60 +24,60 @@ use crate::log::shared::{SegmentView, Shared};
 use crate::segment::aborted::AbortedTransaction;
 use crate::segment::index::{IndexEntry as _, OffsetEntry};
 use crate::segment::names::SegmentFile;
-use crate::segment::producers::ProducerEnd;
+use crate::segment::producers::ProducerPosition;
 
-/// What a pass did.
+/// Statistics of a completed pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CleanReport {
-    /// The log is clean below it: the whole of what was planned, or less if the map was full.
+    /// The log is clean below this offset: the end of the plan, or lower if the map filled up.
     pub clean_end: Offset,
-    /// Keys in the map.
+    /// The number of keys in the offset map.
     pub keys: u64,
-    /// Bytes of the map.
+    /// The size of the offset map.
     pub map_bytes: u64,
-    /// Bytes of the segments that were looked at.
+    /// The size of the source segments.
     pub bytes_before: u64,
-    /// What is left of them.
+    /// Their size after compaction.
     pub bytes_after: u64,
-    /// Segments that were looked at.
+    /// The number of source segments.
     pub segments_before: u64,
-    /// What is left of them.
+    /// The number of segments after compaction.
     pub segments_after: u64,
-    /// Records in them.
+    /// The number of records in the source segments.
     pub records_before: u64,
-    /// Records that went.
+    /// The number of records removed.
     pub records_dropped: u64,
-    /// Of those, records that had no key.
+    /// The number of removed records that had no key.
     pub records_without_key: u64,
 }
 
-/// A log that is to be cleaned.
+/// The input for one cleaner pass.
 #[derive(Debug, Clone, Copy)]
 pub struct CleanJob<'a> {
     /// The log.
     pub log: &'a LogReader,
     /// Its settings.
     pub config: &'a LogConfig,
-    /// What of it is to be cleaned.
+    /// The range to clean.
     pub plan: CleanPlan,
     /// Its topic's settings.
     pub settings: &'a CompactionSettings,
-    /// Where its live producers stand ([`crate::Log::producer_ends`]).
-    pub producer_ends: &'a [ProducerEnd],
+    /// The positions of its live producers ([`crate::Log::producer_positions`]).
+    pub producer_ends: &'a [ProducerPosition],
     /// The wall clock, for delete horizons.
     pub now: Timestamp,
 }
 
-/// The same, while it is being cleaned.
+/// The context of a running pass.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Task<'a> {
+pub(super) struct PassContext<'a> {
     pub(super) shared: &'a Shared,
     pub(super) plan: CleanPlan,
     /// The aborted transactions, in the order of their markers.
     pub(super) aborted: &'a [AbortedTransaction],
 }
 
-/// Cleans logs, one after the other, in the memory that it was given.
+/// Compacts logs one at a time, within a fixed memory limit.
 #[derive(Debug)]
 pub struct Cleaner {
     settings: CleanerSettings,
@@ -85,7 +85,7 @@ pub struct Cleaner {
 }
 
 impl Cleaner {
-    /// A cleaner that holds no memory yet.
+    /// Creates a cleaner without allocating its offset map yet.
     pub fn new(settings: CleanerSettings) -> Self {
         Self {
             map: OffsetMap::new(settings.map_bytes_max),
@@ -93,15 +93,16 @@ impl Cleaner {
         }
     }
 
-    /// Gives the map's memory back, for a time without work.
+    /// Frees the offset map while the cleaner is idle.
     pub fn release_memory(&mut self) {
         self.map.release();
     }
 
-    /// Cleans a log as planned. When it is done, the log's cleaner offset is raised, durably.
+    /// Cleans a log according to its plan, and then durably advances its cleaner offset.
     ///
     /// # Errors
-    /// See [`CleanError`]. What was swapped in before stays; the cleaner offset does not move.
+    /// See [`CleanError`]. Segments that were already swapped in remain, and the cleaner offset
+    /// does not advance.
     pub fn clean(
         &mut self,
         job: &CleanJob<'_>,
@@ -110,31 +111,31 @@ impl Cleaner {
         let plan = job.plan;
         let shared = job.log.shared.as_ref();
         shared.context.health.check()?;
-        let _inside = shared.cleaning.enter().ok_or(CleanError::Stopped)?;
-        let aborted = aborted_between(shared, Offset::ZERO, plan.before)?;
-        let task = Task {
+        let _guard = shared.cleaning.enter().ok_or(CleanError::Stopped)?;
+        let aborted = aborted_between(shared, Offset::ZERO, plan.end_offset)?;
+        let context = PassContext {
             shared,
             plan,
             aborted: &aborted,
         };
-        let sources = task.sources()?;
-        let cleaned = self.pass(job, &task, &sources, control);
-        cleaned.map_err(|error| task.judged(error, &sources))
+        let sources = context.sources()?;
+        let cleaned = self.run_pass(job, &context, &sources, control);
+        cleaned.map_err(|error| context.classify_error(error, &sources))
     }
 
-    fn pass(
+    fn run_pass(
         &mut self,
         job: &CleanJob<'_>,
-        task: &Task<'_>,
+        context: &PassContext<'_>,
         sources: &[SegmentView],
         control: &mut dyn CleanControl,
     ) -> Result<CleanReport, CleanError> {
         let live = job.producer_ends;
-        let at_end = producers_at_end(task, live, sources, control)?;
-        let aborted = task.aborted.iter().copied();
+        let at_end = producers_at_end(context, live, sources, control)?;
+        let aborted = context.aborted.iter().copied();
         let inputs = CleanInputs::new(live.iter().copied(), at_end, aborted);
-        let map_end = self.fill_map(task, &inputs, sources, control)?;
-        let mut keeping = Keeping {
+        let map_end = self.fill_map(context, &inputs, sources, control)?;
+        let mut filter = BatchFilter {
             map: &self.map,
             map_end,
             inputs: &inputs,
@@ -142,27 +143,27 @@ impl Cleaner {
             delete_retention_ms: job.settings.delete_retention_ms,
             transactions: Transactions::default(),
             latest_epoch: None,
-            counted: Counted::default(),
-            markers_gone: HashSet::new(),
+            counts: RecordCounts::default(),
+            removed_markers: HashSet::new(),
             purge_limit: None,
             purged_end: None,
         };
         let (mut bytes_after, mut segments_after) = (0, 0);
-        for group in groups(&task.members(sources), bounds(job.config)) {
-            let copying = Copying {
-                task,
+        for group in groups(&context.members(sources), bounds(job.config)) {
+            let copier = GroupCopier {
+                task: context,
                 end: sources
                     .get(group.end)
-                    .map_or(task.plan.before, |next| next.base),
+                    .map_or(context.plan.end_offset, |next| next.base),
                 sources: &sources[group],
                 io_bytes: self.settings.io_bytes,
                 interval_bytes: job.config.index_interval_bytes,
             };
-            bytes_after += copying.run(&mut keeping, control)?;
+            bytes_after += copier.run(&mut filter, control)?;
             segments_after += 1;
         }
-        task.note_clean(map_end)?;
-        let counted = keeping.counted;
+        context.advance_cleaner_offset(map_end)?;
+        let counts = filter.counts;
         Ok(CleanReport {
             clean_end: map_end,
             keys: self.map.len() as u64,
@@ -171,56 +172,56 @@ impl Cleaner {
             bytes_after,
             segments_before: sources.len() as u64,
             segments_after,
-            records_before: counted.records,
-            records_dropped: counted.dropped,
-            records_without_key: counted.without_key,
+            records_before: counts.records,
+            records_dropped: counts.dropped,
+            records_without_key: counts.without_key,
         })
     }
 
-    /// Reads the dirty part into the map. Tells up to where the map knows every key: the end of the
-    /// plan, or where the map was full.
+    /// Reads the keys of the dirty range into the map. Returns the offset below which the map is
+    /// complete: the end of the plan, or the offset at which the map filled up.
     fn fill_map(
         &mut self,
-        task: &Task<'_>,
+        context: &PassContext<'_>,
         inputs: &CleanInputs,
         sources: &[SegmentView],
         control: &mut dyn CleanControl,
     ) -> Result<Offset, CleanError> {
         let CleanPlan {
             first_dirty,
-            before,
+            end_offset: before,
             ..
-        } = task.plan;
-        // The dirty part was never cleaned: it has at most one key for each offset.
+        } = context.plan;
+        // The dirty range has at most one key per offset.
         let keys = before.distance_from(first_dirty).unsigned_abs();
         self.map.clear_for(keys);
         let first = sources
             .partition_point(|source| source.base <= first_dirty)
             .saturating_sub(1);
-        let ends = task.ends(sources).skip(first);
-        for (source, end) in sources[first..].iter().zip(ends) {
+        let end_offsets = context.end_offsets(sources).skip(first);
+        for (source, end) in sources[first..].iter().zip(end_offsets) {
             let io_bytes = self.settings.io_bytes;
-            let mut batches = SegmentBatches::open(task.shared, source, end, io_bytes)?;
+            let mut batches = SegmentBatches::open(context.shared, source, end, io_bytes)?;
             while let Some(batch) = batches.next()? {
-                task.go_on_after(batches.take_read_bytes(), control)?;
-                if let Some(full) = self.note_keys(task, inputs, &batches, &batch)? {
-                    return Ok(full);
+                context.throttle(batches.take_read_bytes(), control)?;
+                if let Some(map_end) = self.add_keys(context, inputs, &batches, &batch)? {
+                    return Ok(map_end);
                 }
             }
         }
         Ok(before)
     }
 
-    /// Notes the keys of a batch. Tells the first offset that did not fit, if there is one.
-    fn note_keys(
+    /// Adds the keys of a batch to the map. Returns the first offset that did not fit, if any.
+    fn add_keys(
         &mut self,
-        task: &Task<'_>,
+        context: &PassContext<'_>,
         inputs: &CleanInputs,
         batches: &SegmentBatches,
         batch: &RecordBatch,
     ) -> Result<Option<Offset>, CleanError> {
         let header = batch.header();
-        if header.next_offset() <= task.plan.first_dirty
+        if header.next_offset() <= context.plan.first_dirty
             || header.attributes.is_control()
             || header.record_count == 0
             || inputs.is_aborted(header)
@@ -232,11 +233,11 @@ impl Cleaner {
             offset: header.base_offset,
             cause,
         };
-        let plain = recode::plain(batch).map_err(|cause| failed(cause.into()))?;
+        let plain = recode::decompress_records(batch).map_err(|cause| failed(cause.into()))?;
         for record in plain.views() {
             let record = record.map_err(|cause| failed(cause.into()))?;
             if let Some(key) = record.key
-                && record.offset >= task.plan.first_dirty
+                && record.offset >= context.plan.first_dirty
                 && self.map.put(key, record.offset).is_err()
             {
                 return Ok(Some(record.offset));
@@ -254,9 +255,10 @@ fn bounds(config: &LogConfig) -> GroupBounds {
     }
 }
 
-impl Task<'_> {
-    /// The segments that the plan covers, from the one on that holds the log's start. Those before it
-    /// were deleted: what a power cut brought back of them need not join, and nobody reads it.
+impl PassContext<'_> {
+    /// Returns the segments that the plan covers, starting with the one that contains the log start
+    /// offset. Earlier segments were deleted; any that reappeared after a power failure may have
+    /// gaps, and are never read.
     fn sources(&self) -> Result<Vec<SegmentView>, CleanError> {
         let state = self.shared.read();
         if state.truncations != self.plan.truncations {
@@ -264,7 +266,7 @@ impl Task<'_> {
         }
         let sources: Vec<SegmentView> = sealed(&state.segments)
             .skip_while(|(_, end)| *end <= state.log_start)
-            .take_while(|(_, end)| *end <= self.plan.before)
+            .take_while(|(_, end)| *end <= self.plan.end_offset)
             .map(|(view, _)| view)
             .collect();
         if sources.is_empty() {
@@ -273,15 +275,15 @@ impl Task<'_> {
         Ok(sources)
     }
 
-    fn ends(&self, sources: &[SegmentView]) -> impl Iterator<Item = Offset> {
+    fn end_offsets(&self, sources: &[SegmentView]) -> impl Iterator<Item = Offset> {
         let next = sources[1..].iter().map(|source| source.base);
-        next.chain([self.plan.before])
+        next.chain([self.plan.end_offset])
     }
 
     fn members(&self, sources: &[SegmentView]) -> Vec<Member> {
         sources
             .iter()
-            .zip(self.ends(sources))
+            .zip(self.end_offsets(sources))
             .map(|(source, end)| Member {
                 base: source.base,
                 end,
@@ -290,7 +292,7 @@ impl Task<'_> {
             .collect()
     }
 
-    pub(super) fn go_on_after(
+    pub(super) fn throttle(
         &self,
         bytes: u64,
         control: &mut dyn CleanControl,
@@ -298,7 +300,7 @@ impl Task<'_> {
         if bytes == 0 {
             return Ok(());
         }
-        let pause = control.go_on_after(bytes).ok_or(CleanError::Stopped)?;
+        let pause = control.throttle(bytes).ok_or(CleanError::Stopped)?;
         if !self.shared.cleaning.pause(pause) {
             return Err(CleanError::Stopped);
         }
@@ -308,30 +310,31 @@ impl Task<'_> {
         Ok(())
     }
 
-    /// What an error means. A file that cannot be read, or not as a segment, is no damage if its
-    /// segment is not in the log any more: retention or a truncation has taken it, and perhaps given its name
-    /// to another one.
-    fn judged(&self, error: CleanError, sources: &[SegmentView]) -> CleanError {
+    /// Converts a read error to `Changed` if its segment is no longer in the log. Retention or
+    /// truncation then removed the file, and may have reused its name, so the error does not
+    /// indicate corruption.
+    fn classify_error(&self, error: CleanError, sources: &[SegmentView]) -> CleanError {
         let Some(path) = error.damaged_file() else {
             return error;
         };
         let state = self.shared.read();
         let is_source =
             |source: &&SegmentView| self.shared.path(SegmentFile::Log, source.base) == *path;
-        let is_there = sources.iter().find(is_source).is_some_and(|source| {
-            let now = state.segments.iter().find(|now| now.id == source.id);
-            now.is_some_and(|now| now.bytes == source.bytes)
+        let is_in_log = sources.iter().find(is_source).is_some_and(|source| {
+            let current = state.segments.iter().find(|current| current.id == source.id);
+            current.is_some_and(|current| current.bytes == source.bytes)
         });
-        if is_there && state.truncations == self.plan.truncations {
+        if is_in_log && state.truncations == self.plan.truncations {
             error
         } else {
             CleanError::Changed
         }
     }
 
-    /// Raises the cleaner offset, unless the log was truncated meanwhile.
-    fn note_clean(&self, end: Offset) -> Result<(), CleanError> {
-        // A truncation counts itself under this lock before it lowers the offset.
+    /// Advances the cleaner offset, unless the log was truncated in the meantime.
+    fn advance_cleaner_offset(&self, end: Offset) -> Result<(), CleanError> {
+        // A truncation increments `truncations` under this lock before it lowers the cleaner
+        // offset.
         let state = self.shared.read();
         if state.truncations != self.plan.truncations {
             return Err(CleanError::Changed);
@@ -340,8 +343,8 @@ impl Task<'_> {
             self.shared.context.cleaner_offsets.set(&partition, end);
         }
         drop(state);
-        let context = &self.shared.context;
-        let written = context.cleaner_offsets.write();
-        written.map_err(|error| CleanError::of_write(&context.health, &self.shared.dir, error))
+        let log_context = &self.shared.context;
+        let written = log_context.cleaner_offsets.write();
+        written.map_err(|error| CleanError::from_write_error(&log_context.health, &self.shared.dir, error))
     }
 }

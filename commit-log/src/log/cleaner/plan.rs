@@ -1,42 +1,42 @@
-//! [`CleanPlan`]: what of a log could be cleaned, and whether it is worth it.
+//! [`CleanPlan`]: the cleanable range of a log, and whether cleaning is due. Performs no I/O.
 //!
-//! Pure. Segments are cleaned whole, and only those that end at or below the caller's limit: the
-//! high watermark, the last stable offset and the durable end, whichever is lowest.
+//! Only whole segments are cleaned, and only those that end at or below the caller's limit: the
+//! minimum of the high watermark, the last stable offset and the flushed end offset.
 
 use trimaran_types::{Offset, Timestamp};
 
 use super::settings::CompactionSettings;
 
-/// A finished segment, as planning sees it.
+/// The properties of a sealed segment that planning needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct SegmentFacts {
+pub(super) struct SegmentInfo {
     pub end: Offset,
     pub bytes: u64,
-    /// The timestamp of its first batch, where it was looked up.
+    /// The timestamp of its first batch, if it was read.
     pub first_timestamp: Option<Timestamp>,
-    /// Its largest timestamp, where it was looked up; `None` counts as just now.
+    /// Its largest timestamp, if it was read. `None` is treated as the current time.
     pub largest_timestamp: Option<Timestamp>,
 }
 
-/// What of a log could be cleaned.
+/// The cleanable range of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CleanPlan {
-    /// Below it, no key has two records.
+    /// The first dirty offset. Below it, each key has at most one record.
     pub first_dirty: Offset,
-    /// The pass stops before it.
-    pub before: Offset,
+    /// The exclusive end offset of the pass.
+    pub end_offset: Offset,
     /// Bytes of the segments below the first dirty offset.
     pub clean_bytes: u64,
     /// Bytes of the other segments that could be cleaned.
     pub dirty_bytes: u64,
     /// A dirty record is older than `max.compaction.lag.ms`.
     pub is_overdue: bool,
-    /// How often the log had been truncated when this was planned.
+    /// The log's truncation count when the plan was made.
     pub(super) truncations: u64,
 }
 
 impl CleanPlan {
-    /// The dirty part of what could be cleaned, 0 to 1.
+    /// Returns the dirty fraction of the cleanable bytes, from 0 to 1.
     pub fn dirty_ratio(&self) -> f64 {
         let all = self.clean_bytes.saturating_add(self.dirty_bytes);
         if all == 0 {
@@ -51,13 +51,13 @@ impl CleanPlan {
     }
 }
 
-/// Of logs that are due, the one with the largest dirty ratio.
+/// Returns the log with the highest dirty ratio among those that are due.
 pub fn filthiest<T>(due: impl IntoIterator<Item = (T, CleanPlan)>) -> Option<(T, CleanPlan)> {
     due.into_iter()
         .max_by(|(_, a), (_, b)| a.dirty_ratio().total_cmp(&b.dirty_ratio()))
 }
 
-/// Where the dirty part starts. A checkpoint that does not fit the log counts for nothing.
+/// Returns the first dirty offset. A checkpoint outside the log's range is ignored.
 pub(super) fn first_dirty(
     checkpoint: Option<Offset>,
     log_start: Offset,
@@ -68,18 +68,18 @@ pub(super) fn first_dirty(
         .map_or(log_start, |at| at.max(log_start))
 }
 
-/// Plans over the finished segments, oldest first. `None` when there is nothing to look at.
+/// Plans a pass over the sealed segments, given oldest first. Returns `None` if nothing is dirty.
 pub(super) fn plan(
-    sealed: &[SegmentFacts],
+    sealed: &[SegmentInfo],
     first_dirty: Offset,
     limit: Offset,
     settings: &CompactionSettings,
     now: Timestamp,
 ) -> Option<CleanPlan> {
     let age_ms = |at: Timestamp| u64::try_from(now.0.saturating_sub(at.0)).unwrap_or(0);
-    let mut found = CleanPlan {
+    let mut result = CleanPlan {
         first_dirty,
-        before: first_dirty,
+        end_offset: first_dirty,
         clean_bytes: 0,
         dirty_bytes: 0,
         is_overdue: false,
@@ -87,7 +87,7 @@ pub(super) fn plan(
     };
     for segment in sealed.iter().take_while(|segment| segment.end <= limit) {
         if segment.end <= first_dirty {
-            found.clean_bytes = found.clean_bytes.saturating_add(segment.bytes);
+            result.clean_bytes = result.clean_bytes.saturating_add(segment.bytes);
             continue;
         }
         let is_young = settings.lag_ms_min > 0
@@ -97,13 +97,13 @@ pub(super) fn plan(
         if is_young {
             break;
         }
-        found.dirty_bytes = found.dirty_bytes.saturating_add(segment.bytes);
-        found.is_overdue |= segment
+        result.dirty_bytes = result.dirty_bytes.saturating_add(segment.bytes);
+        result.is_overdue |= segment
             .first_timestamp
             .is_some_and(|first| age_ms(first) > settings.lag_ms_max);
-        found.before = segment.end;
+        result.end_offset = segment.end;
     }
-    (found.dirty_bytes > 0).then_some(found)
+    (result.dirty_bytes > 0).then_some(result)
 }
 
 #[cfg(test)]
@@ -112,8 +112,8 @@ mod tests {
 
     const NOW: Timestamp = Timestamp(1_000_000);
 
-    fn segment(end: i64, bytes: u64, age_ms: i64) -> SegmentFacts {
-        SegmentFacts {
+    fn segment(end: i64, bytes: u64, age_ms: i64) -> SegmentInfo {
+        SegmentInfo {
             end: Offset(end),
             bytes,
             first_timestamp: Some(Timestamp(NOW.0 - age_ms - 50)),
@@ -144,20 +144,20 @@ mod tests {
             (0, 9, None),
         ];
         for (first_dirty, limit, expected) in table {
-            let found = planned(first_dirty, limit, settings);
-            let found = found.map(|p| (p.clean_bytes, p.dirty_bytes, p.before.0));
-            assert_eq!(found, expected, "{first_dirty} {limit}");
+            let result = planned(first_dirty, limit, settings);
+            let result = result.map(|p| (p.clean_bytes, p.dirty_bytes, p.end_offset.0));
+            assert_eq!(result, expected, "{first_dirty} {limit}");
         }
     }
 
     #[test]
-    fn lags_hold_back_and_hurry() {
+    fn min_lag_delays_and_max_lag_forces_cleaning() {
         let young = CompactionSettings {
             lag_ms_min: 500,
             ..CompactionSettings::default()
         };
-        assert_eq!(planned(0, 30, young).map(|p| p.before), Some(Offset(20)));
-        let unknown = [SegmentFacts {
+        assert_eq!(planned(0, 30, young).map(|p| p.end_offset), Some(Offset(20)));
+        let unknown = [SegmentInfo {
             largest_timestamp: None,
             ..segment(10, 100, 900)
         }];
@@ -174,11 +174,11 @@ mod tests {
     }
 
     #[test]
-    fn the_ratio_decides_and_the_filthiest_is_first() {
+    fn dirty_ratio_decides_whether_and_which_log_is_cleaned() {
         let settings = CompactionSettings::default();
         let half = CleanPlan {
             first_dirty: Offset(0),
-            before: Offset(9),
+            end_offset: Offset(9),
             clean_bytes: 100,
             dirty_bytes: 100,
             is_overdue: false,
@@ -194,8 +194,8 @@ mod tests {
     }
 
     #[test]
-    fn a_checkpoint_outside_the_log_counts_for_nothing() {
-        let found =
+    fn checkpoint_outside_the_log_is_ignored() {
+        let result =
             |checkpoint: Option<i64>| first_dirty(checkpoint.map(Offset), Offset(10), Offset(20)).0;
         let table = [
             (None, 10),
@@ -205,7 +205,7 @@ mod tests {
             (Some(21), 10),
         ];
         for (checkpoint, expected) in table {
-            assert_eq!(found(checkpoint), expected, "{checkpoint:?}");
+            assert_eq!(result(checkpoint), expected, "{checkpoint:?}");
         }
     }
 }

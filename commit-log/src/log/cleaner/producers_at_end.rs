@@ -1,63 +1,63 @@
-//! Where the log's producers stood at the end of a plan.
+//! Reconstructs the producer positions at the end of a plan.
 //!
-//! What lies beyond the plan may still be lost, in a power cut or by the word of the next leader. Then
-//! a producer's last batch below the plan's end is its last one again, and the only place that a
-//! recovery or a new follower learns its numbers from (promise P-ONCE). So that one stays, too, until
-//! a pass has a later one of the same producer in its plan.
+//! Records beyond the plan can still be lost, to a power failure or to truncation by a new leader.
+//! A producer's last batch below the plan's end then becomes its latest again, and is the only
+//! source of its sequence numbers for recovery or a new follower (invariant P-ONCE). That batch is
+//! therefore retained until a plan includes a later batch of the same producer.
 
 use trimaran_types::Offset;
 
-use super::pass::Task;
+use super::pass::PassContext;
 use super::{CleanControl, CleanError};
-use crate::log::Replay;
+use crate::log::ProducerReplay;
 use crate::log::shared::SegmentView;
-use crate::segment::producers::{ProducerEnd, ProducerStates, load_snapshot};
+use crate::segment::producers::{ProducerPosition, ProducerStates, load_snapshot};
 
-/// Where every producer stood when the log ended with the plan; none where nobody that is live has
-/// written beyond it, since nothing else is to be known then.
+/// Returns every producer's position at the end of the plan. Returns nothing if no live producer
+/// has written beyond the plan, because the current positions then suffice.
 ///
-/// The segment behind the plan begins with a snapshot of the producers. Where it is missing or
-/// damaged, the batches behind an earlier one tell, or all of the plan's.
+/// Uses the producer snapshot at the end of the plan. If that is missing or corrupt, replays the
+/// batches from an earlier snapshot, or from the start of the plan.
 pub(super) fn producers_at_end(
-    task: &Task<'_>,
-    live: &[ProducerEnd],
+    context: &PassContext<'_>,
+    live: &[ProducerPosition],
     sources: &[SegmentView],
     control: &mut dyn CleanControl,
-) -> Result<Vec<ProducerEnd>, CleanError> {
-    let end = task.plan.before;
-    let is_within = |producer: &ProducerEnd| producer.last_offset.is_some_and(|last| last < end);
+) -> Result<Vec<ProducerPosition>, CleanError> {
+    let end = context.plan.end_offset;
+    let is_within = |producer: &ProducerPosition| producer.last_offset.is_some_and(|last| last < end);
     if live.iter().all(is_within) {
         return Ok(Vec::new());
     }
-    if let Some(states) = snapshot(task, end)? {
-        return Ok(states.ends());
+    if let Some(states) = snapshot(context, end)? {
+        return Ok(states.positions());
     }
     let mut states = ProducerStates::default();
     let mut first = 0;
     for (at, source) in sources.iter().enumerate().skip(1).rev() {
-        if let Some(found) = snapshot(task, source.base)? {
-            (states, first) = (found, at);
+        if let Some(loaded) = snapshot(context, source.base)? {
+            (states, first) = (loaded, at);
             break;
         }
     }
     for source in &sources[first..] {
-        let replay = Replay {
-            disk: task.shared.context.disk.as_ref(),
-            dir: &task.shared.dir,
+        let replay = ProducerReplay {
+            disk: context.shared.context.disk.as_ref(),
+            dir: &context.shared.dir,
             segments: &[(source.base, source.bytes)],
-            begins: None,
+            first_batch: None,
             verified_from: Offset(i64::MAX),
-            gaps_allowed: task.shared.gaps_allowed(),
+            gaps_allowed: context.shared.gaps_allowed(),
         };
         replay.run(source.base, end, &mut states, &mut |_, _| {})?;
-        task.go_on_after(source.bytes, control)?;
+        context.throttle(source.bytes, control)?;
     }
-    Ok(states.ends())
+    Ok(states.positions())
 }
 
-fn snapshot(task: &Task<'_>, end: Offset) -> Result<Option<ProducerStates>, CleanError> {
-    let dir = &task.shared.dir;
-    load_snapshot(task.shared.context.disk.as_ref(), dir, end).map_err(|source| CleanError::Read {
+fn snapshot(context: &PassContext<'_>, end: Offset) -> Result<Option<ProducerStates>, CleanError> {
+    let dir = &context.shared.dir;
+    load_snapshot(context.shared.context.disk.as_ref(), dir, end).map_err(|source| CleanError::Read {
         path: dir.clone(),
         source,
     })

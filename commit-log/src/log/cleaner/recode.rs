@@ -1,4 +1,4 @@
-//! The records of a batch without their compression, and back.
+//! Decompresses the records of a batch for filtering, and recompresses the retained ones.
 
 use trimaran_records::{BatchTooLarge, FilteredBatch, RecordBatch};
 use trimaran_types::limits::{BATCH_BYTES_DEFAULT, DECOMPRESSED_BYTES_MAX};
@@ -6,8 +6,8 @@ use trimaran_types::limits::{BATCH_BYTES_DEFAULT, DECOMPRESSED_BYTES_MAX};
 use super::error::RecordsError;
 use trimaran_records::{Codec, DecompressError, DecompressLimits, PlainRecords, decompress};
 
-/// The records of a batch as they were before they were compressed.
-pub(super) fn plain(batch: &RecordBatch) -> Result<PlainRecords, DecompressError> {
+/// Returns the uncompressed records of a batch.
+pub(super) fn decompress_records(batch: &RecordBatch) -> Result<PlainRecords, DecompressError> {
     decompress(batch, &DecompressLimits::default())
 }
 
@@ -17,16 +17,16 @@ pub(super) fn plain(batch: &RecordBatch) -> Result<PlainRecords, DecompressError
 /// The batch would be too large, which can happen only if it gets a delete horizon.
 pub(super) fn rebuild(
     source: &RecordBatch,
-    kept: FilteredBatch,
+    filtered: FilteredBatch,
 ) -> Result<RecordBatch, RecordsError> {
     let attributes = source.header().attributes;
     let codec = attributes.compression();
-    let block = Codec::of(codec).map(|level| level.compress_bytes(kept.records()));
+    let block = Codec::from_compression(codec).map(|level| level.compress_bytes(filtered.records()));
     // Compression can enlarge its input. Validation guarantees that the uncompressed records fit a batch.
     let block = block.transpose()?;
     let built = match block.filter(|block| block.len() <= DECOMPRESSED_BYTES_MAX) {
-        Some(block) => kept.build_compressed(codec, &block)?,
-        None => kept.build()?,
+        Some(block) => filtered.build_compressed(codec, &block)?,
+        None => filtered.build()?,
     };
     // A delete horizon lengthens every timestamp delta. It must not make a batch unreadable for a replica that
     // still runs a release with the lower size limit.

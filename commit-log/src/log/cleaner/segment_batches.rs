@@ -1,4 +1,4 @@
-//! [`SegmentBatches`]: the batches of one segment, in order, each verified.
+//! [`SegmentBatches`] reads and verifies the batches of one segment in order.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use trimaran_records::{BATCH_HEADER_BYTES, BatchError, BatchHeader, RecordBatch}
 use trimaran_types::{Offset, Timestamp};
 
 use super::CleanError;
-use crate::disk::{DiskFile, OpenHow};
+use crate::disk::{DiskFile, OpenMode};
 use crate::log::shared::{SegmentView, Shared};
 use crate::segment::damage::Damage;
 use crate::segment::names::SegmentFile;
@@ -18,7 +18,7 @@ pub(super) struct SegmentBatches {
     file: Arc<dyn DiskFile>,
     path: PathBuf,
     end: u64,
-    /// Where the next segment starts, which the last batch reaches.
+    /// The next segment's base offset, at which the last batch must end.
     next_base: Option<Offset>,
     position: u64,
     expected: Offset,
@@ -36,7 +36,7 @@ impl SegmentBatches {
     ) -> Result<Self, CleanError> {
         let path = shared.path(SegmentFile::Log, segment.base);
         let file = shared
-            .file(segment, SegmentFile::Log, OpenHow::Existing)
+            .file(segment, SegmentFile::Log, OpenMode::Existing)
             .map_err(|source| CleanError::Read {
                 path: path.clone(),
                 source,
@@ -54,41 +54,41 @@ impl SegmentBatches {
         })
     }
 
-    /// The same, up to `end` only.
+    /// Limits reading to the file position `end`.
     pub(super) const fn up_to(mut self, end: u64) -> Self {
         self.end = end;
         self.next_base = None;
         self
     }
 
-    /// The file, for messages.
+    /// Returns the file's path, for error messages.
     pub(super) const fn path(&self) -> &PathBuf {
         &self.path
     }
 
-    /// When the segment was last written, where that is known.
-    pub(super) fn written_at(&self) -> Option<Timestamp> {
-        self.file.written_at().ok().flatten()
+    /// Returns the segment's modification time, if available.
+    pub(super) fn modified_at(&self) -> Option<Timestamp> {
+        self.file.modified_at().ok().flatten()
     }
 
-    /// Where the next batch lies.
+    /// Returns the file position of the next batch.
     pub(super) const fn position(&self) -> u64 {
         self.position
     }
 
-    /// Bytes read from the file since this was last asked.
+    /// Returns the number of bytes read since the last call.
     pub(super) const fn take_read_bytes(&mut self) -> u64 {
         std::mem::replace(&mut self.read_bytes, 0)
     }
 
-    /// The next batch; `None` at the end. A segment that ends before the next one starts has lost
-    /// its last batches: a copy of it would pass the hole off as a gap.
+    /// Returns the next batch, or `None` at the end. Fails if the segment ends before the next one
+    /// starts: it has then lost batches, and a copy would disguise that as a compaction gap.
     pub(super) fn next(&mut self) -> Result<Option<RecordBatch>, CleanError> {
         if self.position >= self.end {
             let expected = self.expected;
             return match self.next_base {
                 Some(found) if found != expected => {
-                    Err(self.corrupt(Damage::SegmentOutOfPlace { expected, found }))
+                    Err(self.corrupt(Damage::SegmentNotContiguous { expected, found }))
                 }
                 _ => Ok(None),
             };
@@ -99,8 +99,8 @@ impl SegmentBatches {
         self.fill(header.total_bytes())?;
         if self.window.len() < header.total_bytes() {
             let cause = BatchError::Truncated {
-                have: self.window.len(),
-                need: header.total_bytes(),
+                actual_bytes: self.window.len(),
+                expected_bytes: header.total_bytes(),
             };
             return Err(self.corrupt(cause.into()));
         }
@@ -116,17 +116,17 @@ impl SegmentBatches {
         Ok(Some(batch))
     }
 
-    /// Makes sure that the window holds `need` bytes, unless the segment ends before.
+    /// Buffers at least `expected_bytes` bytes, unless the segment ends first.
     fn fill(&mut self, need: usize) -> Result<(), CleanError> {
         if self.window.len() >= need {
             return Ok(());
         }
-        let left = usize::try_from(self.end - self.position).unwrap_or(usize::MAX);
+        let remaining = usize::try_from(self.end - self.position).unwrap_or(usize::MAX);
         let mut buffer = Vec::new();
         self.file
             .read_at(
                 self.position,
-                need.max(self.io_bytes).min(left),
+                need.max(self.io_bytes).min(remaining),
                 &mut buffer,
             )
             .map_err(|source| CleanError::Read {

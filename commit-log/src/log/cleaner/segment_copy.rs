@@ -1,7 +1,7 @@
-//! [`SegmentCopy`]: the files of a cleaned segment, while they are written.
+//! [`SegmentCopy`] writes the files of a cleaned segment.
 //!
-//! They carry `.cleaned` behind their names and are worth nothing until they are swapped in; what
-//! is left of an interrupted copy is removed at the next start, or overwritten by the next pass.
+//! The files have the suffix `.cleaned` and are ignored until they are swapped in. An interrupted
+//! copy is removed at the next start, or overwritten by the next pass.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,8 +11,8 @@ use trimaran_types::{Offset, Timestamp};
 
 use super::CleanError;
 use crate::disk::atomic_file::suffixed;
-use crate::disk::change_error::{ChangeError, sync_data, sync_names};
-use crate::disk::{DiskFile, OpenHow, if_there};
+use crate::disk::change_error::{ChangeError, sync_data, sync_entries};
+use crate::disk::{DiskFile, OpenMode, ignore_not_found};
 use crate::log::shared::Shared;
 use crate::segment::aborted::AbortedTransaction;
 use crate::segment::index::{IndexEntry, Indexer, OffsetEntry, TimeEntry};
@@ -41,13 +41,14 @@ impl<'a> SegmentCopy<'a> {
         io_bytes: usize,
         interval_bytes: u32,
     ) -> Result<Self, CleanError> {
-        // Not every copy has every file: what an earlier one has left must not pass for this one's.
+        // Not every copy has every index, so remove leftovers that could be mistaken for this
+        // copy's files.
         remove_copy(shared, base);
         let path = suffixed(&shared.path(SegmentFile::Log, base), CLEANED_SUFFIX);
         let file = shared
             .context
-            .open(&path, OpenHow::Empty)
-            .map_err(|error| CleanError::of_write(&shared.context.health, &path, error))?;
+            .open(&path, OpenMode::Empty)
+            .map_err(|error| CleanError::from_write_error(&shared.context.health, &path, error))?;
         Ok(Self {
             shared,
             base,
@@ -64,7 +65,7 @@ impl<'a> SegmentCopy<'a> {
         })
     }
 
-    /// Appends a batch; tells how many bytes were written to the file now.
+    /// Appends a batch, and returns the number of bytes that this call wrote to the file.
     pub(super) fn push(&mut self, batch: &RecordBatch) -> Result<u64, CleanError> {
         let position = self.written + self.buffer.len() as u64;
         self.indexer.on_batch(
@@ -86,10 +87,10 @@ impl<'a> SegmentCopy<'a> {
         let bytes = self.buffer.len() as u64;
         self.file
             .write_all_at(self.written, &self.buffer)
-            .map_err(|error| self.failed(&self.path, error))?;
+            .map_err(|error| self.write_error(&self.path, error))?;
         self.written += bytes;
         self.buffer.clear();
-        // All of it at the end would hold up the syncs of others.
+        // Sync in steps, because one large sync at the end would stall other syncs.
         if self.written - self.synced >= self.shared.context.unsynced.limits().step_bytes {
             self.sync(&self.path, self.file.as_ref())?;
             self.synced = self.written;
@@ -97,24 +98,24 @@ impl<'a> SegmentCopy<'a> {
         Ok(bytes)
     }
 
-    fn failed(&self, path: &Path, error: impl Into<ChangeError>) -> CleanError {
-        CleanError::of_write(&self.shared.context.health, path, error)
+    fn write_error(&self, path: &Path, error: impl Into<ChangeError>) -> CleanError {
+        CleanError::from_write_error(&self.shared.context.health, path, error)
     }
 
-    /// Writes what is left and the indexes, and makes all of it durable, names included. Tells the
-    /// bytes of the copy, which counts as written at `written_at`: retention goes by that where a record
-    /// is stamped in the future.
+    /// Writes the remaining data and the indexes, syncs the files and the directory, and returns
+    /// the copy's size. Sets the modification time to `modified_at`, which retention uses when a
+    /// record's timestamp is in the future.
     pub(super) fn finish(
         mut self,
         aborted: &[AbortedTransaction],
-        written_at: Option<Timestamp>,
+        modified_at: Option<Timestamp>,
     ) -> Result<u64, CleanError> {
         let dir = &self.shared.dir;
-        let names = self.shared.context.open_dir(dir);
-        let names = names.map_err(|error| self.failed(dir, error))?;
+        let dir_handle = self.shared.context.open_dir(dir);
+        let dir_handle = dir_handle.map_err(|error| self.write_error(dir, error))?;
         self.flush()?;
-        if let Some(at) = written_at
-            && let Err(error) = self.file.set_written_at(at)
+        if let Some(at) = modified_at
+            && let Err(error) = self.file.set_modified_at(at)
         {
             tracing::warn!(
                 file = %self.path.display(),
@@ -127,14 +128,14 @@ impl<'a> SegmentCopy<'a> {
         self.write_index(SegmentFile::OffsetIndex, &self.offsets)?;
         self.write_index(SegmentFile::TimeIndex, &self.times)?;
         if !aborted.is_empty() {
-            self.write_index(SegmentFile::Aborted, aborted)?;
+            self.write_index(SegmentFile::TxnIndex, aborted)?;
         }
-        sync_names(names.as_ref()).map_err(|error| self.failed(dir, error))?;
+        sync_entries(dir_handle.as_ref()).map_err(|error| self.write_error(dir, error))?;
         Ok(self.written)
     }
 
     fn sync(&self, path: &Path, file: &dyn DiskFile) -> Result<(), CleanError> {
-        sync_data(file).map_err(|error| self.failed(path, error))
+        sync_data(file).map_err(|error| self.write_error(path, error))
     }
 
     fn write_index<E: IndexEntry>(
@@ -144,26 +145,27 @@ impl<'a> SegmentCopy<'a> {
     ) -> Result<(), CleanError> {
         let path = suffixed(&self.shared.path(kind, self.base), CLEANED_SUFFIX);
         let mut bytes = Vec::with_capacity(entries.len() * E::BYTES);
-        entries.iter().for_each(|entry| entry.put(&mut bytes));
-        let file = self.shared.context.open(&path, OpenHow::Empty);
-        let file = file.map_err(|error| self.failed(&path, error))?;
+        entries.iter().for_each(|entry| entry.encode(&mut bytes));
+        let file = self.shared.context.open(&path, OpenMode::Empty);
+        let file = file.map_err(|error| self.write_error(&path, error))?;
         file.write_all_at(0, &bytes)
-            .map_err(|error| self.failed(&path, error))?;
+            .map_err(|error| self.write_error(&path, error))?;
         self.sync(&path, file.as_ref())
     }
 }
 
-/// Removes what a pass that broke off has left. What cannot be removed goes at the next start.
+/// Removes the files of an interrupted copy. Any that cannot be removed now are removed at the next
+/// start.
 ///
-/// Nothing in a directory that has failed: a swap may be half done there, and what is left of the copy
-/// tells the next start that it was not committed.
+/// Does nothing in a failed directory: a swap may be half done there, and the leftover files show
+/// recovery that it was not committed.
 pub(super) fn remove_copy(shared: &Shared, base: Offset) {
     if shared.context.health.check().is_err() {
         return;
     }
     for kind in SegmentFile::ALL {
         let path = suffixed(&shared.path(kind, base), CLEANED_SUFFIX);
-        if let Err(error) = if_there(shared.context.disk.remove_file(&path)) {
+        if let Err(error) = ignore_not_found(shared.context.disk.remove_file(&path)) {
             tracing::warn!(
                 file = %path.display(),
                 %error,

@@ -6,14 +6,14 @@ pub struct CompactionSettings {
     /// `min.cleanable.dirty.ratio`: a log is cleaned when more than this part of it is dirty;
     /// 0 to 1, default 0.5.
     pub dirty_ratio_min: f64,
-    /// `min.compaction.lag.ms`: a segment with a record younger than this stays as it is; default
+    /// `min.compaction.lag.ms`: a segment with a record younger than this is not cleaned; default
     /// 0.
     pub lag_ms_min: u64,
-    /// `max.compaction.lag.ms`: a log with a dirty record older than this is cleaned whatever its
-    /// ratio; default for ever.
+    /// `max.compaction.lag.ms`: a log with a dirty record older than this is cleaned regardless of
+    /// its dirty ratio; unlimited by default.
     pub lag_ms_max: u64,
-    /// `delete.retention.ms`: how long a tombstone stays after the first pass that met it; default
-    /// a day.
+    /// `delete.retention.ms`: how long a tombstone is retained after the first pass that sees it;
+    /// default one day.
     pub delete_retention_ms: u64,
 }
 
@@ -28,11 +28,11 @@ impl Default for CompactionSettings {
     }
 }
 
-/// What one cleaner may use.
+/// The memory limits of one cleaner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CleanerSettings {
-    /// `log.cleaner.dedupe.buffer.size`: memory of the offset map, at 24 bytes for a slot of which
-    /// nine in ten are used; default 128 MiB.
+    /// `log.cleaner.dedupe.buffer.size`: the size of the offset map, at 24 bytes per slot and a
+    /// load factor of 0.9; default 128 MiB.
     pub map_bytes_max: usize,
     /// `log.cleaner.io.buffer.size`: bytes read or written at once; default 512 KiB. A batch that
     /// is larger is read whole.

@@ -1,23 +1,22 @@
-//! [`Transactions`]: which end-transaction markers have nothing left to end.
+//! [`Transactions`] detects transaction markers whose transaction has no batches left.
 //!
-//! A marker may go once no batch of its transaction is left in the log, after the same delay as a
-//! tombstone (KIP-534).
+//! Such a marker may be removed after the same delay as a tombstone (KIP-534).
 
 use std::collections::HashSet;
 
 use trimaran_records::BatchHeader;
 use trimaran_types::ProducerId;
 
-/// Producers with a batch of an open transaction, on the way through a log. Bounded by the
-/// producers that the log's own state is bounded by.
+/// The producers that have an open transaction at the current point of a pass. Its size is bounded
+/// by the log's producer limit.
 #[derive(Debug, Default)]
 pub(super) struct Transactions {
     open: HashSet<ProducerId>,
 }
 
 impl Transactions {
-    /// Takes note of the next batch of the log. Whether it is a marker of a transaction of which
-    /// nothing else is left.
+    /// Processes the next batch of the log, and returns whether it is a marker whose transaction
+    /// has no remaining batches.
     pub(super) fn is_lone_marker(&mut self, header: &BatchHeader) -> bool {
         let Some(producer) = header.producer else {
             return false;

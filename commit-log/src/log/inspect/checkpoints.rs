@@ -1,4 +1,4 @@
-//! The checkpoints of a directory of logs.
+//! Reads the checkpoint files of a log directory for inspection.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -8,16 +8,16 @@ use trimaran_types::{Offset, TopicPartition};
 
 use super::Checkpointed;
 use crate::dir::{
-    CLEAN_SHUTDOWN, CleanShutdown, LOG_STARTS, NotedEnds, RECOVERY_POINTS, parse_checkpoint,
+    CLEAN_SHUTDOWN, CleanShutdown, LOG_STARTS, StoredFlushedEnds, RECOVERY_POINTS, parse_checkpoint,
     parse_clean_shutdown,
 };
 use crate::disk::{Disk, atomic_file};
 use crate::segment::partition_metadata;
 
-/// Ends the names of all offset checkpoints.
+/// The suffix of all offset checkpoint files.
 const SUFFIX: &str = "-offset-checkpoint";
 
-/// Whether a file of this name is one.
+/// Returns whether `name` is that of an offset checkpoint file.
 pub(super) fn is_checkpoint(name: &str) -> bool {
     name.ends_with(SUFFIX)
 }
@@ -27,75 +27,77 @@ pub(super) fn is_checkpoint(name: &str) -> bool {
 pub struct CheckpointFile {
     /// The file.
     pub path: PathBuf,
-    /// What it says; `None` when it is damaged, which the next start takes for empty.
+    /// The offsets, or `None` if the file is corrupt. The next start treats a corrupt file as
+    /// empty.
     pub offsets: Option<BTreeMap<TopicPartition, Offset>>,
 }
 
 impl CheckpointFile {
-    /// The logs that were begun and up to where each was synced, when this is the file that says so.
+    /// Returns the registered logs and their recovery points, if this is the recovery point
+    /// checkpoint.
     pub(super) fn recovery_points(&self) -> Option<&BTreeMap<TopicPartition, Offset>> {
-        self.offsets.as_ref().filter(|_| self.is(RECOVERY_POINTS))
+        self.offsets.as_ref().filter(|_| self.has_name(RECOVERY_POINTS))
     }
 
-    fn is(&self, name: &str) -> bool {
-        self.path.file_name().is_some_and(|own| own == name)
+    fn has_name(&self, name: &str) -> bool {
+        self.path.file_name().is_some_and(|file_name| file_name == name)
     }
 }
 
 impl Checkpointed {
-    /// What the checkpoints of a directory say of a partition.
-    pub fn of(files: &[CheckpointFile], partition: &TopicPartition) -> Self {
+    /// Extracts a partition's entries from a directory's checkpoint files.
+    pub fn from_files(files: &[CheckpointFile], partition: &TopicPartition) -> Self {
         let offset = |name: &str| {
-            let file = files.iter().find(|file| file.is(name))?;
+            let file = files.iter().find(|file| file.has_name(name))?;
             file.offsets.as_ref()?.get(partition).copied()
         };
         Self {
             recovery_point: offset(RECOVERY_POINTS),
             log_start: offset(LOG_STARTS),
-            notes_begun_logs: files.iter().any(|file| file.recovery_points().is_some()),
+            has_log_registry: files.iter().any(|file| file.recovery_points().is_some()),
             ..Self::default()
         }
     }
 }
 
-/// The mark of a clean shutdown.
+/// The clean shutdown marker file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CleanShutdownFile {
     /// The file.
     pub path: PathBuf,
-    /// What it says; `None` when it is damaged, which the next start takes for no mark.
-    pub mark: Option<CleanShutdown>,
+    /// The content, or `None` if it is corrupt. The next start treats a corrupt marker as absent.
+    pub marker: Option<CleanShutdown>,
 }
 
-/// Looks for the mark of a clean shutdown in `dir`.
+/// Reads the clean shutdown marker in `dir`, if there is one.
 pub fn inspect_clean_shutdown(
     disk: &dyn Disk,
     dir: &Path,
 ) -> io::Result<Option<CleanShutdownFile>> {
     let path = dir.join(CLEAN_SHUTDOWN);
     Ok(atomic_file::read_text(disk, &path)?.map(|text| {
-        let mark = parse_clean_shutdown(&text);
-        CleanShutdownFile { path, mark }
+        let marker = parse_clean_shutdown(&text);
+        CleanShutdownFile { path, marker }
     }))
 }
 
-/// Reads what the logs of `dir` have noted of their flushed ends (ADR 0011).
-pub fn inspect_flushed_ends(disk: &dyn Disk, dir: &Path) -> io::Result<NotedEnds> {
-    NotedEnds::read(disk, dir)
+/// Reads the stored flushed end offsets of the logs in `dir` (ADR 0011).
+pub fn inspect_flushed_ends(disk: &dyn Disk, dir: &Path) -> io::Result<StoredFlushedEnds> {
+    StoredFlushedEnds::read(disk, dir)
 }
 
-/// The noted flushed end of the log in `dir`, which is `partition`'s. `None` when there is none, or
-/// the directory does not say its topic's id.
-pub fn flushed_end_of(
+/// Returns the stored flushed end offset of `partition`, whose log is in `dir`. Returns `None` if
+/// there is none, or the topic id cannot be read.
+pub fn stored_flushed_end(
     disk: &dyn Disk,
     dir: &Path,
     partition: &TopicPartition,
-    ends: &NotedEnds,
+    ends: &StoredFlushedEnds,
 ) -> Option<Offset> {
     ends.get(partition_metadata::read(disk, dir)?, partition.partition)
 }
 
-/// Reads every checkpoint in `dir`, by name.
+/// Reads every checkpoint in `dir`, sorted by name.
 pub fn inspect_checkpoints(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<CheckpointFile>> {
     let mut names: Vec<String> = disk
         .list(dir)?

@@ -1,7 +1,8 @@
-//! [`DryRun`]: what the next start makes of a log, found out by having it happen to a copy in memory.
+//! [`DryRun`] predicts how the next start recovers a log, by running recovery on an in-memory
+//! overlay.
 //!
-//! So no rule of a start is written down a second time here: which swaps it ends and how, what it truncates as
-//! a torn tail or as preallocated space, and what it calls damage.
+//! This avoids duplicating the recovery rules: how interrupted swaps are resolved, what is
+//! truncated as a torn tail or as preallocated space, and what counts as corruption.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,9 +13,9 @@ use trimaran_types::{Offset, TopicId};
 
 use super::partition::segments;
 use super::{Checkpointed, Finding, Problem, Severity};
-use crate::dir::OpenAs;
+use crate::dir::LogOpenParams;
 use crate::dir::context::LogContext;
-use crate::disk::copied::Copied;
+use crate::disk::overlay::OverlayDisk;
 use crate::disk::{Disk, is_exhausted};
 use crate::log::config::LogConfig;
 use crate::log::{Log, OpenError, end_swaps};
@@ -22,30 +23,30 @@ use crate::segment::damage::Damage;
 use crate::segment::epochs::EpochStart;
 use crate::segment::partition_metadata;
 
-/// Bytes that a start may write to the copy of one log, for the most part indexes; with more of them its
-/// outcome is not known.
+/// The maximum bytes that the dry run may write for one log, mostly indexes. Beyond it, the outcome
+/// is unknown.
 const WRITTEN_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
-/// What the next start makes of a log.
+/// The result of a recovery dry run.
 pub(super) struct DryRun {
-    /// The log's files, once a swap that was interrupted is ended.
+    /// The log's files after any interrupted swap is resolved.
     pub(super) files: Arc<dyn Disk>,
-    pub(super) start: Start,
+    pub(super) outcome: RecoveryOutcome,
 }
 
-/// How the next start ends.
-pub(super) enum Start {
-    /// The log is opened.
-    Opened(Opened),
-    /// It is called damaged.
-    Refused(Refusal),
-    /// Nothing says whose log it is, or there is no segment.
+/// The predicted outcome of recovery.
+pub(super) enum RecoveryOutcome {
+    /// The log opens successfully.
+    Opened(RecoveredLog),
+    /// The log is reported as corrupt.
+    Corrupt(Corruption),
+    /// The log has no topic id or no segment, or the dry run exceeded its limit.
     Unknown,
 }
 
-/// What a start has left of a log.
-pub(super) struct Opened {
-    /// The bytes of each segment.
+/// The state of a log after recovery.
+pub(super) struct RecoveredLog {
+    /// The size of each segment, by base offset.
     segments: BTreeMap<Offset, u64>,
     /// File and position of a torn tail that was truncated.
     torn_at: Option<(PathBuf, u64)>,
@@ -53,8 +54,9 @@ pub(super) struct Opened {
     pub(super) epochs: Vec<EpochStart>,
 }
 
-impl Opened {
-    /// Whether the start has truncated what lies at `position` of the segment at `base`, or all of it.
+impl RecoveredLog {
+    /// Returns whether recovery truncated `position` in the segment at `base`, or removed that
+    /// segment.
     pub(super) fn has_truncated(&self, base: Offset, position: u64) -> bool {
         let bytes = self.segments.get(&base);
         bytes.is_none_or(|bytes| position >= *bytes)
@@ -64,35 +66,35 @@ impl Opened {
         !self.segments.contains_key(&base)
     }
 
-    /// Whether a torn tail begins there.
+    /// Returns whether a torn tail starts at this position.
     pub(super) fn is_torn_at(&self, file: &Path, position: u64) -> bool {
         let torn = self.torn_at.as_ref();
         torn.is_some_and(|(torn, at)| torn == file && *at == position)
     }
 }
 
-/// Why a start calls the log damaged.
-pub(super) struct Refusal {
+/// The corruption that makes recovery fail.
+pub(super) struct Corruption {
     file: PathBuf,
     position: u64,
     pub(super) offset: Offset,
     cause: Damage,
 }
 
-impl Refusal {
+impl Corruption {
     pub(super) fn finding(&self) -> Finding {
         Finding {
             file: self.file.clone(),
             position: Some(self.position),
             offset: Some(self.offset),
             severity: Severity::Damage,
-            problem: Problem::Refused {
+            problem: Problem::RecoveryFails {
                 cause: self.cause.clone(),
             },
         }
     }
 
-    fn of(error: OpenError) -> io::Result<Self> {
+    fn from_open_error(error: OpenError) -> io::Result<Self> {
         match error {
             OpenError::Corrupt {
                 file,
@@ -112,62 +114,63 @@ impl Refusal {
 }
 
 impl DryRun {
-    /// Ends swaps of the log in `dir`, and opens it, as a start with these checkpoints does.
-    pub(super) fn of(disk: &Arc<dyn Disk>, dir: &Path, known: &Checkpointed) -> io::Result<Self> {
-        let files = copy(disk);
+    /// Resolves interrupted swaps and opens the log in `dir`, as a start with these checkpoints
+    /// would.
+    pub(super) fn run(disk: &Arc<dyn Disk>, dir: &Path, checkpointed: &Checkpointed) -> io::Result<Self> {
+        let files = new_overlay(disk);
         let entries = files.list(dir)?;
         let entries = match end_swaps(&context(&files, dir), dir, entries) {
             Ok(entries) => entries,
             Err(error) => {
                 return Ok(Self {
                     files: Arc::clone(disk),
-                    start: Start::Refused(Refusal::of(error)?),
+                    outcome: RecoveryOutcome::Corrupt(Corruption::from_open_error(error)?),
                 });
             }
         };
         let topic_id = partition_metadata::read(files.as_ref(), dir);
-        let start = match topic_id.filter(|_| !segments(entries).is_empty()) {
-            Some(topic_id) => start(&files, dir, known, topic_id)?,
-            None => Start::Unknown,
+        let outcome = match topic_id.filter(|_| !segments(entries).is_empty()) {
+            Some(topic_id) => open_log(&files, dir, checkpointed, topic_id)?,
+            None => RecoveryOutcome::Unknown,
         };
-        Ok(Self { files, start })
+        Ok(Self { files, outcome })
     }
 }
 
-fn start(
+fn open_log(
     files: &Arc<dyn Disk>,
     dir: &Path,
-    known: &Checkpointed,
+    checkpointed: &Checkpointed,
     topic_id: TopicId,
-) -> io::Result<Start> {
-    let copied = copy(files);
-    let start = OpenAs {
+) -> io::Result<RecoveryOutcome> {
+    let overlay = new_overlay(files);
+    let params = LogOpenParams {
         topic_id,
-        recovery_point: known.recovery_point.unwrap_or(Offset::ZERO),
-        log_start: known.log_start,
-        clean_shutdown: known.clean_shutdown,
+        recovery_point: checkpointed.recovery_point.unwrap_or(Offset::ZERO),
+        log_start: checkpointed.log_start,
+        clean_shutdown: checkpointed.clean_shutdown,
     };
-    let context = context(&copied, dir);
+    let context = context(&overlay, dir);
     match Log::open_synced_to(
         &context,
         dir,
         LogConfig::default(),
-        start,
-        known.flushed_end,
+        params,
+        checkpointed.flushed_end,
     ) {
-        Ok((log, report)) => Ok(Start::Opened(Opened {
-            segments: segments(copied.list(dir)?),
+        Ok((log, report)) => Ok(RecoveryOutcome::Opened(RecoveredLog {
+            segments: segments(overlay.list(dir)?),
             torn_at: report.torn_tail.map(|torn| (torn.file, torn.position)),
             log_end: log.log_end(),
             epochs: log.epochs().entries().to_vec(),
         })),
-        Err(OpenError::Io { source, .. }) if is_exhausted(&source) => Ok(Start::Unknown),
-        Err(error) => Ok(Start::Refused(Refusal::of(error)?)),
+        Err(OpenError::Io { source, .. }) if is_exhausted(&source) => Ok(RecoveryOutcome::Unknown),
+        Err(error) => Ok(RecoveryOutcome::Corrupt(Corruption::from_open_error(error)?)),
     }
 }
 
-fn copy(disk: &Arc<dyn Disk>) -> Arc<dyn Disk> {
-    Arc::new(Copied::over(Arc::clone(disk), WRITTEN_BYTES_MAX))
+fn new_overlay(disk: &Arc<dyn Disk>) -> Arc<dyn Disk> {
+    Arc::new(OverlayDisk::new(Arc::clone(disk), WRITTEN_BYTES_MAX))
 }
 
 fn context(disk: &Arc<dyn Disk>, dir: &Path) -> LogContext {

@@ -1,52 +1,52 @@
-//! The checkpoint of leader epochs, against the batches.
+//! Checks the leader epoch checkpoint against the batches.
 
 use std::path::Path;
 
 use trimaran_types::Offset;
 
-use super::dry_run::Start;
-use super::segment::Walked;
-use super::teller::{Ended, Teller};
-use super::{Checkpointed, Finding, Problem, Seen, Severity};
+use super::dry_run::RecoveryOutcome;
+use super::segment::ScanProgress;
+use super::reporter::{InspectStop, Reporter};
+use super::{Checkpointed, Finding, Problem, InspectEvent, Severity};
 use crate::disk::{Disk, atomic_file};
 use crate::segment::epoch_file;
 use crate::segment::epochs::EpochStart;
 use crate::segment::names::LEADER_EPOCH_CHECKPOINT;
 
-/// The epoch checkpoint, against the batches. It may know of epochs that have no record, and it is
-/// written at checkpoints only, so the latest epochs of the log may be absent in it, and those below
-/// the log's start. Where it differs, it is damage unless the next start learns better: readers give no
-/// batch that has another epoch than the log knows.
+/// Compares the epoch checkpoint with the epochs of the batches. It may list epochs without
+/// records, and may omit epochs below the log start offset and the latest ones, because it is
+/// written only at checkpoints. Any other mismatch is damage unless the next start repairs it,
+/// because readers reject a batch whose epoch differs from the epoch cache.
 pub(super) fn inspect(
     disk: &dyn Disk,
     dir: &Path,
-    (walked, known, start): (&Walked, &Checkpointed, &Start),
-    teller: &mut Teller<'_, '_>,
-) -> Result<(), Ended> {
+    (scanned, checkpointed, start): (&ScanProgress, &Checkpointed, &RecoveryOutcome),
+    reporter: &mut Reporter<'_, '_>,
+) -> Result<(), InspectStop> {
     let file = dir.join(LEADER_EPOCH_CHECKPOINT);
     let Some(text) = atomic_file::read_text(disk, &file)? else {
         return Ok(());
     };
     let Some(cache) = epoch_file::parse(&text) else {
-        return teller.found(Finding::of(&file, Severity::Rebuilt, Problem::Unreadable));
+        return reporter.report(Finding::new(&file, Severity::Rebuilt, Problem::Unreadable));
     };
-    teller.seen(&Seen::Epochs(cache.entries()))?;
-    let started = walked
+    reporter.emit(&InspectEvent::Epochs(cache.entries()))?;
+    let started = scanned
         .epochs
-        .partition_point(|epoch| Some(epoch.start) <= known.log_start);
-    // With all records deleted, none of their epochs need be known.
-    let is_empty = known.log_start.is_some() && walked.end <= known.log_start;
-    let kept = &walked.epochs[started.saturating_sub(usize::from(!is_empty))..];
-    let Some(start_offset) = differing(kept, cache.entries(), known.log_start) else {
+        .partition_point(|epoch| Some(epoch.start) <= checkpointed.log_start);
+    // If all records are deleted, none of their epochs need to be listed.
+    let is_empty = checkpointed.log_start.is_some() && scanned.end <= checkpointed.log_start;
+    let live_epochs = &scanned.epochs[started.saturating_sub(usize::from(!is_empty))..];
+    let Some(start_offset) = first_mismatch(live_epochs, cache.entries(), checkpointed.log_start) else {
         return Ok(());
     };
     let is_damage = match start {
-        Start::Opened(opened) => {
-            let stays = kept.partition_point(|epoch| epoch.start < opened.log_end);
-            differing(&kept[..stays], &opened.epochs, known.log_start).is_some()
+        RecoveryOutcome::Opened(opened) => {
+            let retained = live_epochs.partition_point(|epoch| epoch.start < opened.log_end);
+            first_mismatch(&live_epochs[..retained], &opened.epochs, checkpointed.log_start).is_some()
         }
-        // Below it a start believes the file.
-        _ => Some(start_offset) < known.recovery_point,
+        // Recovery trusts the file below the recovery point.
+        _ => Some(start_offset) < checkpointed.recovery_point,
     };
     let severity = if is_damage {
         Severity::Damage
@@ -56,26 +56,26 @@ pub(super) fn inspect(
     let problem = Problem::EpochsDiffer {
         start: start_offset,
     };
-    teller.found(Finding {
+    reporter.report(Finding {
         offset: Some(start_offset),
-        ..Finding::of(&file, severity, problem)
+        ..Finding::new(&file, severity, problem)
     })
 }
 
-/// Where the first epoch of the batches starts that the list does not have in this way.
-fn differing(
-    walked: &[EpochStart],
+/// Returns the start offset of the first scanned epoch that does not match `list`.
+fn first_mismatch(
+    scanned: &[EpochStart],
     list: &[EpochStart],
     log_start: Option<Offset>,
 ) -> Option<Offset> {
-    let last_known = list.last().map(|entry| entry.epoch);
-    let differs = walked.iter().enumerate().find(|(number, walked)| {
-        match list.iter().find(|known| known.epoch == walked.epoch) {
-            // The log's start may have passed the epoch's, and a start after a crash learns the epoch from
-            // the segment on that holds the log's start.
-            Some(known) if *number == 0 => Some(known.start) > log_start.max(Some(walked.start)),
-            Some(known) => known.start != walked.start,
-            None => Some(walked.epoch) < last_known,
+    let last_listed = list.last().map(|entry| entry.epoch);
+    let differs = scanned.iter().enumerate().find(|(number, scanned)| {
+        match list.iter().find(|listed| listed.epoch == scanned.epoch) {
+            // The log start offset may be past the epoch's start, and crash recovery rebuilds the
+            // epoch only from the segment that contains the log start offset.
+            Some(listed) if *number == 0 => Some(listed.start) > log_start.max(Some(scanned.start)),
+            Some(listed) => listed.start != scanned.start,
+            None => Some(scanned.epoch) < last_listed,
         }
     });
     differs.map(|(_, epoch)| epoch.start)

@@ -1,4 +1,4 @@
-//! [`Finding`]: one thing that is wrong, where, and what it means for the next start.
+//! [`Finding`]: a problem found by inspection, with its location and its effect on the next start.
 
 use std::path::{Path, PathBuf};
 
@@ -9,50 +9,51 @@ use crate::segment::damage::Damage;
 /// What a finding means for the broker that opens the directory next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// Nothing to do: right under circumstances that the files alone do not tell.
+    /// No action is needed. This is expected in some circumstances that the files alone do not
+    /// show.
     Note,
-    /// Derived from the log; the next start makes it anew.
+    /// The file is derived from the log, and the next start rebuilds it.
     Rebuilt,
-    /// Bytes that were never synced and are no good batch: a write that a stop cut short. The next
-    /// start truncates them, with what follows.
+    /// An unsynced write was interrupted by a crash. The next start truncates it and everything
+    /// after it.
     TornTail,
     /// Records are damaged or missing: the replica must be fetched again.
     Damage,
 }
 
-/// What is wrong.
+/// The kind of problem.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
-    /// Bytes that are no good batch, or a batch where it cannot be.
+    /// A batch is invalid or out of order.
     #[error("{cause}; the {bytes_left} bytes from here on were not read")]
     Batch {
-        /// Why.
+        /// The kind of corruption.
         cause: Damage,
         /// Bytes from there to the end of the file.
         bytes_left: u64,
     },
-    /// Zeros from the end of the data to that of the file: the log writes them ahead while it is
-    /// open, and truncates them when it is closed, or opened after a crash.
+    /// The file ends in preallocated zeros. A log truncates them when it is closed, or opened after
+    /// a crash.
     #[error("{bytes} bytes of preallocated space after the data")]
     Preallocated {
         /// How many zeros there are.
         bytes: u64,
     },
-    /// Bytes that were made durable in the journal: the next start puts them in place, and they were
-    /// read as if they were.
+    /// Some bytes are durable only in the journal. The next start replays them, and inspection read
+    /// them as if it had.
     #[error("{bytes} bytes are in the flush journal, the next start puts them in place")]
     Journalled {
-        /// How many.
+        /// The number of bytes.
         bytes: u64,
     },
-    /// The next start calls the log damaged, by what no other finding tells.
+    /// Recovery reports the log as corrupt, for a reason that no other finding covers.
     #[error("the next start calls the log damaged: {cause}")]
-    Refused {
-        /// Why.
+    RecoveryFails {
+        /// The kind of corruption.
         cause: Damage,
     },
-    /// A segment does not begin where the one before it ends, as it always should. Below the log
-    /// start a deletion may have left it so.
+    /// A segment does not start where the previous one ends. Below the log start offset, a deletion
+    /// can cause this.
     #[error("offsets {from} to {before} (excluded) are absent between two segments")]
     Hole {
         /// Where the segment before ends.
@@ -60,17 +61,17 @@ pub enum Problem {
         /// Where this one begins.
         before: Offset,
     },
-    /// Offsets are absent in front of a batch: as it should be after compaction, which leaves the
-    /// mark `gaps-allowed` beside the segments, and below the log start; loss otherwise.
+    /// Offsets are missing before a batch. This is expected after compaction (which creates the
+    /// `gaps-allowed` marker) and below the log start offset; otherwise it is data loss.
     #[error("offsets {from} to {before} (excluded) are absent: right only in a compacted topic")]
     Gap {
         /// The first absent offset.
         from: Offset,
-        /// The first one that is there again.
+        /// The first offset after the gap.
         before: Offset,
     },
-    /// A good batch does not end where what lies behind it begins. No checksum covers an offset, so
-    /// either of the two may be the one that is wrong: whoever reads gets neither.
+    /// A valid batch is not contiguous with what follows it. Offsets have no checksum, so either
+    /// one may be wrong, and readers receive neither batch.
     #[error(
         "the batch ends before offset {end}, after it {}: its own offset may be the wrong one",
         match found {
@@ -78,27 +79,28 @@ pub enum Problem {
             None => "the file ends too early".to_owned(),
         }
     )]
-    NotJoined {
-        /// The first offset behind the batch.
+    NotContiguous {
+        /// The first offset after the batch.
         end: Offset,
-        /// The offset that comes next; `None` where no whole one is.
+        /// The offset that follows the batch, or `None` if that field is truncated.
         found: Option<Offset>,
     },
-    /// The log ends before its recovery point, or before the end that it has noted as flushed.
+    /// The log ends before its recovery point or its stored flushed end offset.
     #[error("the log ends at offset {end} but was synced up to {synced_end}")]
     EndsTooEarly {
         /// Where the good batches end.
         end: Offset,
-        /// The further one of the two.
+        /// The higher of the recovery point and the flushed end offset.
         synced_end: Offset,
     },
-    /// Entries of aborted transactions that cannot be: readers cannot tell what was committed.
+    /// The transaction index has invalid entries, so readers cannot determine which records were
+    /// committed.
     #[error("not what was written: an entry cannot be, or is not greater than the one before it")]
     AbortedTransactions,
     /// A snapshot of the producers with a wrong checksum, or cut short.
     #[error("no good snapshot of producers")]
     Snapshot,
-    /// Nothing of a log is there.
+    /// The log has no segments.
     #[error(
         "no segment is there{}",
         match synced_end {
@@ -107,23 +109,24 @@ pub enum Problem {
         }
     )]
     NoSegments {
-        /// Up to where it was synced, as noted; `None` when it is not noted as begun.
+        /// The offset up to which the log was synced, or `None` if it is not registered.
         synced_end: Option<Offset>,
     },
-    /// A file that is made of equal entries has some bytes over.
+    /// The file's length is not a multiple of its entry size.
     #[error("{bytes} bytes are not a whole number of entries")]
     PartialEntry {
         /// The file's length.
         bytes: u64,
     },
-    /// An index entry does not grow over the one before it.
+    /// An index entry is not greater than the previous one.
     #[error("entry {number} is not greater than the one before it")]
-    NotGrowing {
+    NotIncreasing {
         /// Counted from 0.
         number: u64,
     },
     /// An offset index entry points to no batch that ends with its offset.
-    #[error("entry {number} says that a batch at {position} ends with offset {last}; none does")]
+    #[error("entry {number} points to a batch at {position} with last offset {last}, but there is no \
+         such batch")]
     NoSuchBatch {
         /// Counted from 0.
         number: u64,
@@ -134,7 +137,7 @@ pub enum Problem {
     },
     /// A time index entry does not give the largest timestamp up to its offset.
     #[error(
-        "entry {number} says that {} is the largest timestamp up to offset {last}; {}",
+        "entry {number} gives {} as the largest timestamp up to offset {last}; {}",
         timestamp.0,
         largest.map_or_else(|| "no batch ends there".to_owned(), |largest| format!("it is {}", largest.0))
     )]
@@ -148,39 +151,39 @@ pub enum Problem {
         /// The largest one; `None` when no batch ends with that offset.
         largest: Option<Timestamp>,
     },
-    /// A small text file that cannot be read.
+    /// A small text file cannot be parsed.
     #[error("not readable as such a file")]
     Unreadable,
-    /// A file that must be there.
+    /// A required file is missing.
     #[error("missing, although there are segments")]
     Missing,
-    /// A batch's epoch is not what the checkpoint says. Below the recovery point the checkpoint is
-    /// believed; beyond it, it is made anew.
+    /// A batch's epoch differs from the checkpoint. Recovery trusts the checkpoint below the
+    /// recovery point and rebuilds it above.
     #[error("epochs of the batches are missing in it, the first one starts at offset {start}")]
     EpochsDiffer {
-        /// Where the first epoch starts that the file does not have in this way.
+        /// The start offset of the first mismatching epoch.
         start: Offset,
     },
 }
 
-/// One thing that is wrong.
+/// A problem found by inspection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     /// The file.
     pub file: PathBuf,
-    /// Where in the file, when it is at one place.
+    /// The position in the file, if the problem has one.
     pub position: Option<u64>,
-    /// The offset that it is about, when it is about one.
+    /// The affected offset, if any.
     pub offset: Option<Offset>,
-    /// What it means.
+    /// The effect on the next start.
     pub severity: Severity,
-    /// What it is.
+    /// The kind of problem.
     pub problem: Problem,
 }
 
 impl Finding {
-    /// One about a file, or a directory, as a whole.
-    pub(super) fn of(file: &Path, severity: Severity, problem: Problem) -> Self {
+    /// Creates a finding about a whole file or directory.
+    pub(super) fn new(file: &Path, severity: Severity, problem: Problem) -> Self {
         Self {
             file: file.to_owned(),
             position: None,

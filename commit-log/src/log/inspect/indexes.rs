@@ -1,35 +1,34 @@
-//! An index file against the batches of its segment.
+//! Checks a segment's index files against its batches.
 //!
-//! Zeroes at the end are space that was reserved: Kafka makes index files longer than their content
-//! until the segment is finished.
+//! Trailing zeros are ignored, because Kafka preallocates index files until the segment is rolled.
 
 use std::path::Path;
 
 use trimaran_types::{Offset, Timestamp};
 
-use super::teller::{Ended, Teller};
-use super::{Finding, Problem, Seen, Severity};
-use crate::disk::{Disk, OpenHow, if_there};
+use super::reporter::{InspectStop, Reporter};
+use super::{Finding, Problem, InspectEvent, Severity};
+use crate::disk::{Disk, OpenMode, ignore_not_found};
 use crate::segment::index::{IndexEntry, OffsetEntry, TimeEntry};
 use crate::segment::names::SegmentFile;
 
-/// Largest index that is looked at, in bytes; `segment.index.bytes` has 31 bits.
+/// The maximum index size that is inspected; `segment.index.bytes` has 31 bits.
 const INDEX_BYTES_MAX: u64 = i32::MAX as u64;
 
 /// What the indexes are compared with: each batch's last offset relative to the base, its
 /// position, and the largest timestamp up to it.
 #[derive(Debug, Default)]
-pub(super) struct Ground {
+pub(super) struct ScannedBatches {
     batches: Vec<(u32, u64, Timestamp)>,
 }
 
-impl Ground {
-    /// Notes a batch, in the order of the file.
+impl ScannedBatches {
+    /// Records a batch. Batches must be added in file order.
     pub(super) fn add(&mut self, base: Offset, last: Offset, position: u64, max: Timestamp) {
         let Ok(relative) = u32::try_from(last.distance_from(base)) else {
             return;
         };
-        let largest = self.batches.last().map_or(max, |before| before.2.max(max));
+        let largest = self.batches.last().map_or(max, |previous| previous.2.max(max));
         self.batches.push((relative, position, largest));
     }
 
@@ -46,90 +45,90 @@ impl Ground {
     }
 }
 
-/// Looks at both indexes of the segment at `base`. `is_whole` says that every batch of the segment
-/// is in `ground`; else entries behind the last good batch prove nothing.
+/// Checks both indexes of the segment at `base`. Unless `is_complete` is set, the scan stopped
+/// early, so entries after the last valid batch cannot be checked.
 pub(super) fn inspect(
     disk: &dyn Disk,
     dir: &Path,
     base: Offset,
-    (ground, is_whole): (&Ground, bool),
-    teller: &mut Teller<'_, '_>,
-) -> Result<(), Ended> {
-    let is_known = |last: u32| is_whole || ground.end().is_some_and(|end| last <= end);
+    (scanned, is_complete): (&ScannedBatches, bool),
+    reporter: &mut Reporter<'_, '_>,
+) -> Result<(), InspectStop> {
+    let is_checkable = |last: u32| is_complete || scanned.end().is_some_and(|end| last <= end);
     let offset_problem = |number: u64, entry: OffsetEntry| {
-        let found = ground.ending_with(entry.last);
-        let agrees = found.is_some_and(|batch| batch.1 == u64::from(entry.position));
-        (!agrees && is_known(entry.last)).then_some(Problem::NoSuchBatch {
+        let matching = scanned.ending_with(entry.last);
+        let agrees = matching.is_some_and(|batch| batch.1 == u64::from(entry.position));
+        (!agrees && is_checkable(entry.last)).then_some(Problem::NoSuchBatch {
             number,
             position: entry.position,
             last: base.plus(i64::from(entry.last)),
         })
     };
-    let offset_seen = |entry: OffsetEntry| Seen::OffsetEntry {
+    let offset_event = |entry: OffsetEntry| InspectEvent::OffsetEntry {
         last: base.plus(i64::from(entry.last)),
         position: entry.position,
     };
     let file = SegmentFile::OffsetIndex.path(dir, base);
-    one(disk, &file, offset_problem, offset_seen, teller)?;
+    inspect_index(disk, &file, offset_problem, offset_event, reporter)?;
     let time_problem = |number: u64, entry: TimeEntry| {
-        let largest = ground.ending_with(entry.last).map(|batch| batch.2);
+        let largest = scanned.ending_with(entry.relative_offset).map(|batch| batch.2);
         let differs = largest != Some(entry.timestamp);
-        (differs && is_known(entry.last)).then_some(Problem::WrongTimestamp {
+        (differs && is_checkable(entry.relative_offset)).then_some(Problem::WrongTimestamp {
             number,
             timestamp: entry.timestamp,
-            last: base.plus(i64::from(entry.last)),
+            last: base.plus(i64::from(entry.relative_offset)),
             largest,
         })
     };
-    let time_seen = |entry: TimeEntry| Seen::TimeEntry {
+    let time_event = |entry: TimeEntry| InspectEvent::TimeEntry {
         timestamp: entry.timestamp,
-        last: base.plus(i64::from(entry.last)),
+        last: base.plus(i64::from(entry.relative_offset)),
     };
     let file = SegmentFile::TimeIndex.path(dir, base);
-    one(disk, &file, time_problem, time_seen, teller)
+    inspect_index(disk, &file, time_problem, time_event, reporter)
 }
 
-fn one<E: IndexEntry>(
+fn inspect_index<E: IndexEntry>(
     disk: &dyn Disk,
     file: &Path,
     problem: impl Fn(u64, E) -> Option<Problem>,
-    seen: impl Fn(E) -> Seen<'static>,
-    teller: &mut Teller<'_, '_>,
-) -> Result<(), Ended> {
-    // A finished segment may have none; readers then walk its batches.
-    let Some(open) = if_there(disk.open(file, OpenHow::Existing))? else {
+    to_event: impl Fn(E) -> InspectEvent<'static>,
+    reporter: &mut Reporter<'_, '_>,
+) -> Result<(), InspectStop> {
+    // A sealed segment may have no index; readers then scan its batches.
+    let Some(open) = ignore_not_found(disk.open(file, OpenMode::Existing))? else {
         return Ok(());
     };
     let bytes = open.bytes()?;
     let entry_finding = |number: u64, problem| Finding {
         position: Some(number * E::BYTES as u64),
-        ..Finding::of(file, Severity::Rebuilt, problem)
+        ..Finding::new(file, Severity::Rebuilt, problem)
     };
     if bytes > INDEX_BYTES_MAX || bytes % E::BYTES as u64 != 0 {
         let problem = Problem::PartialEntry { bytes };
-        return teller.found(Finding::of(file, Severity::Rebuilt, problem));
+        return reporter.report(Finding::new(file, Severity::Rebuilt, problem));
     }
     let mut content = Vec::new();
     let bytes_max = usize::try_from(bytes).unwrap_or(usize::MAX);
     open.read_at(0, bytes_max, &mut content)?;
-    let content = without_reserve(&content, E::BYTES);
-    let mut before: Option<E> = None;
-    for (number, entry) in (0..).zip(content.chunks_exact(E::BYTES).filter_map(E::take)) {
-        if before.is_some_and(|before| !entry.follows(before)) {
-            // What comes after it is searched by bisection, so one such entry spoils the file.
-            return teller.found(entry_finding(number, Problem::NotGrowing { number }));
+    let content = trim_trailing_zeros(&content, E::BYTES);
+    let mut previous: Option<E> = None;
+    for (number, entry) in (0..).zip(content.chunks_exact(E::BYTES).filter_map(E::decode)) {
+        if previous.is_some_and(|previous| !entry.follows(previous)) {
+            // Lookups use binary search, so one unordered entry invalidates the file.
+            return reporter.report(entry_finding(number, Problem::NotIncreasing { number }));
         }
-        before = Some(entry);
+        previous = Some(entry);
         if let Some(problem) = problem(number, entry) {
-            teller.found(entry_finding(number, problem))?;
+            reporter.report(entry_finding(number, problem))?;
         }
     }
-    let mut entries = content.chunks_exact(E::BYTES).filter_map(E::take);
-    entries.try_for_each(|entry| teller.seen(&seen(entry)))
+    let mut entries = content.chunks_exact(E::BYTES).filter_map(E::decode);
+    entries.try_for_each(|entry| reporter.emit(&to_event(entry)))
 }
 
-/// The entries without the zeroes behind them. An entry of zeroes can be real only as the first.
-fn without_reserve(content: &[u8], entry_bytes: usize) -> &[u8] {
+/// Removes trailing all-zero entries. Only the first entry of an index can legitimately be zero.
+fn trim_trailing_zeros(content: &[u8], entry_bytes: usize) -> &[u8] {
     let used = content
         .chunks_exact(entry_bytes)
         .rposition(|entry| entry.iter().any(|byte| *byte != 0));

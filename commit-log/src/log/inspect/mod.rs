@@ -1,31 +1,31 @@
-//! Offline inspection: what is in the files of a partition, and what is wrong with it.
+//! Offline inspection, which lists the content of a partition's files and reports problems.
 //!
-//! Reads only, takes no lock, believes nothing: every batch is verified by checksum, offset and
-//! epoch, every index entry against the batch that it points to. What a finding means is what the next
-//! start does about it, which is rehearsed on a copy in memory. A directory that a broker is
-//! writing may be looked at, but its last batch can then look torn; the zeros behind it are preallocated space.
+//! It only reads and takes no lock. It verifies the checksum, offset and epoch of every batch, and
+//! checks every index entry against its batch. A finding's severity depends on what the next start
+//! would do, which is determined by a dry run in memory. The directory of a running broker can be
+//! inspected, but its last batch may then appear torn, followed by preallocated zeros.
 
 mod checkpoints;
-mod doubt;
+mod contiguity;
 mod dry_run;
 mod epochs;
 mod finding;
 mod indexes;
-mod notes;
+mod dir_state;
 mod partition;
-mod places;
+mod targets;
 mod producers;
 mod segment;
-mod teller;
+mod reporter;
 
 pub use checkpoints::{
-    CheckpointFile, CleanShutdownFile, flushed_end_of, inspect_checkpoints, inspect_clean_shutdown,
+    CheckpointFile, CleanShutdownFile, stored_flushed_end, inspect_checkpoints, inspect_clean_shutdown,
     inspect_flushed_ends,
 };
 pub use finding::{Finding, Problem, Severity};
-pub use notes::DirNotes;
+pub use dir_state::DirState;
 pub use partition::{Checkpointed, PartitionSummary, inspect_partition, lost_partitions};
-pub use places::{Places, find_places};
+pub use targets::{InspectTargets, find_inspect_targets};
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -37,14 +37,14 @@ use crate::segment::aborted::AbortedTransaction;
 use crate::segment::epochs::EpochStart;
 use crate::segment::producers::SnapshotProducer;
 
-/// One thing that inspection came across, in the order of the files.
+/// An item that inspection reports, in file order.
 #[derive(Debug)]
-pub enum Seen<'a> {
-    /// The topic that the directory says it belongs to (KIP-516).
+pub enum InspectEvent<'a> {
+    /// The topic id from `partition.metadata` (KIP-516).
     Topic(TopicId),
-    /// The leader epochs that the checkpoint has (KIP-101).
+    /// The entries of the leader epoch checkpoint (KIP-101).
     Epochs(&'a [EpochStart]),
-    /// A segment begins.
+    /// The start of a segment.
     Segment {
         /// Its log file.
         file: &'a Path,
@@ -53,7 +53,7 @@ pub enum Seen<'a> {
         /// The file's length.
         bytes: u64,
     },
-    /// A batch whose checksum is right.
+    /// A batch with a valid checksum.
     Batch {
         /// Where it starts in its file.
         position: u64,
@@ -71,14 +71,14 @@ pub enum Seen<'a> {
     },
     /// An entry of a time index.
     TimeEntry {
-        /// The largest timestamp up to there.
+        /// The largest timestamp up to this batch.
         timestamp: Timestamp,
         /// The last offset of the batch that has it.
         last: Offset,
     },
     /// An aborted transaction whose marker is in the segment.
     Aborted(&'a AbortedTransaction),
-    /// A snapshot of the producers begins.
+    /// The start of a producer snapshot.
     Snapshot {
         /// The file.
         file: &'a Path,
@@ -87,9 +87,9 @@ pub enum Seen<'a> {
     },
     /// A producer in a snapshot.
     Producer(&'a SnapshotProducer),
-    /// Something is wrong.
+    /// A problem.
     Finding(&'a Finding),
 }
 
-/// Called with each thing seen; may end the inspection.
-pub type OnSeen<'a> = dyn FnMut(&Seen<'_>) -> ControlFlow<()> + 'a;
+/// The callback for each event. It can stop the inspection.
+pub type OnInspectEvent<'a> = dyn FnMut(&InspectEvent<'_>) -> ControlFlow<()> + 'a;

@@ -1,4 +1,4 @@
-//! One partition's directory, file by file.
+//! Inspects all files in one partition directory.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -7,14 +7,14 @@ use std::sync::Arc;
 
 use trimaran_types::{Offset, TopicId};
 
-use super::dry_run::{DryRun, Start};
+use super::dry_run::{DryRun, RecoveryOutcome};
 use super::epochs;
-use super::indexes::{self, Ground};
+use super::indexes::{self, ScannedBatches};
 use super::producers;
-use super::segment::{SegmentBytes, Walked, walk};
-use super::teller::{Ended, Teller};
-use super::{CheckpointFile, Finding, OnSeen, Problem, Seen, Severity};
-use crate::disk::{Disk, DiskEntry, OpenHow, atomic_file};
+use super::segment::{InspectedSegment, ScanProgress, scan_segment};
+use super::reporter::{InspectStop, Reporter};
+use super::{CheckpointFile, Finding, OnInspectEvent, Problem, InspectEvent, Severity};
+use crate::disk::{Disk, DiskEntry, OpenMode, atomic_file};
 use crate::segment::names::{GAPS_ALLOWED, PARTITION_METADATA, SegmentFile};
 use crate::segment::partition_metadata;
 
@@ -27,7 +27,7 @@ pub struct PartitionSummary {
     pub topic_id: Option<TopicId>,
     /// How many segments there are.
     pub segments: usize,
-    /// Good batches, the records in them, and their bytes.
+    /// The number of valid batches.
     pub batches: u64,
     /// Records in good batches.
     pub records: u64,
@@ -37,14 +37,14 @@ pub struct PartitionSummary {
     pub start: Option<Offset>,
     /// The end of the good batches.
     pub end: Option<Offset>,
-    /// The worst thing found; `None` when nothing is wrong.
+    /// The highest severity found, or `None` if there are no findings.
     pub worst: Option<Severity>,
     /// `false` when the caller ended it early.
     pub is_complete: bool,
 }
 
 impl PartitionSummary {
-    /// Nothing was seen yet.
+    /// Creates an empty summary.
     fn empty(dir: &Path) -> Self {
         Self {
             dir: dir.to_owned(),
@@ -61,36 +61,38 @@ impl PartitionSummary {
     }
 }
 
-/// What the directory's checkpoints have for a partition, where it is known.
+/// The state that the directory's checkpoints hold for one partition.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Checkpointed {
-    /// Up to where everything was synced: damage below it is no torn tail.
+    /// The recovery point. Damage below it is corruption, not a torn tail.
     pub recovery_point: Option<Offset>,
-    /// The same by the log's own note, which is so close to the real end that damage beyond it was
-    /// never synced, whatever follows (ADR 0011).
+    /// The stored flushed end offset. It is recent enough that damage beyond it counts as a torn
+    /// tail, whatever follows (ADR 0011).
     pub flushed_end: Option<Offset>,
-    /// Where the log starts: what is missing below it was deleted.
+    /// The log start offset. Anything missing below it was deleted.
     pub log_start: Option<Offset>,
     /// Bytes of the log that are in the journal only; see [`crate::ReadThroughJournal`].
     pub journalled_bytes: u64,
-    /// The directory has the mark of a clean shutdown: nothing in it was cut short, and no log has preallocated space.
+    /// Whether the directory was shut down cleanly, which rules out torn tails and preallocated
+    /// space.
     pub clean_shutdown: bool,
-    /// The directory notes every log that was begun: one without a recovery point never held anything.
-    pub notes_begun_logs: bool,
+    /// Whether the directory registers every created log, so that a log without a recovery point
+    /// never held data.
+    pub has_log_registry: bool,
 }
 
 impl Checkpointed {
-    /// Everything below it was synced.
+    /// Returns the offset below which everything was synced.
     pub(super) fn synced_end(&self) -> Option<Offset> {
         self.recovery_point.max(self.flushed_end)
     }
 
-    /// Whether all that ends at `before` was deleted.
+    /// Returns whether all offsets below `before` were deleted.
     fn is_deleted(&self, before: Offset) -> bool {
         Some(before) <= self.log_start
     }
 
-    /// What the finding means: what lies below the log start is nobody's any more.
+    /// Returns a finding's effective severity. Gaps below the log start offset are harmless.
     pub(super) fn severity_of(&self, finding: &Finding) -> Severity {
         match finding.problem {
             Problem::Gap { before, .. } | Problem::Hole { before, .. }
@@ -98,32 +100,33 @@ impl Checkpointed {
             {
                 Severity::Note
             }
-            Problem::NotJoined { end, .. } if self.is_deleted(end) => Severity::Note,
+            Problem::NotContiguous { end, .. } if self.is_deleted(end) => Severity::Note,
             _ => finding.severity,
         }
     }
 }
 
-/// Looks at everything in `dir` and tells of each thing. `known` is what the checkpoints say of it.
+/// Inspects every file in `dir` and reports each item to `on_event`.
 ///
-/// A swap that was interrupted is seen as the next start ends it. [`Severity::Damage`] is told where that
-/// start calls the log damaged, and where it does not look and the bytes are bad all the same.
+/// An interrupted swap is shown as the next start would resolve it. [`Severity::Damage`] is
+/// reported both for corruption that recovery detects and for corruption in data that recovery does
+/// not read.
 ///
 /// # Errors
-/// The system refused. What is wrong with the files is told, not returned.
+/// Fails only on an I/O error. Problems in the files are reported as findings.
 pub fn inspect_partition(
     disk: &Arc<dyn Disk>,
     dir: &Path,
-    known: &Checkpointed,
-    on_seen: &mut OnSeen<'_>,
+    checkpointed: &Checkpointed,
+    on_event: &mut OnInspectEvent<'_>,
 ) -> io::Result<PartitionSummary> {
-    let DryRun { files, start } = DryRun::of(disk, dir, known)?;
+    let DryRun { files, outcome: start } = DryRun::run(disk, dir, checkpointed)?;
     let entries = files.list(dir)?;
     let gaps_allowed = entries.iter().any(|entry| entry.name == GAPS_ALLOWED);
     let segments = segments(entries);
-    let mut teller = Teller {
-        on_seen,
-        known,
+    let mut reporter = Reporter {
+        on_event,
+        checkpointed,
         worst: None,
         is_deleted: false,
     };
@@ -132,30 +135,30 @@ pub fn inspect_partition(
         start: segments.keys().next().copied(),
         ..PartitionSummary::empty(dir)
     };
-    let mut walked = Walked::default();
-    let inspected = Inspected {
+    let mut progress = ScanProgress::default();
+    let inspector = PartitionInspector {
         disk: files.as_ref(),
         dir,
-        known,
+        checkpointed,
         start: &start,
         segments: &segments,
         gaps_allowed,
     };
-    let ended = inspected.files(&mut summary.topic_id, &mut walked, &mut teller);
-    summary.is_complete = match ended {
+    let result = inspector.inspect_files(&mut summary.topic_id, &mut progress, &mut reporter);
+    summary.is_complete = match result {
         Ok(()) => true,
-        Err(Ended::ByCaller) => false,
-        Err(Ended::Refused(error)) => return Err(error),
+        Err(InspectStop::ByCaller) => false,
+        Err(InspectStop::Io(error)) => return Err(error),
     };
-    summary.batches = walked.batches;
-    summary.records = walked.records;
-    summary.bytes = walked.bytes;
-    summary.end = walked.end;
-    summary.worst = teller.worst;
+    summary.batches = progress.batches;
+    summary.records = progress.records;
+    summary.bytes = progress.bytes;
+    summary.end = progress.end;
+    summary.worst = reporter.worst;
     Ok(summary)
 }
 
-/// Base offset and bytes of the segments among the names.
+/// Returns the base offset and size of each segment in a directory listing.
 pub(super) fn segments(entries: Vec<DiskEntry>) -> BTreeMap<Offset, u64> {
     let log = |entry: DiskEntry| match SegmentFile::parse(&entry.name) {
         Some((SegmentFile::Log, base)) if !entry.is_dir => Some((base, entry.bytes)),
@@ -164,147 +167,147 @@ pub(super) fn segments(entries: Vec<DiskEntry>) -> BTreeMap<Offset, u64> {
     entries.into_iter().filter_map(log).collect()
 }
 
-/// That nothing of a log is there.
+/// Builds the finding for a log without segments.
 fn no_segments(dir: &Path, synced_end: Option<Offset>) -> Finding {
-    Finding::of(dir, Severity::Damage, Problem::NoSegments { synced_end })
+    Finding::new(dir, Severity::Damage, Problem::NoSegments { synced_end })
 }
 
-/// The partitions that the checkpoints `files` of the directory `dir` know as begun, and whose folder
-/// is not `among` those that were found: each is lost.
+/// Returns the partitions that are registered in the checkpoints `files` of `dir`, but whose
+/// directories are not in `existing_dirs`.
 pub fn lost_partitions(
     files: &[CheckpointFile],
     dir: &Path,
-    among: &[PathBuf],
+    existing_dirs: &[PathBuf],
 ) -> Vec<(PartitionSummary, Finding)> {
-    let begun = files.iter().filter_map(CheckpointFile::recovery_points);
-    begun
+    let registered = files.iter().filter_map(CheckpointFile::recovery_points);
+    registered
         .flatten()
         .map(|(partition, point)| (dir.join(partition.to_string()), *point))
-        .filter(|(folder, _)| !among.contains(folder))
-        .map(|(folder, point)| {
-            let finding = no_segments(&folder, Some(point));
+        .filter(|(log_dir, _)| !existing_dirs.contains(log_dir))
+        .map(|(log_dir, point)| {
+            let finding = no_segments(&log_dir, Some(point));
             let summary = PartitionSummary {
                 worst: Some(finding.severity),
                 is_complete: true,
-                ..PartitionSummary::empty(&folder)
+                ..PartitionSummary::empty(&log_dir)
             };
             (summary, finding)
         })
         .collect()
 }
 
-/// A partition's files, and what is known of them.
-struct Inspected<'a> {
+/// Inspects the files of one partition.
+struct PartitionInspector<'a> {
     disk: &'a dyn Disk,
     dir: &'a Path,
-    known: &'a Checkpointed,
-    start: &'a Start,
+    checkpointed: &'a Checkpointed,
+    start: &'a RecoveryOutcome,
     segments: &'a BTreeMap<Offset, u64>,
     gaps_allowed: bool,
 }
 
-impl Inspected<'_> {
-    fn files(
+impl PartitionInspector<'_> {
+    fn inspect_files(
         &self,
         topic_id: &mut Option<TopicId>,
-        walked: &mut Walked,
-        teller: &mut Teller<'_, '_>,
-    ) -> Result<(), Ended> {
-        let synced_end = self.known.synced_end();
+        progress: &mut ScanProgress,
+        reporter: &mut Reporter<'_, '_>,
+    ) -> Result<(), InspectStop> {
+        let synced_end = self.checkpointed.synced_end();
         let (disk, dir) = (self.disk, self.dir);
-        let bytes = self.known.journalled_bytes;
+        let bytes = self.checkpointed.journalled_bytes;
         if bytes > 0 {
-            teller.found(Finding::of(
+            reporter.report(Finding::new(
                 dir,
                 Severity::Note,
                 Problem::Journalled { bytes },
             ))?;
         }
-        *topic_id = topic(disk, dir, !self.segments.is_empty(), teller)?;
-        // A broker that runs beside makes the folder of a new log before anything in it.
-        let is_nobodys = topic_id.is_none() && !self.known.notes_begun_logs;
-        if self.segments.is_empty() && (synced_end.is_some() || is_nobodys) {
-            teller.found(no_segments(dir, synced_end))?;
-            return self.refusal(teller);
+        *topic_id = inspect_topic_id(disk, dir, !self.segments.is_empty(), reporter)?;
+        // A running broker creates a new log's directory before its files.
+        let is_unidentified = topic_id.is_none() && !self.checkpointed.has_log_registry;
+        if self.segments.is_empty() && (synced_end.is_some() || is_unidentified) {
+            reporter.report(no_segments(dir, synced_end))?;
+            return self.report_recovery_failure(reporter);
         }
         for (&base, &bytes) in self.segments {
-            self.segment(base, bytes, walked, teller)?;
+            self.inspect_segment(base, bytes, progress, reporter)?;
         }
-        teller.is_deleted = false;
-        if let (Some(end), Some(synced_end)) = (walked.end, synced_end)
+        reporter.is_deleted = false;
+        if let (Some(end), Some(synced_end)) = (progress.end, synced_end)
             && end < synced_end
         {
             let problem = Problem::EndsTooEarly { end, synced_end };
-            teller.found(Finding {
+            reporter.report(Finding {
                 offset: Some(end),
-                ..Finding::of(dir, Severity::Damage, problem)
+                ..Finding::new(dir, Severity::Damage, problem)
             })?;
         }
-        producers::snapshots(disk, dir, teller)?;
-        epochs::inspect(disk, dir, (walked, self.known, self.start), teller)?;
-        self.refusal(teller)
+        producers::snapshots(disk, dir, reporter)?;
+        epochs::inspect(disk, dir, (progress, self.checkpointed, self.start), reporter)?;
+        self.report_recovery_failure(reporter)
     }
 
-    /// That the next start refuses the log, unless something has told so.
-    fn refusal(&self, teller: &mut Teller<'_, '_>) -> Result<(), Ended> {
+    /// Reports that recovery would fail, unless damage has already been reported.
+    fn report_recovery_failure(&self, reporter: &mut Reporter<'_, '_>) -> Result<(), InspectStop> {
         match self.start {
-            Start::Refused(refusal) if teller.worst < Some(Severity::Damage) => {
-                teller.found(refusal.finding())
+            RecoveryOutcome::Corrupt(corruption) if reporter.worst < Some(Severity::Damage) => {
+                reporter.report(corruption.finding())
             }
             _ => Ok(()),
         }
     }
 
-    fn segment(
+    fn inspect_segment(
         &self,
         base: Offset,
         bytes: u64,
-        walked: &mut Walked,
-        teller: &mut Teller<'_, '_>,
-    ) -> Result<(), Ended> {
+        progress: &mut ScanProgress,
+        reporter: &mut Reporter<'_, '_>,
+    ) -> Result<(), InspectStop> {
         let (disk, dir) = (self.disk, self.dir);
         let next = self.segments.range(base.next()..).next();
         let next = next.map(|(next, _)| *next);
-        teller.is_deleted = next.is_some_and(|next| self.known.is_deleted(next));
+        reporter.is_deleted = next.is_some_and(|next| self.checkpointed.is_deleted(next));
         let path = SegmentFile::Log.path(dir, base);
-        teller.seen(&Seen::Segment {
+        reporter.emit(&InspectEvent::Segment {
             file: &path,
             base,
             bytes,
         })?;
-        let file = disk.open(&path, OpenHow::Existing)?;
-        let segment = SegmentBytes {
+        let file = disk.open(&path, OpenMode::Existing)?;
+        let segment = InspectedSegment {
             path: &path,
             file: file.as_ref(),
             base,
             bytes,
             next,
-            known: self.known,
+            checkpointed: self.checkpointed,
             start: self.start,
             gaps_allowed: self.gaps_allowed,
         };
-        let mut ground = Ground::default();
-        let is_whole = walk(&segment, walked, &mut ground, teller)?;
-        indexes::inspect(disk, dir, base, (&ground, is_whole), teller)?;
-        producers::aborted(disk, dir, base, teller)
+        let mut scanned = ScannedBatches::default();
+        let is_complete = scan_segment(&segment, progress, &mut scanned, reporter)?;
+        indexes::inspect(disk, dir, base, (&scanned, is_complete), reporter)?;
+        producers::aborted(disk, dir, base, reporter)
     }
 }
 
-fn topic(
+fn inspect_topic_id(
     disk: &dyn Disk,
     dir: &Path,
     has_segments: bool,
-    teller: &mut Teller<'_, '_>,
-) -> Result<Option<TopicId>, Ended> {
+    reporter: &mut Reporter<'_, '_>,
+) -> Result<Option<TopicId>, InspectStop> {
     let file = dir.join(PARTITION_METADATA);
     let text = atomic_file::read_text(disk, &file)?;
     let id = text.as_deref().and_then(partition_metadata::parse);
     if let Some(id) = id {
-        teller.seen(&Seen::Topic(id))?;
+        reporter.emit(&InspectEvent::Topic(id))?;
     } else if text.is_some() {
-        teller.found(Finding::of(&file, Severity::Damage, Problem::Unreadable))?;
+        reporter.report(Finding::new(&file, Severity::Damage, Problem::Unreadable))?;
     } else if has_segments {
-        teller.found(Finding::of(&file, Severity::Damage, Problem::Missing))?;
+        reporter.report(Finding::new(&file, Severity::Damage, Problem::Missing))?;
     }
     Ok(id)
 }

@@ -1,4 +1,4 @@
-//! The batches of one segment, each verified.
+//! Scans and verifies the batches of one segment for inspection.
 
 use std::io;
 use std::path::Path;
@@ -6,24 +6,25 @@ use std::path::Path;
 use trimaran_records::BatchHeader;
 use trimaran_types::{LeaderEpoch, Offset};
 
-use super::doubt;
-use super::dry_run::Start;
-use super::indexes::Ground;
-use super::teller::{Ended, Teller};
-use super::{Checkpointed, Finding, Problem, Seen, Severity};
+use super::contiguity;
+use super::dry_run::RecoveryOutcome;
+use super::indexes::ScannedBatches;
+use super::reporter::{InspectStop, Reporter};
+use super::{Checkpointed, Finding, Problem, InspectEvent, Severity};
 use crate::disk::{DiskFile, zeros};
 use crate::segment::damage::Damage;
 use crate::segment::epochs::EpochStart;
-use crate::segment::header_hop::{HeaderHop, HopError};
-use crate::segment::scan::{check_order, has_good_batch_after};
+use crate::segment::header_iter::{HeaderIter, HeaderIterError};
+use crate::segment::scan::{check_order, has_valid_batch_after};
 
-/// What the walk knows from the batches before, over all segments.
+/// The state of the scan across all segments so far.
 #[derive(Debug, Default)]
-pub(super) struct Walked {
+pub(super) struct ScanProgress {
     /// Where the good batches end; `None` before the first segment.
     pub(super) end: Option<Offset>,
-    /// The last segment was not read to its end: where the next one begins says nothing.
-    broke_off: bool,
+    /// Whether the previous segment's scan stopped early, so that the next segment's start cannot
+    /// be checked.
+    stopped_early: bool,
     pub(super) latest_epoch: Option<LeaderEpoch>,
     pub(super) epochs: Vec<EpochStart>,
     pub(super) batches: u64,
@@ -31,7 +32,7 @@ pub(super) struct Walked {
     pub(super) bytes: u64,
 }
 
-impl Walked {
+impl ScanProgress {
     fn add(&mut self, header: &BatchHeader, epoch: LeaderEpoch) {
         if self.latest_epoch != Some(epoch) {
             self.latest_epoch = Some(epoch);
@@ -47,40 +48,42 @@ impl Walked {
     }
 }
 
-/// A segment's file, as the walk needs it.
-pub(super) struct SegmentBytes<'a> {
+/// A segment file and the context for inspecting it.
+pub(super) struct InspectedSegment<'a> {
     pub(super) path: &'a Path,
     pub(super) file: &'a dyn DiskFile,
     pub(super) base: Offset,
     pub(super) bytes: u64,
     /// Where the next segment begins; `None` for the last one.
     pub(super) next: Option<Offset>,
-    /// What the checkpoints say of the log.
-    pub(super) known: &'a Checkpointed,
-    /// What the next start does with it.
-    pub(super) start: &'a Start,
-    /// The log carries the mark of one that was compacted.
+    /// The log's checkpointed state.
+    pub(super) checkpointed: &'a Checkpointed,
+    /// The predicted outcome of recovery.
+    pub(super) start: &'a RecoveryOutcome,
+    /// Whether the log has the `gaps-allowed` marker.
     pub(super) gaps_allowed: bool,
 }
 
-impl SegmentBytes<'_> {
-    /// Whether the next start truncates what lies at `position`, where the good batches end with `end`.
+impl InspectedSegment<'_> {
+    /// Returns whether recovery truncates the segment at `position`, where the valid batches end at
+    /// offset `end`.
     pub(super) fn is_truncated_at(&self, position: u64, end: Offset) -> bool {
         match self.start {
-            Start::Opened(opened) => opened.has_truncated(self.base, position),
-            _ => self.known.synced_end().is_none_or(|synced| end >= synced),
+            RecoveryOutcome::Opened(opened) => opened.has_truncated(self.base, position),
+            _ => self.checkpointed.synced_end().is_none_or(|synced| end >= synced),
         }
     }
 
-    /// Whether the next start removes the segment at `next`, before which the good batches end with `end`.
+    /// Returns whether recovery removes the segment at `next`, given that the valid batches end at
+    /// offset `end`.
     pub(super) fn is_removed(&self, next: Offset, end: Offset) -> bool {
         match self.start {
-            Start::Opened(opened) => opened.has_removed(next),
-            _ => self.known.synced_end().is_some_and(|synced| end >= synced),
+            RecoveryOutcome::Opened(opened) => opened.has_removed(next),
+            _ => self.checkpointed.synced_end().is_some_and(|synced| end >= synced),
         }
     }
 
-    /// One about a place in the segment: where it lies in the file and in the log.
+    /// Builds a finding for a position and offset in this segment.
     pub(super) fn finding(
         &self,
         (position, offset): (u64, Offset),
@@ -90,12 +93,12 @@ impl SegmentBytes<'_> {
         Finding {
             position: Some(position),
             offset: Some(offset),
-            ..Finding::of(self.path, severity, problem)
+            ..Finding::new(self.path, severity, problem)
         }
     }
 
-    /// What it means that something is wrong there. `looks_torn` is asked where neither start nor
-    /// checkpoints tell.
+    /// Classifies a problem as a torn tail or as damage. Calls `looks_torn` only if neither the dry
+    /// run nor the checkpoints decide it.
     fn severity_at(
         &self,
         position: u64,
@@ -103,11 +106,11 @@ impl SegmentBytes<'_> {
         looks_torn: impl FnOnce() -> io::Result<bool>,
     ) -> io::Result<Severity> {
         let is_torn = match self.start {
-            Start::Opened(opened) => opened.has_truncated(self.base, position),
-            Start::Refused(refusal) if refusal.offset == expected => false,
-            _ if self.known.clean_shutdown => false,
-            _ if Some(expected) < self.known.synced_end() => false,
-            _ => self.known.flushed_end.is_some() || looks_torn()?,
+            RecoveryOutcome::Opened(opened) => opened.has_truncated(self.base, position),
+            RecoveryOutcome::Corrupt(corruption) if corruption.offset == expected => false,
+            _ if self.checkpointed.clean_shutdown => false,
+            _ if Some(expected) < self.checkpointed.synced_end() => false,
+            _ => self.checkpointed.flushed_end.is_some() || looks_torn()?,
         };
         Ok(if is_torn {
             Severity::TornTail
@@ -117,133 +120,134 @@ impl SegmentBytes<'_> {
     }
 }
 
-/// Walks a segment; tells whether all of its bytes are good batches.
-pub(super) fn walk(
-    segment: &SegmentBytes<'_>,
-    walked: &mut Walked,
-    ground: &mut Ground,
-    teller: &mut Teller<'_, '_>,
-) -> Result<bool, Ended> {
-    let mut expected = join(segment, walked, teller)?;
+/// Scans a segment and returns whether it consists entirely of valid batches.
+pub(super) fn scan_segment(
+    segment: &InspectedSegment<'_>,
+    progress: &mut ScanProgress,
+    scanned: &mut ScannedBatches,
+    reporter: &mut Reporter<'_, '_>,
+) -> Result<bool, InspectStop> {
+    let mut expected = check_segment_start(segment, progress, reporter)?;
     let mut last = None;
-    walked.broke_off = true;
-    for placed in HeaderHop::new(segment.file, 0, segment.bytes) {
-        let (position, verified) = match placed {
-            Ok(placed) => (placed.position, placed.read(segment.file)?),
-            Err(HopError::Io(error)) => return Err(error.into()),
-            Err(HopError::Batch { position, cause }) => (position, Err(cause)),
+    progress.stopped_early = true;
+    for positioned in HeaderIter::new(segment.file, 0, segment.bytes) {
+        let (position, verified) = match positioned {
+            Ok(positioned) => (positioned.position, positioned.read(segment.file)?),
+            Err(HeaderIterError::Io(error)) => return Err(error.into()),
+            Err(HeaderIterError::Batch { position, cause }) => (position, Err(cause)),
         };
         let checked = verified.map_err(Damage::from).and_then(|batch| {
-            check_order(*batch.header(), expected, walked.latest_epoch, true)
+            check_order(*batch.header(), expected, progress.latest_epoch, true)
                 .map(|(_, epoch)| (batch, epoch))
         });
         let (batch, epoch) = match checked {
             Ok(good) => good,
             Err(cause) => {
                 let mut findings =
-                    stop(segment, walked, last, (position, expected), cause)?.into_iter();
-                findings.try_for_each(|finding| teller.found(finding))?;
+                    findings_at_stop(segment, progress, last, (position, expected), cause)?.into_iter();
+                findings.try_for_each(|finding| reporter.report(finding))?;
                 return Ok(false);
             }
         };
         let header = *batch.header();
         if header.base_offset > expected {
             let gap = gap(segment, position, expected, header.base_offset);
-            let before = doubt::before_gap(segment, last, (expected, header.base_offset));
+            let before = contiguity::before_gap(segment, last, (expected, header.base_offset));
             let mut findings = before.into_iter().chain([gap]);
-            findings.try_for_each(|finding| teller.found(finding))?;
+            findings.try_for_each(|finding| reporter.report(finding))?;
         }
         last = Some((position, header.base_offset));
         expected = header.next_offset();
-        walked.add(&header, epoch);
-        ground.add(
+        progress.add(&header, epoch);
+        scanned.add(
             segment.base,
             header.last_offset(),
             position,
             header.max_timestamp,
         );
-        teller.seen(&Seen::Batch {
+        reporter.emit(&InspectEvent::Batch {
             position,
             header: &header,
             batch: &batch,
         })?;
     }
-    // A segment without a batch still says where the log goes on.
-    walked.end = Some(expected.max(segment.base));
-    walked.broke_off = false;
-    if let Some(finding) = doubt::at_end(segment, last, expected) {
-        teller.found(finding)?;
+    // Even an empty segment's base offset advances the log end.
+    progress.end = Some(expected.max(segment.base));
+    progress.stopped_early = false;
+    if let Some(finding) = contiguity::at_end(segment, last, expected) {
+        reporter.report(finding)?;
     }
     Ok(true)
 }
 
-/// Why the walk ends at a place: preallocated space, or damage, and what the damage says of the batch before it.
-fn stop(
-    segment: &SegmentBytes<'_>,
-    walked: &mut Walked,
+/// Returns the findings for where the scan stopped: either preallocated space, or an invalid batch
+/// and its effect on the previous one.
+fn findings_at_stop(
+    segment: &InspectedSegment<'_>,
+    progress: &mut ScanProgress,
     last: Option<(u64, Offset)>,
     (position, expected): (u64, Offset),
     cause: Damage,
 ) -> io::Result<Vec<Finding>> {
-    // A broker that runs beside shrinks what it removes: whoever asks looks again.
+    // A running broker truncates files that it is removing. The caller retries on `NotFound`.
     if segment.file.bytes()? < segment.bytes {
         return Err(io::ErrorKind::NotFound.into());
     }
     if let Some(preallocated) = preallocated(segment, position, expected)? {
-        walked.end = Some(expected.max(segment.base));
+        progress.end = Some(expected.max(segment.base));
         return Ok(vec![preallocated]);
     }
-    let before = doubt::before_damage(segment, last, (position, expected))?;
-    let broken = broken(segment, position, expected, cause)?;
-    Ok(before.into_iter().chain([broken]).collect())
+    let before = contiguity::before_damage(segment, last, (position, expected))?;
+    let finding = finding(segment, position, expected, cause)?;
+    Ok(before.into_iter().chain([finding]).collect())
 }
 
-/// Where the segment's first batch is expected. What is missing before it is said here, since a
-/// segment may be empty.
-fn join(
-    segment: &SegmentBytes<'_>,
-    walked: &Walked,
-    teller: &mut Teller<'_, '_>,
-) -> Result<Offset, Ended> {
-    let known = walked.end.filter(|_| !walked.broke_off);
-    let from = known.unwrap_or(segment.base);
+/// Returns the expected offset of the segment's first batch. Reports any hole before the segment
+/// here, because the segment may be empty.
+fn check_segment_start(
+    segment: &InspectedSegment<'_>,
+    progress: &ScanProgress,
+    reporter: &mut Reporter<'_, '_>,
+) -> Result<Offset, InspectStop> {
+    let previous_end = progress.end.filter(|_| !progress.stopped_early);
+    let from = previous_end.unwrap_or(segment.base);
     let before = segment.base;
     if before <= from {
         return Ok(from);
     }
     let severity = match segment.start {
-        Start::Opened(opened) if opened.has_removed(before) => Severity::TornTail,
-        Start::Opened(_) => Severity::Damage,
+        RecoveryOutcome::Opened(opened) if opened.has_removed(before) => Severity::TornTail,
+        RecoveryOutcome::Opened(_) => Severity::Damage,
         _ => segment.severity_at(0, from, || Ok(false))?,
     };
-    teller.found(segment.finding((0, from), severity, Problem::Hole { from, before }))?;
+    reporter.report(segment.finding((0, from), severity, Problem::Hole { from, before }))?;
     Ok(before)
 }
 
-/// The finding that the rest of the file is preallocated space; `None` when it is not. Zeros that hide a record
-/// are none, nor are those that the next start leaves where they are.
+/// Returns a finding if the rest of the file is preallocated space. Zeros do not qualify if they
+/// replace synced records, or if recovery would not truncate them.
 fn preallocated(
-    segment: &SegmentBytes<'_>,
+    segment: &InspectedSegment<'_>,
     position: u64,
     expected: Offset,
 ) -> io::Result<Option<Finding>> {
-    let synced_end = segment.known.synced_end();
-    let lacks_nothing = match segment.next {
+    let synced_end = segment.checkpointed.synced_end();
+    let has_all_records = match segment.next {
         Some(next) => next == expected,
         None => synced_end.is_none_or(|synced| synced <= expected),
     };
     let is_preallocated_space = match segment.start {
-        Start::Opened(opened) => {
+        RecoveryOutcome::Opened(opened) => {
             opened.has_truncated(segment.base, position)
                 && !opened.has_removed(segment.base)
                 && !opened.is_torn_at(segment.path, position)
         }
-        Start::Refused(refusal) => refusal.offset != expected && !segment.known.clean_shutdown,
-        Start::Unknown => !segment.known.clean_shutdown,
+        RecoveryOutcome::Corrupt(corruption) => corruption.offset != expected && !segment.checkpointed.clean_shutdown,
+        RecoveryOutcome::Unknown => !segment.checkpointed.clean_shutdown,
     };
-    if !lacks_nothing
+    if !has_all_records
         || !is_preallocated_space
-        || !zeros::are_all(segment.file, position, segment.bytes)?
+        || !zeros::is_zeroed(segment.file, position, segment.bytes)?
     {
         return Ok(None);
     }
@@ -256,8 +260,8 @@ fn preallocated(
     )))
 }
 
-fn broken(
-    segment: &SegmentBytes<'_>,
+fn finding(
+    segment: &InspectedSegment<'_>,
     position: u64,
     expected: Offset,
     cause: Damage,
@@ -266,7 +270,7 @@ fn broken(
         let may_be = segment.next.is_none() && matches!(cause, Damage::Batch(_));
         let has_more = || {
             let (from, end) = (position + 1, segment.bytes);
-            has_good_batch_after(segment.file, from, end, expected)
+            has_valid_batch_after(segment.file, from, end, expected)
         };
         Ok(may_be && !has_more()?)
     };
@@ -278,10 +282,11 @@ fn broken(
     Ok(segment.finding((position, expected), severity, problem))
 }
 
-/// No power cut leaves a gap, wherever it lies, unless in a segment that goes as a whole.
-fn gap(segment: &SegmentBytes<'_>, position: u64, from: Offset, before: Offset) -> Finding {
+/// Builds the finding for an offset gap. A power failure cannot cause a gap, except in data that
+/// recovery truncates anyway.
+fn gap(segment: &InspectedSegment<'_>, position: u64, from: Offset, before: Offset) -> Finding {
     let is_truncated = match segment.start {
-        Start::Opened(opened) => opened.has_truncated(segment.base, position),
+        RecoveryOutcome::Opened(opened) => opened.has_truncated(segment.base, position),
         _ => false,
     };
     let severity = match (segment.gaps_allowed, is_truncated) {

@@ -1,4 +1,4 @@
-//! Making a [`Log`] of what its directory gave.
+//! Builds a [`Log`] from the state recovered from its directory.
 
 use std::path::Path;
 use std::sync::{Arc, Weak};
@@ -8,48 +8,48 @@ use trimaran_types::Offset;
 use super::synced_end::partition_of;
 use crate::dir::context::LogContext;
 use crate::dir::tail_budget::HasTail;
-use crate::dir::{FlushedEnd, OpenAs};
+use crate::dir::{FlushedEndSlot, LogOpenParams};
 use crate::log::config::LogConfig;
-use crate::log::open::restore_producers::Restored;
-use crate::log::recover::{Recovered, RecoveryReport};
+use crate::log::open::restore_producers::RestoredProducers;
+use crate::log::recover::{RecoveredState, RecoveryReport};
 use crate::log::shared::{ReadState, SegmentView, Shared};
 use crate::log::sync::flush::FlushState;
-use crate::log::sync::journalled::{Entrance, UnsyncedAppends};
-use crate::log::tail::HotTail;
+use crate::log::sync::journalled::{JournalHandle, UnsyncedAppends};
+use crate::log::tail::TailCache;
 use crate::log::write::flush_sizes::FlushSizes;
-use crate::log::{Active, Log};
+use crate::log::{ActiveSegment, Log};
 use crate::segment::epochs::EpochCache;
 
-/// What the directory gave.
-pub(super) struct Found {
+/// The state recovered from a log's directory.
+pub(super) struct LogParts {
     pub(super) epochs_on_disk: EpochCache,
-    pub(super) recovered: Recovered,
-    pub(super) restored: Restored,
-    pub(super) noted: Option<Arc<FlushedEnd>>,
-    pub(super) journal: Option<Entrance>,
+    pub(super) recovered: RecoveredState,
+    pub(super) restored: RestoredProducers,
+    pub(super) flushed_end_slot: Option<Arc<FlushedEndSlot>>,
+    pub(super) journal: Option<JournalHandle>,
 }
 
 pub(super) fn assemble(
     context: &LogContext,
     dir: &Path,
     config: LogConfig,
-    start: &OpenAs,
-    found: Found,
+    params: &LogOpenParams,
+    parts: LogParts,
 ) -> (Log, RecoveryReport) {
-    let Found {
+    let LogParts {
         epochs_on_disk,
         recovered,
         restored,
-        noted,
+        flushed_end_slot,
         journal,
-    } = found;
+    } = parts;
     let segments = views(context, &recovered);
     let first = segments[0].base;
     let last = segments[segments.len() - 1];
     let log_end = recovered.log_end;
-    let log_start = start.log_start.unwrap_or(first).clamp(first, log_end);
+    let log_start = params.log_start.unwrap_or(first).clamp(first, log_end);
     let mut epochs = recovered.epochs;
-    epochs.raise_start(log_start);
+    epochs.advance_start(log_start);
     let state = ReadState {
         generation: 0,
         truncations: 0,
@@ -60,8 +60,8 @@ pub(super) fn assemble(
         offsets: recovered.offsets,
         times: recovered.times,
         aborted: restored.aborted,
-        aborted_in: restored.aborted_in,
-        tail: HotTail::default(),
+        sealed_txn_checksums: restored.sealed_txn_checksums,
+        tail: TailCache::default(),
     };
     let shared = Arc::new(Shared::new(
         context.clone(),
@@ -77,13 +77,13 @@ pub(super) fn assemble(
         config,
         epochs,
         epochs_on_disk: Some(epochs_on_disk.entries().to_vec()),
-        aborted_on_disk: restored.sums_on_disk,
-        active: Active::new(last, recovered.indexer, context),
+        txn_checksums_on_disk: restored.sums_on_disk,
+        active: ActiveSegment::new(last, recovered.indexer, context),
         log_start,
         log_end,
-        flush: FlushState::new(log_end, start.recovery_point, noted, &context.unsynced),
+        flush: FlushState::new(log_end, params.recovery_point, flushed_end_slot, &context.unsynced),
         flush_sizes: FlushSizes::default(),
-        unsynced: journal.map(|entrance| UnsyncedAppends::new(entrance, log_end)),
+        unsynced: journal.map(|handle| UnsyncedAppends::new(handle, log_end)),
         oldest_age: None,
         producers: restored.states,
         snapshots: restored.snapshots,
@@ -91,7 +91,7 @@ pub(super) fn assemble(
     (log, recovered.report)
 }
 
-fn views(context: &LogContext, recovered: &Recovered) -> Vec<SegmentView> {
+fn views(context: &LogContext, recovered: &RecoveredState) -> Vec<SegmentView> {
     let view = |&(base, bytes): &(Offset, u64)| SegmentView {
         id: context.files.next_id(),
         base,

@@ -7,7 +7,7 @@ use trimaran_types::{Offset, TopicId};
 
 use crate::dir::context::LogContext;
 use crate::disk::DirFailed;
-use crate::disk::change_error::{ChangeError, sync_names};
+use crate::disk::change_error::{ChangeError, sync_entries};
 use crate::log::config::InvalidLogConfig;
 use crate::log::reader::ReadError;
 use crate::segment::damage::Damage;
@@ -26,11 +26,11 @@ pub enum OpenError {
     Corrupt {
         /// The file, or the directory.
         file: PathBuf,
-        /// Where in the file the damage starts.
+        /// The position in the file at which the corruption starts.
         position: u64,
         /// The offset that was expected there.
         offset: Offset,
-        /// What is wrong.
+        /// The kind of corruption.
         cause: Damage,
     },
     /// The directory is gone although records in it were synced.
@@ -41,34 +41,34 @@ pub enum OpenError {
         /// Up to where it was synced.
         recovery_point: Offset,
     },
-    /// The directory belongs to another topic, one of the same name perhaps.
+    /// The directory belongs to another topic, possibly one with the same name.
     #[error("{} belongs to topic id {found}, not to {expected}", dir.display())]
     OtherTopic {
         /// The directory.
         dir: PathBuf,
-        /// The id in it.
+        /// The stored topic id.
         found: TopicId,
-        /// The id that was asked for.
+        /// The requested topic id.
         expected: TopicId,
     },
-    /// Something else lies where the directory belongs.
+    /// The log's path exists but is not a directory.
     #[error("{} is not a directory", path.display())]
     NoDirectory {
-        /// Where.
+        /// The path.
         path: PathBuf,
     },
-    /// There are segments, but no readable note of the topic that they belong to.
+    /// There are segments but no valid `partition.metadata`.
     #[error("{} has segments but no readable topic id", dir.display())]
     TopicIdMissing {
         /// The directory.
         dir: PathBuf,
     },
-    /// The system refused.
+    /// An I/O error occurred.
     #[error("cannot open the log in {}", path.display())]
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// The system's answer.
+        /// The underlying error.
         source: io::Error,
     },
 }
@@ -88,7 +88,7 @@ impl From<ReadError> for OpenError {
                 cause,
             },
             ReadError::Io { path, source } => Self::Io { path, source },
-            // None of these comes of a log whose records nobody reads and nobody truncates yet.
+            // These cannot occur while opening, when records are not parsed and no truncation runs.
             ReadError::OutOfRange { .. } | ReadError::Records { .. } | ReadError::Truncating => {
                 Self::Io {
                     path: PathBuf::new(),
@@ -99,28 +99,28 @@ impl From<ReadError> for OpenError {
     }
 }
 
-/// Names the path in an error of the system.
-pub(in crate::log) fn at(path: &Path) -> impl FnOnce(io::Error) -> OpenError {
+/// Returns a closure that attaches `path` to an I/O error.
+pub(in crate::log) fn io_error_at(path: &Path) -> impl FnOnce(io::Error) -> OpenError {
     let path = path.to_owned();
     move |source| OpenError::Io { path, source }
 }
 
-/// Names the path in an error of the system about a change to the directory, and ends the
-/// directory unless it merely lacks free space or descriptors.
-pub(in crate::log) fn unchanged<'a, E: Into<ChangeError>>(
+/// Returns a closure that attaches `path` to a write error, and fails the log directory unless
+/// space or descriptors are merely exhausted.
+pub(in crate::log) fn write_error_at<'a, E: Into<ChangeError>>(
     context: &'a LogContext,
     path: &'a Path,
 ) -> impl FnOnce(E) -> OpenError + 'a {
     move |error| {
         let error = error.into();
-        match context.health.refused("open a log in", path, &error) {
-            Ok(()) => at(path)(error.into_io()),
+        match context.health.record_error("open a log in", path, &error) {
+            Ok(()) => io_error_at(path)(error.into_io()),
             Err(failed) => failed.into(),
         }
     }
 }
 
-/// Makes the names in a directory durable.
+/// Syncs a directory's entries.
 pub(in crate::log) fn sync_dir(context: &LogContext, dir: &Path) -> Result<(), ChangeError> {
-    sync_names(context.open_dir(dir)?.as_ref())
+    sync_entries(context.open_dir(dir)?.as_ref())
 }

@@ -1,12 +1,12 @@
-//! [`Listing`]: the files of a log's directory, sorted by what they are; what an interrupted change
-//! left behind is removed, large files later.
+//! [`Listing`] classifies the files in a log's directory. Leftovers of interrupted changes are
+//! removed, large ones in the background.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use trimaran_types::Offset;
 
-use super::error::{OpenError, sync_dir, unchanged};
+use super::error::{OpenError, sync_dir, write_error_at};
 use crate::dir::context::LogContext;
 use crate::disk::DiskEntry;
 use crate::disk::atomic_file::TEMPORARY_SUFFIX;
@@ -26,14 +26,14 @@ pub(in crate::log) struct Listing {
     pub snapshots: BTreeSet<Offset>,
 }
 
-/// Sorts the directory's files and removes what an interrupted change left behind.
-pub(super) fn tidy(
+/// Classifies the directory's files and removes leftovers of interrupted changes.
+pub(super) fn list_and_clean_up(
     context: &LogContext,
     dir: &Path,
     entries: Vec<DiskEntry>,
 ) -> Result<Listing, OpenError> {
     let mut listing = Listing::default();
-    let (mut doomed, mut large) = (Vec::new(), Vec::new());
+    let (mut leftovers, mut large) = (Vec::new(), Vec::new());
     for entry in entries.into_iter().filter(|entry| !entry.is_dir) {
         match SegmentFile::parse(&entry.name) {
             Some((SegmentFile::Log, base)) => listing.segments.insert(base, entry.bytes),
@@ -41,7 +41,7 @@ pub(super) fn tidy(
                 listing.offset_indexes.insert(base, entry.bytes)
             }
             Some((SegmentFile::TimeIndex, base)) => listing.time_indexes.insert(base, entry.bytes),
-            Some((SegmentFile::Aborted, base)) => listing.aborted.insert(base, entry.bytes),
+            Some((SegmentFile::TxnIndex, base)) => listing.aborted.insert(base, entry.bytes),
             Some((SegmentFile::Snapshot, end)) => {
                 listing.snapshots.insert(end);
                 None
@@ -51,7 +51,7 @@ pub(super) fn tidy(
                 if is_deleted && context.remover.is_large(entry.bytes) {
                     large.push(dir.join(entry.name));
                 } else if is_deleted || entry.name.ends_with(TEMPORARY_SUFFIX) {
-                    doomed.push(dir.join(entry.name));
+                    leftovers.push(dir.join(entry.name));
                 }
                 None
             }
@@ -60,26 +60,26 @@ pub(super) fn tidy(
     for (indexes, kind) in [
         (&mut listing.offset_indexes, SegmentFile::OffsetIndex),
         (&mut listing.time_indexes, SegmentFile::TimeIndex),
-        (&mut listing.aborted, SegmentFile::Aborted),
+        (&mut listing.aborted, SegmentFile::TxnIndex),
     ] {
         indexes.retain(|base, _| {
-            let kept = listing.segments.contains_key(base);
-            if !kept {
-                doomed.push(kind.path(dir, *base));
+            let has_segment = listing.segments.contains_key(base);
+            if !has_segment {
+                leftovers.push(kind.path(dir, *base));
             }
-            kept
+            has_segment
         });
     }
-    for path in doomed {
+    for path in leftovers {
         context
             .disk
             .remove_file(&path)
-            .map_err(unchanged(context, &path))?;
+            .map_err(write_error_at(context, &path))?;
     }
     if !large.is_empty() {
-        // The last process may have ended before their names were durable.
-        sync_dir(context, dir).map_err(unchanged(context, dir))?;
-        context.remover.leave(large);
+        // The previous process may have exited before the renames were durable.
+        sync_dir(context, dir).map_err(write_error_at(context, dir))?;
+        context.remover.enqueue(large);
     }
     Ok(listing)
 }

@@ -1,42 +1,42 @@
-//! Showing batches that are in the log to the state of its producers.
+//! Replays a log's batches to rebuild its producer state.
 
 use std::path::Path;
 
 use trimaran_records::{BatchHeader, EndMarker, RecordBatch};
 use trimaran_types::Offset;
 
-use crate::disk::{Disk, DiskFile, OpenHow};
+use crate::disk::{Disk, DiskFile, OpenMode};
 use crate::log::reader::ReadError;
 use crate::segment::aborted::AbortedTransaction;
-use crate::segment::behind::Behind;
+use crate::segment::successor::Successor;
 use crate::segment::damage::Damage;
-use crate::segment::header_hop::{HeaderHop, HopError, PlacedHeader};
+use crate::segment::header_iter::{HeaderIter, HeaderIterError, PositionedHeader};
 use crate::segment::names::SegmentFile;
 use crate::segment::producers::{ProducerBatch, ProducerStates};
 
-/// The segments that are walked.
-pub(crate) struct Replay<'a> {
+/// The segments to replay.
+pub(crate) struct ProducerReplay<'a> {
     pub disk: &'a dyn Disk,
     pub dir: &'a Path,
-    /// Base and bytes of each, oldest first.
+    /// The base offset and size of each segment, oldest first.
     pub segments: &'a [(Offset, u64)],
-    /// The first batch that reaches beyond where the replay begins, if it was found; else the headers of
-    /// its segment are walked to it.
-    pub begins: Option<PlacedHeader>,
-    /// Batches from here on were verified by checksum just now.
+    /// The first batch to replay, if it has been located. Otherwise its segment is scanned from the
+    /// start.
+    pub first_batch: Option<PositionedHeader>,
+    /// The checksums of batches from this offset on have just been verified.
     pub verified_from: Offset,
     /// Offsets may have gaps inside of a segment.
     pub gaps_allowed: bool,
 }
 
-impl Replay<'_> {
-    /// Shows `states` the batches that reach beyond `from` and begin before `end`. `on_aborted` is
-    /// told of aborted transactions and the base of the segment that has the marker.
+impl ProducerReplay<'_> {
+    /// Applies the batches that overlap `from..end` to `states`. Calls `on_aborted` for each
+    /// aborted transaction, with the base offset of its marker's segment.
     ///
-    /// Only headers are read, and the batches of producers that were not verified.
+    /// Reads only headers, except for control batches and unverified producer batches.
     ///
     /// # Errors
-    /// A batch is damaged or does not join the next one, or the system refused.
+    /// Fails on an I/O error, or if a batch is corrupt or not contiguous with the next.
     pub(crate) fn run(
         &self,
         from: Offset,
@@ -55,9 +55,9 @@ impl Replay<'_> {
             if bytes == 0 {
                 continue;
             }
-            let begins = self.begins.filter(|_| at == first);
-            let (position, mut end_before) =
-                begins.map_or((0, base), |it| (it.position, it.header.base_offset));
+            let first_batch = self.first_batch.filter(|_| at == first);
+            let (position, mut previous_end) =
+                first_batch.map_or((0, base), |it| (it.position, it.header.base_offset));
             let path = SegmentFile::Log.path(self.dir, base);
             let io_error = |source| ReadError::Io {
                 path: path.clone(),
@@ -69,38 +69,38 @@ impl Replay<'_> {
                 offset: base,
                 cause,
             };
-            let check_join = |behind: Behind, end, position| {
-                let joined = behind.joins(end, self.gaps_allowed);
-                joined.map_err(|cause| corrupt(position, cause))
+            let check_contiguous = |successor: Successor, end, position| {
+                let result = successor.check_contiguous(end, self.gaps_allowed);
+                result.map_err(|cause| corrupt(position, cause))
             };
-            let file = self.disk.open(&path, OpenHow::Existing).map_err(io_error)?;
-            for step in HeaderHop::new(file.as_ref(), position, bytes) {
-                let placed = step.map_err(|error| match error {
-                    HopError::Io(source) => io_error(source),
-                    HopError::Batch { position, cause } => corrupt(position, cause.into()),
+            let file = self.disk.open(&path, OpenMode::Existing).map_err(io_error)?;
+            for step in HeaderIter::new(file.as_ref(), position, bytes) {
+                let positioned = step.map_err(|error| match error {
+                    HeaderIterError::Io(source) => io_error(source),
+                    HeaderIterError::Batch { position, cause } => corrupt(position, cause.into()),
                 })?;
-                let behind = Behind::Batch(Some(placed.header.base_offset));
-                check_join(behind, end_before, placed.position)?;
-                end_before = placed.header.next_offset();
-                if placed.header.last_offset() < from {
+                let successor = Successor::Batch(Some(positioned.header.base_offset));
+                check_contiguous(successor, previous_end, positioned.position)?;
+                previous_end = positioned.header.next_offset();
+                if positioned.header.last_offset() < from {
                     continue;
                 }
-                if placed.header.base_offset >= end {
+                if positioned.header.base_offset >= end {
                     return Ok(());
                 }
-                if placed.header.producer.is_none() {
+                if positioned.header.producer.is_none() {
                     continue;
                 }
                 let batch = self
-                    .producer_batch(file.as_ref(), &placed)
+                    .producer_batch(file.as_ref(), &positioned)
                     .map_err(io_error)?
-                    .map_err(|cause| corrupt(placed.position, cause))?;
+                    .map_err(|cause| corrupt(positioned.position, cause))?;
                 if let Some(aborted) = batch.and_then(|batch| states.apply(&batch, None)) {
                     on_aborted(base, aborted);
                 }
             }
             if let Some((next, _)) = self.segments.get(at + 1) {
-                check_join(Behind::End(*next), end_before, bytes)?;
+                check_contiguous(Successor::End(*next), previous_end, bytes)?;
             }
         }
         Ok(())
@@ -109,24 +109,24 @@ impl Replay<'_> {
     fn producer_batch(
         &self,
         file: &dyn DiskFile,
-        placed: &PlacedHeader,
+        positioned: &PositionedHeader,
     ) -> std::io::Result<Result<Option<ProducerBatch>, Damage>> {
-        let header = &placed.header;
+        let header = &positioned.header;
         let is_verified = header.base_offset >= self.verified_from;
         if is_verified && !header.attributes.is_control() {
-            return Ok(Ok(ProducerBatch::of(header, || None)));
+            return Ok(Ok(ProducerBatch::from_header(header, || None)));
         }
-        let read = placed.read(file)?;
+        let read = positioned.read(file)?;
         Ok(read
             .map(|batch| read_producer_batch(batch.header(), &batch))
             .map_err(Damage::from))
     }
 }
 
-/// What of a whole batch concerns its producer.
+/// Extracts the producer metadata of a complete batch.
 pub(crate) fn read_producer_batch(
     header: &BatchHeader,
     batch: &RecordBatch,
 ) -> Option<ProducerBatch> {
-    ProducerBatch::of(header, || EndMarker::read(batch))
+    ProducerBatch::from_header(header, || EndMarker::read(batch))
 }

@@ -1,6 +1,5 @@
-//! What a log knows about producers after it was opened: the latest snapshot that can be believed,
-//! and the batches behind it; and its indexes of aborted transactions, rebuilt from where they can
-//! no longer be believed: an index is what `txnindex-checksums` says, or it is made anew.
+//! Restores a log's producer state when it is opened, from the latest valid snapshot and the
+//! batches after it. Also rebuilds any transaction index that does not match `txnindex-checksums`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -8,31 +7,31 @@ use std::path::Path;
 
 use trimaran_types::Offset;
 
-use crate::dir::OpenAs;
+use crate::dir::LogOpenParams;
 use crate::dir::context::LogContext;
-use crate::disk::change_error::{ChangeError, sync_data, sync_names};
-use crate::disk::{OpenHow, atomic_file, if_there};
-use crate::log::open::replay::Replay;
-use crate::log::open::{Listing, OpenError, at, sync_dir, unchanged};
-use crate::log::recover::Recovered;
+use crate::disk::change_error::{ChangeError, sync_data, sync_entries};
+use crate::disk::{OpenMode, atomic_file, ignore_not_found};
+use crate::log::open::replay::ProducerReplay;
+use crate::log::open::{Listing, OpenError, io_error_at, sync_dir, write_error_at};
+use crate::log::recover::RecoveredState;
 use crate::segment::aborted::{
-    AbortedSum, AbortedSums, AbortedTail, AbortedTransaction, parse_sums,
+    TxnIndexChecksum, TxnIndexChecksums, TxnIndexTail, AbortedTransaction, parse_sums,
 };
-use crate::segment::names::{ABORTED_SUMS, SegmentFile};
+use crate::segment::names::{TXN_INDEX_CHECKSUMS, SegmentFile};
 use crate::segment::producers::{ProducerStates, SnapshotFiles};
 
-pub(crate) struct Restored {
+pub(crate) struct RestoredProducers {
     pub states: ProducerStates,
     pub snapshots: SnapshotFiles,
-    /// Of the last segment.
-    pub aborted: AbortedTail,
-    /// Of other segments that have some.
-    pub aborted_in: AbortedSums,
+    /// The active segment's transaction index.
+    pub aborted: TxnIndexTail,
+    /// The checksums of the sealed segments' transaction indexes.
+    pub sealed_txn_checksums: TxnIndexChecksums,
     /// What `txnindex-checksums` holds; `None` when it is damaged.
-    pub sums_on_disk: Option<AbortedSums>,
+    pub sums_on_disk: Option<TxnIndexChecksums>,
 }
 
-/// The files that the directory has, taken out of its listing.
+/// The snapshot and transaction index files from a directory listing.
 #[derive(Debug, Default)]
 pub(crate) struct ProducerFiles {
     snapshots: BTreeSet<Offset>,
@@ -53,142 +52,143 @@ impl ProducerFiles {
         self,
         context: &LogContext,
         dir: &Path,
-        (start, gaps_allowed): (&OpenAs, bool),
-        recovered: &Recovered,
-    ) -> Result<Restored, OpenError> {
-        let clean = start.clean_shutdown;
-        let log_start = start.log_start.unwrap_or(Offset::ZERO);
-        let mut restoring = Restoring {
+        (params, gaps_allowed): (&LogOpenParams, bool),
+        recovered: &RecoveredState,
+    ) -> Result<RestoredProducers, OpenError> {
+        let clean = params.clean_shutdown;
+        let log_start = params.log_start.unwrap_or(Offset::ZERO);
+        let mut restorer = ProducerRestorer {
             context,
             dir,
             recovered,
             bases: recovered.segments.iter().map(|(base, _)| *base).collect(),
             aborted: self.aborted,
             sums: None,
-            doubted_from: (!clean).then_some(recovered.walked_from),
+            rebuild_from: (!clean).then_some(recovered.scanned_from),
             log_start: log_start.min(recovered.log_end),
             gaps_allowed,
         };
-        restoring.remove_orphans()?;
-        restoring.load_sums()?;
-        restoring.doubt_damaged()?;
-        let (states, snapshots, found) = restoring.replay(self.snapshots)?;
-        let (aborted, aborted_in) = restoring.write_aborted(found)?;
-        Ok(Restored {
+        restorer.remove_orphans()?;
+        restorer.load_sums()?;
+        restorer.check_indexes()?;
+        let (states, snapshots, replayed) = restorer.replay(self.snapshots)?;
+        let (aborted, sealed_txn_checksums) = restorer.write_aborted(replayed)?;
+        Ok(RestoredProducers {
             states,
             snapshots,
             aborted,
-            aborted_in,
-            sums_on_disk: restoring.sums,
+            sealed_txn_checksums,
+            sums_on_disk: restorer.sums,
         })
     }
 }
 
 type AbortedBySegment = BTreeMap<Offset, Vec<AbortedTransaction>>;
 
-struct Restoring<'a> {
+struct ProducerRestorer<'a> {
     context: &'a LogContext,
     dir: &'a Path,
-    recovered: &'a Recovered,
+    recovered: &'a RecoveredState,
     bases: BTreeSet<Offset>,
     aborted: BTreeMap<Offset, u64>,
-    /// What each index holds, as it was noted; `None` when nobody knows.
-    sums: Option<AbortedSums>,
-    /// Entries with markers from here on are made anew.
-    doubted_from: Option<Offset>,
-    /// What lies below was deleted, and may be there in part.
+    /// The stored index checksums, or `None` if they are unavailable.
+    sums: Option<TxnIndexChecksums>,
+    /// Entries whose markers are at or after this offset are rebuilt.
+    rebuild_from: Option<Offset>,
+    /// Data below this offset was deleted, but may partly remain on disk.
     log_start: Offset,
     gaps_allowed: bool,
 }
 
-impl Restoring<'_> {
-    /// Indexes of segments that recovery has removed.
+impl ProducerRestorer<'_> {
+    /// Removes the indexes of segments that recovery has removed.
     fn remove_orphans(&mut self) -> Result<(), OpenError> {
         for base in self
             .aborted
             .keys()
             .filter(|base| !self.bases.contains(base))
         {
-            let path = SegmentFile::Aborted.path(self.dir, *base);
+            let path = SegmentFile::TxnIndex.path(self.dir, *base);
             let removed = self.context.disk.remove_file(&path);
-            removed.map_err(unchanged(self.context, &path))?;
+            removed.map_err(write_error_at(self.context, &path))?;
         }
         self.aborted.retain(|base, _| self.bases.contains(base));
         Ok(())
     }
 
-    /// Learns what was noted. Where there are indexes and no note, somebody else has written them.
+    /// Loads the stored checksums. Indexes without a checksum file were written by other software.
     fn load_sums(&mut self) -> Result<(), OpenError> {
-        let path = self.dir.join(ABORTED_SUMS);
+        let path = self.dir.join(TXN_INDEX_CHECKSUMS);
         let has_none = self.aborted.values().all(|bytes| *bytes == 0);
-        let text = atomic_file::read_text(self.context.disk.as_ref(), &path).map_err(at(&path))?;
+        let text = atomic_file::read_text(self.context.disk.as_ref(), &path).map_err(io_error_at(&path))?;
         self.sums = match text {
             Some(text) => parse_sums(&text),
-            None => has_none.then(AbortedSums::new),
+            None => has_none.then(TxnIndexChecksums::new),
         };
         Ok(())
     }
 
-    /// The base of the segment that has the log's start.
-    fn first_kept(&self) -> Offset {
-        let found = self.bases.range(..=self.log_start).next_back();
-        found.map_or(self.recovered.segments[0].0, |base| *base)
+    /// Returns the base offset of the segment that contains the log start offset.
+    fn first_live_segment(&self) -> Offset {
+        let start_segment = self.bases.range(..=self.log_start).next_back();
+        start_segment.map_or(self.recovered.segments[0].0, |base| *base)
     }
 
-    /// Doubts everything from the first segment on whose index is not what was noted of it.
-    fn doubt_damaged(&mut self) -> Result<(), OpenError> {
-        let first = self.first_kept();
-        let end = self.doubted_from.unwrap_or(Offset(i64::MAX));
+    /// Schedules a rebuild from the first segment whose index does not match its stored checksum.
+    fn check_indexes(&mut self) -> Result<(), OpenError> {
+        let first = self.first_live_segment();
+        let end = self.rebuild_from.unwrap_or(Offset(i64::MAX));
         if self.sums.is_none() {
-            self.doubted_from = Some(first.min(end));
+            self.rebuild_from = Some(first.min(end));
             return Ok(());
         }
-        let looked_at: Vec<Offset> = self.bases.range(first..).copied().collect();
-        for base in looked_at.into_iter().take_while(|base| *base < end) {
-            if self.noted(base)?.is_none() {
-                // A log that was truncated just before a crash has a shorter file than was noted.
-                if !self.is_in_doubt(base) {
-                    let path = SegmentFile::Aborted.path(self.dir, base);
+        let live_bases: Vec<Offset> = self.bases.range(first..).copied().collect();
+        for base in live_bases.into_iter().take_while(|base| *base < end) {
+            if self.verified_entries(base)?.is_none() {
+                // A truncation just before a crash leaves a shorter file than the checksum covers,
+                // which is not corruption.
+                if !self.needs_rebuild(base) {
+                    let path = SegmentFile::TxnIndex.path(self.dir, base);
                     tracing::warn!(
                         file = %path.display(),
                         "a list of aborted transactions is damaged and is made again from the \
                          records: check the disk"
                     );
                 }
-                self.doubted_from = Some(base);
+                self.rebuild_from = Some(base);
                 break;
             }
         }
         Ok(())
     }
 
-    fn sum_of(&self, base: Offset) -> AbortedSum {
+    fn sum_of(&self, base: Offset) -> TxnIndexChecksum {
         let sum = self.sums.as_ref().and_then(|sums| sums.get(&base));
         sum.copied().unwrap_or_default()
     }
 
-    /// Whether a part of the segment is to be read again.
-    fn is_in_doubt(&self, base: Offset) -> bool {
+    /// Returns whether part of the segment will be replayed.
+    fn needs_rebuild(&self, base: Offset) -> bool {
         let next = self.bases.range(base.next()..).next();
-        self.doubted_from
+        self.rebuild_from
             .is_some_and(|from| next.is_none_or(|next| from < *next))
     }
 
-    /// The entries of a segment that were noted; `None` when the file has others. Where a part of the
-    /// segment is in doubt, it may have more.
-    fn noted(&self, base: Offset) -> Result<Option<Vec<AbortedTransaction>>, OpenError> {
+    /// Returns the index entries that the stored checksum covers, or `None` on a mismatch. A
+    /// segment that will be replayed may have additional entries.
+    fn verified_entries(&self, base: Offset) -> Result<Option<Vec<AbortedTransaction>>, OpenError> {
         let sum = self.sum_of(base);
         let in_file = self.aborted.get(&base).copied().unwrap_or(0);
-        if sum.bytes() != Some(in_file) && !self.is_in_doubt(base) {
+        if sum.bytes() != Some(in_file) && !self.needs_rebuild(base) {
             return Ok(None);
         }
         if sum.entries == 0 {
             return Ok(Some(Vec::new()));
         }
-        let path = SegmentFile::Aborted.path(self.dir, base);
-        let file = if_there(self.context.disk.open(&path, OpenHow::Existing)).map_err(at(&path))?;
+        let path = SegmentFile::TxnIndex.path(self.dir, base);
+        let file = ignore_not_found(self.context.disk.open(&path, OpenMode::Existing)).map_err(io_error_at(&path))?;
         file.map_or(Ok(None), |file| sum.read_from(file.as_ref()))
-            .map_err(at(&path))
+            .map_err(io_error_at(&path))
     }
 
     fn replay(
@@ -198,53 +198,55 @@ impl Restoring<'_> {
         let disk = self.context.disk.as_ref();
         let recovered = self.recovered;
         let log_end = recovered.log_end;
-        let up_to = self.doubted_from.map_or(log_end, |from| from.min(log_end));
+        let up_to = self.rebuild_from.map_or(log_end, |from| from.min(log_end));
         let mut snapshots = SnapshotFiles::new(ends);
         if snapshots.latest().is_some_and(|latest| latest > up_to) {
-            // One that came back would be believed when the log has grown past it again. Opened
-            // first: what was removed once, nobody would look for again.
-            let names = self.context.open_dir(self.dir).map_err(at(self.dir))?;
+            // Remove these snapshots durably, or one could reappear and be trusted once the log
+            // grows past it. Open the directory first, because a retry would not see the removed
+            // files and would skip the sync.
+            let dir_handle = self.context.open_dir(self.dir).map_err(io_error_at(self.dir))?;
             let removed = snapshots.remove_beyond(disk, self.dir, up_to);
-            removed.map_err(unchanged(self.context, self.dir))?;
-            sync_names(names.as_ref()).map_err(unchanged(self.context, self.dir))?;
+            removed.map_err(write_error_at(self.context, self.dir))?;
+            sync_entries(dir_handle.as_ref()).map_err(write_error_at(self.context, self.dir))?;
         }
-        let first = self.first_kept();
+        let first = self.first_live_segment();
         let loaded = snapshots
             .load(disk, self.dir, up_to)
-            .map_err(at(self.dir))?;
-        // One from before the first segment is out of date: what producers wrote since may have been in
-        // segments that are gone.
+            .map_err(io_error_at(self.dir))?;
+        // A snapshot from before the first segment is stale, because it misses the writes in
+        // deleted segments.
         let loaded = loaded.filter(|(_, end)| *end >= first);
         let (mut states, from) = loaded.unwrap_or_else(|| (ProducerStates::default(), first));
-        // The walk has seen all headers from where it began.
+        // Recovery has already scanned all headers from its start, so that range is replayed only
+        // if it has producers.
         let end = if recovered.has_producers {
             log_end
         } else {
-            recovered.walked_from
+            recovered.scanned_from
         };
-        let mut found = AbortedBySegment::new();
+        let mut replayed = AbortedBySegment::new();
         let mut on_aborted = |base: Offset, entry: AbortedTransaction| {
             if self
-                .doubted_from
-                .is_some_and(|doubted| entry.last >= doubted)
+                .rebuild_from
+                .is_some_and(|rebuild_offset| entry.last >= rebuild_offset)
             {
-                found.entry(base).or_default().push(entry);
+                replayed.entry(base).or_default().push(entry);
             }
         };
-        let replay = Replay {
+        let replay = ProducerReplay {
             disk,
             dir: self.dir,
             segments: &recovered.segments,
-            begins: None,
-            verified_from: recovered.walked_from,
+            first_batch: None,
+            verified_from: recovered.scanned_from,
             gaps_allowed: self.gaps_allowed,
         };
         replay.run(from, end, &mut states, &mut on_aborted)?;
         self.write_snapshot(&mut snapshots, &states, log_end)?;
-        Ok((states, snapshots, found))
+        Ok((states, snapshots, replayed))
     }
 
-    /// Spares the next start the same work.
+    /// Writes a snapshot so that the next start does not repeat the replay.
     fn write_snapshot(
         &self,
         snapshots: &mut SnapshotFiles,
@@ -258,7 +260,7 @@ impl Restoring<'_> {
         {
             let error = ChangeError::from(error);
             let health = &self.context.health;
-            health.refused("write a snapshot in", self.dir, &error)?;
+            health.record_error("write a snapshot in", self.dir, &error)?;
             tracing::warn!(
                 dir = %self.dir.display(),
                 %error,
@@ -266,28 +268,28 @@ impl Restoring<'_> {
             );
         }
         let strays = snapshots.remove_strays(disk, self.dir, &self.bases);
-        strays.map_err(unchanged(self.context, self.dir))
+        strays.map_err(write_error_at(self.context, self.dir))
     }
 
-    /// Brings the index files in line with what was found.
+    /// Updates the index files with the replayed transactions.
     fn write_aborted(
         &self,
-        mut found: AbortedBySegment,
-    ) -> Result<(AbortedTail, AbortedSums), OpenError> {
+        mut replayed: AbortedBySegment,
+    ) -> Result<(TxnIndexTail, TxnIndexChecksums), OpenError> {
         let last = self.recovered.segments[self.recovered.segments.len() - 1].0;
-        // What begins later, or in front of it and ends later, is made anew.
-        let begun = self
-            .doubted_from
+        // Rebuild the segment that contains the rebuild offset, and all later ones.
+        let first_rebuilt = self
+            .rebuild_from
             .and_then(|from| self.bases.range(..=from).next_back().copied());
-        let mut tail = AbortedTail::default();
-        let mut others = AbortedSums::new();
-        for &base in self.bases.range(self.first_kept()..) {
-            let entries = match self.doubted_from {
-                Some(doubted) if begun.is_none_or(|begun| base >= begun) => {
-                    let found = found.remove(&base).unwrap_or_default();
-                    self.make_anew(base, doubted, found, base != last)?
+        let mut tail = TxnIndexTail::default();
+        let mut others = TxnIndexChecksums::new();
+        for &base in self.bases.range(self.first_live_segment()..) {
+            let entries = match self.rebuild_from {
+                Some(rebuild_offset) if first_rebuilt.is_none_or(|first_rebuilt| base >= first_rebuilt) => {
+                    let replayed = replayed.remove(&base).unwrap_or_default();
+                    self.rebuild_index(base, rebuild_offset, replayed, base != last)?
                 }
-                _ => AbortedTail {
+                _ => TxnIndexTail {
                     written: self.sum_of(base),
                     pending: Vec::new(),
                 },
@@ -301,22 +303,22 @@ impl Restoring<'_> {
         Ok((tail, others))
     }
 
-    /// Puts what was found behind the entries that are not doubted.
-    fn make_anew(
+    /// Rebuilds one index from its entries below `rebuild_offset` and the replayed ones.
+    fn rebuild_index(
         &self,
         base: Offset,
-        doubted: Offset,
-        found: Vec<AbortedTransaction>,
+        rebuild_offset: Offset,
+        replayed: Vec<AbortedTransaction>,
         complete: bool,
-    ) -> Result<AbortedTail, OpenError> {
-        let mut kept = match base < doubted {
-            true => self.noted(base)?.unwrap_or_default(),
+    ) -> Result<TxnIndexTail, OpenError> {
+        let mut retained = match base < rebuild_offset {
+            true => self.verified_entries(base)?.unwrap_or_default(),
             false => Vec::new(),
         };
-        kept.retain(|entry| entry.last < doubted);
-        let mut entries = AbortedTail {
-            written: AbortedSum::of(&kept),
-            pending: found,
+        retained.retain(|entry| entry.last < rebuild_offset);
+        let mut entries = TxnIndexTail {
+            written: TxnIndexChecksum::from_entries(&retained),
+            pending: replayed,
         };
         self.write_file(base, &mut entries, complete)?;
         Ok(entries)
@@ -325,33 +327,33 @@ impl Restoring<'_> {
     fn write_file(
         &self,
         base: Offset,
-        entries: &mut AbortedTail,
+        entries: &mut TxnIndexTail,
         complete: bool,
     ) -> Result<(), OpenError> {
-        let path = SegmentFile::Aborted.path(self.dir, base);
-        // They were read from a file.
-        let kept_bytes = entries.written.bytes().unwrap_or(0);
+        let path = SegmentFile::TxnIndex.path(self.dir, base);
+        // This cannot overflow, because the entries were read from a file.
+        let retained_bytes = entries.written.bytes().unwrap_or(0);
         let adds = complete && !entries.pending.is_empty();
         if !self.aborted.contains_key(&base) && !adds {
             return Ok(());
         }
         let disk = self.context.disk.as_ref();
         let write = || -> io::Result<_> {
-            let file = disk.open(&path, OpenHow::OrCreate)?;
-            if file.bytes()? != kept_bytes {
-                file.truncate(kept_bytes)?;
+            let file = disk.open(&path, OpenMode::OrCreate)?;
+            if file.bytes()? != retained_bytes {
+                file.truncate(retained_bytes)?;
             }
             if adds {
-                file.write_all_at(kept_bytes, &entries.encode_pending())?;
+                file.write_all_at(retained_bytes, &entries.encode_pending())?;
             }
             Ok(file)
         };
-        let file = write().map_err(unchanged(self.context, &path))?;
+        let file = write().map_err(write_error_at(self.context, &path))?;
         if adds {
             sync_data(file.as_ref())
                 .and_then(|()| sync_dir(self.context, self.dir))
-                .map_err(unchanged(self.context, &path))?;
-            entries.spilled();
+                .map_err(write_error_at(self.context, &path))?;
+            entries.mark_written();
         }
         Ok(())
     }

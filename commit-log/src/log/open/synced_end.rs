@@ -1,55 +1,55 @@
-//! [`SyncedEnd`]: up to where a log is known to have been synced, before it is looked at.
+//! [`SyncedEnd`]: a lower bound on how much of a log was synced, available before recovery reads it.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use trimaran_types::{Offset, TopicPartition};
 
-use super::error::{OpenError, unchanged};
+use super::error::{OpenError, write_error_at};
 use crate::dir::context::LogContext;
-use crate::dir::{FlushedEnd, OpenAs, parse_partition_dir};
+use crate::dir::{FlushedEndSlot, LogOpenParams, parse_partition_dir};
 
-/// What is known about the end of what was synced, before the log is looked at.
+/// A lower bound on a log's synced end offset.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::log) struct SyncedEnd {
-    /// Every record below it was synced.
+    /// Every record below this offset was synced.
     pub at_least: Offset,
-    /// It is so close to the real end that a good batch behind damage beyond it proves nothing
-    /// (ADR 0011).
-    pub is_close: bool,
+    /// Whether the bound is recent. Damage beyond it is then a torn tail, even if a valid batch
+    /// follows (ADR 0011).
+    pub is_recent: bool,
 }
 
 impl SyncedEnd {
     pub(super) fn new(recovery_point: Offset, flushed_end: Option<Offset>) -> Self {
         Self {
             at_least: recovery_point.max(flushed_end.unwrap_or(Offset::ZERO)),
-            is_close: flushed_end.is_some(),
+            is_recent: flushed_end.is_some(),
         }
     }
 }
 
-pub(super) fn flushed_end_of(context: &LogContext, dir: &Path, start: &OpenAs) -> Option<Offset> {
+pub(super) fn stored_flushed_end(context: &LogContext, dir: &Path, params: &LogOpenParams) -> Option<Offset> {
     let points = &context.recovery_points;
-    points.flushed_end(start.topic_id, &partition_of(dir)?)
+    points.flushed_end(params.topic_id, &partition_of(dir)?)
 }
 
-/// The partition that the directory is named after, if it is.
+/// Parses the partition from the directory's name.
 pub(crate) fn partition_of(dir: &Path) -> Option<TopicPartition> {
     parse_partition_dir(dir.file_name()?.to_str()?)
 }
 
-/// Notes that the log is durable up to `end`, as it is after recovery.
-pub(super) fn note_end(
+/// Records that the recovered log is durable up to `end`.
+pub(super) fn claim_flushed_end_slot(
     context: &LogContext,
     dir: &Path,
-    start: &OpenAs,
+    params: &LogOpenParams,
     end: Offset,
-) -> Result<Option<Arc<FlushedEnd>>, OpenError> {
+) -> Result<Option<Arc<FlushedEndSlot>>, OpenError> {
     let Some(partition) = partition_of(dir) else {
         return Ok(None);
     };
     let claimed = context
         .recovery_points
-        .claim(start.topic_id, &partition, end);
-    claimed.map_err(unchanged(context, dir))
+        .claim(params.topic_id, &partition, end);
+    claimed.map_err(write_error_at(context, dir))
 }

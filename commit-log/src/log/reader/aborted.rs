@@ -1,48 +1,48 @@
-//! Finding the aborted transactions that touch a range of offsets.
+//! Finds the aborted transactions that overlap an offset range.
 //!
-//! Entries stand in the order of their markers, so the search starts at the segment of the first
-//! offset and goes on until an entry says that no later one can begin inside the range: its last
-//! stable offset lies at or beyond the range's end (`TransactionIndex.java`). Only segments that are
-//! known to have a file are looked at, and those must have one.
+//! Entries are in marker order. The search starts at the segment of the first offset, and stops at
+//! an entry whose last stable offset is at or beyond the end of the range, because no later
+//! transaction can start within it (`TransactionIndex.java`). Only segments with a recorded index
+//! are searched, and their files must exist.
 //!
-//! A file that is read whole is believed only if it has the checksum that is known of it. Small ones
-//! always are, and all that the cleaner looks at: it removes records by them. Of larger ones a reader
-//! takes the entries that it needs, where the start has verified the whole.
+//! A file that is read completely is verified against its checksum. That applies to small files,
+//! and to all files that the cleaner reads, because it removes records based on them. In larger
+//! files, which were verified at startup, a reader reads only the entries that it needs.
 
 use std::sync::Arc;
 
 use trimaran_types::Offset;
 
 use super::ReadError;
-use crate::disk::{DiskFile, OpenHow};
+use crate::disk::{DiskFile, OpenMode};
 use crate::log::shared::{SegmentView, Shared};
-use crate::segment::aborted::{AbortedSum, AbortedTransaction};
+use crate::segment::aborted::{TxnIndexChecksum, AbortedTransaction};
 use crate::segment::damage::Damage;
 use crate::segment::index::IndexEntry;
 use crate::segment::names::SegmentFile;
 
-/// Entries that are read at once.
+/// The number of entries per read.
 const CHUNK: usize = 256;
 
-/// Most entries of a file that is read whole by whoever needs some of it: 68 KiB.
+/// Files with up to this many entries (68 KiB) are always read completely.
 const WHOLE_ENTRIES_MAX: usize = 8 * CHUNK;
 
-/// How often a search starts again because the log was truncated meanwhile.
+/// The maximum number of attempts for a search that races with truncations.
 const ATTEMPTS_MAX: u32 = 100;
 
-/// Where to look, as the state under the lock says.
-struct Plan {
+/// A snapshot of the indexes to search, taken under the lock.
+struct SearchPlan {
     generation: u64,
-    /// Segments with a file, oldest first, and what it holds.
-    files: Vec<(SegmentView, AbortedSum)>,
-    /// What is not in a file yet.
+    /// The segments that have an index file, oldest first, with its checksum.
+    files: Vec<(SegmentView, TxnIndexChecksum)>,
+    /// The entries not yet written to a file.
     pending: Vec<AbortedTransaction>,
 }
 
-impl Plan {
+impl SearchPlan {
     fn new(shared: &Shared, from: Offset) -> Self {
         let state = shared.read();
-        // What lies below the log's start was deleted, and may be there in part.
+        // Data below the log start offset was deleted, but may partly remain on disk.
         let from = from.max(state.log_start);
         let first = state
             .segments
@@ -52,7 +52,7 @@ impl Plan {
         let has_file = |(at, view): (usize, &SegmentView)| {
             let sum = match at == active {
                 true => state.aborted.written,
-                false => *state.aborted_in.get(&view.base)?,
+                false => *state.sealed_txn_checksums.get(&view.base)?,
             };
             (sum.entries > 0).then_some((*view, sum))
         };
@@ -70,19 +70,19 @@ impl Plan {
     }
 }
 
-/// The aborted transactions that have records or their marker in `from..before`, in the order of
-/// their markers.
+/// Returns the aborted transactions that have records or a marker in `from..before`, in marker
+/// order.
 ///
 /// # Errors
-/// An index is damaged, or the system refused.
+/// Fails if an index is corrupt, or on an I/O error.
 pub(crate) fn aborted_between(
     shared: &Shared,
     from: Offset,
     before: Offset,
 ) -> Result<Vec<AbortedTransaction>, ReadError> {
     for _ in 0..ATTEMPTS_MAX {
-        let plan = Plan::new(shared, from);
-        if shared.has_ended() {
+        let plan = SearchPlan::new(shared, from);
+        if shared.is_retired() {
             break;
         }
         let generation = plan.generation;
@@ -96,29 +96,29 @@ pub(crate) fn aborted_between(
 
 fn search(
     shared: &Shared,
-    plan: Plan,
+    plan: SearchPlan,
     from: Offset,
     before: Offset,
 ) -> Result<Vec<AbortedTransaction>, ReadError> {
-    let mut found = Vec::new();
-    // Tells whether nothing later can count.
-    let mut take = |entry: &AbortedTransaction| {
+    let mut matching = Vec::new();
+    // Collects an overlapping entry, and returns whether the search can stop.
+    let mut collect_entry = |entry: &AbortedTransaction| {
         if entry.last >= from && entry.first < before {
-            found.push(*entry);
+            matching.push(*entry);
         }
         entry.last_stable >= before
     };
     let mut is_done = false;
     for (segment, sum) in plan.files {
-        let mut entries = Entries::open(shared, &segment, sum)?;
-        // The cleaner asks from the beginning on.
+        let mut entries = TxnIndexReader::open(shared, &segment, sum)?;
+        // The cleaner searches from offset 0, so it always verifies the checksum.
         if sum.entries > WHOLE_ENTRIES_MAX && from > Offset::ZERO {
             entries.skip_before(from)?;
         }
-        while (!is_done || entries.is_whole())
+        while (!is_done || entries.verifies_checksum())
             && let Some(chunk) = entries.next_chunk()?
         {
-            is_done = is_done || chunk.iter().any(&mut take);
+            is_done = is_done || chunk.iter().any(&mut collect_entry);
         }
         if is_done {
             break;
@@ -126,28 +126,28 @@ fn search(
     }
     let mut pending = plan.pending.iter();
     while !is_done && let Some(entry) = pending.next() {
-        is_done = take(entry);
+        is_done = collect_entry(entry);
     }
-    Ok(found)
+    Ok(matching)
 }
 
-/// The entries of one file.
-struct Entries<'a> {
+/// Reads the entries of one transaction index.
+struct TxnIndexReader<'a> {
     shared: &'a Shared,
     base: Offset,
     file: Arc<dyn DiskFile>,
     at: usize,
-    /// What the file holds.
-    sum: AbortedSum,
-    /// Of the entries up to here; `None` when not all are read.
-    so_far: Option<AbortedSum>,
+    /// The expected entry count and checksum.
+    sum: TxnIndexChecksum,
+    /// The checksum of the entries read so far, or `None` if some were skipped.
+    running_checksum: Option<TxnIndexChecksum>,
 }
 
-impl<'a> Entries<'a> {
-    fn open(shared: &'a Shared, segment: &SegmentView, sum: AbortedSum) -> Result<Self, ReadError> {
-        let opened = shared.file(segment, SegmentFile::Aborted, OpenHow::Existing);
+impl<'a> TxnIndexReader<'a> {
+    fn open(shared: &'a Shared, segment: &SegmentView, sum: TxnIndexChecksum) -> Result<Self, ReadError> {
+        let opened = shared.file(segment, SegmentFile::TxnIndex, OpenMode::Existing);
         let file = opened.map_err(|source| ReadError::Io {
-            path: shared.path(SegmentFile::Aborted, segment.base),
+            path: shared.path(SegmentFile::TxnIndex, segment.base),
             source,
         })?;
         Ok(Self {
@@ -156,18 +156,19 @@ impl<'a> Entries<'a> {
             file,
             at: 0,
             sum,
-            so_far: Some(AbortedSum::default()),
+            running_checksum: Some(TxnIndexChecksum::default()),
         })
     }
 
-    /// Whether all entries are read, so that the last chunk tells whether any was to be believed.
-    const fn is_whole(&self) -> bool {
-        self.so_far.is_some()
+    /// Returns whether the file is read completely, so that its checksum is verified at the last
+    /// chunk.
+    const fn verifies_checksum(&self) -> bool {
+        self.running_checksum.is_some()
     }
 
     fn corrupt(&self, position: u64) -> ReadError {
         ReadError::Corrupt {
-            file: self.shared.path(SegmentFile::Aborted, self.base),
+            file: self.shared.path(SegmentFile::TxnIndex, self.base),
             position,
             offset: self.base,
             cause: Damage::AbortedTransactions,
@@ -180,12 +181,12 @@ impl<'a> Entries<'a> {
         self.file
             .read_at(position, count * AbortedTransaction::BYTES, &mut raw)
             .map_err(|source| ReadError::Io {
-                path: self.shared.path(SegmentFile::Aborted, self.base),
+                path: self.shared.path(SegmentFile::TxnIndex, self.base),
                 source,
             })?;
         let entries: Vec<_> = raw
             .chunks_exact(AbortedTransaction::BYTES)
-            .map_while(AbortedTransaction::take)
+            .map_while(AbortedTransaction::decode)
             .collect();
         if entries.len() == count {
             return Ok(entries);
@@ -193,7 +194,8 @@ impl<'a> Entries<'a> {
         Err(self.corrupt(position))
     }
 
-    /// Goes to the first entry whose marker is not below `from`, and does without the checksum.
+    /// Seeks to the first entry whose marker is at or after `from`, which disables checksum
+    /// verification.
     fn skip_before(&mut self, from: Offset) -> Result<(), ReadError> {
         let (mut low, mut high) = (0, self.sum.entries);
         while low < high {
@@ -205,7 +207,7 @@ impl<'a> Entries<'a> {
             }
         }
         self.at = low;
-        self.so_far = None;
+        self.running_checksum = None;
         Ok(())
     }
 
@@ -216,9 +218,9 @@ impl<'a> Entries<'a> {
         }
         let chunk = self.read(self.at, count)?;
         self.at += count;
-        self.so_far = self.so_far.map(|sum| sum.with(&chunk));
-        let is_other = self.so_far.is_some_and(|sum| sum != self.sum);
-        if self.at == self.sum.entries && is_other {
+        self.running_checksum = self.running_checksum.map(|sum| sum.extended_by(&chunk));
+        let is_mismatch = self.running_checksum.is_some_and(|sum| sum != self.sum);
+        if self.at == self.sum.entries && is_mismatch {
             return Err(self.corrupt(0));
         }
         Ok(Some(chunk))

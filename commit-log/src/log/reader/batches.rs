@@ -1,4 +1,4 @@
-//! A walk over the batches of a log, and the records of one of them.
+//! Helpers that iterate over the batches of a log and decompress their records.
 
 use std::ops::ControlFlow;
 
@@ -9,30 +9,30 @@ use super::{LogReader, ReadError};
 use crate::segment::damage::Damage;
 use trimaran_records::{DecompressLimits, PlainRecords, decompress};
 
-/// Bytes of one read; a larger batch is read whole.
+/// The size of each read. A larger batch is still read completely.
 const READ_BYTES: usize = 256 * 1024;
 
 impl LogReader {
-    /// Shows the verified batches from the one that holds `from` on, all that end at or before
-    /// `before`, until `look` has what it wants.
-    pub(super) fn walk<T>(
+    /// Calls `visit` for each verified batch, from the one that contains `from` up to `before`,
+    /// until it breaks.
+    pub(super) fn for_each_batch<T>(
         &self,
         from: Offset,
         before: Offset,
-        mut look: impl FnMut(RecordBatch) -> Result<ControlFlow<T>, ReadError>,
+        mut visit: impl FnMut(RecordBatch) -> Result<ControlFlow<T>, ReadError>,
     ) -> Result<Option<T>, ReadError> {
         let mut from = from;
         while from < before {
-            let began = from;
+            let read_start = from;
             let bytes = self.read(from, before, READ_BYTES)?;
-            // Read back verified, so every one of them parses.
+            // The batches were verified by the read, so they all parse.
             for batch in split(bytes).map_while(Result::ok) {
                 from = batch.header().next_offset();
-                if let ControlFlow::Break(found) = look(batch)? {
-                    return Ok(Some(found));
+                if let ControlFlow::Break(value) = visit(batch)? {
+                    return Ok(Some(value));
                 }
             }
-            if from == began {
+            if from == read_start {
                 break;
             }
         }
@@ -40,7 +40,7 @@ impl LogReader {
     }
 }
 
-pub(super) fn unreadable(batch: &RecordBatch, cause: impl Into<Damage>) -> ReadError {
+pub(super) fn records_error(batch: &RecordBatch, cause: impl Into<Damage>) -> ReadError {
     ReadError::Records {
         offset: batch.header().base_offset,
         cause: cause.into(),
@@ -48,6 +48,6 @@ pub(super) fn unreadable(batch: &RecordBatch, cause: impl Into<Damage>) -> ReadE
 }
 
 /// The records of a batch, decompressed.
-pub(super) fn open(batch: &RecordBatch) -> Result<PlainRecords, ReadError> {
-    decompress(batch, &DecompressLimits::default()).map_err(|error| unreadable(batch, error))
+pub(super) fn decompress_records(batch: &RecordBatch) -> Result<PlainRecords, ReadError> {
+    decompress(batch, &DecompressLimits::default()).map_err(|error| records_error(batch, error))
 }

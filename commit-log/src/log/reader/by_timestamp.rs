@@ -1,24 +1,25 @@
-//! The first record at or after a moment (`ListOffsets` by timestamp).
+//! Finds the first record at or after a timestamp (`ListOffsets` by timestamp).
 
 use std::ops::ControlFlow;
 
 use trimaran_records::RecordBatch;
 use trimaran_types::{Offset, Timestamp};
 
-use super::index_claim::{Claim, is_true};
+use super::timestamp_bound::{TimestampBound, matches_batch};
 use super::{LogReader, ReadError, batches};
-use crate::disk::OpenHow;
+use crate::disk::OpenMode;
 use crate::log::shared::{SegmentView, Shared};
 use crate::segment::index::{TimeEntry, count_in_file, floor_in_file};
 use crate::segment::names::SegmentFile;
 
 impl LogReader {
-    /// The first record below `before` whose timestamp is `at_least` or later, with its timestamp.
+    /// Returns the timestamp and offset of the first record below `before` whose timestamp is at
+    /// least `at_least`.
     ///
-    /// Looks at the last entry of each segment's time index until one is late enough, then reads from
-    /// the batch that the index names; only batches that can hold the record are decompressed. A
-    /// segment whose index is missing or lies is read from its start. Memory: one read (256 KiB or one
-    /// batch), and the records of one batch.
+    /// Checks the last time index entry of each segment until one is late enough, then reads from
+    /// the indexed batch. Only batches that can contain the record are decompressed. A segment with
+    /// a missing or wrong index is read from its start. Memory use is one read (256 KiB or one
+    /// batch) and the records of one batch.
     pub fn offset_for_timestamp(
         &self,
         at_least: Timestamp,
@@ -26,15 +27,15 @@ impl LogReader {
     ) -> Result<Option<(Timestamp, Offset)>, ReadError> {
         loop {
             let log_start = self.log_start();
-            match self.look_for_timestamp(at_least, before) {
-                // What was looked at was deleted meanwhile.
+            match self.search_segments(at_least, before) {
+                // The data was deleted during the search, so retry.
                 Err(ReadError::OutOfRange { .. }) if self.log_start() > log_start => {}
-                found => return found,
+                result => return result,
             }
         }
     }
 
-    fn look_for_timestamp(
+    fn search_segments(
         &self,
         at_least: Timestamp,
         before: Offset,
@@ -66,8 +67,8 @@ impl LogReader {
             if start >= end {
                 continue;
             }
-            if let Some(found) = self.search(start, end, log_start, at_least)? {
-                return Ok(Some(found));
+            if let Some(result) = self.search(start, end, log_start, at_least)? {
+                return Ok(Some(result));
             }
         }
         Ok(None)
@@ -80,9 +81,9 @@ impl LogReader {
         log_start: Offset,
         at_least: Timestamp,
     ) -> Result<Option<(Timestamp, Offset)>, ReadError> {
-        self.walk(start, end, |batch| {
-            let found = first_in_batch(&batch, log_start, at_least)?;
-            Ok(found.map_or(ControlFlow::Continue(()), ControlFlow::Break))
+        self.for_each_batch(start, end, |batch| {
+            let result = first_in_batch(&batch, log_start, at_least)?;
+            Ok(result.map_or(ControlFlow::Continue(()), ControlFlow::Break))
         })
     }
 }
@@ -96,8 +97,8 @@ fn first_in_batch(
     if header.max_timestamp < at_least && !header.may_understate_max_timestamp() {
         return Ok(None);
     }
-    for record in batches::open(batch)?.views() {
-        let record = record.map_err(|error| batches::unreadable(batch, error))?;
+    for record in batches::decompress_records(batch)?.views() {
+        let record = record.map_err(|error| batches::records_error(batch, error))?;
         if record.timestamp >= at_least && record.offset >= log_start {
             return Ok(Some((record.timestamp, record.offset)));
         }
@@ -107,35 +108,36 @@ fn first_in_batch(
 
 fn offset_of(segment: &SegmentView, entry: Option<TimeEntry>) -> Offset {
     entry.map_or(segment.base, |entry| {
-        segment.base.plus(i64::from(entry.last))
+        segment.base.plus(i64::from(entry.relative_offset))
     })
 }
 
-/// Where to start in a finished segment, which ends at `end`; `None` when all of it is older.
+/// Returns where to start searching a sealed segment that ends at `end`, or `None` if all its
+/// records are older.
 fn sealed_start(
     shared: &Shared,
     segment: &SegmentView,
     end: Offset,
     at_least: Timestamp,
 ) -> Option<Offset> {
-    // Without its index, or with one that lies, a segment is walked.
-    let Some(claim) = Claim::of_whole(shared, segment, end) else {
+    // A segment with a missing or wrong index is scanned from its start.
+    let Some(bound) = TimestampBound::for_segment(shared, segment, end) else {
         return Some(segment.base);
     };
-    if claim.timestamp < at_least {
+    if bound.timestamp < at_least {
         return None;
     }
     let floor = || {
-        let file = shared.file(segment, SegmentFile::TimeIndex, OpenHow::Existing)?;
+        let file = shared.file(segment, SegmentFile::TimeIndex, OpenMode::Existing)?;
         let count = count_in_file::<TimeEntry>(file.as_ref())?;
         floor_in_file(file.as_ref(), count, |e: TimeEntry| e.timestamp <= at_least)
     };
     let floor: Option<TimeEntry> = floor().unwrap_or(None);
-    let floor = floor.filter(|entry| is_true(shared, segment, *entry));
+    let floor = floor.filter(|entry| matches_batch(shared, segment, *entry));
     Some(offset_of(segment, floor))
 }
 
-/// Where to start in the segment that is being written.
+/// Returns where to start searching the active segment.
 fn active_start(
     shared: &Shared,
     segment: &SegmentView,
@@ -146,7 +148,7 @@ fn active_start(
         return offset_of(segment, newest);
     }
     let floor = shared
-        .file(segment, SegmentFile::TimeIndex, OpenHow::Existing)
+        .file(segment, SegmentFile::TimeIndex, OpenMode::Existing)
         .and_then(|file| {
             floor_in_file(file.as_ref(), written, |e: TimeEntry| {
                 e.timestamp <= at_least
@@ -156,6 +158,6 @@ fn active_start(
         segment,
         floor
             .unwrap_or(None)
-            .filter(|entry| is_true(shared, segment, *entry)),
+            .filter(|entry| matches_batch(shared, segment, *entry)),
     )
 }

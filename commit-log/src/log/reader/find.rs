@@ -1,43 +1,43 @@
-//! Finding the batch that holds an offset.
+//! Locates the batch that contains an offset.
 
 use trimaran_types::Offset;
 
 use super::ReadError;
-use crate::disk::{DiskFile, OpenHow};
+use crate::disk::{DiskFile, OpenMode};
 use crate::log::shared::{ReadState, SegmentView, Shared};
 use crate::segment::damage::Damage;
 use crate::segment::epochs::EpochCache;
-use crate::segment::header_hop::{HeaderHop, HopError, PlacedHeader};
+use crate::segment::header_iter::{HeaderIter, HeaderIterError, PositionedHeader};
 use crate::segment::index::{OffsetEntry, count_in_file, floor_in_file};
 use crate::segment::names::SegmentFile;
 
-pub(crate) struct FoundBatch {
+pub(crate) struct LocatedBatch {
     pub segment: SegmentView,
     /// Where the segment ends: the next one's base, or the log's end.
     pub segment_end: Offset,
-    pub placed: PlacedHeader,
-    /// Those of the records up to the segment's end.
+    pub positioned: PositionedHeader,
+    /// The leader epochs of the records up to the segment's end.
     pub epochs: EpochCache,
 }
 
-/// Where a search starts, as the state under the lock says.
-struct Plan {
+/// The starting point of a lookup, taken under the lock.
+struct LookupPlan {
     segment: SegmentView,
     next_base: Option<Offset>,
     log_end: Offset,
     epochs: EpochCache,
-    hint: Hint,
+    hint: IndexHint,
 }
 
-/// What is known about the position without reading a file.
-enum Hint {
+/// Where to find the index entry for a lookup.
+enum IndexHint {
     /// An entry that is still in memory.
     Entry(OffsetEntry),
-    /// The index file, of which so many entries count; all of them when `None`.
+    /// The index file, with its number of valid entries (`None` for all).
     File(Option<usize>),
 }
 
-impl Plan {
+impl LookupPlan {
     fn new(state: &ReadState, from: Offset) -> Self {
         let at = state
             .segments
@@ -50,13 +50,13 @@ impl Plan {
             next_base,
             log_end: state.log_end,
             epochs: state.epochs.clone(),
-            hint: Hint::new(state, &segment, from),
+            hint: IndexHint::new(state, &segment, from),
         }
     }
 }
 
-impl Hint {
-    /// For the last batch of the segment that is indexed and ends at `from` or before.
+impl IndexHint {
+    /// Selects the segment's last indexed batch that ends at or before `from`.
     fn new(state: &ReadState, segment: &SegmentView, from: Offset) -> Self {
         let last = state.segments.last();
         if last.is_some_and(|last| last.base != segment.base) {
@@ -68,7 +68,7 @@ impl Hint {
             .partition_point(|entry| absolute(entry) <= from)
             .checked_sub(1)
         {
-            Some(found) => Self::Entry(pending[found]),
+            Some(index) => Self::Entry(pending[index]),
             None => Self::File(Some(state.offsets.written)),
         }
     }
@@ -82,28 +82,28 @@ impl Hint {
     }
 }
 
-/// The first batch whose last offset is `from` or more. `None` at the log's end.
+/// Returns the first batch whose last offset is at least `from`, or `None` at the log end.
 ///
-/// Its offset is as good as what lies before it. What lies behind it has not been looked at, nor its
-/// checksum.
+/// Its offset is checked against the preceding batches, but not against its successor, and its
+/// checksum is not verified.
 ///
-/// What is found may be stale if the log was truncated meanwhile; the caller looks at the
-/// generation, or is the owner.
-pub(crate) fn find_batch(shared: &Shared, from: Offset) -> Result<Option<FoundBatch>, ReadError> {
-    let plan = Plan::new(&shared.read(), from);
-    if let Some(placed) = find_in_segment(shared, &plan, from)? {
-        return Ok(Some(FoundBatch {
+/// A concurrent truncation can make the result stale, so callers other than the owner must check
+/// the generation.
+pub(crate) fn find_batch(shared: &Shared, from: Offset) -> Result<Option<LocatedBatch>, ReadError> {
+    let plan = LookupPlan::new(&shared.read(), from);
+    if let Some(positioned) = find_in_segment(shared, &plan, from)? {
+        return Ok(Some(LocatedBatch {
             segment: plan.segment,
             segment_end: plan.next_base.unwrap_or(plan.log_end),
-            placed,
+            positioned,
             epochs: plan.epochs,
         }));
     }
     let segment = &plan.segment;
-    let missing = |cause| shared.damaged(segment.base, (segment.bytes, from), cause);
+    let missing = |cause| shared.corruption_error(segment.base, (segment.bytes, from), cause);
     match plan.next_base {
-        // Also where there may be gaps: the last batch of a finished segment reaches the next one.
-        Some(found) => Err(missing(Damage::SegmentOutOfPlace {
+        // Even with gaps allowed, the last batch of a sealed segment extends to the next segment.
+        Some(found) => Err(missing(Damage::SegmentNotContiguous {
             expected: from,
             found,
         })),
@@ -115,63 +115,64 @@ pub(crate) fn find_batch(shared: &Shared, from: Offset) -> Result<Option<FoundBa
     }
 }
 
-/// Where the batches in front of one that was found end. In a log with gaps that may be before it begins.
+/// Returns the end offset of the batches before a located batch. In a log with gaps, this can be
+/// below its base offset.
 ///
-/// Reads headers from the last index entry in front of it on, which is about `index.interval.bytes`.
-pub(crate) fn end_before(shared: &Shared, found: &FoundBatch) -> Result<Offset, ReadError> {
-    let (segment, placed) = (&found.segment, &found.placed);
-    let base = placed.header.base_offset;
-    if placed.position == 0 {
+/// Reads headers from the preceding index entry, which covers about `index.interval.bytes`.
+pub(crate) fn end_before(shared: &Shared, located: &LocatedBatch) -> Result<Offset, ReadError> {
+    let (segment, positioned) = (&located.segment, &located.positioned);
+    let base = positioned.header.base_offset;
+    if positioned.position == 0 {
         return Ok(segment.base);
     }
     if !shared.gaps_allowed() {
         return Ok(base);
     }
-    let file = shared.file(segment, SegmentFile::Log, OpenHow::Existing);
-    let file = file.map_err(|source| shared.unread(segment.base, source))?;
-    let walk = Walk {
+    let file = shared.file(segment, SegmentFile::Log, OpenMode::Existing);
+    let file = file.map_err(|source| shared.io_error(segment.base, source))?;
+    let scanner = HeaderScanner {
         shared,
         file: file.as_ref(),
         segment,
         compacted: true,
     };
     let from = Offset(base.0 - 1);
-    let hint = Hint::new(&shared.read(), segment, from);
+    let hint = IndexHint::new(&shared.read(), segment, from);
     let entry = hint.entry(shared, segment, from);
-    if let Some(entry) = entry.filter(|entry| u64::from(entry.position) < placed.position)
-        && let Ok(Some(end)) = walk.end_before(placed.position, Some(entry))
+    if let Some(entry) = entry.filter(|entry| u64::from(entry.position) < positioned.position)
+        && let Ok(Some(end)) = scanner.end_before(positioned.position, Some(entry))
     {
         return Ok(end);
     }
-    let end = walk.end_before(placed.position, None)?;
+    let end = scanner.end_before(positioned.position, None)?;
     Ok(end.unwrap_or(segment.base))
 }
 
 fn find_in_segment(
     shared: &Shared,
-    plan: &Plan,
+    plan: &LookupPlan,
     from: Offset,
-) -> Result<Option<PlacedHeader>, ReadError> {
+) -> Result<Option<PositionedHeader>, ReadError> {
     let segment = &plan.segment;
     if segment.bytes == 0 {
         return Ok(None);
     }
-    let file = shared.file(segment, SegmentFile::Log, OpenHow::Existing);
-    let file = file.map_err(|source| shared.unread(segment.base, source))?;
-    let walk = Walk {
+    let file = shared.file(segment, SegmentFile::Log, OpenMode::Existing);
+    let file = file.map_err(|source| shared.io_error(segment.base, source))?;
+    let scanner = HeaderScanner {
         shared,
         file: file.as_ref(),
         segment,
         compacted: shared.gaps_allowed(),
     };
     let entry = plan.hint.entry(shared, segment, from);
-    // An index that lies, or is damaged, costs a walk over the segment and nothing else.
+    // A wrong or corrupt index only costs a scan of the segment.
     if let Some(entry) = entry.filter(|entry| u64::from(entry.position) < segment.bytes)
-        && let Ok(found) = walk.find(from, Some(entry))
+        && let Ok(located) = scanner.find(from, Some(entry))
     {
-        return Ok(found);
+        return Ok(located);
     }
-    walk.find(from, None)
+    scanner.find(from, None)
 }
 
 fn entry_in_file(
@@ -181,7 +182,7 @@ fn entry_in_file(
     from: Offset,
 ) -> Option<OffsetEntry> {
     let file = shared
-        .file(segment, SegmentFile::OffsetIndex, OpenHow::Existing)
+        .file(segment, SegmentFile::OffsetIndex, OpenMode::Existing)
         .ok()?;
     let count = match count {
         Some(count) => count,
@@ -191,65 +192,66 @@ fn entry_in_file(
     floor_in_file(file.as_ref(), count, at_most).ok()?
 }
 
-struct Walk<'a> {
+struct HeaderScanner<'a> {
     shared: &'a Shared,
     file: &'a dyn DiskFile,
     segment: &'a SegmentView,
     compacted: bool,
 }
 
-impl Walk<'_> {
-    /// Walks the headers from an index entry, or from the segment's start.
+impl HeaderScanner<'_> {
+    /// Scans the headers from an index entry, or from the start of the segment.
     ///
-    /// An entry tells where its batch lies and how it ends. Where bytes were lost in front of that
-    /// place, only what was written behind it can have moved there, and ends later. So an entry that
-    /// is true stands for all that lies in front of it.
+    /// An entry gives its batch's position and last offset. If bytes were lost before that
+    /// position, the batch found there would have a higher offset. A matching entry therefore shows
+    /// that nothing before it is missing.
     fn find(
         &self,
         from: Offset,
         entry: Option<OffsetEntry>,
-    ) -> Result<Option<PlacedHeader>, ReadError> {
+    ) -> Result<Option<PositionedHeader>, ReadError> {
         let start = entry.map_or(0, |entry| u64::from(entry.position));
         let mut expected = entry.is_none().then_some(self.segment.base);
-        let mut promised = entry.map(|entry| self.segment.base.plus(i64::from(entry.last)));
-        for step in HeaderHop::new(self.file, start, self.segment.bytes) {
-            let placed = step.map_err(|error| self.stopped(error, expected.unwrap_or(from)))?;
-            let found = placed.header.base_offset;
+        let mut indexed_last = entry.map(|entry| self.segment.base.plus(i64::from(entry.last)));
+        for step in HeaderIter::new(self.file, start, self.segment.bytes) {
+            let positioned = step.map_err(|error| self.to_read_error(error, expected.unwrap_or(from)))?;
+            let found = positioned.header.base_offset;
             let next = expected.unwrap_or(found);
-            let last = placed.header.last_offset();
+            let last = positioned.header.last_offset();
             if found < next
                 || (found > next && !self.compacted)
-                || promised.take().is_some_and(|promised| promised != last)
+                || indexed_last.take().is_some_and(|indexed_last| indexed_last != last)
             {
                 let cause = Damage::OffsetOutOfOrder {
                     expected: next,
                     found,
                 };
-                let place = (placed.position, next);
-                return Err(self.shared.damaged(self.segment.base, place, cause));
+                let location = (positioned.position, next);
+                return Err(self.shared.corruption_error(self.segment.base, location, cause));
             }
             if last >= from {
-                return Ok(Some(placed));
+                return Ok(Some(positioned));
             }
-            expected = Some(placed.header.next_offset());
+            expected = Some(positioned.header.next_offset());
         }
         Ok(None)
     }
 
-    /// Where the last batch in front of `position` ends, from the batch of an index entry on, or from
-    /// the segment's start. `None` where the entry is not true, or no batch is.
+    /// Returns the end offset of the last batch before `position`, scanning from an index entry or
+    /// from the start of the segment. Returns `None` if the entry is wrong or there is no such
+    /// batch.
     fn end_before(
         &self,
         position: u64,
         entry: Option<OffsetEntry>,
     ) -> Result<Option<Offset>, ReadError> {
         let start = entry.map_or(0, |entry| u64::from(entry.position));
-        let mut promised = entry.map(|entry| self.segment.base.plus(i64::from(entry.last)));
+        let mut indexed_last = entry.map(|entry| self.segment.base.plus(i64::from(entry.last)));
         let mut end = None;
-        for step in HeaderHop::new(self.file, start, position) {
+        for step in HeaderIter::new(self.file, start, position) {
             let expected = end.unwrap_or(self.segment.base);
-            let header = step.map_err(|error| self.stopped(error, expected))?.header;
-            if promised
+            let header = step.map_err(|error| self.to_read_error(error, expected))?.header;
+            if indexed_last
                 .take()
                 .is_some_and(|last| last != header.last_offset())
             {
@@ -260,12 +262,12 @@ impl Walk<'_> {
         Ok(end)
     }
 
-    fn stopped(&self, error: HopError, offset: Offset) -> ReadError {
+    fn to_read_error(&self, error: HeaderIterError, offset: Offset) -> ReadError {
         let base = self.segment.base;
         match error {
-            HopError::Io(source) => self.shared.unread(base, source),
-            HopError::Batch { position, cause } => {
-                self.shared.damaged(base, (position, offset), cause.into())
+            HeaderIterError::Io(source) => self.shared.io_error(base, source),
+            HeaderIterError::Batch { position, cause } => {
+                self.shared.corruption_error(base, (position, offset), cause.into())
             }
         }
     }

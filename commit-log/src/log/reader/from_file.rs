@@ -1,120 +1,122 @@
-//! Reading and verifying batches of one segment.
+//! Reads and verifies batches from one segment file.
 //!
-//! What is given is joined to what lies behind it (see [`Behind`]): the read takes the first bytes of
-//! the next batch with it. A batch that is not joined is damaged, or stands before one that is. Nor is
-//! a batch given whose leader epoch is not the log's own at its offset: a follower would take it for
-//! the truth, and truncate its log by it later.
+//! Every returned batch is contiguous with its successor (see [`Successor`]), so the read includes
+//! the first bytes of the next batch. A batch that is not contiguous is corrupt or precedes a
+//! corrupt one. A batch whose leader epoch differs from the epoch cache is also rejected, because a
+//! follower would trust that epoch and later truncate by it.
 
 use bytes::Bytes;
 use trimaran_records::{BASE_OFFSET_BYTES, BatchHeader, RecordBatch};
 use trimaran_types::Offset;
 
 use super::ReadError;
-use super::find::{FoundBatch, find_batch};
-use crate::disk::OpenHow;
+use super::find::{LocatedBatch, find_batch};
+use crate::disk::OpenMode;
 use crate::log::shared::Shared;
-use crate::segment::behind::Behind;
+use crate::segment::successor::Successor;
 use crate::segment::damage::Damage;
 use crate::segment::names::SegmentFile;
 use crate::segment::scan::check_epoch;
 
-/// Whole batches from the one that holds `from`, ending at or before `end`, in one read call once
-/// the first is found.
+/// Reads complete batches from the one that contains `from` up to `end`, with a single read once
+/// the first is located.
 pub(super) fn read(
     shared: &Shared,
     from: Offset,
     end: Offset,
     bytes_max: usize,
 ) -> Result<Bytes, ReadError> {
-    let Some(found) = find_batch(shared, from)? else {
+    let Some(located) = find_batch(shared, from)? else {
         return Ok(Bytes::new());
     };
-    let (segment, first) = (found.segment, found.placed);
-    let left = usize::try_from(segment.bytes - first.position).unwrap_or(usize::MAX);
-    let want = bytes_max.min(left).max(first.header.total_bytes());
-    let with_next = want.saturating_add(BASE_OFFSET_BYTES).min(left);
+    let (segment, first) = (located.segment, located.positioned);
+    let remaining_bytes = usize::try_from(segment.bytes - first.position).unwrap_or(usize::MAX);
+    let requested_bytes = bytes_max.min(remaining_bytes).max(first.header.total_bytes());
+    let with_next = requested_bytes.saturating_add(BASE_OFFSET_BYTES).min(remaining_bytes);
     let mut buffer = shared.context.buffers.take(with_next);
     shared
-        .file(&segment, SegmentFile::Log, OpenHow::Existing)
+        .file(&segment, SegmentFile::Log, OpenMode::Existing)
         .and_then(|file| file.read_at(first.position, with_next, buffer.bytes_mut()))
-        .map_err(|source| shared.unread(segment.base, source))?;
+        .map_err(|source| shared.io_error(segment.base, source))?;
 
-    let given = Given {
-        found: &found,
+    let verifier = ReadVerifier {
+        located: &located,
         bytes: buffer.as_ref(),
-        want,
-        left,
+        requested_bytes,
+        remaining_bytes,
         gaps_allowed: shared.gaps_allowed(),
     };
-    let place = (first.position, first.header.base_offset);
-    let good = given
-        .good(end)
-        .map_err(|cause| shared.damaged(segment.base, place, cause))?;
-    Ok(buffer.into_front(good))
+    let location = (first.position, first.header.base_offset);
+    let valid_bytes = verifier
+        .valid_prefix_len(end)
+        .map_err(|cause| shared.corruption_error(segment.base, location, cause))?;
+    Ok(buffer.into_prefix(valid_bytes))
 }
 
-/// The bytes that a read has given, and how they are judged.
-struct Given<'a> {
-    found: &'a FoundBatch,
-    /// From the first batch on, with the first bytes of what lies behind what is wanted.
+/// Verifies the bytes that one read returned.
+struct ReadVerifier<'a> {
+    located: &'a LocatedBatch,
+    /// The requested bytes, followed by the first bytes of the next batch.
     bytes: &'a [u8],
-    want: usize,
+    requested_bytes: usize,
     /// Bytes of the segment from the first batch on.
-    left: usize,
+    remaining_bytes: usize,
     gaps_allowed: bool,
 }
 
-impl Given<'_> {
-    /// How many of the bytes are good batches that end at or before `end`. None of them where the
-    /// first batch is good and ends later.
-    fn good(&self, end: Offset) -> Result<usize, Damage> {
-        let wanted = &self.bytes[..self.want.min(self.bytes.len())];
-        let (mut good, mut before_last) = (0, 0);
-        let mut expected = self.found.placed.header.base_offset;
-        while good < wanted.len() {
-            match self.verify(&wanted[good..], expected) {
+impl ReadVerifier<'_> {
+    /// Returns the length of the valid batches that end at or before `end`. It is 0 if the first
+    /// batch is valid but ends later.
+    fn valid_prefix_len(&self, end: Offset) -> Result<usize, Damage> {
+        let requested = &self.bytes[..self.requested_bytes.min(self.bytes.len())];
+        let (mut valid_bytes, mut before_last) = (0, 0);
+        let mut expected = self.located.positioned.header.base_offset;
+        while valid_bytes < requested.len() {
+            match self.verify(&requested[valid_bytes..], expected) {
                 Ok(header) if header.next_offset() <= end => {
-                    before_last = good;
-                    good += header.total_bytes();
+                    before_last = valid_bytes;
+                    valid_bytes += header.total_bytes();
                     expected = header.next_offset();
                 }
-                // Also said of the first batch only once it is verified: a damaged length in offsets
-                // must not look like a batch that is not visible yet.
-                Ok(header) if good == 0 => {
-                    self.check_join(header.total_bytes(), header.next_offset())?;
+                // Verify the first batch before reporting it as not yet visible, so that corrupt
+                // offsets are not mistaken for that.
+                Ok(header) if valid_bytes == 0 => {
+                    self.check_successor(header.total_bytes(), header.next_offset())?;
                     return Ok(0);
                 }
-                Err(cause) if good == 0 => return Err(cause),
-                // Not visible yet; or truncated by the read, or damaged: the next read will start right
-                // there and tell.
+                Err(cause) if valid_bytes == 0 => return Err(cause),
+                // The batch is not yet visible, cut off by the read, or corrupt. The next read
+                // starts here and reports any error.
                 Ok(_) | Err(_) => break,
             }
         }
-        match self.check_join(good, expected) {
-            Ok(()) => Ok(good),
+        match self.check_successor(valid_bytes, expected) {
+            Ok(()) => Ok(valid_bytes),
             Err(cause) if before_last == 0 => Err(cause),
-            // The batch before it is joined to it. The next read will start with it and tell.
+            // Return the batches before the last one. The next read starts with it and reports the
+            // error.
             Err(_) => Ok(before_last),
         }
     }
 
     fn verify(&self, bytes: &[u8], expected: Offset) -> Result<BatchHeader, Damage> {
-        let header = RecordBatch::verify_front(bytes)?;
+        let header = RecordBatch::verify_first(bytes)?;
         let found = header.base_offset;
         if found < expected || (found > expected && !self.gaps_allowed) {
             return Err(Damage::OffsetOutOfOrder { expected, found });
         }
-        check_epoch(&header, &self.found.epochs)?;
+        check_epoch(&header, &self.located.epochs)?;
         Ok(header)
     }
 
-    /// Checks that the batches in front of `at`, which end before `end`, join what lies behind them.
-    fn check_join(&self, at: usize, end: Offset) -> Result<(), Damage> {
-        let behind = if at >= self.left {
-            Behind::End(self.found.segment_end)
+    /// Checks that the batches before position `at`, which end at offset `end`, are contiguous with
+    /// their successor.
+    fn check_successor(&self, at: usize, end: Offset) -> Result<(), Damage> {
+        let successor = if at >= self.remaining_bytes {
+            Successor::End(self.located.segment_end)
         } else {
-            Behind::in_bytes(self.bytes.get(at..).unwrap_or_default())
+            Successor::from_bytes(self.bytes.get(at..).unwrap_or_default())
         };
-        behind.joins(end, self.gaps_allowed)
+        successor.check_contiguous(end, self.gaps_allowed)
     }
 }

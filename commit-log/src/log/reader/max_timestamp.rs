@@ -1,164 +1,164 @@
-//! The record with the largest timestamp (`ListOffsets` by `MAX_TIMESTAMP`, KIP-734).
+//! Finds the record with the largest timestamp (`ListOffsets` by `MAX_TIMESTAMP`, KIP-734).
 //!
-//! What the time indexes say decides which segments are looked into, and where. What they do not speak
-//! of is read: batches behind the last entry, a segment whose index is missing or lies, and one whose
-//! largest timestamp belongs to a record that is below the log's start or was compacted away.
+//! The time indexes select which segments are read, and where. Data that they do not cover is
+//! scanned: batches after the last entry, a segment with a missing or wrong index, and a segment
+//! whose indexed record was deleted or compacted away.
 
 use std::ops::ControlFlow;
 
 use trimaran_records::{BatchHeader, RecordBatch, split};
 use trimaran_types::{Offset, Timestamp};
 
-use super::index_claim::{Claim, Waiting};
+use super::timestamp_bound::{TimestampBound, PendingEntries};
 use super::{LogReader, ReadError, batches};
 
-/// A record, by its timestamp and its offset.
-type Found = (Timestamp, Offset);
+/// A record's timestamp and offset.
+type Candidate = (Timestamp, Offset);
 
-/// What a search sees of one segment.
-struct Part {
+/// The part of one segment that a search covers.
+struct SegmentRange {
     start: Offset,
     end: Offset,
-    claim: Option<Claim>,
+    bound: Option<TimestampBound>,
 }
 
-impl Part {
-    /// Whether a record in it could be later than `best`, as far as the index tells.
-    fn can_beat(&self, best: Option<Found>) -> bool {
-        match &self.claim {
-            Some(claim) if claim.end >= self.end => beats((claim.timestamp, self.start), best),
+impl SegmentRange {
+    /// Returns whether, according to the index, this range may hold a better record than `best`.
+    fn can_beat(&self, best: Option<Candidate>) -> bool {
+        match &self.bound {
+            Some(bound) if bound.end >= self.end => beats((bound.timestamp, self.start), best),
             _ => true,
         }
     }
 }
 
 impl LogReader {
-    /// The first of the records below `before` that have the largest timestamp, with that timestamp.
-    /// `before` is where committed records end, or stable ones. `None` when there is no record that has
-    /// a timestamp. End-of-transaction markers count, as they do in Kafka.
+    /// Returns the timestamp and offset of the first record below `before` with the largest
+    /// timestamp, or `None` if no record has one. `before` is the high watermark or the last stable
+    /// offset. As in Kafka, transaction markers are included.
     ///
-    /// Looks at the last entry of each segment's time index and at the header that it names, reads the
-    /// one batch with the largest, and of the segment that `before` lies in what stands behind its last
-    /// entry. A segment is read whole where its index is missing or lies, or where the record that it
-    /// names is gone while the segment could still hold the largest. An index is believed when its last
-    /// entry fits its batch. Memory: some words for each segment, one read (256 KiB or one batch), two
-    /// batches, and the records of one.
+    /// Reads the last time index entry of each segment and its batch header, the batch with the
+    /// largest timestamp, and the unindexed end of the segment that contains `before`. An index is
+    /// trusted if its last entry matches its batch. A segment is read completely if its index is
+    /// missing or wrong, or if its indexed record is gone and it could still hold the maximum.
+    /// Memory use is a few bytes per segment, one read (256 KiB or one batch), two batches and the
+    /// records of one.
     ///
     /// # Errors
-    /// See [`ReadError`]; [`ReadError::Records`] when the batch with the largest timestamp cannot be
-    /// opened.
+    /// See [`ReadError`]. Returns [`ReadError::Records`] if the batch with the largest timestamp
+    /// cannot be decoded.
     pub fn offset_of_max_timestamp(
         &self,
         before: Offset,
     ) -> Result<Option<(Timestamp, Offset)>, ReadError> {
         loop {
             let log_start = self.log_start();
-            match self.look_for_max(before) {
-                // What was looked at was deleted meanwhile.
+            match self.search_max(before) {
+                // The data was deleted during the search, so retry.
                 Err(ReadError::OutOfRange { .. }) if self.log_start() > log_start => {}
-                found => return Ok(found?.filter(|(timestamp, _)| timestamp.0 >= 0)),
+                candidate => return Ok(candidate?.filter(|(timestamp, _)| timestamp.0 >= 0)),
             }
         }
     }
 
-    fn look_for_max(&self, before: Offset) -> Result<Option<Found>, ReadError> {
-        let (log_start, mut parts) = self.parts(before);
-        // The latest first, so that the others need not be read; what is unknown may be the latest.
-        parts.sort_by_key(|part| match &part.claim {
-            Some(claim) if claim.end >= part.end => (-1, claim.timestamp.0.saturating_neg()),
+    fn search_max(&self, before: Offset) -> Result<Option<Candidate>, ReadError> {
+        let (log_start, mut ranges) = self.ranges(before);
+        // Search unbounded ranges first, then by descending bound, so that the rest can be skipped.
+        ranges.sort_by_key(|range| match &range.bound {
+            Some(bound) if bound.end >= range.end => (-1, bound.timestamp.0.saturating_neg()),
             _ => (-2, 0),
         });
         let mut best = None;
-        for part in &parts {
-            if part.can_beat(best) {
-                best = self.max_of_part(part, log_start, best)?;
+        for range in &ranges {
+            if range.can_beat(best) {
+                best = self.max_in_range(range, log_start, best)?;
             }
         }
         Ok(best)
     }
 
-    /// The segments with records from the log's start on and below `before`, oldest first.
-    fn parts(&self, before: Offset) -> (Offset, Vec<Part>) {
-        let (log_start, end, segments, waiting) = {
+    /// Returns the segment ranges between the log start offset and `before`, oldest first.
+    fn ranges(&self, before: Offset) -> (Offset, Vec<SegmentRange>) {
+        let (log_start, end, segments, pending) = {
             let state = self.shared.read();
             let end = before.min(state.log_end);
             let segments = state.segments.clone();
-            (state.log_start, end, segments, Waiting::before(&state, end))
+            (state.log_start, end, segments, PendingEntries::before(&state, end))
         };
-        let mut parts = Vec::new();
+        let mut ranges = Vec::new();
         for (at, segment) in segments.iter().enumerate() {
             let next = segments.get(at + 1).map(|next| next.base);
-            let part_end = next.map_or(end, |next| next.min(end));
+            let range_end = next.map_or(end, |next| next.min(end));
             let start = segment.base.max(log_start);
-            if start >= part_end {
+            if start >= range_end {
                 continue;
             }
-            let claim = match next {
-                Some(next) if next <= end => Claim::of_whole(&self.shared, segment, next),
-                Some(_) => Claim::of_front(&self.shared, segment, &Waiting::NONE, end),
-                None => Claim::of_front(&self.shared, segment, &waiting, end),
+            let bound = match next {
+                Some(next) if next <= end => TimestampBound::for_segment(&self.shared, segment, next),
+                Some(_) => TimestampBound::for_prefix(&self.shared, segment, &PendingEntries::NONE, end),
+                None => TimestampBound::for_prefix(&self.shared, segment, &pending, end),
             };
-            parts.push(Part {
+            ranges.push(SegmentRange {
                 start,
-                end: part_end,
-                claim,
+                end: range_end,
+                bound,
             });
         }
-        (log_start, parts)
+        (log_start, ranges)
     }
 
-    /// The later of `best` and the first latest record of a part.
-    fn max_of_part(
+    /// Returns the better of `best` and the range's first record with the largest timestamp.
+    fn max_in_range(
         &self,
-        part: &Part,
+        range: &SegmentRange,
         log_start: Offset,
-        best: Option<Found>,
-    ) -> Result<Option<Found>, ReadError> {
-        let (mut best, mut from) = (best, part.start);
-        if let Some(claim) = &part.claim
-            && claim.end > part.start
+        best: Option<Candidate>,
+    ) -> Result<Option<Candidate>, ReadError> {
+        let (mut best, mut from) = (best, range.start);
+        if let Some(bound) = &range.bound
+            && bound.end > range.start
         {
-            if !beats((claim.timestamp, part.start), best) {
-                from = claim.end;
-            } else if claim.batch_last >= part.start {
-                let named = self.max_at(claim.batch_last, part.end, log_start)?;
-                // Else the record that the index means is gone, and another one is the latest.
-                if named.is_some_and(|(timestamp, _)| timestamp == claim.timestamp) {
-                    best = later(best, named);
-                    from = claim.end;
+            if !beats((bound.timestamp, range.start), best) {
+                from = bound.end;
+            } else if bound.batch_last >= range.start {
+                let indexed = self.max_at(bound.batch_last, range.end, log_start)?;
+                // On a mismatch the indexed record was removed, and the range must be scanned.
+                if indexed.is_some_and(|(timestamp, _)| timestamp == bound.timestamp) {
+                    best = later(best, indexed);
+                    from = bound.end;
                 }
             }
         }
-        self.max_of_walk((from, part.end), log_start, best)
+        self.max_by_scan((from, range.end), log_start, best)
     }
 
-    /// The first latest record of the batch that holds `offset`.
+    /// Returns the first record with the largest timestamp in the batch that contains `offset`.
     fn max_at(
         &self,
         offset: Offset,
         end: Offset,
         log_start: Offset,
-    ) -> Result<Option<Found>, ReadError> {
-        // Read back verified, so it parses.
+    ) -> Result<Option<Candidate>, ReadError> {
+        // The batch was verified by the read, so it parses.
         match split(self.read(offset, end, 1)?).next() {
             Some(Ok(batch)) => max_of_batch(&batch, log_start),
             _ => Ok(None),
         }
     }
 
-    /// The same over all batches of a range, of which only the latest is opened, and one that the log
-    /// starts in.
-    fn max_of_walk(
+    /// Scans the batches of a range for a better record than `best`. Decodes only the batch with
+    /// the largest timestamp and the one that contains the log start offset.
+    fn max_by_scan(
         &self,
         (from, end): (Offset, Offset),
         log_start: Offset,
-        best: Option<Found>,
-    ) -> Result<Option<Found>, ReadError> {
+        best: Option<Candidate>,
+    ) -> Result<Option<Candidate>, ReadError> {
         let mut best = best;
         let mut latest: Option<RecordBatch> = None;
-        self.walk(from, end, |batch| {
+        self.for_each_batch(from, end, |batch| {
             let header = *batch.header();
-            if promised(&header).is_some_and(|promised| beats(promised, best)) {
+            if header_bound(&header).is_some_and(|header_bound| beats(header_bound, best)) {
                 if header.base_offset < log_start || header.may_understate_max_timestamp() {
                     best = later(best, max_of_batch(&batch, log_start)?);
                 } else if latest
@@ -173,13 +173,13 @@ impl LogReader {
         let Some(latest) = latest else {
             return Ok(best);
         };
-        let found = max_of_batch(&latest, log_start)?;
-        if found.is_some_and(|(timestamp, _)| timestamp == latest.header().max_timestamp) {
-            return Ok(later(best, found));
+        let candidate = max_of_batch(&latest, log_start)?;
+        if candidate.is_some_and(|(timestamp, _)| timestamp == latest.header().max_timestamp) {
+            return Ok(later(best, candidate));
         }
-        // Its header promises more than it holds: no header here can be relied on.
-        self.walk(from, end, |batch| {
-            if promised(batch.header()).is_some_and(|promised| beats(promised, best)) {
+        // The header overstates its max timestamp, so decode every candidate batch.
+        self.for_each_batch(from, end, |batch| {
+            if header_bound(batch.header()).is_some_and(|header_bound| beats(header_bound, best)) {
                 best = later(best, max_of_batch(&batch, log_start)?);
             }
             Ok(ControlFlow::<()>::Continue(()))
@@ -188,9 +188,9 @@ impl LogReader {
     }
 }
 
-/// What a batch may hold at best; `None` of one that compaction has emptied, whose header keeps the
-/// timestamp of what is gone.
-fn promised(header: &BatchHeader) -> Option<Found> {
+/// Returns the best record that a batch can hold, or `None` if compaction emptied it; its header
+/// then keeps a stale timestamp.
+fn header_bound(header: &BatchHeader) -> Option<Candidate> {
     let timestamp = match header.may_understate_max_timestamp() {
         true => Timestamp(i64::MAX),
         false => header.max_timestamp,
@@ -198,22 +198,23 @@ fn promised(header: &BatchHeader) -> Option<Found> {
     (header.record_count > 0).then_some((timestamp, header.base_offset))
 }
 
-/// Whether one record comes before `best` in the answer: it is later, or as late and further ahead.
-fn beats((timestamp, offset): Found, best: Option<Found>) -> bool {
+/// Returns whether a record beats `best`: it has a larger timestamp, or an equal one and a lower
+/// offset.
+fn beats((timestamp, offset): Candidate, best: Option<Candidate>) -> bool {
     best.is_none_or(|best| (timestamp, best.1) > (best.0, offset))
 }
 
-fn later(best: Option<Found>, other: Option<Found>) -> Option<Found> {
+fn later(best: Option<Candidate>, other: Option<Candidate>) -> Option<Candidate> {
     match other {
         Some(other) if beats(other, best) => Some(other),
         _ => best,
     }
 }
 
-fn max_of_batch(batch: &RecordBatch, log_start: Offset) -> Result<Option<Found>, ReadError> {
+fn max_of_batch(batch: &RecordBatch, log_start: Offset) -> Result<Option<Candidate>, ReadError> {
     let mut best = None;
-    for record in batches::open(batch)?.views() {
-        let record = record.map_err(|error| batches::unreadable(batch, error))?;
+    for record in batches::decompress_records(batch)?.views() {
+        let record = record.map_err(|error| batches::records_error(batch, error))?;
         if record.offset >= log_start {
             best = later(best, Some((record.timestamp, record.offset)));
         }

@@ -1,17 +1,17 @@
-//! [`LogReader`]: reads beside the owner, from memory where the newest batches are, else from the
+//! [`LogReader`] reads a log concurrently with its owner, from the tail cache or else from the
 //! files.
 //!
-//! Every batch read from a file is verified before it is handed out (promise P-CORRUPT): by
-//! checksum, by its place, and by what lies behind it, since no checksum covers its offset. Indexes
-//! are only a hint: an entry is checked against its batch, and when it lies the segment is walked
-//! from its start.
+//! Every batch read from a file is verified first (invariant P-CORRUPT): by its checksum, and by
+//! contiguity with its neighbours, because no checksum covers its offset. Indexes are only hints:
+//! each entry is checked against its batch, and on a mismatch the segment is scanned from its
+//! start.
 
 mod aborted;
 mod batches;
 mod by_timestamp;
 mod find;
 mod from_file;
-mod index_claim;
+mod timestamp_bound;
 mod max_timestamp;
 mod scrub;
 
@@ -32,61 +32,60 @@ use crate::segment::epochs::EpochCache;
 
 pub(crate) use aborted::aborted_between;
 pub(crate) use find::{end_before, find_batch};
-pub(crate) use index_claim::largest_timestamp;
-pub use scrub::{FinishedSegment, ScrubPlace, Scrubbed};
+pub(crate) use timestamp_bound::largest_timestamp;
+pub use scrub::{SealedSegment, ScrubCursor, ScrubProgress};
 
-/// How often a read starts again because the log was truncated meanwhile.
+/// The maximum number of attempts for a read that races with truncations.
 const ATTEMPTS_MAX: u32 = 100;
 
-/// Why nothing was read.
+/// The reason why a read failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// The offset is below the log's start or beyond its end.
     #[error("offset {offset} is out of range, the log has {log_start} to {log_end}")]
     OutOfRange {
-        /// The offset asked for.
+        /// The requested offset.
         offset: Offset,
         /// First offset of the log.
         log_start: Offset,
         /// First offset after the log.
         log_end: Offset,
     },
-    /// Bytes that were written well are damaged now.
+    /// The stored data is corrupt.
     #[error("{} is corrupt at position {position}, offset {offset}: {cause}", file.display())]
     Corrupt {
         /// The file.
         file: PathBuf,
-        /// Where in the file.
+        /// The position in the file.
         position: u64,
         /// The offset that was expected there.
         offset: Offset,
-        /// What is wrong.
+        /// The kind of corruption.
         cause: Damage,
     },
-    /// A batch is as it was written, and its records are not what its header says.
+    /// A batch is intact, but its records are malformed.
     #[error("records at offset {offset} cannot be read: {cause}")]
     Records {
         /// The batch's first offset.
         offset: Offset,
-        /// What is wrong.
+        /// The underlying error.
         cause: Damage,
     },
-    /// The system refused.
+    /// An I/O error occurred.
     #[error("cannot read {}", path.display())]
     Io {
         /// The file.
         path: PathBuf,
-        /// The system's answer.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The log was truncated over and over while it was read, or it has ended and its files are going.
+    /// The log was truncated during every attempt, or it is being removed.
     #[error("log is being truncated or removed")]
     Truncating,
 }
 
 impl ReadError {
-    /// Whether what was written is lost, and not merely out of reach for now: the replica is to be
-    /// fetched again.
+    /// Returns whether data is permanently lost, so that the replica must be replicated again.
     #[must_use]
     pub fn is_damage(&self) -> bool {
         match self {
@@ -139,9 +138,8 @@ impl LogReader {
         self.shared.read().epochs.latest()
     }
 
-    /// The aborted transactions that have records, or their marker, at or after `from` and before
-    /// `before`, in the order of their markers. A reader of committed records skips what these
-    /// producers wrote in between.
+    /// Returns the aborted transactions that have records or a marker in `from..before`, in marker
+    /// order. A `read_committed` consumer skips their records.
     ///
     /// # Errors
     /// See [`ReadError`].
@@ -153,19 +151,19 @@ impl LogReader {
         aborted_between(&self.shared, from, before)
     }
 
-    /// Reads whole batches, the first being the one that holds `from`, so that it may start
-    /// before it. All of them end at or before `before`. At most `bytes_max` bytes, but always one
-    /// batch if there is one; fewer than there are at the caller's and this log's convenience.
-    /// Empty means that there is none yet.
+    /// Reads complete batches, starting with the one that contains `from` and ending at or before
+    /// `before`. Returns at most `bytes_max` bytes, but always at least one batch if there is one,
+    /// and may return less than is available. An empty result means that there is no such batch
+    /// yet.
     ///
     /// # Errors
-    /// See [`ReadError`]; reading at the log's end is none.
+    /// See [`ReadError`]. Reading at the log end offset is not an error.
     pub fn read(&self, from: Offset, before: Offset, bytes_max: usize) -> Result<Bytes, ReadError> {
         let bytes_max = bytes_max.min(REPLICA_FETCH_BYTES_MAX);
         for _ in 0..ATTEMPTS_MAX {
             let (generation, end, chunks) = {
                 let state = self.shared.read();
-                if self.shared.has_ended() {
+                if self.shared.is_retired() {
                     break;
                 }
                 let (log_start, log_end) = (state.log_start, state.log_end);
@@ -187,7 +185,7 @@ impl LogReader {
                 )
             };
             if let Some(chunks) = chunks {
-                return Ok(tail::part(&chunks, from, end, bytes_max));
+                return Ok(tail::slice_batches(&chunks, from, end, bytes_max));
             }
             let result = from_file::read(&self.shared, from, end, bytes_max);
             if self.shared.read().generation == generation {

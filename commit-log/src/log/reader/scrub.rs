@@ -1,16 +1,16 @@
-//! Looking for bit rot: finished segments are read again from the device and verified.
+//! Scrubbing, which re-reads sealed segments from the device to detect bit rot.
 //!
-//! Damage is found anyway when somebody reads it; this finds it while the other replicas are still
-//! well (Bairavasundaram et al., FAST 2008: most latent errors are in data that nobody reads).
+//! Any read detects corruption, but a scrub finds it while the other replicas are still intact
+//! (Bairavasundaram et al., FAST 2008: most latent errors are in data that is never read).
 //!
-//! A scrub goes from batch to batch by position, believes no index, and judges what lies outside a
-//! batch's checksum, offset and epoch, by the batches beside it. It calls nothing good that a reader
-//! would refuse: a batch counts once it is joined to what lies behind it.
+//! A scrub steps through the batches by position without using an index. It checks the fields
+//! outside the checksum (offset and epoch) against the neighbouring batches, and is as strict as a
+//! reader: a batch is valid only if it is contiguous with its successor.
 //!
-//! No false alarm: a finished segment is never changed in place. What changes the log (a truncation,
-//! a swap, a deletion) raises the generation before it touches a file, and a step looks at the
-//! generation before it reads and after. A place in a segment is believed only while the segment is
-//! the same, by its number, and nothing was truncated since.
+//! There are no false alarms, because a sealed segment is never modified in place. Truncations,
+//! swaps and deletions increment the generation before they modify a file, and each step checks it
+//! before and after reading. A cursor is valid only while its segment id and the truncation count
+//! are unchanged.
 
 use bytes::Bytes;
 use trimaran_records::{BASE_OFFSET_BYTES, BATCH_HEADER_BYTES, BatchHeader, RecordBatch};
@@ -18,285 +18,285 @@ use trimaran_types::limits::REPLICA_FETCH_BYTES_MAX;
 use trimaran_types::{LeaderEpoch, Offset};
 
 use super::{LogReader, ReadError, find_batch};
-use crate::disk::{DiskFile, OpenHow};
+use crate::disk::{DiskFile, OpenMode};
 use crate::log::shared::{ReadState, SegmentView};
-use crate::segment::behind::Behind;
+use crate::segment::successor::Successor;
 use crate::segment::damage::Damage;
 use crate::segment::epochs::EpochCache;
 use crate::segment::names::SegmentFile;
 use crate::segment::open_files::SegmentId;
 use crate::segment::scan::{check_epoch, check_order};
 
-/// A segment that is not written any more.
+/// A segment that is no longer appended to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FinishedSegment {
+pub struct SealedSegment {
     /// Its first offset.
     pub base: Offset,
     /// Its bytes, without indexes.
     pub bytes: u64,
 }
 
-/// Where a scrub goes on.
+/// The position at which a scrub resumes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ScrubPlace {
+pub struct ScrubCursor {
     segment: SegmentId,
     base: Offset,
     truncations: u64,
     /// `None` at the segment's beginning.
-    within: Option<Within>,
-    /// Of the batches before it.
+    boundary: Option<BatchBoundary>,
+    /// The latest epoch of the preceding batches.
     latest_epoch: Option<LeaderEpoch>,
 }
 
-/// A place between two batches.
+/// A position between two batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Within {
+struct BatchBoundary {
     position: u64,
     expected: Offset,
 }
 
-impl ScrubPlace {
-    /// The base of the segment that it lies in.
+impl ScrubCursor {
+    /// Returns the base offset of the cursor's segment.
     pub const fn base(&self) -> Offset {
         self.base
     }
 }
 
-/// How far a step has come.
+/// The result of one scrub step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Scrubbed {
-    /// Where the next step starts; `None` behind the last finished segment.
-    pub next: Option<ScrubPlace>,
-    /// Bytes that were read and are good.
+pub struct ScrubProgress {
+    /// The cursor for the next step, or `None` after the last sealed segment.
+    pub next: Option<ScrubCursor>,
+    /// The number of bytes verified.
     pub bytes: u64,
     /// The step has verified the last byte of its segment.
     pub is_end_of_segment: bool,
 }
 
-/// What a step goes by, as the state under the lock says.
-struct Plan {
+/// The state that one step needs, taken under the lock.
+struct StepPlan {
     generation: u64,
     log_start: Offset,
     view: SegmentView,
     /// Where the next segment begins.
     end: Offset,
     epochs: EpochCache,
-    place: ScrubPlace,
+    cursor: ScrubCursor,
 }
 
-impl Plan {
-    /// `None` when the place is one of a log that has changed.
-    fn new(state: &ReadState, place: ScrubPlace) -> Option<Self> {
+impl StepPlan {
+    /// Returns `None` if a change to the log has invalidated the cursor.
+    fn new(state: &ReadState, cursor: ScrubCursor) -> Option<Self> {
         let at = state
             .segments
             .iter()
-            .position(|view| view.id == place.segment)?;
+            .position(|view| view.id == cursor.segment)?;
         let next = state.segments.get(at + 1)?;
-        (state.truncations == place.truncations && next.base > state.log_start).then_some(Self {
+        (state.truncations == cursor.truncations && next.base > state.log_start).then_some(Self {
             generation: state.generation,
             log_start: state.log_start,
             view: state.segments[at],
             end: next.base,
             epochs: state.epochs.clone(),
-            place,
+            cursor,
         })
     }
 }
 
 impl LogReader {
-    /// The segments that are not written any more and that hold something at or after the log's
-    /// start, in order.
-    pub fn finished_segments(&self) -> Vec<FinishedSegment> {
+    /// Returns the sealed segments that hold data at or after the log start offset, in order.
+    pub fn sealed_segments(&self) -> Vec<SealedSegment> {
         let state = self.shared.read();
-        finished(&state)
-            .map(|view| FinishedSegment {
+        sealed_views(&state)
+            .map(|view| SealedSegment {
                 base: view.base,
                 bytes: view.bytes,
             })
             .collect()
     }
 
-    /// The bytes of these segments.
-    pub fn finished_bytes(&self) -> u64 {
+    /// Returns the total size of the sealed segments.
+    pub fn sealed_bytes(&self) -> u64 {
         let state = self.shared.read();
-        finished(&state).map(|view| view.bytes).sum()
+        sealed_views(&state).map(|view| view.bytes).sum()
     }
 
-    /// The beginning of the finished segment that holds `from`, or of the first one behind it;
-    /// `None` when there is none.
-    pub fn scrub_place(&self, from: Offset) -> Option<ScrubPlace> {
+    /// Returns a cursor at the start of the sealed segment that contains or follows `from`, or
+    /// `None` if there is none.
+    pub fn scrub_cursor(&self, from: Offset) -> Option<ScrubCursor> {
         let state = self.shared.read();
-        let last = finished(&state)
+        let last = sealed_views(&state)
             .take_while(|view| view.base <= from)
             .last()
             .copied();
-        // A segment ends where the next begins, or, the last finished one, where the active one does.
+        // The last sealed segment ends at the active segment's base offset.
         let active = state.segments.last()?.base;
-        let view = last.or_else(|| finished(&state).next().copied())?;
-        (from < active).then_some(ScrubPlace {
+        let view = last.or_else(|| sealed_views(&state).next().copied())?;
+        (from < active).then_some(ScrubCursor {
             segment: view.id,
             base: view.base,
             truncations: state.truncations,
-            within: None,
+            boundary: None,
             latest_epoch: None,
         })
     }
 
-    /// Verifies the batches of one finished segment from `place` on, about `bytes_max` bytes of them
-    /// and at least one batch. A step does not pass the end of a segment. What lies below the log's
-    /// start is not looked at.
+    /// Verifies about `bytes_max` bytes, and at least one batch, of a sealed segment from `cursor`.
+    /// A step never crosses a segment boundary, and skips data below the log start offset.
     ///
-    /// The system is asked to forget a segment before its first step and after its last, so that the
-    /// device answers and not memory, and memory is left to others. That is a wish: dirty and mapped
-    /// pages stay.
+    /// The segment is dropped from the page cache (best effort) before its first step, so that
+    /// reads reach the device, and after its last, to free memory.
     ///
     /// # Errors
-    /// [`ReadError::Corrupt`] where a batch is damaged, [`ReadError::Io`] where the system cannot read.
-    /// A log that is truncated, compacted or shortened meanwhile is none: the step then read nothing,
-    /// and the next one starts where the log says. All that holds while the log's owner lives; when it
-    /// has ended, another log may have its place, and the caller has to know.
-    pub fn scrub(&self, place: ScrubPlace, bytes_max: usize) -> Result<Scrubbed, ReadError> {
-        let nothing = |next| Scrubbed {
+    /// Returns [`ReadError::Corrupt`] for a corrupt batch and [`ReadError::Io`] for a failed read.
+    /// A concurrent truncation, compaction or deletion is not an error: the step verifies nothing
+    /// and returns a new cursor. This holds only while the log's owner is alive; afterwards another
+    /// log may use the same path, which the caller must detect.
+    pub fn scrub(&self, cursor: ScrubCursor, bytes_max: usize) -> Result<ScrubProgress, ReadError> {
+        let no_progress = |next| ScrubProgress {
             next,
             bytes: 0,
             is_end_of_segment: false,
         };
-        let plan = Plan::new(&self.shared.read(), place);
-        if self.shared.has_ended() {
-            return Ok(nothing(None));
+        let plan = StepPlan::new(&self.shared.read(), cursor);
+        if self.shared.is_retired() {
+            return Ok(no_progress(None));
         }
         let Some(plan) = plan else {
-            return Ok(nothing(self.scrub_place(place.base)));
+            return Ok(no_progress(self.scrub_cursor(cursor.base)));
         };
         let step = self.verify(&plan, bytes_max.clamp(1, REPLICA_FETCH_BYTES_MAX));
         if self.shared.read().generation != plan.generation {
-            return Ok(nothing(Some(place)));
+            return Ok(no_progress(Some(cursor)));
         }
-        let (within, latest_epoch, bytes) = step?;
-        let is_end_of_segment = within.position >= plan.view.bytes;
+        let (boundary, latest_epoch, bytes) = step?;
+        let is_end_of_segment = boundary.position >= plan.view.bytes;
         let next = if is_end_of_segment {
-            self.scrub_place(plan.end).map(|next| ScrubPlace {
-                latest_epoch: latest_epoch.filter(|_| next.truncations == place.truncations),
+            self.scrub_cursor(plan.end).map(|next| ScrubCursor {
+                latest_epoch: latest_epoch.filter(|_| next.truncations == cursor.truncations),
                 ..next
             })
         } else {
-            Some(ScrubPlace {
-                within: Some(within),
+            Some(ScrubCursor {
+                boundary: Some(boundary),
                 latest_epoch,
-                ..place
+                ..cursor
             })
         };
-        Ok(Scrubbed {
+        Ok(ScrubProgress {
             next,
             bytes,
             is_end_of_segment,
         })
     }
 
-    /// The place behind what is good, the latest epoch there, and how many bytes were verified.
+    /// Returns the boundary after the verified batches, the latest epoch there, and the number of
+    /// bytes verified.
     fn verify(
         &self,
-        plan: &Plan,
+        plan: &StepPlan,
         bytes_max: usize,
-    ) -> Result<(Within, Option<LeaderEpoch>, u64), ReadError> {
-        let how = OpenHow::Existing;
-        let file = self.shared.file(&plan.view, SegmentFile::Log, how);
-        let file = file.map_err(|source| self.shared.unread(plan.view.base, source))?;
-        let mut at = match plan.place.within {
-            Some(within) => within,
+    ) -> Result<(BatchBoundary, Option<LeaderEpoch>, u64), ReadError> {
+        let mode = OpenMode::Existing;
+        let file = self.shared.file(&plan.view, SegmentFile::Log, mode);
+        let file = file.map_err(|source| self.shared.io_error(plan.view.base, source))?;
+        let mut at = match plan.cursor.boundary {
+            Some(boundary) => boundary,
             None => {
-                file.forget_cached();
-                self.first_in(plan)?
+                file.drop_page_cache();
+                self.first_live_batch(plan)?
             }
         };
-        let corrupt = |at: Within, cause| {
-            let place = (at.position, at.expected);
-            self.shared.damaged(plan.view.base, place, cause)
+        let corrupt = |at: BatchBoundary, cause| {
+            let location = (at.position, at.expected);
+            self.shared.corruption_error(plan.view.base, location, cause)
         };
-        let mut latest_epoch = plan.place.latest_epoch;
-        let bytes = self.batches_at(plan, file.as_ref(), at, bytes_max)?;
-        let (began, mut good) = (at.position, 0);
-        while at.position < plan.view.bytes && (good < bytes.len() || good == 0) {
-            match self.judge(plan, &bytes[good..], at, latest_epoch) {
+        let mut latest_epoch = plan.cursor.latest_epoch;
+        let bytes = self.read_batches_at(plan, file.as_ref(), at, bytes_max)?;
+        let (start_position, mut valid_bytes) = (at.position, 0);
+        while at.position < plan.view.bytes && (valid_bytes < bytes.len() || valid_bytes == 0) {
+            match self.verify_batch(plan, &bytes[valid_bytes..], at, latest_epoch) {
                 Ok((header, epoch)) => {
-                    good += header.total_bytes();
+                    valid_bytes += header.total_bytes();
                     at.position += header.total_bytes() as u64;
                     at.expected = header.next_offset();
                     latest_epoch = Some(epoch);
                 }
-                // Truncated by the read, or damaged; the next step will start right there and tell.
-                Err(_) if good > 0 => break,
+                // The batch is cut off by the read, or corrupt. The next step starts here and
+                // reports any error.
+                Err(_) if valid_bytes > 0 => break,
                 Err(cause) => return Err(corrupt(at, cause)),
             }
         }
         if at.position >= plan.view.bytes {
             if at.expected != plan.end {
                 let (expected, found) = (at.expected, plan.end);
-                let cause = Damage::SegmentOutOfPlace { expected, found };
+                let cause = Damage::SegmentNotContiguous { expected, found };
                 return Err(corrupt(at, cause));
             }
-            file.forget_cached();
+            file.drop_page_cache();
         }
-        Ok((at, latest_epoch, at.position - began))
+        Ok((at, latest_epoch, at.position - start_position))
     }
 
-    /// The batch at `at`, with which `bytes` begin, by its checksum and by what lies around it.
-    fn judge(
+    /// Verifies the checksum, offset and epoch of the batch at the start of `bytes`.
+    fn verify_batch(
         &self,
-        plan: &Plan,
+        plan: &StepPlan,
         bytes: &[u8],
-        at: Within,
+        at: BatchBoundary,
         latest_epoch: Option<LeaderEpoch>,
     ) -> Result<(BatchHeader, LeaderEpoch), Damage> {
         let gaps_allowed = self.shared.gaps_allowed();
-        let header = RecordBatch::verify_front(bytes)?;
-        let good = check_order(header, at.expected, latest_epoch, gaps_allowed)?;
+        let header = RecordBatch::verify_first(bytes)?;
+        let checked = check_order(header, at.expected, latest_epoch, gaps_allowed)?;
         check_epoch(&header, &plan.epochs)?;
         let (end, total) = (header.next_offset(), header.total_bytes());
         if end > plan.end {
             let (expected, found) = (end, plan.end);
-            return Err(Damage::SegmentOutOfPlace { expected, found });
+            return Err(Damage::SegmentNotContiguous { expected, found });
         }
-        let behind = if at.position + total as u64 >= plan.view.bytes {
-            Behind::End(plan.end)
+        let successor = if at.position + total as u64 >= plan.view.bytes {
+            Successor::End(plan.end)
         } else {
-            Behind::in_bytes(bytes.get(total..).unwrap_or_default())
+            Successor::from_bytes(bytes.get(total..).unwrap_or_default())
         };
-        behind.joins(end, gaps_allowed)?;
-        Ok(good)
+        successor.check_contiguous(end, gaps_allowed)?;
+        Ok(checked)
     }
 
-    /// The first batch of the segment that is not below the log's start.
-    fn first_in(&self, plan: &Plan) -> Result<Within, ReadError> {
+    /// Returns the boundary before the segment's first batch that is not below the log start
+    /// offset.
+    fn first_live_batch(&self, plan: &StepPlan) -> Result<BatchBoundary, ReadError> {
         let (mut position, mut expected) = (0, plan.view.base);
         if plan.log_start > plan.view.base
             && let Some(found) = find_batch(&self.shared, plan.log_start)?
             && found.segment.id == plan.view.id
         {
-            (position, expected) = (found.placed.position, found.placed.header.base_offset);
+            (position, expected) = (found.positioned.position, found.positioned.header.base_offset);
         }
-        Ok(Within { position, expected })
+        Ok(BatchBoundary { position, expected })
     }
 
-    /// The segment's bytes from a place on: at least one batch if it is whole, and the first bytes of
-    /// what lies behind it.
-    fn batches_at(
+    /// Reads the segment from `at`: at least one complete batch if there is one, plus the first
+    /// bytes of its successor.
+    fn read_batches_at(
         &self,
-        plan: &Plan,
+        plan: &StepPlan,
         file: &dyn DiskFile,
-        at: Within,
+        at: BatchBoundary,
         bytes_max: usize,
     ) -> Result<Bytes, ReadError> {
-        let left = usize::try_from(plan.view.bytes - at.position).unwrap_or(usize::MAX);
-        let with_next = |bytes: usize| bytes.saturating_add(BASE_OFFSET_BYTES).min(left);
+        let remaining = usize::try_from(plan.view.bytes - at.position).unwrap_or(usize::MAX);
+        let with_next = |bytes: usize| bytes.saturating_add(BASE_OFFSET_BYTES).min(remaining);
         let mut bytes = Vec::new();
-        let mut read = |want: usize| {
+        let mut read = |read_bytes: usize| {
             bytes.clear();
-            let read = file.read_at(at.position, want, &mut bytes);
-            read.map_err(|source| self.shared.unread(plan.view.base, source))?;
-            // The header's claim is bounded by the largest batch that there may be.
+            let read = file.read_at(at.position, read_bytes, &mut bytes);
+            read.map_err(|source| self.shared.io_error(plan.view.base, source))?;
+            // A parsed header's length is bounded by the maximum batch size.
             let first = BatchHeader::parse(&bytes).ok().map(|it| it.total_bytes());
-            Ok(first.filter(|first| with_next(*first) > bytes.len() && *first <= left))
+            Ok(first.filter(|first| with_next(*first) > bytes.len() && *first <= remaining))
         };
         if let Some(first) = read(with_next(bytes_max.max(BATCH_HEADER_BYTES)))? {
             read(with_next(first))?;
@@ -305,7 +305,7 @@ impl LogReader {
     }
 }
 
-fn finished(state: &ReadState) -> impl Iterator<Item = &SegmentView> {
+fn sealed_views(state: &ReadState) -> impl Iterator<Item = &SegmentView> {
     let log_start = state.log_start;
     state
         .segments

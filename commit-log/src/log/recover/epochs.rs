@@ -1,21 +1,23 @@
-//! Whether the list of leader epochs says what the batches say, below the place where the walk begins.
+//! Verifies the leader epoch checkpoint against the batches below the start of the recovery scan.
 //!
-//! `leader-epoch-checkpoint` is Kafka's file and has no checksum, and what lies below the walk is not
-//! read at a start. A list with another start for an epoch tells a follower that its history is the
-//! leader's where it is not, and then two values stand at one offset (P-ORDER, KIP-101). So the batches
-//! on both sides of every place where an epoch begins are looked at, and the first one of the log.
-//! Epochs only grow along a log, so what is true at both ends of a stretch is true within it.
+//! Kafka's `leader-epoch-checkpoint` has no checksum, and recovery does not scan those batches. A
+//! wrong epoch start could hide a divergence from a follower, leaving two different records at one
+//! offset (P-ORDER, KIP-101). So this module checks the log's first batch and the batches on both
+//! sides of every epoch start. Epochs only increase, so a range that matches at both ends matches
+//! throughout.
 //!
-//! A list that is wrong is learned anew from all batches. A batch's epoch lies outside its checksum as
-//! well: where a single batch and the list contradict each other, nobody can say which one is right, and
-//! that is damage.
+//! A wrong checkpoint is rebuilt from all batches. A batch's epoch has no checksum either, so if
+//! only a single batch contradicts the checkpoint, neither can be trusted and the log is reported
+//! as corrupt.
 //!
-//! What it costs in calls to the disk, beside some twenty of each start: none where the walk begins at the
-//! log's start, as it does in a log of one segment with less than one index entry. Else one read of 4 KiB
-//! for the log's first batch, and an open where that is in another segment than the walk. For each epoch that begins
-//! above the log's start, few as a rule, one read or two, and up to 18 more where the segment's index has
-//! over 64 KiB, which is 32 MiB of small batches; for each segment that has some of these, four more.
-//! One that begins with a segment looks at the end of the segment before, too.
+//! The cost, in addition to about twenty disk calls for any start:
+//!
+//! * None if the scan begins at the log start, as for a single segment without index entries.
+//! * Otherwise one 4 KiB read for the first batch, plus an open if it is in another segment.
+//! * One or two reads for each epoch that starts above the log start offset (usually few), and up
+//! to 18 more if the segment's index exceeds 64 KiB (32 MiB of small batches).
+//! * Four more calls for each segment with such an epoch. An epoch that starts a segment also reads
+//! the end of the previous one.
 
 use std::io;
 use std::path::Path;
@@ -25,9 +27,9 @@ use trimaran_records::BatchHeader;
 use trimaran_types::Offset;
 
 use super::{Recovery, at_path};
-use crate::disk::{Disk, DiskFile, OpenHow, if_there};
+use crate::disk::{Disk, DiskFile, OpenMode, ignore_not_found};
 use crate::log::OpenError;
-use crate::segment::header_hop::{HeaderHop, HopError, PlacedHeader};
+use crate::segment::header_iter::{HeaderIter, HeaderIterError, PositionedHeader};
 use crate::segment::index::{self, IndexEntry, OffsetEntry};
 use crate::segment::names::SegmentFile;
 use crate::segment::scan::check_epoch;
@@ -35,58 +37,58 @@ use crate::segment::scan::check_epoch;
 /// An index up to this size is read whole, in bytes.
 const INDEX_READ_BYTES_MAX: u64 = 64 * 1024;
 
-/// A batch next to a place, and its segment.
+/// A batch adjacent to an offset, and its segment.
 #[derive(Clone, Copy)]
 struct Neighbour {
     segment: usize,
-    placed: PlacedHeader,
+    positioned: PositionedHeader,
 }
 
 impl Neighbour {
     const fn header(&self) -> &BatchHeader {
-        &self.placed.header
+        &self.positioned.header
     }
 }
 
-/// The last batch that ends below a place, and the first one that does not. One that cannot be read is
-/// none.
+/// The last batch that ends below an offset, and the batch after it. An unreadable batch is `None`.
 #[derive(Clone, Copy, Default)]
-struct Around {
+struct AdjacentBatches {
     before: Option<Neighbour>,
     at: Option<Neighbour>,
 }
 
-/// A segment, open.
-struct Opened {
+/// An open segment.
+struct OpenSegment {
     segment: usize,
     log: Arc<dyn DiskFile>,
     index: Option<OffsetIndex>,
 }
 
 enum OffsetIndex {
-    /// Its entries; none where it is missing, or cannot be what was written.
-    Read(Vec<OffsetEntry>),
-    /// Too large to be read for a few entries.
+    /// The loaded entries; empty if the index is missing or corrupt.
+    Loaded(Vec<OffsetEntry>),
+    /// An index that is searched on disk, because it is too large to load for a few lookups.
     Large(Arc<dyn DiskFile>, u64),
 }
 
 impl OffsetIndex {
     fn open(disk: &dyn Disk, path: &Path) -> io::Result<Self> {
-        let Some(file) = if_there(disk.open(path, OpenHow::Existing))? else {
-            return Ok(Self::Read(Vec::new()));
+        let Some(file) = ignore_not_found(disk.open(path, OpenMode::Existing))? else {
+            return Ok(Self::Loaded(Vec::new()));
         };
         let bytes = file.bytes()?;
         if bytes > INDEX_READ_BYTES_MAX {
             return Ok(Self::Large(file, bytes));
         }
         let entries = index::load(file.as_ref(), INDEX_READ_BYTES_MAX)?;
-        Ok(Self::Read(entries.unwrap_or_default()))
+        Ok(Self::Loaded(entries.unwrap_or_default()))
     }
 
-    /// The last entry for which `is_below` holds, which it does for a run at the front.
+    /// Returns the last entry that satisfies `is_below`, which must hold for a prefix of the
+    /// entries.
     fn last(&self, is_below: impl Fn(OffsetEntry) -> bool) -> io::Result<Option<OffsetEntry>> {
         match self {
-            Self::Read(entries) => {
+            Self::Loaded(entries) => {
                 let below = entries.partition_point(|entry| is_below(*entry));
                 Ok(below.checked_sub(1).map(|at| entries[at]))
             }
@@ -98,71 +100,72 @@ impl OffsetIndex {
     }
 }
 
-/// Looks at single batches.
-struct Look<'r, 'a> {
+/// Checks individual batches against the epoch checkpoint.
+struct EpochChecker<'r, 'a> {
     recovery: &'r Recovery<'a>,
-    opened: Option<Opened>,
+    opened: Option<OpenSegment>,
 }
 
 impl Recovery<'_> {
-    /// Whether the list fits the batches below `walk_start`. The walk learns what lies behind.
-    /// `first` is the walk's first segment, open.
-    pub(super) fn epochs_fit_below(
+    /// Returns whether the checkpoint matches the batches below `scan_start`. `first` is the scan's
+    /// first segment, already open.
+    pub(super) fn epochs_match_below(
         &self,
-        walk_start: Offset,
+        scan_start: Offset,
         first: (usize, &Arc<dyn DiskFile>),
     ) -> Result<bool, OpenError> {
-        let floor = self.first_readable();
-        if walk_start <= floor {
+        let first_offset = self.first_readable();
+        if scan_start <= first_offset {
             return Ok(true);
         }
-        let mut look = Look::new(self, first);
-        let Some(at) = look.around(floor)?.at else {
+        let mut checker = EpochChecker::new(self, first);
+        let Some(at) = checker.adjacent(first_offset)?.at else {
             return Ok(false);
         };
-        let is_in_place = at.header().base_offset <= floor || self.config.compacted;
-        if !is_in_place || !look.agrees_ahead(&at)? {
+        let has_expected_offset = at.header().base_offset <= first_offset || self.config.compacted;
+        if !has_expected_offset || !checker.check_range_start(&at)? {
             return Ok(false);
         }
         let entries = self.epochs.entries().iter();
-        for entry in entries.filter(|entry| entry.start > floor && entry.start < walk_start) {
-            let around = look.around(entry.start)?;
-            let Some(at) = around.at else {
+        for entry in entries.filter(|entry| entry.start > first_offset && entry.start < scan_start) {
+            let adjacent = checker.adjacent(entry.start)?;
+            let Some(at) = adjacent.at else {
                 return Ok(false);
             };
             let base = at.header().base_offset;
-            // Compaction may have taken the first batch of an epoch, and even the last one.
-            let is_in_place = base == entry.start || (base > entry.start && self.config.compacted);
-            if !is_in_place || !look.agrees_ahead(&at)? || !look.agrees_behind(around.before)? {
+            // Compaction may have removed the first batch of an epoch, or even the last one.
+            let has_expected_offset = base == entry.start || (base > entry.start && self.config.compacted);
+            if !has_expected_offset || !checker.check_range_start(&at)? || !checker.check_range_end(adjacent.before)? {
                 return Ok(false);
             }
         }
         Ok(true)
     }
 
-    /// Whether the batch in front of `walk_start` fits the list, now that the walk has an epoch begin
-    /// there.
-    pub(super) fn epochs_fit_in_front_of(
+    /// Returns whether the batch before `scan_start` matches the checkpoint, given that a new epoch
+    /// starts there.
+    pub(super) fn epochs_match_before(
         &self,
-        walk_start: Offset,
+        scan_start: Offset,
         first: (usize, &Arc<dyn DiskFile>),
     ) -> Result<bool, OpenError> {
-        if walk_start <= self.first_readable() {
+        if scan_start <= self.first_readable() {
             return Ok(true);
         }
-        let mut look = Look::new(self, first);
-        let before = look.around(walk_start)?.before;
-        look.agrees_behind(before)
+        let mut checker = EpochChecker::new(self, first);
+        let before = checker.adjacent(scan_start)?.before;
+        checker.check_range_end(before)
     }
 
-    /// Below it nothing is believed to be there.
+    /// Returns the lowest offset that is expected to exist.
     pub(super) fn first_readable(&self) -> Offset {
-        self.log_start.max(self.segments[self.kept_from].0)
+        self.log_start.max(self.segments[self.first_live_segment].0)
     }
 
-    /// Whether a batch has the epoch that the list gives it. A list that begins behind it has let go of its
-    /// epoch for a log start that did not last.
-    fn agrees(&self, batch: &Neighbour) -> bool {
+    /// Returns whether a batch has the epoch that the checkpoint gives it. A checkpoint that starts
+    /// after the batch does not match: it was trimmed for a log start offset that was not
+    /// persisted.
+    fn matches_epoch(&self, batch: &Neighbour) -> bool {
         let header = batch.header();
         let readable = header.base_offset.max(self.first_readable());
         let first = self.epochs.entries().first();
@@ -171,9 +174,9 @@ impl Recovery<'_> {
     }
 }
 
-impl<'r, 'a> Look<'r, 'a> {
+impl<'r, 'a> EpochChecker<'r, 'a> {
     fn new(recovery: &'r Recovery<'a>, (segment, log): (usize, &Arc<dyn DiskFile>)) -> Self {
-        let opened = Some(Opened {
+        let opened = Some(OpenSegment {
             segment,
             log: Arc::clone(log),
             index: None,
@@ -181,34 +184,36 @@ impl<'r, 'a> Look<'r, 'a> {
         Self { recovery, opened }
     }
 
-    /// Whether the first batch of a stretch agrees with the list; the one behind it is the second
-    /// witness.
-    fn agrees_ahead(&mut self, batch: &Neighbour) -> Result<bool, OpenError> {
-        if self.recovery.agrees(batch) {
+    /// Returns whether the first batch of an epoch's range matches the checkpoint. On a mismatch,
+    /// consults the next batch.
+    fn check_range_start(&mut self, batch: &Neighbour) -> Result<bool, OpenError> {
+        if self.recovery.matches_epoch(batch) {
             return Ok(true);
         }
-        let next = self.around(batch.header().next_offset())?.at;
-        self.is_alone(batch, next)
+        let next = self.adjacent(batch.header().next_offset())?.at;
+        self.classify_mismatch(batch, next)
     }
 
-    /// The same of the last batch of a stretch, and the one in front of it.
-    fn agrees_behind(&mut self, batch: Option<Neighbour>) -> Result<bool, OpenError> {
-        let Some(batch) = batch.filter(|batch| !self.recovery.agrees(batch)) else {
+    /// Returns whether the last batch of an epoch's range matches the checkpoint. On a mismatch,
+    /// consults the previous batch.
+    fn check_range_end(&mut self, batch: Option<Neighbour>) -> Result<bool, OpenError> {
+        let Some(batch) = batch.filter(|batch| !self.recovery.matches_epoch(batch)) else {
             return Ok(true);
         };
-        let next = self.around(batch.header().base_offset)?.before;
-        self.is_alone(&batch, next)
+        let next = self.adjacent(batch.header().base_offset)?.before;
+        self.classify_mismatch(&batch, next)
     }
 
-    /// A batch contradicts the list, and the list is wrong if its neighbour of the same stretch does, too.
-    fn is_alone(&self, batch: &Neighbour, next: Option<Neighbour>) -> Result<bool, OpenError> {
+    /// Handles a batch that contradicts the checkpoint. Returns `false` (the checkpoint is wrong)
+    /// if its neighbour contradicts it too, and a corruption error otherwise.
+    fn classify_mismatch(&self, batch: &Neighbour, next: Option<Neighbour>) -> Result<bool, OpenError> {
         let recovery = self.recovery;
         match check_epoch(batch.header(), &recovery.epochs) {
-            Err(cause) if next.is_none_or(|next| recovery.agrees(&next)) => {
+            Err(cause) if next.is_none_or(|next| recovery.matches_epoch(&next)) => {
                 let (base, _) = recovery.segments[batch.segment];
                 Err(OpenError::Corrupt {
                     file: SegmentFile::Log.path(recovery.dir, base),
-                    position: batch.placed.position,
+                    position: batch.positioned.position,
                     offset: batch.header().base_offset,
                     cause,
                 })
@@ -217,35 +222,35 @@ impl<'r, 'a> Look<'r, 'a> {
         }
     }
 
-    fn around(&mut self, offset: Offset) -> Result<Around, OpenError> {
+    fn adjacent(&mut self, offset: Offset) -> Result<AdjacentBatches, OpenError> {
         let recovery = self.recovery;
         let segments = &recovery.segments;
         let segment = segments
             .partition_point(|(base, _)| *base <= offset)
             .saturating_sub(1);
-        let mut around = self.in_segment(segment, offset)?;
-        if around.before.is_none() && segment > recovery.kept_from {
-            // All of it ends below.
-            around.before = self.in_segment(segment - 1, offset)?.before;
+        let mut adjacent = self.find_adjacent_in_segment(segment, offset)?;
+        if adjacent.before.is_none() && segment > recovery.first_live_segment {
+            // The whole previous segment is below `offset`.
+            adjacent.before = self.find_adjacent_in_segment(segment - 1, offset)?.before;
         }
-        Ok(around)
+        Ok(adjacent)
     }
 
-    /// The same, as far as one segment has it.
-    fn in_segment(&mut self, segment: usize, offset: Offset) -> Result<Around, OpenError> {
+    /// Finds the batches adjacent to `offset` within one segment.
+    fn find_adjacent_in_segment(&mut self, segment: usize, offset: Offset) -> Result<AdjacentBatches, OpenError> {
         let (base, bytes) = self.recovery.segments[segment];
         let entry = self.entry_below(segment, offset)?;
         let path = SegmentFile::Log.path(self.recovery.dir, base);
         let log = Arc::clone(&self.open(segment)?.log);
-        let walk = |entry| hop(log.as_ref(), segment, (base, bytes), entry, offset);
-        let found = match walk(entry).map_err(at_path(&path))? {
-            None => walk(None).map_err(at_path(&path))?,
-            found => found,
+        let scan_from = |entry| scan_adjacent(log.as_ref(), segment, (base, bytes), entry, offset);
+        let result = match scan_from(entry).map_err(at_path(&path))? {
+            None => scan_from(None).map_err(at_path(&path))?,
+            result => result,
         };
-        Ok(found.unwrap_or_default())
+        Ok(result.unwrap_or_default())
     }
 
-    fn open(&mut self, segment: usize) -> Result<&mut Opened, OpenError> {
+    fn open(&mut self, segment: usize) -> Result<&mut OpenSegment, OpenError> {
         let recovery = self.recovery;
         let opened = match self.opened.take() {
             Some(opened) if opened.segment == segment => opened,
@@ -253,7 +258,7 @@ impl<'r, 'a> Look<'r, 'a> {
                 let (base, _) = recovery.segments[segment];
                 let log = recovery.open(&SegmentFile::Log.path(recovery.dir, base))?;
                 let index = None;
-                Opened {
+                OpenSegment {
                     segment,
                     log,
                     index,
@@ -263,8 +268,8 @@ impl<'r, 'a> Look<'r, 'a> {
         Ok(self.opened.insert(opened))
     }
 
-    /// The last entry of the segment's index whose batch ends below `offset`; without one the segment is
-    /// walked from its beginning.
+    /// Returns the last index entry whose batch ends below `offset`. Without one, the segment is
+    /// scanned from its start.
     fn entry_below(
         &mut self,
         segment: usize,
@@ -284,40 +289,41 @@ impl<'r, 'a> Look<'r, 'a> {
             }
         };
         let is_below = |entry: OffsetEntry| base.plus(i64::from(entry.last)) < offset;
-        let found = opened.index.insert(index).last(is_below);
-        let found = found.map_err(at_path(&path))?;
-        Ok(found.filter(|entry| u64::from(entry.position) < bytes))
+        let result = opened.index.insert(index).last(is_below);
+        let result = result.map_err(at_path(&path))?;
+        Ok(result.filter(|entry| u64::from(entry.position) < bytes))
     }
 }
 
-/// The batches around `offset` in one segment, from the entry's batch on; `None` where the entry lies.
-fn hop(
+/// Scans one segment from `entry` for the batches adjacent to `offset`. Returns `None` if the entry
+/// is wrong.
+fn scan_adjacent(
     file: &dyn DiskFile,
     segment: usize,
     (base, bytes): (Offset, u64),
     entry: Option<OffsetEntry>,
     offset: Offset,
-) -> io::Result<Option<Around>> {
-    let mut promised = entry.map(|entry| base.plus(i64::from(entry.last)));
-    let mut around = Around::default();
+) -> io::Result<Option<AdjacentBatches>> {
+    let mut indexed_last = entry.map(|entry| base.plus(i64::from(entry.last)));
+    let mut adjacent = AdjacentBatches::default();
     let from = entry.map_or(0, |entry| u64::from(entry.position));
-    for step in HeaderHop::new(file, from, bytes) {
-        let placed = match step {
-            Ok(placed) => placed,
-            Err(HopError::Io(error)) => return Err(error),
-            Err(HopError::Batch { .. }) if promised.is_some() => return Ok(None),
-            Err(HopError::Batch { .. }) => break,
+    for step in HeaderIter::new(file, from, bytes) {
+        let positioned = match step {
+            Ok(positioned) => positioned,
+            Err(HeaderIterError::Io(error)) => return Err(error),
+            Err(HeaderIterError::Batch { .. }) if indexed_last.is_some() => return Ok(None),
+            Err(HeaderIterError::Batch { .. }) => break,
         };
-        let last = placed.header.last_offset();
-        if promised.take().is_some_and(|promised| promised != last) {
+        let last = positioned.header.last_offset();
+        if indexed_last.take().is_some_and(|indexed_last| indexed_last != last) {
             return Ok(None);
         }
-        let found = Some(Neighbour { segment, placed });
+        let result = Some(Neighbour { segment, positioned });
         if last >= offset {
-            around.at = found;
+            adjacent.at = result;
             break;
         }
-        around.before = found;
+        adjacent.before = result;
     }
-    Ok(Some(around))
+    Ok(Some(adjacent))
 }

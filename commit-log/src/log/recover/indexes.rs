@@ -1,4 +1,4 @@
-//! The indexes of segments at recovery: what of them is kept, and what is rebuilt.
+//! Decides which index entries recovery retains, and rebuilds the rest.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -6,41 +6,42 @@ use std::io;
 use trimaran_types::Offset;
 
 use super::{Recovery, at_path};
-use crate::disk::{DiskFile, OpenHow, if_there, is_exhausted};
+use crate::disk::{DiskFile, OpenMode, ignore_not_found, is_exhausted};
 use crate::log::OpenError;
-use crate::log::open::unchanged;
-use crate::log::truncate::kept::Kept;
+use crate::log::open::write_error_at;
+use crate::log::truncate::index_prefix::IndexPrefix;
 use crate::segment::damage::Damage;
 use crate::segment::index::{self, IndexEntry, IndexTail, OffsetEntry, TimeEntry};
 use crate::segment::names::SegmentFile;
-use crate::segment::scan::{Scanned, scan};
+use crate::segment::scan::{ScanResult, scan};
 
 impl Recovery<'_> {
-    /// Rebuilds the indexes of a segment that is not walked, if they cannot be what was written.
+    /// Rebuilds the indexes of a segment that is not scanned, if they are missing or have an
+    /// invalid size.
     pub(super) fn restore_indexes(&mut self, at: usize) -> Result<(), OpenError> {
         let (base, bytes) = self.segments[at];
-        let whole = |sizes: &BTreeMap<Offset, u64>, entry: usize| {
+        let is_aligned = |sizes: &BTreeMap<Offset, u64>, entry: usize| {
             sizes
                 .get(&base)
                 .is_some_and(|size| size % entry as u64 == 0)
         };
-        if whole(&self.listing.offset_indexes, OffsetEntry::BYTES)
-            && whole(&self.listing.time_indexes, TimeEntry::BYTES)
+        if is_aligned(&self.listing.offset_indexes, OffsetEntry::BYTES)
+            && is_aligned(&self.listing.time_indexes, TimeEntry::BYTES)
         {
             return Ok(());
         }
         let path = SegmentFile::Log.path(self.dir, base);
         let file = self.open(&path)?;
-        let kept = Kept::nothing(base);
-        let start = kept.walk(base, None);
+        let prefix = IndexPrefix::empty(base);
+        let start = prefix.scan_start(base, None);
         let mut scanned =
             scan(file.as_ref(), bytes, start, self.rules()).map_err(at_path(&path))?;
-        self.count(&kept, &scanned);
+        self.add_to_report(&prefix, &scanned);
         let (expected, next) = (scanned.end, self.segments.get(at + 1));
         let hole = next
             .map(|(found, _)| *found)
             .filter(|found| *found != expected)
-            .map(|found| Damage::SegmentOutOfPlace { expected, found });
+            .map(|found| Damage::SegmentNotContiguous { expected, found });
         if let Some(cause) = scanned.damage.clone().or(hole) {
             let (position, offset) = (scanned.position, scanned.end);
             return Err(OpenError::Corrupt {
@@ -50,24 +51,24 @@ impl Recovery<'_> {
                 cause,
             });
         }
-        self.write_indexes(base, &kept, &mut scanned, false)
+        self.write_indexes(base, &prefix, &mut scanned, false)
             .map(drop)
     }
 
-    /// The index entries of a segment up to the batch from which `target` is reached.
-    pub(super) fn kept(
+    /// Returns the index entries of a segment up to the last indexed batch below `target`.
+    pub(super) fn retained_prefix(
         &self,
         file: &dyn DiskFile,
         base: Offset,
         bytes: u64,
         target: Offset,
-    ) -> Result<Kept, OpenError> {
+    ) -> Result<IndexPrefix, OpenError> {
         let offsets = self.load::<OffsetEntry>(SegmentFile::OffsetIndex, base)?;
         let times = self.load::<TimeEntry>(SegmentFile::TimeIndex, base)?;
         let (Some(offsets), Some(times)) = (offsets, times) else {
-            return Ok(Kept::nothing(base));
+            return Ok(IndexPrefix::empty(base));
         };
-        Kept::of(file, (base, bytes), target, offsets, times)
+        IndexPrefix::verified(file, (base, bytes), target, offsets, times)
             .map_err(at_path(&SegmentFile::Log.path(self.dir, base)))
     }
 
@@ -77,31 +78,31 @@ impl Recovery<'_> {
         base: Offset,
     ) -> Result<Option<Vec<E>>, OpenError> {
         let path = kind.path(self.dir, base);
-        let file = if_there(self.context.disk.open(&path, OpenHow::Existing));
+        let file = ignore_not_found(self.context.disk.open(&path, OpenMode::Existing));
         let Some(file) = file.map_err(at_path(&path))? else {
             return Ok(None);
         };
-        // A little over the bound: the final time entry comes on top.
+        // Allow more than the limit, because the final time entry is added on top of it.
         let bytes_max = u64::from(self.config.index_bytes_max).saturating_mul(2);
         index::load(file.as_ref(), bytes_max).map_err(at_path(&path))
     }
 
-    /// Brings a segment's index files in line with the walk. Those of a finished segment are
-    /// completed; the last one's new entries go on waiting in memory. After a clean stop these files
-    /// are complete, too, and stay as they are.
+    /// Updates a segment's index files after the scan. A sealed segment's indexes are written
+    /// completely, while the active segment's new entries stay pending in memory. After a clean
+    /// shutdown the active segment's files are already complete.
     pub(super) fn write_indexes(
         &mut self,
         base: Offset,
-        kept: &Kept,
-        scanned: &mut Scanned,
+        prefix: &IndexPrefix,
+        scanned: &mut ScanResult,
         is_last: bool,
     ) -> Result<(IndexTail<OffsetEntry>, IndexTail<TimeEntry>), OpenError> {
         let mut offsets = IndexTail {
-            written: kept.offsets.len(),
+            written: prefix.offsets.len(),
             pending: scanned.offsets.clone(),
         };
         let mut times = IndexTail {
-            written: kept.times.len(),
+            written: prefix.times.len(),
             pending: scanned.times.clone(),
         };
         if !is_last {
@@ -109,9 +110,9 @@ impl Recovery<'_> {
                 .pending
                 .extend(scanned.indexer.clone().take_time_entry());
             self.report.indexes_rebuilt += 1;
-        } else if self.clean && kept.closing.is_some() && offsets.pending.is_empty() {
+        } else if self.clean && prefix.closing.is_some() && offsets.pending.is_empty() {
             let mut indexer = scanned.indexer.clone();
-            if indexer.take_time_entry() == kept.closing {
+            if indexer.take_time_entry() == prefix.closing {
                 scanned.indexer = indexer;
                 times.written += 1;
             }
@@ -121,17 +122,17 @@ impl Recovery<'_> {
         let written = offsets_written
             .and_then(|()| self.write_index(SegmentFile::TimeIndex, base, &mut times, !is_last));
         match written {
-            // A log that waited for space to be opened would never let a segment go.
+            // Do not fail for lack of space: retention cannot free any until the log is open.
             Err(OpenError::Io { source, .. }) if !is_last && is_exhausted(&source) => {
-                self.do_without_indexes(base, &source)?;
+                self.remove_indexes(base, &source)?;
             }
             written => written?,
         }
         Ok((offsets, times))
     }
 
-    /// Leaves a finished segment without indexes: readers walk its batches.
-    fn do_without_indexes(&self, base: Offset, cause: &io::Error) -> Result<(), OpenError> {
+    /// Removes a sealed segment's indexes. Readers then scan its batches.
+    fn remove_indexes(&self, base: Offset, cause: &io::Error) -> Result<(), OpenError> {
         tracing::warn!(
             dir = %self.dir.display(),
             base = base.0,
@@ -141,7 +142,7 @@ impl Recovery<'_> {
         );
         for kind in [SegmentFile::OffsetIndex, SegmentFile::TimeIndex] {
             let path = kind.path(self.dir, base);
-            if_there(self.context.disk.remove_file(&path)).map_err(at_path(&path))?;
+            ignore_not_found(self.context.disk.remove_file(&path)).map_err(at_path(&path))?;
         }
         Ok(())
     }
@@ -154,20 +155,20 @@ impl Recovery<'_> {
         complete: bool,
     ) -> Result<(), OpenError> {
         let path = kind.path(self.dir, base);
-        let kept_bytes = (tail.written * E::BYTES) as u64;
+        let retained_bytes = (tail.written * E::BYTES) as u64;
         let file = self
             .context
             .disk
-            .open(&path, OpenHow::OrCreate)
+            .open(&path, OpenMode::OrCreate)
             .map_err(at_path(&path))?;
-        if file.bytes().map_err(at_path(&path))? != kept_bytes {
-            file.truncate(kept_bytes)
-                .map_err(unchanged(self.context, &path))?;
+        if file.bytes().map_err(at_path(&path))? != retained_bytes {
+            file.truncate(retained_bytes)
+                .map_err(write_error_at(self.context, &path))?;
         }
         if complete {
-            file.write_all_at(kept_bytes, &tail.encode_pending())
-                .map_err(unchanged(self.context, &path))?;
-            file.sync_data().map_err(|e| self.failed(&path, &e))?;
+            file.write_all_at(retained_bytes, &tail.encode_pending())
+                .map_err(write_error_at(self.context, &path))?;
+            file.sync_data().map_err(|e| self.sync_error(&path, &e))?;
             tail.written += tail.pending.len();
             tail.pending.clear();
         }

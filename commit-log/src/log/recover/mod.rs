@@ -1,22 +1,26 @@
-//! [`Recovery`]: what a log holds after a stop, clean or not.
+//! [`Recovery`] determines a log's content after a clean or unclean shutdown.
 //!
-//! The rule for bad bytes (ADR 0011). Below the synced end (the recovery point or the noted flushed
-//! end, whichever is further; or everything after a clean stop) they are corruption. Beyond a noted
-//! flushed end they are a torn tail, which is removed: a power cut may have kept a later page of what
-//! was never synced and lost an earlier one, so a good batch behind them proves nothing. Where only
-//! a recovery point is known, which may be a minute old, they are a torn tail **if no good batch
-//! follows anywhere behind them**, and a batch that is whole but out of order is corruption as well.
-//! Corruption truncates nothing: the log is not opened, and the replica is fetched again. Zeros to the end
-//! of the file that hide no record are the preallocated space that the log wrote ahead, and are truncated.
+//! Invalid bytes are classified as follows (ADR 0011):
 //!
-//! Segments join, in a compacted log too: what is missing between two of them is damage like any
-//! other. Offsets that are missing within a segment of a dense log are corruption wherever they lie: no
-//! power cut moves bytes. Then the batch in front of the place is in doubt as well, since it may have
-//! the records of a later one ([`Behind`](crate::segment::behind::Behind)).
+//! * Below the synced end offset (the higher of the recovery point and the stored flushed end
+//! offset), and anywhere after a clean shutdown, they are corruption.
+//! * Beyond a stored flushed end offset they are a torn tail, which is truncated. A valid batch
+//! after them proves nothing, because a power failure can keep a later unsynced page and lose an
+//! earlier one.
+//! * If there is only a recovery point, which may be a minute old, they are a torn tail **only if
+//! no valid batch follows**. A complete but out-of-order batch is then corruption too.
+//! * Trailing zeros that replace no record are preallocated space, which is truncated.
 //!
-//! Only what lies beyond the recovery point is walked, from the last index entry below it on, once the list
-//! of epochs was seen to fit what lies below, and else everything. The page cache is asked to forget the
-//! files first, so that a page which the system called clean after a failed write is not believed.
+//! On corruption nothing is truncated: the log is not opened, and the replica is fetched again from
+//! the leader.
+//!
+//! Segments must be contiguous, even in a compacted log. Missing offsets within a segment of an
+//! uncompacted log are always corruption, because a power failure never moves bytes. The preceding
+//! batch is then suspect too, because it may hold a later batch's records (see `Successor`).
+//!
+//! Recovery scans from the last index entry below the recovery point if the epoch checkpoint
+//! matches the batches below it, and otherwise scans the whole log. It first drops the files from
+//! the page cache, which after a failed write may hold pages that are not on disk.
 
 mod epochs;
 mod indexes;
@@ -29,17 +33,17 @@ use std::sync::Arc;
 
 use trimaran_types::Offset;
 
-use super::open::{Listing, OpenError, SyncedEnd, at as at_path, sync_dir, unchanged};
-use crate::dir::OpenAs;
+use super::open::{Listing, OpenError, SyncedEnd, io_error_at as at_path, sync_dir, write_error_at};
+use crate::dir::LogOpenParams;
 use crate::dir::context::LogContext;
-use crate::disk::{DiskFile, OpenHow};
+use crate::disk::{DiskFile, OpenMode};
 use crate::log::config::LogConfig;
-use crate::log::truncate::kept::Kept;
+use crate::log::truncate::index_prefix::IndexPrefix;
 use crate::segment::damage::Damage;
 use crate::segment::epochs::EpochCache;
 use crate::segment::index::{IndexTail, Indexer, OffsetEntry, TimeEntry};
 use crate::segment::names::SegmentFile;
-use crate::segment::scan::{ScanRules, Scanned, scan};
+use crate::segment::scan::{ScanRules, ScanResult, scan};
 
 /// What recovery did.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -50,7 +54,7 @@ pub struct RecoveryReport {
     pub scanned_batches: u64,
     /// Segments whose indexes were rebuilt from their batches.
     pub indexes_rebuilt: u64,
-    /// Zeros behind the data that were truncated.
+    /// The number of preallocated zero bytes that were truncated.
     pub preallocated_bytes: u64,
     /// The torn tail that was truncated, if there was one.
     pub torn_tail: Option<TornTail>,
@@ -63,29 +67,29 @@ pub struct TornTail {
     pub file: std::path::PathBuf,
     /// Where it was truncated.
     pub position: u64,
-    /// The log's end since then.
+    /// The log end offset after the truncation.
     pub offset: Offset,
     /// Bytes that were truncated, those of removed segments and preallocated space included.
     pub bytes: u64,
-    /// What was wrong with them.
+    /// The problem with the truncated bytes.
     pub cause: Damage,
-    /// Whole batches lie behind the damage. After a power cut that is no surprise; after anything
-    /// else the disk deserves a look.
-    pub good_batches_follow: bool,
+    /// Whether valid batches followed the damage. That is expected after a power failure; otherwise
+    /// the disk should be checked.
+    pub valid_batches_follow: bool,
 }
 
-/// What recovery found, ready to become a log.
+/// The recovered state from which a log is built.
 #[derive(Debug)]
-pub(super) struct Recovered {
+pub(super) struct RecoveredState {
     pub segments: Vec<(Offset, u64)>,
     pub epochs: EpochCache,
     pub offsets: IndexTail<OffsetEntry>,
     pub times: IndexTail<TimeEntry>,
     pub indexer: Indexer,
     pub log_end: Offset,
-    /// The walk began here; what is derived from earlier batches was not doubted.
-    pub walked_from: Offset,
-    /// Whether a batch that was walked names a producer.
+    /// The offset at which the scan started. State derived from earlier batches was trusted.
+    pub scanned_from: Offset,
+    /// Whether any scanned batch has a producer id.
     pub has_producers: bool,
     pub report: RecoveryReport,
 }
@@ -95,19 +99,19 @@ pub(super) struct Recovery<'a> {
     dir: &'a Path,
     config: &'a LogConfig,
     clean: bool,
-    /// Indexes and epochs below it are durable too: the walk starts there.
+    /// Indexes and epochs below this offset are durable, so the scan starts here.
     recovery_point: Offset,
     synced: SyncedEnd,
-    /// What lies below was deleted: its files may be gone already, in any order.
+    /// Data below this offset was deleted, and any of its files may be missing.
     log_start: Offset,
     segments: Vec<(Offset, u64)>,
     listing: Listing,
-    /// The segment that the log starts in; those before it are not looked at.
-    kept_from: usize,
-    /// Nothing is known about epochs, so everything is walked.
-    from_the_start: bool,
+    /// The index of the segment that contains the log start offset. Earlier ones are ignored.
+    first_live_segment: usize,
+    /// Whether the whole log must be scanned, because no usable epoch checkpoint exists.
+    full_scan: bool,
     epochs: EpochCache,
-    walked_from: Option<Offset>,
+    scanned_from: Option<Offset>,
     has_producers: bool,
     report: RecoveryReport,
 }
@@ -117,7 +121,7 @@ impl<'a> Recovery<'a> {
         context: &'a LogContext,
         dir: &'a Path,
         config: &'a LogConfig,
-        (start, synced): (&OpenAs, SyncedEnd),
+        (params, synced): (&LogOpenParams, SyncedEnd),
         listing: Listing,
         epochs: Option<EpochCache>,
     ) -> Self {
@@ -125,46 +129,46 @@ impl<'a> Recovery<'a> {
             context,
             dir,
             config,
-            clean: start.clean_shutdown,
-            recovery_point: start.recovery_point,
+            clean: params.clean_shutdown,
+            recovery_point: params.recovery_point,
             synced,
-            log_start: start.log_start.unwrap_or(Offset::ZERO),
+            log_start: params.log_start.unwrap_or(Offset::ZERO),
             segments: listing
                 .segments
                 .iter()
                 .map(|(base, bytes)| (*base, *bytes))
                 .collect(),
             listing,
-            kept_from: 0,
-            from_the_start: epochs.is_none(),
+            first_live_segment: 0,
+            full_scan: epochs.is_none(),
             epochs: epochs.unwrap_or_default(),
-            walked_from: None,
+            scanned_from: None,
             has_producers: false,
             report: RecoveryReport::default(),
         }
     }
 
-    pub(super) fn run(mut self) -> Result<Recovered, OpenError> {
-        let target = match (self.from_the_start, self.clean) {
+    pub(super) fn run(mut self) -> Result<RecoveredState, OpenError> {
+        let target = match (self.full_scan, self.clean) {
             (true, _) => Offset::ZERO,
             (false, true) => Offset(i64::MAX),
             (false, false) => self.recovery_point,
         };
-        self.kept_from = self.segment_of(self.log_start);
+        self.first_live_segment = self.segment_of(self.log_start);
         if !self.clean {
-            // The file of epochs is older than what follows the recovery point. The walk learns that
-            // anew, but for what a later log start has taken away.
+            // The epoch checkpoint is stale beyond the recovery point, so the scan rebuilds those
+            // epochs, except any below the log start offset.
             self.epochs.truncate_from(self.recovery_point);
         }
-        // The segment that ends with the point, where the next one begins there: it may have been finished
-        // since, and then the last entry of its time index need not be durable.
+        // If the recovery point is at a segment boundary, start with the earlier segment. It may
+        // have been sealed later, so its final time index entry may not be durable.
         let first = self
             .segments
             .partition_point(|(base, _)| *base < target)
             .saturating_sub(1)
-            .max(self.kept_from);
+            .max(self.first_live_segment);
         self.truncate_preallocated_before(first)?;
-        for at in self.kept_from..first {
+        for at in self.first_live_segment..first {
             self.restore_indexes(at)?;
         }
         let mut at = first;
@@ -173,39 +177,39 @@ impl<'a> Recovery<'a> {
             let path = SegmentFile::Log.path(self.dir, base);
             let file = self.open(&path)?;
             if !self.clean {
-                file.forget_cached();
+                file.drop_page_cache();
             }
             let next = self.segments.get(at + 1).map(|(base, _)| *base);
-            // Of a segment that ends with the point, no index entry need be durable any more.
-            let is_finished = !self.clean && next.is_some_and(|next| next <= target);
-            let kept = if at == first && !is_finished {
-                self.kept(file.as_ref(), base, bytes, target)?
+            // If the segment ends at the recovery point, none of its index entries may be durable.
+            let is_sealed = !self.clean && next.is_some_and(|next| next <= target);
+            let prefix = if at == first && !is_sealed {
+                self.retained_prefix(file.as_ref(), base, bytes, target)?
             } else {
-                Kept::nothing(base)
+                IndexPrefix::empty(base)
             };
-            let knows = at == first && !self.from_the_start;
-            if knows && !self.epochs_fit_below(kept.expected, (at, &file))? {
-                return self.run_from_the_start();
+            let check_epochs = at == first && !self.full_scan;
+            if check_epochs && !self.epochs_match_below(prefix.expected, (at, &file))? {
+                return self.rerun_with_full_scan();
             }
-            let (kept, mut scanned) = self.walk(file.as_ref(), &path, base, bytes, kept)?;
-            if knows && self.contradicts_at_once(&kept, &scanned) {
-                return self.run_from_the_start();
+            let (prefix, mut scanned) = self.scan_segment(file.as_ref(), &path, base, bytes, prefix)?;
+            if check_epochs && self.first_batch_contradicts_epochs(&prefix, &scanned) {
+                return self.rerun_with_full_scan();
             }
-            self.learn(&kept, &scanned);
-            if knows
-                && self.begins_epoch(&kept, &scanned)
-                && !self.epochs_fit_in_front_of(kept.expected, (at, &file))?
+            self.apply_scan(&prefix, &scanned);
+            if check_epochs
+                && self.starts_new_epoch(&prefix, &scanned)
+                && !self.epochs_match_before(prefix.expected, (at, &file))?
             {
-                return self.run_from_the_start();
+                return self.rerun_with_full_scan();
             }
             self.remove_if_torn(at, file.as_ref(), &path, &scanned)?;
             let is_last = at + 1 == self.segments.len();
             let was_truncated =
                 self.report.torn_tail.is_some() || self.report.preallocated_bytes > 0;
             if !self.clean && (scanned.end > self.recovery_point || was_truncated) {
-                file.sync_data().map_err(|e| self.failed(&path, &e))?;
+                file.sync_data().map_err(|e| self.sync_error(&path, &e))?;
             }
-            let (offsets, times) = self.write_indexes(base, &kept, &mut scanned, is_last)?;
+            let (offsets, times) = self.write_indexes(base, &prefix, &mut scanned, is_last)?;
             if is_last {
                 return self.finish(scanned, offsets, times);
             }
@@ -213,8 +217,9 @@ impl<'a> Recovery<'a> {
         }
     }
 
-    /// The same once more: the list of epochs is not what the batches say, and is learned from them.
-    fn run_from_the_start(mut self) -> Result<Recovered, OpenError> {
+    /// Restarts recovery to rebuild the epochs from all batches, because the checkpoint contradicts
+    /// them.
+    fn rerun_with_full_scan(mut self) -> Result<RecoveredState, OpenError> {
         tracing::warn!(
             dir = %self.dir.display(),
             epochs = ?self.epochs.entries(),
@@ -222,8 +227,8 @@ impl<'a> Recovery<'a> {
              the disk"
         );
         self.epochs = EpochCache::default();
-        self.from_the_start = true;
-        (self.walked_from, self.has_producers) = (None, false);
+        self.full_scan = true;
+        (self.scanned_from, self.has_producers) = (None, false);
         self.run()
     }
 
@@ -233,10 +238,10 @@ impl<'a> Recovery<'a> {
             .saturating_sub(1)
     }
 
-    /// Whether the first batch of all that is walked has an older epoch than the list, of which nothing
-    /// was looked at.
-    fn contradicts_at_once(&self, kept: &Kept, scanned: &Scanned) -> bool {
-        let is_first = scanned.batches == 0 && kept.expected <= self.first_readable();
+    /// Returns whether the log's very first batch has an older epoch than the checkpoint, which has
+    /// then not been verified at all.
+    fn first_batch_contradicts_epochs(&self, prefix: &IndexPrefix, scanned: &ScanResult) -> bool {
+        let is_first = scanned.batches == 0 && prefix.expected <= self.first_readable();
         is_first
             && matches!(
                 scanned.damage,
@@ -247,31 +252,31 @@ impl<'a> Recovery<'a> {
             )
     }
 
-    /// Takes in what the walk over a segment has found.
-    fn learn(&mut self, kept: &Kept, scanned: &Scanned) {
-        self.walked_from.get_or_insert(kept.expected);
+    /// Applies the result of scanning a segment.
+    fn apply_scan(&mut self, prefix: &IndexPrefix, scanned: &ScanResult) {
+        self.scanned_from.get_or_insert(prefix.expected);
         self.has_producers |= scanned.has_producers;
-        self.epochs.truncate_from(kept.expected);
+        self.epochs.truncate_from(prefix.expected);
         for entry in &scanned.epochs {
-            // The walk has checked that epochs grow.
+            // The scan has checked that epochs increase.
             let _ = self.epochs.assign(entry.epoch, entry.start);
         }
     }
 
-    /// Whether the first batch of the walk may be in another epoch than what is known in front of it.
-    fn begins_epoch(&self, kept: &Kept, scanned: &Scanned) -> bool {
-        let may_have_gap = self.config.compacted && kept.position == 0;
+    /// Returns whether the first scanned batch may start a new epoch.
+    fn starts_new_epoch(&self, prefix: &IndexPrefix, scanned: &ScanResult) -> bool {
+        let may_have_gap = self.config.compacted && prefix.position == 0;
         let first = scanned.epochs.first();
-        first.is_some_and(|first| first.start == kept.expected || may_have_gap)
+        first.is_some_and(|first| first.start == prefix.expected || may_have_gap)
     }
 
     fn open(&self, path: &Path) -> Result<Arc<dyn DiskFile>, OpenError> {
         self.context
-            .open(path, OpenHow::Existing)
+            .open(path, OpenMode::Existing)
             .map_err(at_path(path))
     }
 
-    fn failed(&self, path: &Path, error: &io::Error) -> OpenError {
+    fn sync_error(&self, path: &Path, error: &io::Error) -> OpenError {
         self.context.health.fail("sync", path, error).into()
     }
 
@@ -284,10 +289,10 @@ impl<'a> Recovery<'a> {
 
     fn finish(
         self,
-        scanned: Scanned,
+        scanned: ScanResult,
         offsets: IndexTail<OffsetEntry>,
         times: IndexTail<TimeEntry>,
-    ) -> Result<Recovered, OpenError> {
+    ) -> Result<RecoveredState, OpenError> {
         let end = scanned.end;
         if end < self.synced.at_least {
             let (base, position) = self.segments[self.segments.len() - 1];
@@ -302,44 +307,45 @@ impl<'a> Recovery<'a> {
             });
         }
         if !self.clean {
-            // The last process may have ended between making a segment and syncing its name.
-            sync_dir(self.context, self.dir).map_err(unchanged(self.context, self.dir))?;
+            // The previous process may have exited between creating a segment and syncing the
+            // directory.
+            sync_dir(self.context, self.dir).map_err(write_error_at(self.context, self.dir))?;
         }
-        Ok(Recovered {
+        Ok(RecoveredState {
             segments: self.segments,
             epochs: self.epochs,
             offsets,
             times,
             indexer: scanned.indexer,
             log_end: end,
-            walked_from: self.walked_from.unwrap_or(end),
+            scanned_from: self.scanned_from.unwrap_or(end),
             has_producers: self.has_producers,
             report: self.report,
         })
     }
 
-    fn count(&mut self, kept: &Kept, scanned: &Scanned) {
-        self.report.scanned_bytes += scanned.position - kept.position;
+    fn add_to_report(&mut self, prefix: &IndexPrefix, scanned: &ScanResult) {
+        self.report.scanned_bytes += scanned.position - prefix.position;
         self.report.scanned_batches += scanned.batches;
     }
 
-    /// Walks a segment, from its first batch if what the index pointed to proves wrong.
-    fn walk(
+    /// Scans a segment, and rescans it from the start if the index entry proves wrong.
+    fn scan_segment(
         &mut self,
         file: &dyn DiskFile,
         path: &Path,
         base: Offset,
         bytes: u64,
-        kept: Kept,
-    ) -> Result<(Kept, Scanned), OpenError> {
-        let mut known = self.epochs.clone();
-        known.truncate_from(kept.expected);
-        let start = kept.walk(base, known.latest());
+        prefix: IndexPrefix,
+    ) -> Result<(IndexPrefix, ScanResult), OpenError> {
+        let mut epochs_before = self.epochs.clone();
+        epochs_before.truncate_from(prefix.expected);
+        let start = prefix.scan_start(base, epochs_before.latest());
         let scanned = scan(file, bytes, start, self.rules()).map_err(at_path(path))?;
-        self.count(&kept, &scanned);
-        if scanned.damage.is_some() && scanned.batches == 0 && kept.position > 0 {
-            return self.walk(file, path, base, bytes, Kept::nothing(base));
+        self.add_to_report(&prefix, &scanned);
+        if scanned.damage.is_some() && scanned.batches == 0 && prefix.position > 0 {
+            return self.scan_segment(file, path, base, bytes, IndexPrefix::empty(base));
         }
-        Ok((kept, scanned))
+        Ok((prefix, scanned))
     }
 }

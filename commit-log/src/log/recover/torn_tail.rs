@@ -1,26 +1,27 @@
-//! Telling a torn tail from corruption, and truncating it; the rule is in the parent.
+//! Distinguishes a torn tail from corruption and truncates it. The parent module states the rules.
 
 use std::path::Path;
 
 use trimaran_types::Offset;
 
 use super::{Recovery, TornTail, at_path};
-use crate::disk::change_error::sync_names;
-use crate::disk::{DiskFile, if_there};
+use crate::disk::change_error::sync_entries;
+use crate::disk::{DiskFile, ignore_not_found};
 use crate::log::OpenError;
-use crate::log::open::unchanged;
+use crate::log::open::write_error_at;
 use crate::segment::damage::Damage;
 use crate::segment::names::SegmentFile;
-use crate::segment::scan::{Scanned, has_good_batch_after};
+use crate::segment::scan::{ScanResult, has_valid_batch_after};
 
 impl Recovery<'_> {
-    /// Truncates what lies behind the good batches, or says why it may not be truncated.
+    /// Truncates a torn tail after the valid batches, or returns an error if the damage is
+    /// corruption.
     pub(super) fn remove_if_torn(
         &mut self,
         at_segment: usize,
         file: &dyn DiskFile,
         path: &Path,
-        scanned: &Scanned,
+        scanned: &ScanResult,
     ) -> Result<(), OpenError> {
         let (_, bytes) = self.segments[at_segment];
         let next = self.segments.get(at_segment + 1).map(|(base, _)| *base);
@@ -41,9 +42,9 @@ impl Recovery<'_> {
         }
         let cause = match (&scanned.damage, next) {
             (Some(damage), _) => damage.clone(),
-            // Compaction leaves no gap between two segments: the last batch of each stays.
+            // Compaction leaves no gap between segments, because it retains the last batch of each.
             (None, Some(found)) if found != expected => {
-                Damage::SegmentOutOfPlace { expected, found }
+                Damage::SegmentNotContiguous { expected, found }
             }
             (None, _) => return Ok(()),
         };
@@ -56,14 +57,14 @@ impl Recovery<'_> {
         if self.clean || expected < self.synced.at_least {
             return Err(corrupt());
         }
-        // A whole batch in the wrong place was never half written, unless the first bytes of a
-        // batch lay in a page that was lost, and are zeros now.
+        // A complete but out-of-order batch is not a partial write, unless its first bytes were in
+        // a lost page and are now zeros.
         let misplaced = matches!(
             cause,
             Damage::OffsetOutOfOrder { .. } | Damage::EpochOutOfOrder { .. }
         );
-        let good_batches_follow = misplaced || self.good_batch_after(at_segment, file, scanned)?;
-        if good_batches_follow && !self.synced.is_close {
+        let good_batches_follow = misplaced || self.has_later_valid_batch(at_segment, file, scanned)?;
+        if good_batches_follow && !self.synced.is_recent {
             return Err(corrupt());
         }
         let later = &self.segments[at_segment + 1..];
@@ -84,28 +85,28 @@ impl Recovery<'_> {
             offset: expected,
             bytes: lost_bytes,
             cause,
-            good_batches_follow,
+            valid_batches_follow: good_batches_follow,
         });
         Ok(())
     }
 
-    /// Whether a whole batch lies behind the damage, in this segment or in a later one.
-    fn good_batch_after(
+    /// Returns whether a valid batch follows the damage, in this or a later segment.
+    fn has_later_valid_batch(
         &self,
         at_segment: usize,
         file: &dyn DiskFile,
-        scanned: &Scanned,
+        scanned: &ScanResult,
     ) -> Result<bool, OpenError> {
         let (base, bytes) = self.segments[at_segment];
         let path = SegmentFile::Log.path(self.dir, base);
         let (position, end) = (scanned.position + 1, scanned.end);
-        if has_good_batch_after(file, position, bytes, end).map_err(at_path(&path))? {
+        if has_valid_batch_after(file, position, bytes, end).map_err(at_path(&path))? {
             return Ok(true);
         }
         for &(base, bytes) in &self.segments[at_segment + 1..] {
             let path = SegmentFile::Log.path(self.dir, base);
             let later = self.open(&path)?;
-            if has_good_batch_after(later.as_ref(), 0, bytes, Offset::ZERO)
+            if has_valid_batch_after(later.as_ref(), 0, bytes, Offset::ZERO)
                 .map_err(at_path(&path))?
             {
                 return Ok(true);
@@ -121,8 +122,8 @@ impl Recovery<'_> {
         path: &Path,
         position: u64,
     ) -> Result<(), OpenError> {
-        let names = self.context.open_dir(self.dir).map_err(at_path(self.dir))?;
-        // Newest first, so that a stop in between leaves no hole.
+        let dir_handle = self.context.open_dir(self.dir).map_err(at_path(self.dir))?;
+        // Remove the newest first, so that a crash in between leaves no hole.
         for &(base, _) in self.segments[at_segment + 1..].iter().rev() {
             for kind in [
                 SegmentFile::TimeIndex,
@@ -130,29 +131,29 @@ impl Recovery<'_> {
                 SegmentFile::Log,
             ] {
                 let path = kind.path(self.dir, base);
-                if_there(self.context.disk.remove_file(&path))
-                    .map_err(unchanged(self.context, &path))?;
+                ignore_not_found(self.context.disk.remove_file(&path))
+                    .map_err(write_error_at(self.context, &path))?;
             }
         }
         self.segments.truncate(at_segment + 1);
         self.segments[at_segment].1 = position;
         file.truncate(position)
-            .map_err(unchanged(self.context, path))?;
-        sync_names(names.as_ref()).map_err(unchanged(self.context, self.dir))
+            .map_err(write_error_at(self.context, path))?;
+        sync_entries(dir_handle.as_ref()).map_err(write_error_at(self.context, self.dir))
     }
 }
 
-/// Where offsets are missing within a dense segment, and why that is no torn tail: the zeros of a power
-/// cut only ever lower an offset, and move nothing. The place is that of the last batch in front, which
-/// may have the records of a later one.
-fn missing_offsets(scanned: &Scanned) -> Option<(u64, Offset, Damage)> {
+/// Returns the location and cause if offsets are missing within an uncompacted segment. That is
+/// never a torn tail, because the zeros left by a power failure can only lower an offset. The
+/// location is the preceding batch, which may hold a later batch's records.
+fn missing_offsets(scanned: &ScanResult) -> Option<(u64, Offset, Damage)> {
     let Some(Damage::OffsetOutOfOrder { expected, found }) = scanned.damage else {
         return None;
     };
-    let cause = Damage::NotJoined {
+    let cause = Damage::NotContiguous {
         end: expected,
         found: Some(found),
     };
-    let place = scanned.last.unwrap_or((scanned.position, scanned.end));
-    (found > expected).then_some((place.0, place.1, cause))
+    let location = scanned.last.unwrap_or((scanned.position, scanned.end));
+    (found > expected).then_some((location.0, location.1, cause))
 }

@@ -1,9 +1,8 @@
-//! [`Log::delete_segments`]: whole segments below the log start leave the log, and their files get
-//! another name.
+//! [`Log::delete_segments`] detaches the segments below the log start offset and renames their
+//! files.
 //!
-//! A segment leaves the readers' view before its files are touched: who planned a read before finds
-//! them gone, looks again, and hears that the offset is out of range. The indexes are renamed before
-//! their segment, as everywhere.
+//! A segment is hidden from readers before its files are renamed, so a read in progress retries and
+//! gets an out-of-range error. Indexes are renamed before their segment.
 
 use std::io;
 use std::path::PathBuf;
@@ -11,74 +10,74 @@ use std::path::PathBuf;
 use parking_lot::Mutex;
 use trimaran_types::Offset;
 
-use crate::disk::{DirFailed, DiskDir, if_there, is_exhausted};
+use crate::disk::{DirFailed, DiskDir, ignore_not_found, is_exhausted};
 use crate::log::Log;
 use crate::log::retention::DeletedSegments;
 use crate::log::shared::SegmentView;
 use crate::segment::names::SegmentFile;
 
-/// Most segments of one call: the owner has other work, and renames are not free.
+/// The maximum number of segments per call, so that renames do not block the owner for long.
 const SEGMENTS_AT_ONCE: usize = 64;
 
-/// Why segments stay where they are.
+/// The reason why segments could not be deleted.
 #[derive(Debug, thiserror::Error)]
 pub enum DeleteError {
-    /// The directory is out of service, perhaps since this deletion.
+    /// The directory is out of service, possibly because of this deletion.
     #[error(transparent)]
     DirFailed(#[from] DirFailed),
-    /// The system refused something that ends nothing; a later try may succeed.
+    /// A resource is exhausted. A retry may succeed.
     #[error("cannot delete segments in {}", dir.display())]
     Io {
         /// The log's directory.
         dir: PathBuf,
-        /// The system's answer.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
 impl Log {
-    /// Takes the segments out that end at or below both `durable_start` and the log start, oldest
-    /// first and at most 64 at once. `durable_start` is the log start that the directory's
-    /// checkpoint is known to hold: what it covers stays out after a restart. The segment that is
-    /// written always stays.
+    /// Detaches up to 64 segments, oldest first, that end at or below both `durable_start` and the
+    /// log start offset. `durable_start` is the log start offset in the directory's checkpoint, so
+    /// they stay deleted after a restart. The active segment is never deleted.
     ///
-    /// Nothing is removed yet: see [`DeletedSegments`]. `None` when there is nothing to take out.
+    /// The files are only renamed; see [`DeletedSegments`]. Returns `None` if there is nothing to
+    /// delete.
     pub fn delete_segments(
         &mut self,
         durable_start: Offset,
     ) -> Result<Option<DeletedSegments>, DeleteError> {
         self.context().health.check()?;
         let start = durable_start.min(self.log_start);
-        if self.oldest_to_go(start).is_none() {
+        if self.oldest_deletable(start).is_none() {
             self.flush.deleted_up_to(start);
             return Ok(None);
         }
-        let names = self.open_names()?;
+        let dir_handle = self.open_dir_handle()?;
         let mut deleted = DeletedSegments {
             context: self.context().clone(),
             dir: self.dir().to_owned(),
-            names: Mutex::new(names),
+            dir_handle: Mutex::new(dir_handle),
             files: Vec::new(),
             segments: 0,
             bytes: 0,
             delay_ms: self.config.file_delete_delay_ms,
-            is_all: false,
+            is_last_round: false,
         };
         while deleted.segments < SEGMENTS_AT_ONCE {
             let Some(segment) = self.hide_oldest(start) else {
-                deleted.is_all = true;
+                deleted.is_last_round = true;
                 break;
             };
             match self.rename_files(&segment) {
                 Ok(files) => deleted.files.extend(files),
                 Err(error) => {
-                    // It is still whole, or lacks indexes, which readers can do without.
+                    // The segment is intact or only lacks indexes, which readers do not need.
                     self.shared.write().segments.insert(0, segment);
-                    let refused = self.delete_error("rename a segment in", &error);
+                    let rename_error = self.delete_error("rename a segment in", &error);
                     if deleted.segments == 0 {
-                        return Err(refused);
+                        return Err(rename_error);
                     }
-                    deleted.is_all = true;
+                    deleted.is_last_round = true;
                     break;
                 }
             }
@@ -89,28 +88,28 @@ impl Log {
         Ok((deleted.segments > 0).then_some(deleted))
     }
 
-    /// The oldest segment, if it lies below `start` and is not the one that is written.
-    fn oldest_to_go(&self, start: Offset) -> Option<SegmentView> {
+    /// Returns the oldest segment if it is below `start` and not active.
+    fn oldest_deletable(&self, start: Offset) -> Option<SegmentView> {
         let state = self.shared.read();
         let next = state.segments.get(1)?;
         (next.base <= start).then_some(state.segments[0])
     }
 
-    /// The directory, opened while the log is here: once it has ended, its folder may get another
-    /// name before the renaming of the files is synced. `None` when a person has renamed it already.
-    fn open_names(&self) -> Result<Option<Box<dyn DiskDir>>, DeleteError> {
-        let names = if_there(self.context().open_dir(self.dir()));
-        names.map_err(|error| self.delete_error("open", &error))
+    /// Opens the directory now, because it may be renamed after the log is closed and before the
+    /// file renames are synced. Returns `None` if an operator has already renamed it.
+    fn open_dir_handle(&self) -> Result<Option<Box<dyn DiskDir>>, DeleteError> {
+        let dir_handle = ignore_not_found(self.context().open_dir(self.dir()));
+        dir_handle.map_err(|error| self.delete_error("open", &error))
     }
 
-    /// Takes the oldest segment from the readers if it lies below `start`.
+    /// Hides the oldest segment from readers if it is below `start`.
     fn hide_oldest(&self, start: Offset) -> Option<SegmentView> {
-        self.oldest_to_go(start)?;
+        self.oldest_deletable(start)?;
         let mut state = self.shared.write();
         state.generation += 1;
         let segment = state.segments.remove(0);
         drop(state);
-        self.context().files.forget(segment.id);
+        self.context().files.close_segment(segment.id);
         Some(segment)
     }
 
@@ -126,22 +125,22 @@ impl Log {
             let rename = || context.disk.rename(&from, &to);
             // A longer name may need a block in the directory.
             // An index may be missing; a whole directory may have been renamed by hand.
-            if if_there(context.reserve.with_reserve(0, rename))?.is_some() {
+            if ignore_not_found(context.reserve.with_reserve(0, rename))?.is_some() {
                 renamed.push(to);
             }
         }
         Ok(renamed)
     }
 
-    /// A full disk ends nothing; any other refusal ends the directory.
-    pub(crate) fn delete_error(&self, doing: &'static str, error: &io::Error) -> DeleteError {
+    /// Converts an I/O error, and fails the directory unless a resource is merely exhausted.
+    pub(crate) fn delete_error(&self, operation: &'static str, error: &io::Error) -> DeleteError {
         if is_exhausted(error) {
             DeleteError::Io {
                 dir: self.dir().to_owned(),
                 source: io::Error::new(error.kind(), error.to_string()),
             }
         } else {
-            self.context().health.fail(doing, self.dir(), error).into()
+            self.context().health.fail(operation, self.dir(), error).into()
         }
     }
 }

@@ -1,8 +1,7 @@
-//! [`DeletedSegments`]: files that no log uses any more, on their way out.
+//! [`DeletedSegments`]: renamed segment files that are waiting to be removed.
 //!
-//! They carry another name already and nobody looks for them; who still has one open believes nothing
-//! that it reads there since ([`crate::disk::Remover`]). What a stop leaves behind is removed after the
-//! log was opened next.
+//! A reader that still has one open discards what it reads ([`crate::disk::Remover`]). Files left
+//! by a crash are removed when the log is next opened.
 
 use std::io;
 use std::path::PathBuf;
@@ -10,7 +9,7 @@ use std::path::PathBuf;
 use parking_lot::Mutex;
 
 use crate::dir::context::LogContext;
-use crate::disk::{DirFailed, DiskDir, if_there};
+use crate::disk::{DirFailed, DiskDir, ignore_not_found};
 
 /// The renamed files of some segments of one log.
 #[derive(Debug)]
@@ -18,59 +17,59 @@ use crate::disk::{DirFailed, DiskDir, if_there};
 pub struct DeletedSegments {
     pub(crate) context: LogContext,
     pub(crate) dir: PathBuf,
-    /// The log's directory, until it is synced: many deletions may wait for their removal.
-    pub(crate) names: Mutex<Option<Box<dyn DiskDir>>>,
+    /// The log's directory. It is closed once synced, because many deletions may be pending.
+    pub(crate) dir_handle: Mutex<Option<Box<dyn DiskDir>>>,
     pub(crate) files: Vec<PathBuf>,
     pub(crate) segments: usize,
     pub(crate) bytes: u64,
     pub(crate) delay_ms: u64,
-    pub(crate) is_all: bool,
+    pub(crate) is_last_round: bool,
 }
 
 impl DeletedSegments {
-    /// How many segments they are.
+    /// Returns the number of segments.
     pub const fn segments(&self) -> usize {
         self.segments
     }
 
-    /// Their bytes, without indexes.
+    /// Returns their size, excluding indexes.
     pub const fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// How long they are to stay.
+    /// Returns the delay before the files may be removed.
     pub const fn delay_ms(&self) -> u64 {
         self.delay_ms
     }
 
-    /// Whether no more segments of the log may go now.
-    pub const fn is_all(&self) -> bool {
-        self.is_all
+    /// Returns whether the log has no further segments that can be deleted now.
+    pub const fn is_last_round(&self) -> bool {
+        self.is_last_round
     }
 
-    /// Makes their renaming durable, once; blocks. Where the log's folder is by now, and whether it is
-    /// still there, is of no account.
+    /// Makes the renames durable, even if the log's directory has since been renamed or removed.
+    /// Blocks; later calls do nothing.
     pub fn sync(&self) -> Result<(), DirFailed> {
         let health = &self.context.health;
         health.check()?;
-        let names = self.names.lock().take();
-        let synced = names.map_or(Ok(()), |names| names.sync());
+        let dir_handle = self.dir_handle.lock().take();
+        let synced = dir_handle.map_or(Ok(()), |dir_handle| dir_handle.sync());
         synced.map_err(|error| health.fail("sync", &self.dir, &error))
     }
 
-    /// Removes them, large ones bit by bit; blocks. What is gone already, with its whole directory perhaps, is fine.
+    /// Removes the files, truncating large ones in steps. Missing files are ignored. Blocks.
     ///
     /// # Errors
-    /// The system refused one of them; the others are gone, and the next start tries again. Or the
-    /// directory has failed meanwhile, and nothing was touched.
+    /// Fails if a file cannot be removed; the others are still removed, and the next start retries.
+    /// Also fails, without removing anything, if the directory has failed.
     pub fn remove(self) -> io::Result<()> {
         self.context.health.check().map_err(io::Error::other)?;
-        let mut refused = Ok(());
+        let mut result = Ok(());
         for path in &self.files {
-            if let Err(error) = if_there(self.context.remover.remove_file(path)) {
-                refused = Err(error);
+            if let Err(error) = ignore_not_found(self.context.remover.remove_file(path)) {
+                result = Err(error);
             }
         }
-        refused
+        result
     }
 }

@@ -1,13 +1,13 @@
-//! Retention: which segments of a log may go, and what becomes of their files.
+//! Retention, which decides which segments to delete and removes their files.
 //!
-//! Deciding is pure ([`plan()`]); the log's owner carries it out in three steps, and a stop between
-//! any two of them loses nothing that was not meant to go:
+//! The decision is pure ([`plan()`]). The log's owner applies it in three steps, which are safe
+//! against a crash at any point:
 //!
-//! 1. the log start rises in memory, and what lies below it can no longer be read;
-//! 2. the new start is made durable in the directory's checkpoint;
-//! 3. only then the files are renamed, and after a delay removed ([`DeletedSegments`]).
+//! 1. The log start offset advances in memory, so lower offsets become unreadable.
+//! 2. The new log start offset is made durable in the directory's checkpoint.
+//! 3. Only then are the files renamed, and removed after a delay ([`DeletedSegments`]).
 //!
-//! Refuses to take anything at or above the high watermark, and a part of a segment.
+//! Retention deletes only whole segments, and nothing at or above the high watermark.
 
 pub(crate) mod delete_segments;
 mod deleted;
@@ -15,4 +15,4 @@ mod plan;
 pub(crate) mod retain;
 
 pub use deleted::DeletedSegments;
-pub(crate) use plan::{RetentionLimits, SegmentFacts, plan};
+pub(crate) use plan::{RetentionLimits, SegmentInfo, plan};

@@ -1,25 +1,25 @@
-//! [`plan`]: up to where a log may be forgotten. Pure.
+//! [`plan`] computes the new log start offset that retention allows. Performs no I/O.
 
 use trimaran_types::{Offset, Timestamp};
 
-/// What retention looks at in a segment.
+/// The properties of a segment that retention needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct SegmentFacts {
+pub(crate) struct SegmentInfo {
     /// First offset after it.
     pub end: Offset,
     /// Its size, without indexes.
     pub bytes: u64,
     /// The largest timestamp of its records; `None` when they have none.
     pub largest_timestamp: Option<Timestamp>,
-    /// When it was last written; `None` when nobody knows.
-    pub written_at: Option<Timestamp>,
+    /// The modification time, if available.
+    pub modified_at: Option<Timestamp>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RetentionLimits {
-    /// Where the log starts now: what ends at or below it may go.
+    /// The current log start offset. Segments that end at or below it can be deleted.
     pub log_start: Offset,
-    /// Nothing that ends above it may go.
+    /// No segment that ends above this offset is deleted.
     pub high_watermark: Offset,
     /// `retention.ms`.
     pub age_ms_max: Option<u64>,
@@ -29,22 +29,21 @@ pub(crate) struct RetentionLimits {
     pub bytes_max: Option<u64>,
 }
 
-impl SegmentFacts {
-    /// How old its youngest record counts as.
+impl SegmentInfo {
+    /// Returns the age of the segment's newest record.
     ///
-    /// Producers write timestamps, so one may lie in the future, by a mistake perhaps by years, and
-    /// would keep its segment until then. A record is no younger than the write that brought it, so
-    /// then the time of that counts. A segment so lives at most `retention.ms` after it was last
-    /// written, which compaction carries over to what it writes. Kafka has no such bound; it refuses such records when they come
-    /// (`message.timestamp.after.max.ms`, KIP-937), which helps nobody who has them already.
+    /// A producer's timestamp can be years in the future, which would pin the segment until then.
+    /// In that case the modification time is used, so a segment lives at most `retention.ms` after
+    /// its last write (compaction preserves that time). Kafka has no such bound; it only rejects
+    /// new records with such timestamps (`message.timestamp.after.max.ms`, KIP-937).
     ///
-    /// A timestamp that makes sense is believed over the time of the write: this broker's clock may
-    /// have been behind then, which is no reason to delete what is fresh.
+    /// A plausible timestamp takes precedence over the modification time, because the broker's
+    /// clock may have been slow during the write.
     fn age_ms(&self, now: Timestamp) -> Option<u64> {
-        let named = self.largest_timestamp.filter(|named| named.0 >= 0);
-        let youngest = match (named, self.written_at) {
-            (Some(named), Some(written)) if named > now => written,
-            (named, written) => named.or(written)?,
+        let record_time = self.largest_timestamp.filter(|record_time| record_time.0 >= 0);
+        let youngest = match (record_time, self.modified_at) {
+            (Some(record_time), Some(written)) if record_time > now => written,
+            (record_time, written) => record_time.or(written)?,
         };
         Some(u64::try_from(now.0.saturating_sub(youngest.0)).unwrap_or(0))
     }
@@ -60,12 +59,12 @@ impl SegmentFacts {
     }
 }
 
-/// Where the log may start: the end of the last segment that goes. `None` when none goes.
+/// Returns the end offset of the last segment to delete, or `None` if there is none.
 ///
-/// Segments go oldest first and whole: while one lies below the log start, is too old, or its bytes
-/// are more than the log may hold without it. `segments` is asked for no more than are needed.
+/// Whole segments are deleted oldest first, as long as each is below the log start offset, too old,
+/// or in excess of the size limit. `segments` is consumed lazily.
 pub(crate) fn plan(
-    segments: impl IntoIterator<Item = SegmentFacts>,
+    segments: impl IntoIterator<Item = SegmentInfo>,
     limits: &RetentionLimits,
     now: Timestamp,
 ) -> Option<Offset> {
@@ -74,7 +73,7 @@ pub(crate) fn plan(
         .map_or(0, |bytes_max| limits.bytes.saturating_sub(bytes_max));
     let mut end = None;
     for segment in segments {
-        // An empty one is the one that is written next.
+        // An empty segment is the active one.
         if segment.bytes == 0 || segment.end > limits.high_watermark {
             break;
         }
@@ -101,15 +100,15 @@ mod tests {
 
     const NOW: Timestamp = Timestamp(1_000_000);
 
-    /// End, bytes, largest timestamp, written at.
-    fn segments(table: &[(i64, u64, i64, i64)]) -> Vec<SegmentFacts> {
+    /// Each row is the end offset, size, largest timestamp and modification time.
+    fn segments(table: &[(i64, u64, i64, i64)]) -> Vec<SegmentInfo> {
         table
             .iter()
-            .map(|(end, bytes, largest, written)| SegmentFacts {
+            .map(|(end, bytes, largest, written)| SegmentInfo {
                 end: Offset(*end),
                 bytes: *bytes,
                 largest_timestamp: Some(Timestamp(*largest)),
-                written_at: (*written >= 0).then_some(Timestamp(*written)),
+                modified_at: (*written >= 0).then_some(Timestamp(*written)),
             })
             .collect()
     }
@@ -130,13 +129,13 @@ mod tests {
     }
 
     #[test]
-    fn a_timestamp_in_the_future_pins_nothing_beyond_its_age_since_it_was_written() {
+    fn future_timestamp_falls_back_to_the_modification_time() {
         let long = 900_000;
-        let far = i64::MAX;
+        let far_future = i64::MAX;
         let aged = limits(0, 30, Some(500), None);
         let table = [
-            ("written long ago", (far, NOW.0 - 501), true),
-            ("written just now", (far, NOW.0 - 500), false),
+            ("written long ago", (far_future, NOW.0 - 501), true),
+            ("written just now", (far_future, NOW.0 - 500), false),
             (
                 "a little ahead, written long ago",
                 (NOW.0 + 5, NOW.0 - long),
@@ -152,14 +151,14 @@ mod tests {
                 (NOW.0 - 100, NOW.0 - long),
                 false,
             ),
-            ("both ahead of this clock", (far, NOW.0 + 1), false),
+            ("both ahead of this clock", (far_future, NOW.0 + 1), false),
             ("no timestamp, written long ago", (-1, NOW.0 - 501), true),
             ("no timestamp, written just now", (-1, NOW.0), false),
-            ("no timestamp, and nobody knows", (-1, -1), false),
+            ("no timestamp and no modification time", (-1, -1), false),
         ];
-        for (what, (largest, written), goes) in table {
+        for (case, (largest, written), is_deleted) in table {
             let planned = plan(segments(&[(10, 300, largest, written)]), &aged, NOW);
-            assert_eq!(planned.is_some(), goes, "{what}");
+            assert_eq!(planned.is_some(), is_deleted, "{case}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! [`Log::retain`]: the log start rises as the settings ask.
+//! [`Log::apply_retention`]: the log start rises as the settings ask.
 //!
 //! It only reads segment files; see [`Log::delete_segments`] for what follows.
 
@@ -6,12 +6,12 @@ use std::io;
 
 use trimaran_types::{Offset, Timestamp};
 
-use crate::disk::OpenHow;
+use crate::disk::OpenMode;
 use crate::log::reader::largest_timestamp;
-use crate::log::retention::{RetentionLimits, SegmentFacts, plan};
+use crate::log::retention::{RetentionLimits, SegmentInfo, plan};
 use crate::log::shared::SegmentView;
 use crate::log::{DeleteError, Log};
-use crate::segment::header_hop::HopError;
+use crate::segment::header_iter::HeaderIterError;
 use crate::segment::names::SegmentFile;
 use crate::segment::open_files::SegmentId;
 
@@ -19,39 +19,37 @@ use crate::segment::open_files::SegmentId;
 /// more to [`LogReader::scan_for_retention`](crate::LogReader::scan_for_retention).
 const INLINE_SCAN_BYTES: u64 = 256 * 1024;
 
-/// What a segment's files say about its age, remembered for the one that is next to go.
+/// The cached timestamps of the segment that is next to expire.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct KnownAge {
+pub(crate) struct CachedAge {
     id: SegmentId,
-    /// It may still be written: what is known holds while it has this size.
+    /// The segment's size when it was read. The cache is stale once the segment grows.
     bytes: u64,
     largest_timestamp: Option<Timestamp>,
-    written_at: Option<Timestamp>,
+    modified_at: Option<Timestamp>,
 }
 
-/// What retention has decided.
+/// The result of applying retention.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Retained {
-    /// Where the log starts now; it must be durable before the segments below are deleted.
+pub struct RetentionOutcome {
+    /// The new log start offset, which must be durable before segments are deleted.
     pub log_start: Offset,
-    /// Only the segment that is written stays, and its name is not known to be durable; it must be
-    /// before, too.
+    /// Whether only the active segment remains and its directory entry is not yet durable. It must
+    /// be synced before segments are deleted.
     pub rolled: bool,
 }
 
 impl Log {
-    /// Raises the log start past the segments that the settings let go, and begins an empty one
-    /// where none is left. `None` when no segment may be deleted now.
-    ///
-    /// `high_watermark` is where committed records end, `now` the wall clock.
+    /// Advances the log start offset past the expired segments, and rolls an empty segment if none
+    /// would remain. Returns `None` if no segment can be deleted. `now` is the wall clock.
     ///
     /// # Errors
-    /// The directory has failed, or an empty segment cannot be made now.
-    pub fn retain(
+    /// Fails if the directory has failed, or an empty segment cannot be created.
+    pub fn apply_retention(
         &mut self,
         high_watermark: Offset,
         now: Timestamp,
-    ) -> Result<Option<Retained>, DeleteError> {
+    ) -> Result<Option<RetentionOutcome>, DeleteError> {
         self.context().health.check()?;
         let limits = RetentionLimits {
             log_start: self.log_start,
@@ -63,19 +61,19 @@ impl Log {
         let segments = self.shared.read().segments.clone();
         let mut oldest = self.oldest_age;
         let (mut scan_budget, mut unscanned) = (INLINE_SCAN_BYTES, None);
-        let facts = segments.iter().enumerate().map(|(at, segment)| {
+        let infos = segments.iter().enumerate().map(|(at, segment)| {
             let end = segments.get(at + 1).map_or(self.log_end, |next| next.base);
-            let facts = self.facts(segment, end, &limits, &mut oldest);
+            let facts = self.segment_info(segment, end, &limits, &mut oldest);
             let verified = self.verify_age(segment, facts, &limits, now, &mut scan_budget);
             unscanned = verified.is_none().then_some(*segment);
             // A segment of unknown age does not expire.
-            verified.unwrap_or(SegmentFacts {
+            verified.unwrap_or(SegmentInfo {
                 largest_timestamp: None,
-                written_at: None,
+                modified_at: None,
                 ..facts
             })
         });
-        let planned = plan(facts, &limits, now);
+        let planned = plan(infos, &limits, now);
         // Only the segment at which planning stopped can be waiting for a scan.
         let unscanned = unscanned.filter(|segment| planned.is_none_or(|end| segment.base >= end));
         self.shared.request_record_scan(unscanned);
@@ -87,15 +85,16 @@ impl Log {
             self.roll_empty()
                 .map_err(|error| self.delete_error("begin a segment in", &error))?;
         }
-        self.raise_log_start(end);
-        Ok(Some(Retained {
+        self.advance_log_start(end);
+        Ok(Some(RetentionOutcome {
             log_start: self.log_start,
-            // Also where an earlier call has begun it and the caller could not sync it.
-            rolled: end >= self.active.base && self.flush.owes_names(),
+            // This also covers a segment that an earlier call rolled but the caller could not sync.
+            rolled: end >= self.active.base && self.flush.needs_dir_sync(),
         }))
     }
 
-    /// Whether a whole segment lies below the log start, so that [`Log::retain`] lets it go.
+    /// Returns whether a whole segment is below the log start offset, so that
+    /// [`Log::apply_retention`] would delete it.
     pub fn has_segment_below_start(&self) -> bool {
         let state = self.shared.read();
         let Some(oldest) = state.segments.first() else {
@@ -111,36 +110,36 @@ impl Log {
         state.segments.iter().map(|segment| segment.bytes).sum()
     }
 
-    fn facts(
+    fn segment_info(
         &self,
         segment: &SegmentView,
         end: Offset,
         limits: &RetentionLimits,
-        known: &mut Option<KnownAge>,
-    ) -> SegmentFacts {
-        let facts = SegmentFacts {
+        cached: &mut Option<CachedAge>,
+    ) -> SegmentInfo {
+        let info = SegmentInfo {
             end,
             bytes: segment.bytes,
             largest_timestamp: None,
-            written_at: None,
+            modified_at: None,
         };
-        let goes_anyway = end <= limits.log_start;
-        if goes_anyway || limits.age_ms_max.is_none() || segment.bytes == 0 {
-            return facts;
+        let is_below_start = end <= limits.log_start;
+        if is_below_start || limits.age_ms_max.is_none() || segment.bytes == 0 {
+            return info;
         }
-        let age = match *known {
+        let age = match *cached {
             Some(age) if age.id == segment.id && age.bytes == segment.bytes => age,
-            _ => match self.age_of(segment) {
+            _ => match self.read_age(segment) {
                 Some(age) => age,
-                // Not remembered: the next round asks again.
-                None => return facts,
+                // Do not cache the failure, so that the next round retries.
+                None => return info,
             },
         };
-        *known = Some(age);
-        SegmentFacts {
+        *cached = Some(age);
+        SegmentInfo {
             largest_timestamp: age.largest_timestamp,
-            written_at: age.written_at,
-            ..facts
+            modified_at: age.modified_at,
+            ..info
         }
     }
 
@@ -149,11 +148,11 @@ impl Log {
     fn verify_age(
         &self,
         segment: &SegmentView,
-        facts: SegmentFacts,
+        facts: SegmentInfo,
         limits: &RetentionLimits,
         now: Timestamp,
         budget: &mut u64,
-    ) -> Option<SegmentFacts> {
+    ) -> Option<SegmentInfo> {
         let is_in_doubt = |age_ms_max| facts.expires_by_timestamp_alone(age_ms_max, now);
         if facts.end > limits.high_watermark || !limits.age_ms_max.is_some_and(is_in_doubt) {
             return Some(facts);
@@ -162,23 +161,23 @@ impl Log {
         *budget = budget.saturating_sub(segment.bytes);
         // After a read error, the background scan retries and reports it.
         let largest = self.shared.largest_record_timestamp(segment, allowed);
-        Some(SegmentFacts {
+        Some(SegmentInfo {
             largest_timestamp: Some(largest.ok()??),
             ..facts
         })
     }
 
-    /// Looks into the segment's files. One that cannot be looked into now is kept for now.
-    fn age_of(&self, segment: &SegmentView) -> Option<KnownAge> {
-        let found = self.largest_timestamp(segment).and_then(|largest| {
-            Ok(KnownAge {
+    /// Reads a segment's timestamps. Returns `None` on an error, which keeps the segment for now.
+    fn read_age(&self, segment: &SegmentView) -> Option<CachedAge> {
+        let result = self.largest_timestamp(segment).and_then(|largest| {
+            Ok(CachedAge {
                 id: segment.id,
                 bytes: segment.bytes,
                 largest_timestamp: largest,
-                written_at: self.written_at(segment)?,
+                modified_at: self.modified_at(segment)?,
             })
         });
-        found
+        result
             .inspect_err(|error| {
                 tracing::warn!(
                     dir = %self.dir().display(),
@@ -190,14 +189,14 @@ impl Log {
             .ok()
     }
 
-    fn written_at(&self, segment: &SegmentView) -> io::Result<Option<Timestamp>> {
-        let own = (segment.id == self.active.id).then_some(self.active.last_append);
-        if let Some(written) = own.flatten() {
+    fn modified_at(&self, segment: &SegmentView) -> io::Result<Option<Timestamp>> {
+        let last_append = (segment.id == self.active.id).then_some(self.active.last_append);
+        if let Some(written) = last_append.flatten() {
             return Ok(Some(written));
         }
         self.shared
-            .file(segment, SegmentFile::Log, OpenHow::Existing)?
-            .written_at()
+            .file(segment, SegmentFile::Log, OpenMode::Existing)?
+            .modified_at()
     }
 
     fn largest_timestamp(&self, segment: &SegmentView) -> io::Result<Option<Timestamp>> {
@@ -206,9 +205,10 @@ impl Log {
         }
         match largest_timestamp(&self.shared, segment) {
             Ok(largest) => Ok(largest),
-            Err(HopError::Io(error)) => Err(error),
-            // Damage is there in the next round, too, and must not pin the log: the last write counts.
-            Err(HopError::Batch { .. }) => Ok(None),
+            Err(HeaderIterError::Io(error)) => Err(error),
+            // Corruption is permanent and must not pin the log, so fall back to the modification
+            // time.
+            Err(HeaderIterError::Batch { .. }) => Ok(None),
         }
     }
 }

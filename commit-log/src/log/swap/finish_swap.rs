@@ -1,6 +1,6 @@
-//! What a start does with a swap of segments that a stop has interrupted: complete it from the
-//! moment on at which it was committed, undo it before. The steps are those of
-//! [`crate::log::swap::replace_segments`]; each may be repeated.
+//! Resolves a segment swap that a crash interrupted: completes it if it was committed, and rolls it
+//! back otherwise. The steps are those of [`crate::log::swap::replace_segments`], and each is
+//! idempotent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -9,34 +9,34 @@ use trimaran_types::Offset;
 
 use crate::dir::context::LogContext;
 use crate::disk::atomic_file::suffixed;
-use crate::disk::{DiskEntry, OpenHow, if_there};
-use crate::log::open::{OpenError, at, sync_dir, unchanged};
+use crate::disk::{DiskEntry, OpenMode, ignore_not_found};
+use crate::log::open::{OpenError, io_error_at, sync_dir, write_error_at};
 use crate::segment::damage::Damage;
-use crate::segment::header_hop::{HeaderHop, HopError, PlacedHeader};
+use crate::segment::header_iter::{HeaderIter, HeaderIterError, PositionedHeader};
 use crate::segment::index::{self, IndexEntry, OffsetEntry, TimeEntry};
 use crate::segment::names::{CLEANED_SUFFIX, SWAP_SUFFIX, SegmentFile};
 
-/// What a swap replaces, the log last: the others may not lack it.
+/// The files that a swap replaces. The log file is last, because indexes must not exist without it.
 const KINDS: [SegmentFile; 4] = [
-    SegmentFile::Aborted,
+    SegmentFile::TxnIndex,
     SegmentFile::TimeIndex,
     SegmentFile::OffsetIndex,
     SegmentFile::Log,
 ];
 
 #[derive(Debug, Default)]
-struct Unfinished {
+struct SwapFiles {
     cleaned: BTreeSet<SegmentFile>,
     swap: BTreeSet<SegmentFile>,
 }
 
-/// Ends what was interrupted and tells what is in the directory then.
+/// Resolves any interrupted swaps and returns the updated directory listing.
 pub(crate) fn finish_swap(
     context: &LogContext,
     dir: &Path,
     entries: Vec<DiskEntry>,
 ) -> Result<Vec<DiskEntry>, OpenError> {
-    let mut found: BTreeMap<Offset, Unfinished> = BTreeMap::new();
+    let mut swaps: BTreeMap<Offset, SwapFiles> = BTreeMap::new();
     let mut logs = BTreeSet::new();
     for entry in &entries {
         if let Some((SegmentFile::Log, base)) = SegmentFile::parse(&entry.name) {
@@ -45,72 +45,73 @@ pub(crate) fn finish_swap(
         for suffix in [CLEANED_SUFFIX, SWAP_SUFFIX] {
             let parsed = entry.name.strip_suffix(suffix).and_then(SegmentFile::parse);
             if let Some((kind, base)) = parsed {
-                let of_base = found.entry(base).or_default();
+                let swap_files = swaps.entry(base).or_default();
                 let kinds = if suffix == SWAP_SUFFIX {
-                    &mut of_base.swap
+                    &mut swap_files.swap
                 } else {
-                    &mut of_base.cleaned
+                    &mut swap_files.cleaned
                 };
                 kinds.insert(kind);
             }
         }
     }
-    if found.is_empty() {
+    if swaps.is_empty() {
         return Ok(entries);
     }
-    for (base, files) in found {
-        let ending = Ending {
+    for (base, files) in swaps {
+        let recovery = SwapRecovery {
             context,
             dir,
             base,
             logs: &logs,
         };
-        let committed = ending.is_committed(&files)?;
+        let committed = recovery.is_committed(&files)?;
         if committed {
-            ending.complete(&files)?;
+            recovery.complete(&files)?;
         } else {
-            // These must be gone first: without the others they would look like a committed swap.
-            ending.remove(&files.swap, SWAP_SUFFIX)?;
-            ending.sync()?;
+            // Remove the `.swap` files first, because without the `.cleaned` files they would look
+            // like a committed swap.
+            recovery.remove(&files.swap, SWAP_SUFFIX)?;
+            recovery.sync()?;
         }
-        ending.remove(&files.cleaned, CLEANED_SUFFIX)?;
+        recovery.remove(&files.cleaned, CLEANED_SUFFIX)?;
         tracing::info!(
             dir = %dir.display(), base = base.0, committed,
             "completed a compaction that had been interrupted"
         );
     }
-    context.disk.list(dir).map_err(at(dir))
+    context.disk.list(dir).map_err(io_error_at(dir))
 }
 
-/// An entry of an index, made from the batch that it stands for.
+/// An index entry that can be derived from its batch.
 trait FromBatch: IndexEntry {
-    /// `None` when the batch lies too far behind the segment's base for an index.
-    fn from_batch(base: Offset, placed: &PlacedHeader) -> Option<Self>;
+    /// Returns `None` if the batch's relative offset or position does not fit an index entry.
+    fn from_batch(base: Offset, positioned: &PositionedHeader) -> Option<Self>;
 }
 
-fn last_of(base: Offset, placed: &PlacedHeader) -> Option<u32> {
-    u32::try_from(placed.header.last_offset().distance_from(base)).ok()
+fn relative_last_offset(base: Offset, positioned: &PositionedHeader) -> Option<u32> {
+    u32::try_from(positioned.header.last_offset().distance_from(base)).ok()
 }
 
 impl FromBatch for OffsetEntry {
-    fn from_batch(base: Offset, placed: &PlacedHeader) -> Option<Self> {
+    fn from_batch(base: Offset, positioned: &PositionedHeader) -> Option<Self> {
         Some(Self {
-            last: last_of(base, placed)?,
-            position: u32::try_from(placed.position).ok()?,
+            last: relative_last_offset(base, positioned)?,
+            position: u32::try_from(positioned.position).ok()?,
         })
     }
 }
 
 impl FromBatch for TimeEntry {
-    fn from_batch(base: Offset, placed: &PlacedHeader) -> Option<Self> {
+    fn from_batch(base: Offset, positioned: &PositionedHeader) -> Option<Self> {
         Some(Self {
-            timestamp: placed.header.max_timestamp,
-            last: last_of(base, placed)?,
+            timestamp: positioned.header.max_timestamp,
+            relative_offset: relative_last_offset(base, positioned)?,
         })
     }
 }
 
-struct Ending<'a> {
+struct SwapRecovery<'a> {
     context: &'a LogContext,
     dir: &'a Path,
     base: Offset,
@@ -118,11 +119,11 @@ struct Ending<'a> {
     logs: &'a BTreeSet<Offset>,
 }
 
-impl Ending<'_> {
-    /// Whether the new segment wins. With its log's first name gone and its last one there, the marker
-    /// alone tells, and is believed only if the log says the same: it reaches over others, or
-    /// the new indexes are its own.
-    fn is_committed(&self, files: &Unfinished) -> Result<bool, OpenError> {
+impl SwapRecovery<'_> {
+    /// Returns whether the swap was committed. If only the `.timeindex.swap` marker indicates this,
+    /// the log file must confirm it: either it overlaps later segments, or the new indexes match
+    /// it.
+    fn is_committed(&self, files: &SwapFiles) -> Result<bool, OpenError> {
         if files.swap.contains(&SegmentFile::Log) {
             return Ok(true);
         }
@@ -132,55 +133,57 @@ impl Ending<'_> {
         if !is_marked {
             return Ok(false);
         }
-        Ok(self.replaced(self.end_of_new(files)?).next().is_some()
+        Ok(self.replaced(self.new_segment_end(files)?).next().is_some()
             || (self.is_index_of_log::<OffsetEntry>(files, SegmentFile::OffsetIndex)?
                 && self.is_index_of_log::<TimeEntry>(files, SegmentFile::TimeIndex)?))
     }
 
-    /// Whether every entry of the new index, if it still waits for its name, stands for a batch of
-    /// the log.
+    /// Returns whether every entry of the new index matches a batch of the log file, or the index
+    /// has already been renamed.
     fn is_index_of_log<E: FromBatch>(
         &self,
-        files: &Unfinished,
+        files: &SwapFiles,
         kind: SegmentFile,
     ) -> Result<bool, OpenError> {
         if !files.swap.contains(&kind) {
             return Ok(true);
         }
         let path = SegmentFile::Log.path(self.dir, self.base);
-        let file = self.context.disk.open(&path, OpenHow::Existing);
-        let file = file.map_err(at(&path))?;
-        let bytes = file.bytes().map_err(at(&path))?;
+        let file = self.context.disk.open(&path, OpenMode::Existing);
+        let file = file.map_err(io_error_at(&path))?;
+        let bytes = file.bytes().map_err(io_error_at(&path))?;
         let path = suffixed(&kind.path(self.dir, self.base), SWAP_SUFFIX);
-        let index = self.context.disk.open(&path, OpenHow::Existing);
-        // An entry is smaller than the batch that it stands for.
+        let index = self.context.disk.open(&path, OpenMode::Existing);
+        // An entry is smaller than its batch, so the log's size bounds the index.
         let entries = index.and_then(|index| index::load::<E>(index.as_ref(), bytes));
-        let Some(entries) = entries.map_err(at(&path))? else {
+        let Some(entries) = entries.map_err(io_error_at(&path))? else {
             return Ok(false);
         };
-        let mut waiting = entries.iter().peekable();
-        for placed in HeaderHop::new(file.as_ref(), 0, bytes).map_while(Result::ok) {
-            waiting.next_if(|entry| E::from_batch(self.base, &placed) == Some(**entry));
+        let mut unmatched = entries.iter().peekable();
+        for positioned in HeaderIter::new(file.as_ref(), 0, bytes).map_while(Result::ok) {
+            unmatched.next_if(|entry| E::from_batch(self.base, &positioned) == Some(**entry));
         }
-        Ok(waiting.next().is_none())
+        Ok(unmatched.next().is_none())
     }
 
-    /// The segments behind the first that one up to `end` replaces.
+    /// Returns the segments after the first that a new segment ending at `end` replaces.
     fn replaced(&self, end: Offset) -> impl Iterator<Item = Offset> {
-        let behind = self.logs.range(self.base.next()..);
-        behind.take_while(move |base| **base < end).copied()
+        let later = self.logs.range(self.base.next()..);
+        later.take_while(move |base| **base < end).copied()
     }
 
-    /// The old segments go first: once the new one has its name, only its time index tells.
-    fn complete(&self, files: &Unfinished) -> Result<(), OpenError> {
-        let end = self.end_of_new(files)?;
+    /// Completes a committed swap. The old segments are removed first, because once the new one is
+    /// renamed, only its time index marks the swap as unfinished.
+    fn complete(&self, files: &SwapFiles) -> Result<(), OpenError> {
+        let end = self.new_segment_end(files)?;
         for base in self.replaced(end) {
             for kind in KINDS {
                 self.remove_file(&kind.path(self.dir, base))?;
             }
         }
         if files.swap.contains(&SegmentFile::Log) {
-            // Of the old segment, unless they are the new ones; they are made anew then.
+            // An index without a `.swap` file may belong to the old segment, so remove it. It is
+            // rebuilt later.
             for kind in &KINDS[..3] {
                 if !files.swap.contains(kind) {
                     self.remove_file(&kind.path(self.dir, self.base))?;
@@ -189,19 +192,19 @@ impl Ending<'_> {
         }
         self.sync()?;
         for kind in [
-            SegmentFile::Aborted,
+            SegmentFile::TxnIndex,
             SegmentFile::OffsetIndex,
             SegmentFile::Log,
         ] {
-            self.take_name(files, kind)?;
+            self.rename_to_final(files, kind)?;
         }
         self.sync()?;
-        self.take_name(files, SegmentFile::TimeIndex)?;
+        self.rename_to_final(files, SegmentFile::TimeIndex)?;
         self.sync()
     }
 
-    fn take_name(&self, files: &Unfinished, kind: SegmentFile) -> Result<(), OpenError> {
-        // All were durable under their first name before any got its second one.
+    fn rename_to_final(&self, files: &SwapFiles, kind: SegmentFile) -> Result<(), OpenError> {
+        // All `.cleaned` files were durable before any was renamed to `.swap`.
         let suffix = if files.swap.contains(&kind) {
             SWAP_SUFFIX
         } else if files.cleaned.contains(&kind) {
@@ -211,24 +214,24 @@ impl Ending<'_> {
         };
         let path = kind.path(self.dir, self.base);
         let renamed = self.context.disk.rename(&suffixed(&path, suffix), &path);
-        renamed.map_err(unchanged(self.context, &path))
+        renamed.map_err(write_error_at(self.context, &path))
     }
 
-    /// Where the new segment ends: it replaces what begins below.
+    /// Returns the end offset of the new segment, which replaces all segments that start below it.
     ///
-    /// Segments are deleted by this, so the batch that says it must have a good checksum and lie behind
-    /// the one before it, and the next segment must begin there: a swap replaces finished segments, and
-    /// syncs the names of all others before it counts.
-    fn end_of_new(&self, files: &Unfinished) -> Result<Offset, OpenError> {
-        let named = SegmentFile::Log.path(self.dir, self.base);
+    /// Segments are deleted based on this offset, so it is verified: the last batch must have a
+    /// valid checksum and be in order, and another segment must start there. One always does,
+    /// because a swap replaces only sealed segments and syncs the directory before it commits.
+    fn new_segment_end(&self, files: &SwapFiles) -> Result<Offset, OpenError> {
+        let final_path = SegmentFile::Log.path(self.dir, self.base);
         let path = if files.swap.contains(&SegmentFile::Log) {
-            suffixed(&named, SWAP_SUFFIX)
+            suffixed(&final_path, SWAP_SUFFIX)
         } else {
-            named
+            final_path
         };
-        let file = self.context.open(&path, OpenHow::Existing);
-        let file = file.map_err(at(&path))?;
-        let bytes = file.bytes().map_err(at(&path))?;
+        let file = self.context.open(&path, OpenMode::Existing);
+        let file = file.map_err(io_error_at(&path))?;
+        let bytes = file.bytes().map_err(io_error_at(&path))?;
         let corrupt = |position, offset, cause| OpenError::Corrupt {
             file: path.clone(),
             position,
@@ -236,33 +239,33 @@ impl Ending<'_> {
             cause,
         };
         let (mut end, mut last) = (self.base, None);
-        for placed in HeaderHop::new(file.as_ref(), 0, bytes) {
-            let placed = match placed {
-                Ok(placed) => placed,
-                Err(HopError::Io(source)) => return Err(at(&path)(source)),
-                Err(HopError::Batch { position, cause }) => {
+        for positioned in HeaderIter::new(file.as_ref(), 0, bytes) {
+            let positioned = match positioned {
+                Ok(positioned) => positioned,
+                Err(HeaderIterError::Io(source)) => return Err(io_error_at(&path)(source)),
+                Err(HeaderIterError::Batch { position, cause }) => {
                     return Err(corrupt(position, end, Damage::Batch(cause)));
                 }
             };
-            let (expected, found) = (end, placed.header.base_offset);
+            let (expected, found) = (end, positioned.header.base_offset);
             if found < expected {
                 let cause = Damage::OffsetOutOfOrder { expected, found };
-                return Err(corrupt(placed.position, end, cause));
+                return Err(corrupt(positioned.position, end, cause));
             }
-            end = placed.header.next_offset();
-            last = Some(placed);
+            end = positioned.header.next_offset();
+            last = Some(positioned);
         }
-        if let Some(placed) = last {
-            let read = placed.read(file.as_ref()).map_err(at(&path))?;
+        if let Some(positioned) = last {
+            let read = positioned.read(file.as_ref()).map_err(io_error_at(&path))?;
             read.map_err(|cause| {
-                corrupt(placed.position, placed.header.base_offset, cause.into())
+                corrupt(positioned.position, positioned.header.base_offset, cause.into())
             })?;
         }
         if last.is_none() || !self.logs.contains(&end) {
-            let behind = self.logs.range(end.next()..).next();
-            let cause = Damage::SegmentOutOfPlace {
+            let later = self.logs.range(end.next()..).next();
+            let cause = Damage::SegmentNotContiguous {
                 expected: end,
-                found: *behind.or(self.logs.last()).unwrap_or(&self.base),
+                found: *later.or(self.logs.last()).unwrap_or(&self.base),
             };
             return Err(corrupt(bytes, end, cause));
         }
@@ -276,11 +279,11 @@ impl Ending<'_> {
     }
 
     fn remove_file(&self, path: &Path) -> Result<(), OpenError> {
-        let removed = if_there(self.context.disk.remove_file(path)).map(drop);
-        removed.map_err(unchanged(self.context, path))
+        let removed = ignore_not_found(self.context.disk.remove_file(path)).map(drop);
+        removed.map_err(write_error_at(self.context, path))
     }
 
     fn sync(&self) -> Result<(), OpenError> {
-        sync_dir(self.context, self.dir).map_err(unchanged(self.context, self.dir))
+        sync_dir(self.context, self.dir).map_err(write_error_at(self.context, self.dir))
     }
 }

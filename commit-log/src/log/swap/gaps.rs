@@ -1,7 +1,8 @@
-//! Gaps between offsets: allowed once and for all, on disk before the first of them can appear.
+//! The `gaps-allowed` marker, which permanently allows offset gaps in a log and is durable before
+//! the first gap appears.
 //!
-//! A log without the mark is dense, so that a batch or segment that is missing is seen as damage.
-//! The mark outlives the setting: a topic that is compacted no more still has its gaps.
+//! Without the marker, a missing batch or segment counts as corruption. The marker outlives the
+//! setting, because a topic that is no longer compacted still has its gaps.
 
 use std::path::Path;
 
@@ -10,16 +11,16 @@ use trimaran_types::Offset;
 use super::purged_end;
 use crate::dir::context::LogContext;
 use crate::disk::change_error::ChangeError;
-use crate::disk::{OpenHow, atomic_file, if_there};
+use crate::disk::{OpenMode, atomic_file, ignore_not_found};
 use crate::log::Log;
 use crate::log::sync::checkpoint::CloseError;
 use crate::log::write::append::AppendError;
 use crate::segment::names::GAPS_ALLOWED;
 
-/// Leaves the mark in a log's directory, unless it is there.
+/// Writes the marker to a log's directory, unless it exists.
 pub(crate) fn mark_gaps(context: &LogContext, dir: &Path) -> Result<(), ChangeError> {
     let path = dir.join(GAPS_ALLOWED);
-    match if_there(context.disk.open(&path, OpenHow::Existing))? {
+    match ignore_not_found(context.disk.open(&path, OpenMode::Existing))? {
         Some(_) => Ok(()),
         None => {
             let content = purged_end::format(Offset::ZERO);
@@ -29,10 +30,10 @@ pub(crate) fn mark_gaps(context: &LogContext, dir: &Path) -> Result<(), ChangeEr
 }
 
 impl Log {
-    /// Allows gaps in a log that was dense so far: its topic is compacted from now on. Blocks.
+    /// Allows offset gaps, because the log's topic is now compacted. Blocks.
     ///
     /// # Errors
-    /// The mark could not be made durable; the log is dense as before.
+    /// Fails if the marker cannot be made durable. Gaps then remain forbidden.
     pub fn allow_gaps(&mut self) -> Result<(), CloseError> {
         self.context().health.check()?;
         if !self.config.compacted {
@@ -43,8 +44,8 @@ impl Log {
         Ok(())
     }
 
-    /// The same because the leader has them, whatever the settings say now.
-    pub(crate) fn take_gaps_over(&mut self) -> Result<(), AppendError> {
+    /// Allows offset gaps because the leader's log has them, regardless of the current settings.
+    pub(crate) fn allow_leader_gaps(&mut self) -> Result<(), AppendError> {
         self.allow_gaps().map_err(|error| match error {
             CloseError::DirFailed(failed) => failed.into(),
             CloseError::Io { dir, source } => AppendError::NoSpace {

@@ -1,4 +1,4 @@
-//! A cleaned segment takes the place of those that it was made from, whatever comes in between.
+//! Crash-safe replacement of segments with their compacted copy.
 
 pub(crate) mod finish_swap;
 pub(crate) mod gaps;

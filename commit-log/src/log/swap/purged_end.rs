@@ -44,11 +44,11 @@ impl Purges {
 
 /// The content of `gaps-allowed`.
 pub(super) fn format(purged_end: Offset) -> String {
-    checksum_line::sealed(format!("{PREFIX}{}\n", purged_end.0))
+    checksum_line::append_checksum(format!("{PREFIX}{}\n", purged_end.0))
 }
 
 fn parse(text: &str) -> Option<Offset> {
-    let number = checksum_line::opened(text)?.strip_prefix(PREFIX)?;
+    let number = checksum_line::verify_and_strip(text)?.strip_prefix(PREFIX)?;
     number.trim_end().parse().ok().map(Offset)
 }
 

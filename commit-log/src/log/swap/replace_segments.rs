@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::disk::atomic_file::suffixed;
-use crate::disk::{DirFailed, DiskDir, DiskFile, OpenHow, Remover, if_there, is_exhausted};
+use crate::disk::{DirFailed, DiskDir, DiskFile, OpenMode, Remover, ignore_not_found, is_exhausted};
 use crate::log::Log;
 use crate::log::cleaner::CleanedSegment;
 use crate::log::shared::{ReadState, SegmentView};
@@ -30,16 +30,16 @@ use crate::segment::names::{CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Segment
 /// Why segments were not replaced.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReplaceError {
-    /// The directory is out of service, perhaps since this swap.
+    /// The directory is out of service, possibly because of this swap.
     #[error(transparent)]
     DirFailed(#[from] DirFailed),
-    /// No descriptor is left to sync the directory with; nothing was done, and a later try may
+    /// No file descriptor is available to sync the directory. Nothing was changed, and a retry may
     /// succeed.
     #[error("cannot open {} to sync it: {cause}", dir.display())]
     NoDescriptor {
         /// The log's directory.
         dir: PathBuf,
-        /// The system's answer.
+        /// The I/O error.
         cause: String,
     },
     /// The purged end could not be written for lack of space or descriptors; nothing was done.
@@ -50,26 +50,26 @@ pub enum ReplaceError {
         /// The system's error.
         cause: String,
     },
-    /// The log was truncated since they were read, or they are no longer there, or not durable.
+    /// The log was truncated since the segments were read, or they are missing or not durable.
     #[error("the log has changed since it was read for compaction")]
     Changed,
 }
 
-/// What a swap leaves to do, off the log's owner.
+/// The old files of a swap, which are removed outside the log's owner task.
 #[derive(Debug)]
-pub struct Replaced {
-    doomed: Vec<PathBuf>,
-    /// The file that lost its name. Its blocks are given back as it is shrunk, and with the last who
-    /// has it open.
-    unnamed: Option<Arc<dyn DiskFile>>,
+pub struct ReplacedFiles {
+    obsolete_files: Vec<PathBuf>,
+    /// The old log file that the rename unlinked. Its blocks are freed by truncating it and by
+    /// closing its last descriptor.
+    unlinked_file: Option<Arc<dyn DiskFile>>,
     remover: Arc<Remover>,
 }
 
-impl Replaced {
-    /// Removes the old files, large ones bit by bit; blocks. What cannot be removed goes at the next start
-    /// of the log.
+impl ReplacedFiles {
+    /// Removes the old files, truncating large ones in steps. Blocks. Any that cannot be removed
+    /// now are removed when the log is next opened.
     pub fn remove_old_files(self) {
-        for path in &self.doomed {
+        for path in &self.obsolete_files {
             if let Err(error) = self.remover.remove_file(path) {
                 tracing::warn!(
                     file = %path.display(),
@@ -79,23 +79,23 @@ impl Replaced {
                 );
             }
         }
-        if let Some(file) = self.unnamed {
+        if let Some(file) = self.unlinked_file {
             self.remover.shrink(file.as_ref());
         }
     }
 }
 
 impl Log {
-    /// Puts a cleaned segment in the place of the segments that it was made from. Readers in
-    /// flight read again. Blocks for two syncs of the directory.
+    /// Replaces the source segments with the cleaned segment. Concurrent reads retry. Blocks for
+    /// two directory syncs.
     ///
     /// # Errors
-    /// See [`ReplaceError`]. Unless the directory has failed, nothing was done.
-    pub fn replace_segments(&mut self, cleaned: &CleanedSegment) -> Result<Replaced, ReplaceError> {
+    /// See [`ReplaceError`]. Unless the directory has failed, nothing was changed.
+    pub fn replace_segments(&mut self, cleaned: &CleanedSegment) -> Result<ReplacedFiles, ReplaceError> {
         self.context().health.check()?;
         let first = self.check_replaceable(cleaned)?;
         let base = cleaned.base();
-        let names = self.names_to_swap()?;
+        let dir_handle = self.open_dir_for_swap()?;
         self.record_purge(cleaned.purged_end())
             .map_err(|error| match error {
                 CloseError::DirFailed(failed) => failed.into(),
@@ -104,30 +104,31 @@ impl Log {
                     cause: source.to_string(),
                 },
             })?;
-        // The new segment has the name of an old one, and other bytes.
-        self.leave_journal()?;
-        let unnamed = self
+        // The new segment reuses an old segment's name, so old journal entries must not be replayed
+        // into it.
+        self.purge_from_journal()?;
+        let unlinked_file = self
             .shared
-            .file(&cleaned.sources()[0], SegmentFile::Log, OpenHow::Existing);
+            .file(&cleaned.sources()[0], SegmentFile::Log, OpenMode::Existing);
         let swapped = self
-            .commit(cleaned, names.as_ref())
-            .and_then(|()| self.take_names(cleaned, first, names.as_ref()))
-            .and_then(|doomed| self.drop_marker(base).map(|()| doomed));
-        let doomed = swapped.map_err(|error| {
+            .commit(cleaned, dir_handle.as_ref())
+            .and_then(|()| self.install(cleaned, first, dir_handle.as_ref()))
+            .and_then(|obsolete_files| self.install_time_index(base).map(|()| obsolete_files));
+        let obsolete_files = swapped.map_err(|error| {
             self.context()
                 .health
                 .fail("swap segments in", self.dir(), &error)
         })?;
         for source in cleaned.sources() {
-            self.context().files.forget(source.id);
+            self.context().files.close_segment(source.id);
         }
         for source in &cleaned.sources()[1..] {
-            if self.loses_snapshot(source.base) {
+            if self.should_remove_snapshot(source.base) {
                 self.snapshots.forget(source.base);
             }
         }
-        // A note that stays behind makes the next start read the log anew, and costs nothing else.
-        match self.write_aborted_sums() {
+        // Stale checksums only make the next start replay more of the log.
+        match self.write_txn_checksums() {
             Err(CloseError::DirFailed(failed)) => return Err(failed.into()),
             Err(error @ CloseError::Io { .. }) => {
                 tracing::warn!(
@@ -139,15 +140,15 @@ impl Log {
             }
             Ok(()) => {}
         }
-        Ok(Replaced {
-            doomed,
-            unnamed: unnamed.ok(),
+        Ok(ReplacedFiles {
+            obsolete_files,
+            unlinked_file: unlinked_file.ok(),
             remover: Arc::clone(&self.context().remover),
         })
     }
 
-    /// The directory, opened before anything in it gets another name.
-    fn names_to_swap(&self) -> Result<Box<dyn DiskDir>, ReplaceError> {
+    /// Opens the directory before any file is renamed.
+    fn open_dir_for_swap(&self) -> Result<Box<dyn DiskDir>, ReplaceError> {
         self.context().open_dir(self.dir()).map_err(|error| {
             let dir = self.dir().to_owned();
             if is_exhausted(&error) {
@@ -159,7 +160,7 @@ impl Log {
         })
     }
 
-    /// Where the sources stand among the segments, if they are as they were read.
+    /// Returns the index of the first source segment, if the sources are unchanged and durable.
     fn check_replaceable(&self, cleaned: &CleanedSegment) -> Result<usize, ReplaceError> {
         let state = self.shared.read();
         let sources = cleaned.sources();
@@ -175,7 +176,7 @@ impl Log {
         let same = state.segments[first..first + sources.len()]
             .iter()
             .zip(sources)
-            .all(|(now, then)| now.id == then.id && now.bytes == then.bytes);
+            .all(|(current, original)| current.id == original.id && current.bytes == original.bytes);
         let is_durable = next.base <= self.flush.flushed_end;
         if same && is_durable && state.truncations == cleaned.truncations() && self.config.compacted
         {
@@ -185,17 +186,18 @@ impl Log {
         }
     }
 
-    /// A new name may need a block in the directory, and a swap that has begun must not end for want of one.
+    /// Renames a file, using the reserve if necessary: a new name may need a directory block, and a
+    /// started swap must not fail on a full disk.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let context = self.context();
         let rename = || context.disk.rename(from, to);
         context.reserve.with_reserve(0, rename)
     }
 
-    /// Step 2.
-    fn commit(&self, cleaned: &CleanedSegment, names: &dyn DiskDir) -> io::Result<()> {
+    /// Commits the swap by renaming the `.cleaned` files to `.swap` (step 2).
+    fn commit(&self, cleaned: &CleanedSegment, dir_handle: &dyn DiskDir) -> io::Result<()> {
         let has_aborted = cleaned.aborted().entries > 0;
-        let aborted = has_aborted.then_some(SegmentFile::Aborted);
+        let aborted = has_aborted.then_some(SegmentFile::TxnIndex);
         for kind in aborted.into_iter().chain(COMMIT_ORDER) {
             let path = self.shared.path(kind, cleaned.base());
             self.rename(
@@ -203,86 +205,86 @@ impl Log {
                 &suffixed(&path, SWAP_SUFFIX),
             )?;
         }
-        names.sync()
+        dir_handle.sync()
     }
 
-    /// Step 3. Tells which files are to be removed.
-    fn take_names(
+    /// Installs and publishes the new segment (step 3), and returns the files to remove.
+    fn install(
         &self,
         cleaned: &CleanedSegment,
         first: usize,
-        names: &dyn DiskDir,
+        dir_handle: &dyn DiskDir,
     ) -> io::Result<Vec<PathBuf>> {
-        let mut doomed = Vec::new();
+        let mut obsolete_files = Vec::new();
         let mut state = self.shared.write();
-        // Whatever happens below, who has read by the old names must look again.
+        // Even if a rename fails, reads of the old files must retry.
         state.generation += 1;
-        let swapped = self.rename_all(cleaned, &mut doomed);
+        let swapped = self.rename_all(cleaned, &mut obsolete_files);
         if swapped.is_ok() {
-            show(&mut state, cleaned, first, self.context().files.next_id());
-            // Or a reader would go on finding in memory what is gone from the files.
+            publish_segment(&mut state, cleaned, first, self.context().files.next_id());
+            // Evict the tail cache, which would otherwise keep serving removed records.
             let end = state
                 .segments
                 .get(first + 1)
                 .map_or(cleaned.base(), |next| next.base);
             self.shared
-                .with_tail(&mut state, |tail| tail.forget_before(end));
+                .with_tail(&mut state, |tail| tail.evict_before(end));
         }
         drop(state);
         swapped?;
-        names.sync()?;
-        Ok(doomed)
+        dir_handle.sync()?;
+        Ok(obsolete_files)
     }
 
-    fn rename_all(&self, cleaned: &CleanedSegment, doomed: &mut Vec<PathBuf>) -> io::Result<()> {
-        let mut set_aside = |kind: SegmentFile, base| -> io::Result<()> {
+    fn rename_all(&self, cleaned: &CleanedSegment, obsolete_files: &mut Vec<PathBuf>) -> io::Result<()> {
+        let mut mark_deleted = |kind: SegmentFile, base| -> io::Result<()> {
             let path = self.shared.path(kind, base);
-            let aside = suffixed(&path, DELETED_SUFFIX);
-            if if_there(self.rename(&path, &aside))?.is_some() {
-                doomed.push(aside);
+            let deleted_path = suffixed(&path, DELETED_SUFFIX);
+            if ignore_not_found(self.rename(&path, &deleted_path))?.is_some() {
+                obsolete_files.push(deleted_path);
             }
             Ok(())
         };
         for source in &cleaned.sources()[1..] {
             SegmentFile::ALL
                 .into_iter()
-                .filter(|kind| *kind != SegmentFile::Snapshot || self.loses_snapshot(source.base))
-                .try_for_each(|kind| set_aside(kind, source.base))?;
+                .filter(|kind| *kind != SegmentFile::Snapshot || self.should_remove_snapshot(source.base))
+                .try_for_each(|kind| mark_deleted(kind, source.base))?;
         }
-        let mut named = vec![SegmentFile::OffsetIndex, SegmentFile::Log];
+        let mut to_install = vec![SegmentFile::OffsetIndex, SegmentFile::Log];
         if cleaned.aborted().entries > 0 {
-            named.insert(0, SegmentFile::Aborted);
+            to_install.insert(0, SegmentFile::TxnIndex);
         } else {
-            set_aside(SegmentFile::Aborted, cleaned.base())?;
+            mark_deleted(SegmentFile::TxnIndex, cleaned.base())?;
         }
-        for kind in named {
+        for kind in to_install {
             let path = self.shared.path(kind, cleaned.base());
             self.rename(&suffixed(&path, SWAP_SUFFIX), &path)?;
         }
         Ok(())
     }
 
-    /// Whether the snapshot of the producers goes when no segment starts at `base` any more: all but
-    /// the latest do.
-    fn loses_snapshot(&self, base: trimaran_types::Offset) -> bool {
+    /// Returns whether the producer snapshot at `base` is removed with its segment. Only the latest
+    /// snapshot is kept.
+    fn should_remove_snapshot(&self, base: trimaran_types::Offset) -> bool {
         self.snapshots.latest() != Some(base)
     }
 
-    /// Step 4.
-    fn drop_marker(&self, base: trimaran_types::Offset) -> io::Result<()> {
+    /// Gives the time index its final name, which marks the swap as finished (step 4).
+    fn install_time_index(&self, base: trimaran_types::Offset) -> io::Result<()> {
         let path = self.shared.path(SegmentFile::TimeIndex, base);
         self.rename(&suffixed(&path, SWAP_SUFFIX), &path)
     }
 }
 
-/// The log last: its `.swap` is the sign that all are there.
+/// The rename order. The log file is last, because its `.swap` file commits the swap.
 const COMMIT_ORDER: [SegmentFile; 3] = [
     SegmentFile::OffsetIndex,
     SegmentFile::TimeIndex,
     SegmentFile::Log,
 ];
 
-fn show(
+fn publish_segment(
     state: &mut ReadState,
     cleaned: &CleanedSegment,
     first: usize,
@@ -294,10 +296,10 @@ fn show(
         bytes: cleaned.bytes(),
     };
     for source in cleaned.sources() {
-        state.aborted_in.remove(&source.base);
+        state.sealed_txn_checksums.remove(&source.base);
     }
     if cleaned.aborted().entries > 0 {
-        state.aborted_in.insert(cleaned.base(), cleaned.aborted());
+        state.sealed_txn_checksums.insert(cleaned.base(), cleaned.aborted());
     }
     let sources = first..first + cleaned.sources().len();
     state.segments.splice(sources, [view]);

@@ -1,7 +1,7 @@
-//! What makes the next start cheap: the recovery point, and closing.
+//! Advances the recovery point and closes logs, so that the next start is fast.
 //!
-//! The recovery point promises more than synced records: the indexes and the epochs below it are
-//! durable too, so that recovery may start right there.
+//! Below the recovery point, the indexes and epochs are durable as well as the records, so recovery
+//! can start there.
 
 use std::io;
 use std::path::Path;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use trimaran_types::Offset;
 
 use crate::dir::flusher::FlushRequest;
-use crate::disk::change_error::{ChangeError, sync_names};
+use crate::disk::change_error::{ChangeError, sync_entries};
 use crate::disk::{DirFailed, DiskFile, atomic_file, is_exhausted};
 use crate::log::Log;
 use crate::segment::epoch_file;
@@ -22,37 +22,37 @@ pub enum CloseError {
     /// The directory is out of service.
     #[error(transparent)]
     DirFailed(#[from] DirFailed),
-    /// The system refused something that ends nothing, such as a write to a full disk.
+    /// A resource such as disk space is exhausted. The directory stays in service.
     #[error("cannot checkpoint the log in {}", dir.display())]
     Io {
         /// The log's directory.
         dir: std::path::PathBuf,
-        /// The system's answer.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
 impl Log {
-    /// Prepares a later recovery point, about once a minute: like [`Log::begin_flush`], but with
-    /// what a restart needs beyond the records. `None` when nothing happened since the last one.
-    /// Telling the log that it is done sets the point; the directory's checkpoint file takes it up
-    /// when it is next written.
+    /// Starts a checkpoint; called about once a minute. It works like [`Log::begin_flush`], but
+    /// also covers indexes and epochs. Completing the request advances the recovery point, which
+    /// the directory's next checkpoint persists.
     ///
-    /// When nothing happened since the last one, the log has been left alone: the preallocated space behind its
-    /// data, if there is some, is truncated, and the truncation is what is to be synced.
+    /// If the log has been idle since the last checkpoint, this only truncates any preallocated
+    /// space. Returns `None` if there is nothing to sync.
     ///
     /// # Errors
-    /// Indexes or epochs could not be written, or the preallocated space not be truncated.
+    /// Fails if the indexes or epochs cannot be written, or the preallocated space cannot be
+    /// truncated.
     pub fn begin_checkpoint(&mut self) -> Result<Option<FlushRequest>, CloseError> {
         self.context().health.check()?;
-        let is_noted = !self.epochs_are_new() && !self.aborted_sums_are_new();
-        if self.flush.checkpointed_end >= self.log_end && is_noted {
-            return self.leave_alone();
+        let is_up_to_date = !self.epochs_changed() && !self.txn_checksums_changed();
+        if self.flush.checkpointed_end >= self.log_end && is_up_to_date {
+            return self.checkpoint_idle();
         }
-        self.flush_sizes.flush_began();
+        self.flush_sizes.record_flush();
         self.write_epochs()?;
         self.spill().map_err(|source| self.close_error(source))?;
-        self.write_aborted_sums()?;
+        self.write_txn_checksums()?;
         let mut request = self.flush_request(true);
         request.files.extend(
             self.index_files()
@@ -61,19 +61,20 @@ impl Log {
         Ok(Some(request))
     }
 
-    /// Removes the preallocated space of a log that is not written; what must be synced then.
-    fn leave_alone(&mut self) -> Result<Option<FlushRequest>, CloseError> {
-        self.flush_sizes.forget();
+    /// Truncates an idle log's preallocated space, and returns what must then be synced.
+    fn checkpoint_idle(&mut self) -> Result<Option<FlushRequest>, CloseError> {
+        self.flush_sizes.reset();
         self.truncate_preallocated()
             .map_err(|source| self.close_error(source))?;
-        Ok((self.flush.owes_truncation() || self.flush.owes_names())
+        Ok((self.flush.has_unsynced_truncation() || self.flush.needs_dir_sync())
             .then(|| self.flush_request(false)))
     }
 
-    /// Makes all of the log durable and ends it. Tells its end, which is its recovery point.
+    /// Syncs and closes the log. Returns the log end offset, which is its new recovery point.
     ///
     /// # Errors
-    /// Something is not durable; the directory must not be marked as cleanly shut down.
+    /// Fails if anything is not durable. The directory must then not be marked as cleanly shut
+    /// down.
     pub fn close(mut self) -> Result<Offset, CloseError> {
         self.shared.cleaning.close_and_wait();
         self.context().health.check()?;
@@ -81,13 +82,13 @@ impl Log {
             let state = self.shared.read();
             !state.offsets.pending.is_empty() || !state.aborted.pending.is_empty()
         };
-        // A finished segment may wait for its sync without a record that does.
+        // A sealed segment may need a sync even if all records are flushed.
         let untouched =
             self.active.file.is_none() && self.flush.is_all_synced(self.log_end) && !has_pending;
         self.write_epochs()?;
         if !untouched {
-            let names = self.context().open_dir(self.dir());
-            let names = names.map_err(|source| self.close_error(source))?;
+            let dir_handle = self.context().open_dir(self.dir());
+            let dir_handle = dir_handle.map_err(|source| self.close_error(source))?;
             self.truncate_preallocated()
                 .map_err(|source| self.close_error(source))?;
             let indexes = self.finish_indexes()?;
@@ -96,33 +97,34 @@ impl Log {
             let end = self.log_end;
             if self.snapshots.latest().is_none_or(|latest| latest < end) {
                 request.files.extend(self.snapshot_producers(end));
-                // What was written to a directory that has failed is not to be believed.
+                // Writes to a failed directory cannot be trusted.
                 self.context().health.check()?;
             }
             for file in &request.files {
                 self.sync_file(file)
                     .map_err(|error| self.close_error(error))?;
             }
-            sync_names(names.as_ref()).map_err(|error| self.close_error(error))?;
-            // Before the recovery point, which anybody's checkpoint may write from here on.
-            self.write_aborted_sums()?;
+            sync_entries(dir_handle.as_ref()).map_err(|error| self.close_error(error))?;
+            // Write these before advancing the recovery point, which another thread may persist at
+            // any time.
+            self.write_txn_checksums()?;
             self.flushed(&request.token());
         }
-        self.write_aborted_sums()?;
+        self.write_txn_checksums()?;
         self.flush.checkpointed_end = self.log_end;
-        self.note_recovery_point();
+        self.record_recovery_point();
         Ok(self.log_end)
     }
 
-    /// Ends a log whose directory is about to go: no cleaning of it runs on, and readers find nothing
-    /// there any more.
+    /// Closes a log whose directory is about to be removed. Stops the cleaner and invalidates all
+    /// readers.
     pub fn discard(self) {
-        self.shared.end();
+        self.shared.retire();
         self.shared.cleaning.close_and_wait();
     }
 
-    /// Puts the recovery point where the directory's next checkpoint finds it.
-    pub(crate) fn note_recovery_point(&self) {
+    /// Records the recovery point for the directory's next checkpoint.
+    pub(crate) fn record_recovery_point(&self) {
         if let Some(partition) = &self.topic_partition {
             self.context()
                 .recovery_points
@@ -130,9 +132,9 @@ impl Log {
         }
     }
 
-    /// Writes what waits for the indexes of a log that is closed, and tells which files that are. A
-    /// full disk costs the next start a walk over the segment, not a recovery: the index of aborted
-    /// transactions alone cannot be done without.
+    /// Writes the pending index entries on close, and returns the files to sync. On a full disk the
+    /// offset and time indexes are dropped, which only costs a scan at the next start; the
+    /// transaction index is required.
     fn finish_indexes(&mut self) -> Result<Vec<Arc<dyn DiskFile>>, CloseError> {
         let reserve = Arc::clone(&self.context().reserve);
         reserve
@@ -154,7 +156,7 @@ impl Log {
     /// The index of aborted transactions of the active segment, if it has one.
     fn aborted_file(&self) -> Option<io::Result<Arc<dyn DiskFile>>> {
         let has_aborted = self.shared.read().aborted.written.entries > 0;
-        has_aborted.then(|| self.index_file(SegmentFile::Aborted))
+        has_aborted.then(|| self.index_file(SegmentFile::TxnIndex))
     }
 
     fn index_files(&self) -> io::Result<Vec<Arc<dyn DiskFile>>> {
@@ -165,13 +167,13 @@ impl Log {
             .collect()
     }
 
-    pub(crate) fn epochs_are_new(&self) -> bool {
+    pub(crate) fn epochs_changed(&self) -> bool {
         self.epochs_on_disk.as_deref() != Some(self.epochs.entries())
     }
 
     /// Writes `leader-epoch-checkpoint` durably if it has changed.
     pub(crate) fn write_epochs(&mut self) -> Result<(), CloseError> {
-        if !self.epochs_are_new() {
+        if !self.epochs_changed() {
             return Ok(());
         }
         let path = self.dir().join(LEADER_EPOCH_CHECKPOINT);
@@ -190,11 +192,11 @@ impl Log {
         replaced.map_err(|source| self.close_error(source))
     }
 
-    /// A full disk ends nothing; any other refusal ends the directory.
+    /// Converts a write error, and fails the directory unless a resource is merely exhausted.
     pub(crate) fn close_error(&self, error: impl Into<ChangeError>) -> CloseError {
         let error = error.into();
         let health = &self.context().health;
-        match health.refused("checkpoint", self.dir(), &error) {
+        match health.record_error("checkpoint", self.dir(), &error) {
             Ok(()) => CloseError::Io {
                 dir: self.dir().to_owned(),
                 source: error.into_io(),

@@ -1,24 +1,29 @@
-//! A follower's records leave the page cache once they are synced (ADR 0029).
+//! Evicts a follower's records from the page cache once they are synced (ADR 0029).
 //!
-//! Clients read at the leader. Kept, the copies would take two thirds of a broker's cache from what is read.
+//! Clients read from the leader, so follower data would otherwise waste two thirds of a broker's
+//! cache.
 
 use crate::dir::flusher::FlushToken;
 use crate::log::Log;
 
-/// The newest bytes stay, for the day when this replica leads: clients and other followers go on from there.
-const KEPT_BYTES: u64 = 16 * 1024 * 1024;
+/// The newest bytes stay cached, because clients and followers resume there if this replica becomes
+/// the leader.
+const CACHED_BYTES: u64 = 16 * 1024 * 1024;
 
-/// Bytes go in whole steps. The system keeps a file in pieces of up to this size, and drops none in part.
+/// The eviction granularity. The kernel caches files in folios of up to this size and does not
+/// evict part of one.
 const STEP_BYTES: u64 = 2 * 1024 * 1024;
 
 impl Log {
-    /// As [`Self::flushed`], and as many older bytes leave the page cache as the flush has synced. Waits for no disk.
+    /// Completes a flush like [`Self::flushed`], and evicts as many older bytes from the page cache
+    /// as it synced. Does not block on the disk.
     pub fn flushed_as_follower(&mut self, token: &FlushToken) {
         let start = self.evictable_end();
         self.flushed(token);
         let end = self.evictable_end();
-        // What the journal alone has is not written to its file yet. The cleaner reads every replica.
-        let is_unneeded = token.in_files && !self.config.compacted;
+        // Data flushed only to the journal is still dirty in its file, and the cleaner reads every
+        // replica of a compacted log.
+        let is_unneeded = token.is_in_segment_files && !self.config.compacted;
         if start < end
             && is_unneeded
             && let Some(file) = &self.active.file
@@ -27,9 +32,9 @@ impl Log {
         }
     }
 
-    /// Where the bytes of the active segment end that are neither new nor in memory alone.
+    /// Returns the file position up to which the active segment is synced and old enough to evict.
     const fn evictable_end(&self) -> u64 {
-        let needed = self.flush.unsynced.bytes() + KEPT_BYTES;
+        let needed = self.flush.unsynced.bytes() + CACHED_BYTES;
         self.active.bytes.saturating_sub(needed) / STEP_BYTES * STEP_BYTES
     }
 }

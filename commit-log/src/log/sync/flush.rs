@@ -1,56 +1,57 @@
-//! Which files must be synced for which offsets, and what a finished sync means.
+//! Tracks which files must be synced for which offsets, and applies completed flushes.
 //!
-//! A flush runs beside appends and truncations. Its token remembers which truncation it came after: one
-//! that spans a truncation moves no end, so bytes that were written there later are never taken for
-//! synced. The next flush covers what it covered.
+//! A flush runs concurrently with appends and truncations. Its token records the truncation count,
+//! and a flush that spans a truncation advances no offset, so rewritten bytes never count as
+//! synced. The next flush covers them.
 //!
-//! A finished segment waits for a flush that began after it was finished: an earlier one may have
-//! synced its records, and not its indexes, nor the truncation of its preallocated space. So no recovery point passes its end
-//! before: a segment that is finished while a checkpoint is under way has its last time entry later.
+//! A sealed segment needs a flush that started after it was sealed, because an earlier one may miss
+//! its indexes and the truncation of its preallocated space. Until then the recovery point does not
+//! pass its end, because its final time index entry may be written after a running checkpoint
+//! started.
 //!
-//! Where the bytes behind the flushed end are all that is needed, a request carries them as an entry for
-//! the journal, and still names the file: whoever syncs the file has done what was asked for, too.
+//! If only appended bytes need to be durable, a request carries them as a journal entry. It still
+//! lists the file, because syncing that satisfies the request too.
 
 use std::io;
 use std::sync::Arc;
 
 use trimaran_types::Offset;
 
-use crate::dir::FlushedEnd;
+use crate::dir::FlushedEndSlot;
 use crate::dir::flusher::{FlushRequest, FlushToken};
-use crate::dir::unsynced_budget::{Unsynced, UnsyncedBudget};
+use crate::dir::unsynced_budget::{UnsyncedTracker, UnsyncedBudget};
 use crate::disk::change_error::ChangeError;
 use crate::disk::{DiskDir, DiskFile};
 use crate::log::Log;
 
-/// What of a log is durable.
+/// The durability state of a log.
 #[derive(Debug)]
 pub(crate) struct FlushState {
     pub flushed_end: Offset,
-    /// The same without the journal: the files are synced up to here.
+    /// The offset up to which the segment files are synced, not counting the journal.
     file_end: Offset,
-    /// Everything that a restart needs below it is durable, indexes and epochs included.
+    /// The recovery point. Below it, the indexes and epochs are durable too.
     pub checkpointed_end: Offset,
-    pub unsynced: Unsynced,
-    /// How often the log was truncated. A 64-bit count does not come round.
+    pub unsynced: UnsyncedTracker,
+    /// The number of truncations. A 64-bit counter does not wrap.
     truncations: u64,
-    sealed: Vec<Sealed>,
-    /// How many segments were finished.
+    sealed: Vec<UnsyncedSegment>,
+    /// The number of segments sealed so far.
     seals: u64,
-    names: u64,
-    names_synced: u64,
-    /// The directory, from before its names changed until they are synced.
-    pub names_open: Option<Arc<dyn DiskDir>>,
+    dir_changes: u64,
+    dir_changes_synced: u64,
+    /// The directory, held open from before its entries change until they are synced.
+    pub open_dir_handle: Option<Arc<dyn DiskDir>>,
     /// How often the preallocated space of the active segment was truncated.
     preallocation_truncations: u64,
     preallocation_truncations_synced: u64,
-    /// Where the flushed end is noted for the next start; `None` without a directory of logs.
-    noted: Option<Arc<FlushedEnd>>,
+    /// The log's slot in `flushed-ends`; `None` outside a `LogDir`.
+    slot: Option<Arc<FlushedEndSlot>>,
 }
 
-/// A finished segment that may not be synced yet.
+/// A sealed segment that may not be synced yet.
 #[derive(Debug)]
-struct Sealed {
+struct UnsyncedSegment {
     /// Counted from 1.
     number: u64,
     end: Offset,
@@ -58,40 +59,40 @@ struct Sealed {
 }
 
 impl FlushState {
-    /// Of a log that is durable up to its end.
+    /// Creates the state of a fully durable log.
     pub(crate) fn new(
         log_end: Offset,
         recovery_point: Offset,
-        noted: Option<Arc<FlushedEnd>>,
+        flushed_end_slot: Option<Arc<FlushedEndSlot>>,
         unsynced: &Arc<UnsyncedBudget>,
     ) -> Self {
         Self {
             flushed_end: log_end,
             file_end: log_end,
             checkpointed_end: recovery_point.min(log_end),
-            unsynced: Unsynced::none(Arc::clone(unsynced)),
+            unsynced: UnsyncedTracker::new(Arc::clone(unsynced)),
             truncations: 0,
             sealed: Vec::new(),
             seals: 0,
-            names: 0,
-            names_synced: 0,
-            names_open: None,
+            dir_changes: 0,
+            dir_changes_synced: 0,
+            open_dir_handle: None,
             preallocation_truncations: 0,
             preallocation_truncations_synced: 0,
-            noted,
+            slot: flushed_end_slot,
         }
     }
 
-    /// So many bytes were written.
-    pub(crate) fn wrote(&mut self, bytes: u64) {
-        self.unsynced.wrote(bytes);
+    /// Records a write of `bytes`.
+    pub(crate) fn record_write(&mut self, bytes: u64) {
+        self.unsynced.record_write(bytes);
     }
 
-    /// A segment that ends at `end` was finished.
-    pub(crate) fn sealed(&mut self, end: Offset, files: Vec<Arc<dyn DiskFile>>) {
+    /// Records that a segment ending at `end` was sealed.
+    pub(crate) fn record_seal(&mut self, end: Offset, files: Vec<Arc<dyn DiskFile>>) {
         self.seals += 1;
         let number = self.seals;
-        self.sealed.push(Sealed { number, end, files });
+        self.sealed.push(UnsyncedSegment { number, end, files });
     }
 
     /// The preallocated space of the active segment was truncated.
@@ -100,44 +101,44 @@ impl FlushState {
     }
 
     /// Whether a truncation of preallocated space waits for a sync.
-    pub(crate) const fn owes_truncation(&self) -> bool {
+    pub(crate) const fn has_unsynced_truncation(&self) -> bool {
         self.preallocation_truncations > self.preallocation_truncations_synced
     }
 
-    /// Whether a name waits for a sync of the directory.
-    pub(crate) const fn owes_names(&self) -> bool {
-        self.names > self.names_synced
+    /// Returns whether the directory has unsynced entries.
+    pub(crate) const fn needs_dir_sync(&self) -> bool {
+        self.dir_changes > self.dir_changes_synced
     }
 
-    /// A name was added to the directory, or taken away.
-    pub(crate) const fn name_added(&mut self) {
-        self.names += 1;
+    /// Records that a directory entry was added or removed.
+    pub(crate) const fn record_dir_change(&mut self) {
+        self.dir_changes += 1;
     }
 
-    /// The log was truncated to `end`; unfinished flushes may claim nothing any more.
+    /// Records a truncation to `end`, which invalidates all running flushes.
     pub(crate) fn truncated(&mut self, end: Offset) {
         self.truncations += 1;
-        self.unsynced.forget();
+        self.unsynced.reset();
         self.flushed_end = self.flushed_end.min(end);
         self.file_end = self.file_end.min(end);
         self.checkpointed_end = self.checkpointed_end.min(end);
         self.sealed.retain(|sealed| sealed.end <= end);
     }
 
-    /// Whether a flush must make more durable than bytes behind the flushed end.
+    /// Returns whether a flush must sync more than the appended bytes.
     pub(crate) const fn needs_more_than_bytes(&self) -> bool {
-        self.names != self.names_synced || !self.sealed.is_empty() || self.owes_truncation()
+        self.dir_changes != self.dir_changes_synced || !self.sealed.is_empty() || self.has_unsynced_truncation()
     }
 
     /// Whether no file has anything to sync.
     pub(crate) fn is_all_synced(&self, log_end: Offset) -> bool {
         self.file_end >= log_end
-            && self.names == self.names_synced
+            && self.dir_changes == self.dir_changes_synced
             && self.sealed.is_empty()
-            && !self.owes_truncation()
+            && !self.has_unsynced_truncation()
     }
 
-    /// Segments that end at or below `end` are gone; their files need no sync any more.
+    /// Records that the segments ending at or below `end` were deleted and need no sync.
     pub(crate) fn deleted_up_to(&mut self, end: Offset) {
         self.sealed.retain(|sealed| sealed.end > end);
     }
@@ -152,56 +153,56 @@ impl FlushState {
 }
 
 impl Log {
-    /// Comes before a name is added to the directory: without a descriptor none is, and no flush ever
-    /// lacks one.
-    pub(crate) fn hold_names(&mut self) -> io::Result<()> {
-        if self.flush.names_open.is_none() {
-            let names = self.context().open_dir(self.dir())?;
-            self.flush.names_open = Some(Arc::from(names));
+    /// Opens the directory before an entry is added to it, so that a later flush cannot fail for
+    /// lack of a descriptor.
+    pub(crate) fn ensure_dir_handle(&mut self) -> io::Result<()> {
+        if self.flush.open_dir_handle.is_none() {
+            let dir_handle = self.context().open_dir(self.dir())?;
+            self.flush.open_dir_handle = Some(Arc::from(dir_handle));
         }
         Ok(())
     }
 
-    /// Records that are in the log and not known to be durable.
+    /// Returns the number of records that are not yet flushed.
     pub fn unflushed_records(&self) -> u64 {
         self.log_end
             .distance_from(self.flush.flushed_end)
             .unsigned_abs()
     }
 
-    /// Whether a flush is due: `flush.messages` asks for it; or, whatever the settings say, a segment was
-    /// finished, so that open files do not pile up, or there is much that is in memory alone (see
-    /// [`crate::UnsyncedBudget`]). `flush.ms` is the owner's to watch.
+    /// Returns whether a flush is due: `flush.messages` is reached, a segment was sealed (so that
+    /// open files do not accumulate), or too much data is unsynced (see [`crate::UnsyncedBudget`]).
+    /// The owner handles `flush.ms`.
     pub fn is_flush_due(&self) -> bool {
         let unflushed = self.unflushed_records();
-        let asks = || unflushed >= self.config.flush_messages;
-        unflushed > 0 && (asks() || !self.flush.sealed.is_empty() || self.flush.unsynced.is_much())
+        let reached_flush_messages = || unflushed >= self.config.flush_messages;
+        unflushed > 0 && (reached_flush_messages() || !self.flush.sealed.is_empty() || self.flush.unsynced.needs_sync())
     }
 
-    /// Whether nothing more is to be appended before a flush has ended: the logs of the broker have too
-    /// much in memory alone, and this one some of it, which nobody waits for.
-    pub fn is_ahead_of_disk(&self) -> bool {
-        self.config.flush_messages > 1 && self.flush.unsynced.is_too_much()
+    /// Returns whether appends must wait for a flush, because the broker has too much unsynced data
+    /// and this log holds some that no request is waiting for.
+    pub fn must_throttle_appends(&self) -> bool {
+        self.config.flush_messages > 1 && self.flush.unsynced.must_throttle()
     }
 
-    /// What must be synced so that everything appended so far is durable; `None` when it is.
+    /// Returns a request that makes everything appended so far durable, or `None` if it already is.
     ///
-    /// Flushes may overlap: each covers all that no finished one covers.
+    /// Flushes may overlap; each covers everything that no completed flush covers.
     #[must_use]
     pub fn begin_flush(&mut self) -> Option<FlushRequest> {
         let state = &self.flush;
-        let has_all = state.flushed_end >= self.log_end && state.names == state.names_synced;
-        if has_all && !state.owes_truncation() {
+        let has_all = state.flushed_end >= self.log_end && state.dir_changes == state.dir_changes_synced;
+        if has_all && !state.has_unsynced_truncation() {
             return None;
         }
         let mut request = self.flush_request(false);
         request.entry = self.journal_entry();
         if request.entry.is_some() {
-            // No file needs to be synced for it, so none needs a sync.
-            request.token.in_files = false;
-            self.flush_sizes.forget();
+            // The journal makes this flush durable without syncing the segment file.
+            request.token.is_in_segment_files = false;
+            self.flush_sizes.reset();
         } else {
-            self.flush_sizes.flush_began();
+            self.flush_sizes.record_flush();
         }
         Some(request)
     }
@@ -213,12 +214,12 @@ impl Log {
             .iter()
             .flat_map(|sealed| sealed.files.iter().cloned())
             .collect();
-        if self.log_end > state.file_end || state.owes_truncation() {
+        if self.log_end > state.file_end || state.has_unsynced_truncation() {
             files.extend(self.active.file.clone());
         }
         FlushRequest {
             files,
-            names: state.names_open.clone().filter(|_| state.owes_names()),
+            dir_handle: state.open_dir_handle.clone().filter(|_| state.needs_dir_sync()),
             up_to_end: self.log_end,
             log_dir: self.dir().to_owned(),
             entry: None,
@@ -230,30 +231,30 @@ impl Log {
                 up_to_end: self.log_end,
                 written: state.unsynced.written(),
                 truncations: state.truncations,
-                names: state.names,
+                dir_changes: state.dir_changes,
                 seals: state.seals,
                 preallocation_truncations: state.preallocation_truncations,
-                in_files: true,
+                is_in_segment_files: true,
                 is_checkpoint,
             },
         }
     }
 
-    /// Takes note of a flush that has succeeded. One that failed is not told: the directory
-    /// is offline by then.
+    /// Applies a successful flush. Failed flushes are not reported, because they take the directory
+    /// offline.
     pub fn flushed(&mut self, token: &FlushToken) {
         let state = &mut self.flush;
-        let is_whole = token.truncations == state.truncations;
-        if is_whole {
-            state.unsynced.synced(token.written);
+        let is_current = token.truncations == state.truncations;
+        if is_current {
+            state.unsynced.record_sync(token.written);
             state.flushed_end = state.flushed_end.max(token.up_to_end);
-            if token.in_files {
+            if token.is_in_segment_files {
                 state.file_end = state.file_end.max(token.up_to_end);
             }
         }
-        state.names_synced = state.names_synced.max(token.names);
-        if state.names_synced == state.names {
-            state.names_open = None;
+        state.dir_changes_synced = state.dir_changes_synced.max(token.dir_changes);
+        if state.dir_changes_synced == state.dir_changes {
+            state.open_dir_handle = None;
         }
         state.preallocation_truncations_synced = state
             .preallocation_truncations_synced
@@ -263,21 +264,23 @@ impl Log {
         if let Some(unsynced) = &mut self.unsynced {
             unsynced.flushed(flushed_end);
         }
-        let noted = state.noted.as_ref().map(|noted| noted.note(flushed_end));
-        let is_passing = token.is_checkpoint && token.up_to_end > state.checkpointed_end;
-        // Of one that waits, the checkpoint has not seen all: its next one does.
-        let mut waiting = state.sealed.iter();
-        if is_whole && is_passing && waiting.all(|sealed| sealed.end > token.up_to_end) {
+        let slot = state.slot.as_ref().map(|slot| slot.record(flushed_end));
+        let advances_checkpoint = token.is_checkpoint && token.up_to_end > state.checkpointed_end;
+        // The checkpoint does not fully cover a segment that was sealed since it started; the next
+        // one will.
+        let mut unsynced_segments = state.sealed.iter();
+        if is_current && advances_checkpoint && unsynced_segments.all(|sealed| sealed.end > token.up_to_end) {
             state.checkpointed_end = token.up_to_end;
-            self.note_recovery_point();
+            self.record_recovery_point();
         }
-        if let Some(Err(error)) = noted {
-            // What is durable stays durable. A full disk ends nothing; the next note may succeed.
+        if let Some(Err(error)) = slot {
+            // The records are durable regardless. A full disk is not fatal, and the next slot write
+            // may succeed.
             let health = &self.context().health;
-            let _ = health.refused(
+            let _ = health.record_error(
                 "note a flushed end in",
                 self.dir(),
-                &ChangeError::Refused(error),
+                &ChangeError::Io(error),
             );
         }
     }

@@ -1,9 +1,8 @@
-//! [`UnsyncedAppends`]: what a log keeps for flushes through its directory's journal.
+//! [`UnsyncedAppends`] buffers a log's recent appends for flushing through the journal.
 //!
-//! The bytes that were appended since the log was last durable, as long as they are few and stand in
-//! the segment that is written. They are all that an entry of the journal needs: whoever has the segment
-//! up to there and the entry has the log to its end. Where some of them were let go, the next flush goes
-//! to the file, and bytes are kept anew from where it reaches.
+//! It holds the bytes appended since the log was last durable, as long as they are small and in the
+//! active segment. Together with the durable part of the segment, they make up the whole log. If
+//! some were discarded, the next flush syncs the file instead, and buffering resumes from there.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,46 +10,46 @@ use std::sync::Arc;
 use bytes::Bytes;
 use trimaran_types::Offset;
 
-use crate::dir::journal::{Entry, Journal, address};
+use crate::dir::journal::{PendingEntry, Journal, file_id};
 use crate::disk::change_error::{ChangeError, sync_data};
 use crate::disk::{DirFailed, DiskFile};
 use crate::log::Log;
 
-/// Bytes of one append that are kept.
+/// The buffered bytes of one append.
 #[derive(Debug)]
-struct Piece {
+struct BufferedAppend {
     position: u64,
-    /// Where the log ended behind them.
+    /// The log end offset after this append.
     end: Offset,
     bytes: Bytes,
 }
 
-/// The journal that a log enters, and its name there.
-pub(crate) type Entrance = (Arc<Journal>, Arc<str>);
+/// A directory's journal, and the log's name in it.
+pub(crate) type JournalHandle = (Arc<Journal>, Arc<str>);
 
-/// A log's part in the journal.
+/// A log's buffer for the journal.
 #[derive(Debug)]
 pub(crate) struct UnsyncedAppends {
     journal: Arc<Journal>,
     name: Arc<str>,
-    /// Entries count while it is there.
-    pass: Arc<()>,
-    pieces: VecDeque<Piece>,
+    /// Replacing or dropping this token cancels the log's pending journal entries.
+    validity_token: Arc<()>,
+    appends: VecDeque<BufferedAppend>,
     bytes: usize,
-    /// Not all bytes below it are kept.
-    lost_before: Offset,
+    /// Appends below this offset are not all buffered.
+    buffered_from: Offset,
 }
 
 impl UnsyncedAppends {
-    /// For a log that is durable up to `end`.
-    pub(crate) fn new((journal, name): Entrance, end: Offset) -> Self {
+    /// Creates an empty buffer for a log that is durable up to `end`.
+    pub(crate) fn new((journal, name): JournalHandle, end: Offset) -> Self {
         Self {
             journal,
             name,
-            pass: Arc::default(),
-            pieces: VecDeque::new(),
+            validity_token: Arc::default(),
+            appends: VecDeque::new(),
             bytes: 0,
-            lost_before: end,
+            buffered_from: end,
         }
     }
 
@@ -58,108 +57,108 @@ impl UnsyncedAppends {
         &self.journal
     }
 
-    /// Keeps what was appended at `position`, so that the log ends at `end`, if there is not too much
-    /// of it. Follower's bytes are copied: they are a part of something large.
-    pub(crate) fn appended(&mut self, position: u64, end: Offset, bytes: &Bytes, is_part: bool) {
+    /// Buffers an append at `position` that ends at offset `end`, if it fits the limits. A follower
+    /// sets `must_copy`, because its bytes are a slice of a large fetch response.
+    pub(crate) fn appended(&mut self, position: u64, end: Offset, bytes: &Bytes, must_copy: bool) {
         let after = self.bytes.saturating_add(bytes.len());
-        if after >= self.journal.flush_bytes_end() || !self.journal.keep(bytes.len()) {
-            return self.lose(end);
+        if after >= self.journal.flush_bytes_limit() || !self.journal.try_reserve_buffer(bytes.len()) {
+            return self.discard(end);
         }
         self.bytes = after;
-        let bytes = if is_part {
+        let bytes = if must_copy {
             Bytes::copy_from_slice(bytes)
         } else {
             bytes.clone()
         };
-        self.pieces.push_back(Piece {
+        self.appends.push_back(BufferedAppend {
             position,
             end,
             bytes,
         });
     }
 
-    /// Lets go of all that is kept; the log ends at `end`.
-    pub(crate) fn lose(&mut self, end: Offset) {
-        self.lost_before = end;
-        self.pieces.clear();
-        self.journal.give_back(std::mem::take(&mut self.bytes));
+    /// Discards all buffered appends. `end` is the log end offset.
+    pub(crate) fn discard(&mut self, end: Offset) {
+        self.buffered_from = end;
+        self.appends.clear();
+        self.journal.release_buffer(std::mem::take(&mut self.bytes));
     }
 
-    /// Keeps no more memory than it needs.
+    /// Frees unused capacity.
     pub(crate) fn shrink(&mut self) {
-        self.pieces.shrink_to_fit();
+        self.appends.shrink_to_fit();
     }
 
-    /// Lets go of what is durable.
+    /// Releases the appends that are durable up to `end`.
     pub(crate) fn flushed(&mut self, end: Offset) {
-        while let Some(piece) = self.pieces.pop_front_if(|piece| piece.end <= end) {
-            self.bytes -= piece.bytes.len();
-            self.journal.give_back(piece.bytes.len());
+        while let Some(append) = self.appends.pop_front_if(|append| append.end <= end) {
+            self.bytes -= append.bytes.len();
+            self.journal.release_buffer(append.bytes.len());
         }
     }
 }
 
 impl Drop for UnsyncedAppends {
     fn drop(&mut self) {
-        self.journal.give_back(self.bytes);
+        self.journal.release_buffer(self.bytes);
     }
 }
 
 impl Log {
-    /// What the journal has to note so that all of the log is durable; `None` where that needs more
-    /// than the bytes behind its flushed end.
-    pub(crate) fn journal_entry(&self) -> Option<Entry> {
+    /// Returns the journal entry that makes the whole log durable, or `None` if the flush cannot
+    /// use the journal.
+    pub(crate) fn journal_entry(&self) -> Option<PendingEntry> {
         let unsynced = self.unsynced.as_ref()?;
         let flush = &self.flush;
-        let first = unsynced.pieces.front()?;
-        if !unsynced.journal.is_crowded() {
+        let first = unsynced.appends.front()?;
+        if !unsynced.journal.is_contended() {
             return None;
         }
-        if flush.needs_more_than_bytes() || flush.flushed_end < unsynced.lost_before {
+        if flush.needs_more_than_bytes() || flush.flushed_end < unsynced.buffered_from {
             return None;
         }
-        Some(Entry {
+        Some(PendingEntry {
             name: Arc::clone(&unsynced.name),
-            pass: Arc::downgrade(&unsynced.pass),
+            validity_token: Arc::downgrade(&unsynced.validity_token),
             base: self.active.base,
             position: first.position,
-            pieces: unsynced.pieces.iter().map(|p| p.bytes.clone()).collect(),
+            chunks: unsynced.appends.iter().map(|p| p.bytes.clone()).collect(),
             file: Arc::clone(self.active.file.as_ref()?),
             log_dir: self.dir().to_owned(),
-            ticket: 0,
+            request_id: 0,
         })
     }
 
-    /// Comes before any change of the log's files but an append: nothing that the journal has of the
-    /// log counts any more, and all of it is durable in the files.
-    pub(crate) fn leave_journal(&mut self) -> Result<(), DirFailed> {
+    /// Removes the log's data from the journal, after making it durable in the segment files. Call
+    /// this before any change to the files other than an append.
+    pub(crate) fn purge_from_journal(&mut self) -> Result<(), DirFailed> {
         let end = self.log_end;
         if let Some(unsynced) = &mut self.unsynced {
-            // First, so that nothing that waits is written behind what forgets it.
-            unsynced.pass = Arc::default();
+            // Cancel pending entries first, so that none is written after the purge.
+            unsynced.validity_token = Arc::default();
             unsynced
                 .journal
-                .forget(std::slice::from_ref(&unsynced.name))?;
-            unsynced.lose(end);
+                .purge(std::slice::from_ref(&unsynced.name))?;
+            unsynced.discard(end);
         }
         Ok(())
     }
 
-    /// Syncs a file, so that the journal need not have it synced.
+    /// Syncs a file and notifies the journal, which then need not sync it.
     pub(crate) fn sync_file(&self, file: &Arc<dyn DiskFile>) -> Result<(), ChangeError> {
         let journal = self.unsynced.as_ref().map(UnsyncedAppends::journal);
-        let noted = journal.map(|journal| journal.noted());
+        let write_seq = journal.map(|journal| journal.write_seq());
         sync_data(file.as_ref())?;
-        if let (Some(journal), Some(noted)) = (journal, noted) {
-            journal.synced(address(file), noted);
+        if let (Some(journal), Some(write_seq)) = (journal, write_seq) {
+            journal.record_sync(file_id(file), write_seq);
         }
         Ok(())
     }
 
-    /// What was kept is of no use to the next flush; the log ends at `end`.
-    pub(crate) fn lose_kept(&mut self, end: Offset) {
+    /// Discards the journal buffer, which the next flush cannot use. `end` is the log end offset.
+    pub(crate) fn discard_journal_buffer(&mut self, end: Offset) {
         if let Some(unsynced) = &mut self.unsynced {
-            unsynced.lose(end);
+            unsynced.discard(end);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What is durable: which files a flush must sync, and what the next start may rely on.
+//! Durability: which files a flush must sync, and what recovery may rely on.
 
 pub(crate) mod checkpoint;
 mod evict;

@@ -1,61 +1,61 @@
-//! [`TruncationFiles`]: what a truncation of the log needs open before anything of it is shown.
+//! [`TruncationFiles`]: the files that a truncation opens before it is published.
 
 use std::io;
 use std::sync::Arc;
 
 use trimaran_types::Offset;
 
-use crate::disk::{DiskDir, DiskFile, OpenHow};
+use crate::disk::{DiskDir, DiskFile, OpenMode};
 use crate::log::Log;
 use crate::log::shared::SegmentView;
 use crate::log::truncate::TruncateError;
-use crate::log::write::aborted_files::TruncatedAborted;
+use crate::log::write::txn_index_files::TxnIndexTruncation;
 use crate::segment::names::SegmentFile;
 
-/// What a truncation needs, open.
+/// The open files that a truncation needs.
 pub(crate) struct TruncationFiles {
     pub log: Arc<dyn DiskFile>,
-    /// The segment's aborted transactions, if a file has them.
-    pub aborted: Option<TruncatedAborted>,
-    pub names: Box<dyn DiskDir>,
+    /// The segment's transaction index, if it has one.
+    pub aborted: Option<TxnIndexTruncation>,
+    pub dir_handle: Box<dyn DiskDir>,
 }
 
 impl Log {
-    /// Opens what a truncation in the segment needs. From when the truncation is shown it can only go on or end the
-    /// directory, so nothing is to be asked of the system then that it refuses for now.
+    /// Opens the files needed to truncate a segment. After the truncation is published, any error
+    /// fails the directory, so opens, which can fail temporarily, happen first.
     pub(crate) fn open_truncation(
         &self,
         segment: &SegmentView,
         end: Offset,
     ) -> Result<TruncationFiles, TruncateError> {
-        let same = self.active.id == segment.id;
-        let refused = |source: io::Error| TruncateError::from(self.close_error(source));
-        let log = match self.active.file.clone().filter(|_| same) {
+        let is_active = self.active.id == segment.id;
+        let to_error = |source: io::Error| TruncateError::from(self.close_error(source));
+        let log = match self.active.file.clone().filter(|_| is_active) {
             Some(file) => file,
             None => {
                 let path = self.shared.path(SegmentFile::Log, segment.base);
-                let opened = self.context().open(&path, OpenHow::Existing);
-                opened.map_err(refused)?
+                let opened = self.context().open(&path, OpenMode::Existing);
+                opened.map_err(to_error)?
             }
         };
         Ok(TruncationFiles {
             log,
-            aborted: self.open_aborted(segment, end, same)?,
-            names: self.context().open_dir(self.dir()).map_err(refused)?,
+            aborted: self.open_txn_index(segment, end, is_active)?,
+            dir_handle: self.context().open_dir(self.dir()).map_err(to_error)?,
         })
     }
 
-    /// The directory, and the file of the segment with which the log is to start over. The file comes
-    /// last: none is left behind by a refusal.
+    /// Opens the directory and creates the segment at which the log restarts. The file is created
+    /// last, so that an error leaves nothing behind.
     pub(crate) fn open_start(
         &self,
         base: Offset,
     ) -> io::Result<(Box<dyn DiskDir>, Arc<dyn DiskFile>)> {
-        let names = self.context().open_dir(self.dir())?;
+        let dir_handle = self.context().open_dir(self.dir())?;
         let path = self.shared.path(SegmentFile::Log, base);
         let context = self.context();
-        let open = || context.open(&path, OpenHow::OrCreate);
+        let open = || context.open(&path, OpenMode::OrCreate);
         let file = context.reserve.with_reserve(0, open)?;
-        Ok((names, file))
+        Ok((dir_handle, file))
     }
 }

@@ -1,18 +1,18 @@
-//! The indexes of a segment whose end was truncated, and which is active from now on.
+//! Truncates the indexes of a truncated segment, which becomes the active one.
 
 use std::io;
 
 use trimaran_types::Offset;
 
-use crate::disk::{DiskFile, OpenHow};
+use crate::disk::{DiskFile, OpenMode};
 use crate::log::Log;
 use crate::log::shared::SegmentView;
-use crate::log::truncate::kept::Kept;
+use crate::log::truncate::index_prefix::IndexPrefix;
 use crate::segment::index::{self, IndexEntry, IndexTail, Indexer, OffsetEntry, TimeEntry};
 use crate::segment::names::SegmentFile;
 use crate::segment::scan::{ScanRules, scan};
 
-/// Where both indexes of the active segment stand.
+/// The state of the active segment's indexes after a truncation.
 pub(crate) struct TruncatedIndexes {
     pub(crate) offsets: IndexTail<OffsetEntry>,
     pub(crate) times: IndexTail<TimeEntry>,
@@ -20,37 +20,37 @@ pub(crate) struct TruncatedIndexes {
 }
 
 impl Log {
-    /// Truncates the indexes of a segment whose batches end before `end`, and finds out where they stand.
-    /// `same` says that it was the active one before.
+    /// Truncates a segment's indexes to the batches below `end`. `was_active` is set if it was
+    /// already the active segment.
     pub(crate) fn truncate_indexes(
         &mut self,
         segment: SegmentView,
         end: Offset,
         file: &dyn DiskFile,
-        same: bool,
+        was_active: bool,
     ) -> io::Result<TruncatedIndexes> {
-        if same {
+        if was_active {
             self.spill()?;
         }
-        let open = |kind| self.shared.file(&segment, kind, OpenHow::OrCreate);
+        let open = |kind| self.shared.file(&segment, kind, OpenMode::OrCreate);
         let offset_file = open(SegmentFile::OffsetIndex)?;
         let time_file = open(SegmentFile::TimeIndex)?;
         let bytes_max = u64::from(self.config.index_bytes_max).saturating_mul(2);
         let offsets = index::load::<OffsetEntry>(offset_file.as_ref(), bytes_max)?;
         let times = index::load::<TimeEntry>(time_file.as_ref(), bytes_max)?;
-        let kept = match (offsets, times) {
+        let prefix = match (offsets, times) {
             (Some(offsets), Some(times)) => {
-                Kept::of(file, (segment.base, segment.bytes), end, offsets, times)?
+                IndexPrefix::verified(file, (segment.base, segment.bytes), end, offsets, times)?
             }
-            _ => Kept::nothing(segment.base),
+            _ => IndexPrefix::empty(segment.base),
         };
-        offset_file.truncate((kept.offsets.len() * OffsetEntry::BYTES) as u64)?;
-        time_file.truncate((kept.times.len() * TimeEntry::BYTES) as u64)?;
-        self.indexes_behind(segment, file, &kept)
+        offset_file.truncate((prefix.offsets.len() * OffsetEntry::BYTES) as u64)?;
+        time_file.truncate((prefix.times.len() * TimeEntry::BYTES) as u64)?;
+        self.reindex_after(segment, file, &prefix)
     }
 
-    /// Removes the indexes, which could not be truncated, and keeps what they would say in memory until it
-    /// can be written. They follow from the records, so their loss ends nothing.
+    /// Removes indexes that could not be truncated, and rebuilds their entries in memory. They are
+    /// derived from the records, so this is not fatal.
     pub(crate) fn drop_indexes(
         &self,
         segment: SegmentView,
@@ -62,32 +62,32 @@ impl Log {
             %cause,
             "cannot truncate an index; it is made again from the records"
         );
-        self.context().files.forget(segment.id);
+        self.context().files.close_segment(segment.id);
         for kind in [SegmentFile::TimeIndex, SegmentFile::OffsetIndex] {
-            self.shared.remove_file_of(kind, segment.base)?;
+            self.shared.remove_segment_file(kind, segment.base)?;
         }
-        self.indexes_behind(segment, file, &Kept::nothing(segment.base))
+        self.reindex_after(segment, file, &IndexPrefix::empty(segment.base))
     }
 
-    /// What is kept, and what the batches behind the last entry add.
-    fn indexes_behind(
+    /// Combines the retained entries with those from scanning the remaining batches.
+    fn reindex_after(
         &self,
         segment: SegmentView,
         file: &dyn DiskFile,
-        kept: &Kept,
+        prefix: &IndexPrefix,
     ) -> io::Result<TruncatedIndexes> {
         let rules = ScanRules {
             compacted: self.config.compacted,
             index_interval_bytes: self.config.index_interval_bytes,
         };
-        let scanned = scan(file, segment.bytes, kept.walk(segment.base, None), rules)?;
+        let scanned = scan(file, segment.bytes, prefix.scan_start(segment.base, None), rules)?;
         Ok(TruncatedIndexes {
             offsets: IndexTail {
-                written: kept.offsets.len(),
+                written: prefix.offsets.len(),
                 pending: scanned.offsets,
             },
             times: IndexTail {
-                written: kept.times.len(),
+                written: prefix.times.len(),
                 pending: scanned.times,
             },
             indexer: scanned.indexer,

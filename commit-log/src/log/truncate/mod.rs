@@ -1,15 +1,18 @@
-//! Truncating the end off a log: what a follower does when its leader's history differs.
+//! Log truncation, which a follower performs when its log diverges from the leader's.
 //!
-//! The order matters for a stop in between. First the recovery point and the epochs on disk are
-//! lowered, durably, where they reach past the truncation: they must never promise what is about to go.
-//! Then the journal forgets the log, or it would put back what is truncated; all of the log is synced in
-//! its files by then, so a refusal until here leaves it as it was. Then readers are told, then files are
-//! removed, newest first, and truncated; and the truncation is synced before anything is appended, so that
-//! old bytes cannot come back behind new ones.
+//! The order of the steps makes it crash-safe:
+//!
+//! 1. The recovery point and the epoch checkpoint are durably lowered, so that they never cover
+//!    truncated data.
+//! 2. The log is purged from the journal, so that replay cannot restore that data. An error up to
+//!    here leaves the log unchanged.
+//! 3. The new end is published to readers.
+//! 4. Later segments are removed, newest first, and the last one is truncated.
+//! 5. The truncation is synced before any append, so that old bytes cannot reappear after new ones.
 
 pub(crate) mod files;
 pub(crate) mod indexes;
-pub(crate) mod kept;
+pub(crate) mod index_prefix;
 
 use std::io;
 use std::path::PathBuf;
@@ -21,8 +24,8 @@ use crate::log::reader::{ReadError, end_before, find_batch};
 use crate::log::shared::SegmentView;
 use crate::log::sync::checkpoint::CloseError;
 use crate::log::truncate::files::TruncationFiles;
-use crate::log::{Active, Log};
-use crate::segment::aborted::AbortedTail;
+use crate::log::{ActiveSegment, Log};
+use crate::segment::aborted::TxnIndexTail;
 use crate::segment::index::{IndexTail, Indexer};
 use crate::segment::names::SegmentFile;
 use crate::segment::producers::ProducerStates;
@@ -30,18 +33,18 @@ use crate::segment::producers::ProducerStates;
 /// Why a log was not truncated.
 #[derive(Debug, thiserror::Error)]
 pub enum TruncateError {
-    /// The directory is out of service, perhaps since this truncation.
+    /// The directory is out of service, possibly because of this truncation.
     #[error(transparent)]
     DirFailed(#[from] DirFailed),
-    /// The place of the truncation could not be found, or is damaged.
+    /// The truncation point could not be located, or the log is corrupt there.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// Epochs or recovery point could not be lowered; the log is as it was.
+    /// The epochs or the recovery point could not be lowered. The log is unchanged.
     #[error("cannot truncate the log in {}", dir.display())]
     Io {
         /// The log's directory.
         dir: PathBuf,
-        /// The system's answer.
+        /// The underlying error.
         source: io::Error,
     },
 }
@@ -56,13 +59,13 @@ impl From<CloseError> for TruncateError {
 }
 
 impl Log {
-    /// Truncates the log so that it ends at or before `offset`, and tells its end: a batch that reaches
-    /// past `offset` goes as a whole. At or beyond the end, only
-    /// an epoch without records is forgotten. Before the first
-    /// segment, the log is emptied and starts at `offset`.
+    /// Truncates the log to at most `offset` and returns the new log end offset. A batch that spans
+    /// `offset` is removed entirely. At or beyond the log end, only an epoch without records is
+    /// removed. Below the first segment, the log is emptied and restarts at `offset`.
     ///
     /// # Errors
-    /// See [`TruncateError`]. After a failed truncation the directory is out of service.
+    /// See [`TruncateError`]. If modifying the segments fails, the directory is taken out of
+    /// service.
     pub fn truncate_to(&mut self, offset: Offset) -> Result<Offset, TruncateError> {
         self.context().health.check()?;
         if offset >= self.log_end {
@@ -74,35 +77,37 @@ impl Log {
             self.truncate_fully_and_start_at(offset)?;
             return Ok(offset);
         }
-        let (segment, position, end) = self.truncation_place(offset)?;
+        let (segment, position, end) = self.locate_truncation(offset)?;
         let producers = self.producers_before(end)?;
         let files = self.open_truncation(&segment, end)?;
-        self.forget_beyond(end, end)?;
-        self.leave_journal()?;
-        let gone = self.show_truncation(segment, position, end);
-        self.truncate_files(&gone, segment, (position, end), files)
+        self.lower_checkpoints(end, end)?;
+        self.purge_from_journal()?;
+        let removed = self.publish_truncation(segment, position, end);
+        self.truncate_files(&removed, segment, (position, end), files)
             .map_err(|error| self.context().health.fail("truncate", self.dir(), &error))?;
         self.producers = producers;
         Ok(end)
     }
 
-    /// Empties the log; its next record gets `offset`. For a follower whose leader's log starts
-    /// beyond its own end.
+    /// Empties the log and restarts it at `offset`. A follower uses this when the leader's log
+    /// starts beyond its own end.
     ///
     /// # Errors
-    /// See [`TruncateError`]. After a failed truncation the directory is out of service.
+    /// See [`TruncateError`]. If modifying the segments fails, the directory is taken out of
+    /// service.
     pub fn truncate_fully_and_start_at(&mut self, offset: Offset) -> Result<(), TruncateError> {
         self.context().health.check()?;
         let epochs = self.epochs.clone();
-        self.forget_beyond(Offset::ZERO, offset)?;
-        // Before a file is made: the journal may have had bytes of one by that name.
-        self.leave_journal()?;
-        let (names, file) = match self.open_start(offset) {
+        self.lower_checkpoints(Offset::ZERO, offset)?;
+        // Purge before creating the file, because the journal may hold data for a file of that
+        // name.
+        self.purge_from_journal()?;
+        let (dir_handle, file) = match self.open_start(offset) {
             Ok(opened) => opened,
             Err(source) => {
-                // The disk promises less of it than before, which costs a start some time.
+                // The checkpoints stay lowered, which only slows down the next start.
                 self.epochs = epochs;
-                self.settle_noted_start();
+                self.restore_recorded_log_start();
                 return Err(TruncateError::from(self.close_error(source)));
             }
         };
@@ -112,7 +117,7 @@ impl Log {
             base: offset,
             bytes: 0,
         };
-        let gone = {
+        let removed = {
             let mut state = self.shared.write();
             state.generation += 1;
             state.log_start = offset;
@@ -120,43 +125,43 @@ impl Log {
             state.epochs = self.epochs.clone();
             state.offsets = IndexTail::default();
             state.times = IndexTail::default();
-            state.aborted = AbortedTail::default();
-            state.aborted_in.clear();
+            state.aborted = TxnIndexTail::default();
+            state.sealed_txn_checksums.clear();
             self.shared
-                .with_tail(&mut state, crate::log::tail::HotTail::clear);
+                .with_tail(&mut state, crate::log::tail::TailCache::clear);
             std::mem::replace(&mut state.segments, vec![view])
         };
         self.log_start = offset;
         self.log_end = offset;
-        self.active = Active::new(view, Indexer::new(offset, None), self.context());
+        self.active = ActiveSegment::new(view, Indexer::new(offset, None), self.context());
         self.flush.restarted(offset);
-        self.lose_kept(offset);
+        self.discard_journal_buffer(offset);
         self.producers = ProducerStates::default();
         self.active.file = Some(file);
-        self.start_over(&gone, names.as_ref())
+        self.reset_segments(&removed, dir_handle.as_ref())
             .map_err(|error| self.context().health.fail("truncate", self.dir(), &error))?;
-        self.note_log_start();
+        self.record_log_start();
         Ok(())
     }
 
-    /// The segment and position of the first batch that reaches past `offset`, which lies before the
-    /// log's end; and where the batches in front of it end. In a log with gaps that may be before it
-    /// begins: a start finds no more than what the bytes say.
-    fn truncation_place(
+    /// Returns the segment and position of the first batch that extends past `offset`, and the end
+    /// offset of the batches before it. In a log with gaps that end can be below the batch's base
+    /// offset, which matches what recovery would find.
+    fn locate_truncation(
         &self,
         offset: Offset,
     ) -> Result<(SegmentView, u64, Offset), TruncateError> {
-        let Some(found) = find_batch(&self.shared, offset)? else {
+        let Some(located) = find_batch(&self.shared, offset)? else {
             return Ok((self.active_view(), self.active.bytes, self.log_end));
         };
-        let end = end_before(&self.shared, &found)?;
-        Ok((found.segment, found.placed.position, end))
+        let end = end_before(&self.shared, &located)?;
+        Ok((located.segment, located.positioned.position, end))
     }
 
-    /// Lowers what the disk promises about the log to `end`, and where it says that the log starts
-    /// to `log_start`.
-    fn forget_beyond(&mut self, end: Offset, log_start: Offset) -> Result<(), TruncateError> {
-        // First, so that no cleaning that looked at what goes can note its end any more.
+    /// Durably lowers the log's checkpoints to `end`, and its checkpointed start offset to
+    /// `log_start`.
+    fn lower_checkpoints(&mut self, end: Offset, log_start: Offset) -> Result<(), TruncateError> {
+        // Increment first, so that a running cleaner pass can no longer advance the cleaner offset.
         self.shared.write().truncations += 1;
         if let Some(partition) = &self.topic_partition {
             let context = self.context();
@@ -165,7 +170,7 @@ impl Log {
                 .and_then(|()| context.cleaner_offsets.lower(partition, end))
                 .and_then(|()| context.log_starts.lower(partition, log_start));
             if let Err(error) = lowered {
-                self.settle_noted_start();
+                self.restore_recorded_log_start();
                 return Err(self.close_error(error).into());
             }
         }
@@ -177,21 +182,22 @@ impl Log {
             .is_none_or(|entries| entries.iter().any(|entry| entry.start >= end));
         if reaches_past && let Err(error) = self.write_epochs() {
             self.epochs = before;
-            self.settle_noted_start();
+            self.restore_recorded_log_start();
             return Err(error.into());
         }
         Ok(())
     }
 
-    /// Takes back that the log would start earlier.
-    fn settle_noted_start(&self) {
+    /// Restores the recorded log start offset after a failed truncation lowered it.
+    fn restore_recorded_log_start(&self) {
         if self.log_start > Offset::ZERO {
-            self.note_log_start();
+            self.record_log_start();
         }
     }
 
-    /// Tells readers and flushes about the truncation, before it happens. Returns the segments that go.
-    fn show_truncation(
+    /// Publishes the truncation to readers and flushes before the files change. Returns the
+    /// segments to remove.
+    fn publish_truncation(
         &mut self,
         segment: SegmentView,
         position: u64,
@@ -202,11 +208,11 @@ impl Log {
         state.log_end = end;
         state.epochs = self.epochs.clone();
         state.log_start = state.log_start.min(end);
-        let kept = state
+        let retained = state
             .segments
             .partition_point(|view| view.base <= segment.base);
-        let gone = state.segments.split_off(kept);
-        state.segments[kept - 1].bytes = position;
+        let removed = state.segments.split_off(retained);
+        state.segments[retained - 1].bytes = position;
         if self.active.id == segment.id {
             state
                 .offsets
@@ -217,18 +223,18 @@ impl Log {
             state.times = IndexTail::default();
         }
         self.shared
-            .with_tail(&mut state, crate::log::tail::HotTail::clear);
+            .with_tail(&mut state, crate::log::tail::TailCache::clear);
         drop(state);
         self.log_end = end;
         self.log_start = self.log_start.min(end);
         self.flush.truncated(end);
-        self.lose_kept(end);
-        gone
+        self.discard_journal_buffer(end);
+        removed
     }
 
     fn truncate_files(
         &mut self,
-        gone: &[SegmentView],
+        removed: &[SegmentView],
         segment: SegmentView,
         (position, end): (u64, Offset),
         files: TruncationFiles,
@@ -236,72 +242,72 @@ impl Log {
         let TruncationFiles {
             log: file,
             aborted,
-            names,
+            dir_handle,
         } = files;
-        // First: a snapshot that came back after a stop would be believed once the log has grown
-        // past it again.
-        self.remove_snapshots_beyond(end, names.as_ref())?;
-        self.remove_segments(gone, names.as_ref())?;
-        let same = self.active.id == segment.id;
-        self.truncate_aborted(&segment, end, same, aborted.as_ref())?;
+        // Remove snapshots first, because one that survived a crash would be trusted once the log
+        // grows past it.
+        self.remove_snapshots_beyond(end, dir_handle.as_ref())?;
+        self.remove_segments(removed, dir_handle.as_ref())?;
+        let was_active = self.active.id == segment.id;
+        self.truncate_txn_index(&segment, end, was_active, aborted.as_ref())?;
         file.truncate(position)?;
         file.sync_data()?;
-        let began = self.active.began.filter(|_| same && position > 0);
+        let start_time = self.active.start_time.filter(|_| was_active && position > 0);
         let segment = SegmentView {
             bytes: position,
             ..segment
         };
         let indexes = self
-            .truncate_indexes(segment, end, file.as_ref(), same)
+            .truncate_indexes(segment, end, file.as_ref(), was_active)
             .or_else(|error| self.drop_indexes(segment, file.as_ref(), &error))?;
-        self.active = Active::new(segment, indexes.indexer, self.context());
+        self.active = ActiveSegment::new(segment, indexes.indexer, self.context());
         self.active.file = Some(file);
-        self.active.began = began;
+        self.active.start_time = start_time;
         let mut state = self.shared.write();
         state.offsets = indexes.offsets;
         state.times = indexes.times;
         Ok(())
     }
 
-    /// The new segment is on the disk before the old ones go: a directory without any would be
-    /// taken for a log that was lost.
-    fn start_over(&mut self, gone: &[SegmentView], names: &dyn DiskDir) -> io::Result<()> {
-        self.remove_snapshots_beyond(Offset(-1), names)?;
+    /// Replaces all segments with the new empty one. That is synced first, because a directory
+    /// without segments counts as a lost log.
+    fn reset_segments(&mut self, removed: &[SegmentView], dir_handle: &dyn DiskDir) -> io::Result<()> {
+        self.remove_snapshots_beyond(Offset(-1), dir_handle)?;
         let base = self.active.base;
         let file = self.active_file()?;
         file.truncate(0)?;
         file.sync_data()?;
-        names.sync()?;
-        let (same, others): (Vec<SegmentView>, Vec<SegmentView>) =
-            gone.iter().partition(|view| view.base == base);
-        for view in same {
-            self.context().files.forget(view.id);
+        dir_handle.sync()?;
+        let (same_base, others): (Vec<SegmentView>, Vec<SegmentView>) =
+            removed.iter().partition(|view| view.base == base);
+        for view in same_base {
+            self.context().files.close_segment(view.id);
             for kind in SegmentFile::ALL
                 .into_iter()
                 .filter(|kind| *kind != SegmentFile::Log)
             {
-                self.shared.remove_file_of(kind, base)?;
+                self.shared.remove_segment_file(kind, base)?;
             }
         }
-        self.remove_segments(&others, names)?;
-        names.sync()
+        self.remove_segments(&others, dir_handle)?;
+        dir_handle.sync()
     }
 
-    fn remove_segments(&self, gone: &[SegmentView], names: &dyn DiskDir) -> io::Result<()> {
+    fn remove_segments(&self, removed: &[SegmentView], dir_handle: &dyn DiskDir) -> io::Result<()> {
         let remover = &self.context().remover;
-        let mut left = Vec::new();
-        for segment in gone.iter().rev() {
+        let mut to_remove = Vec::new();
+        for segment in removed.iter().rev() {
             if remover.is_large(segment.bytes) {
-                left.extend(self.shared.take_segment_out(segment.base)?);
+                to_remove.extend(self.shared.detach_segment(segment.base)?);
             } else {
                 self.shared.remove_segment_files(segment.base)?;
             }
-            self.context().files.forget(segment.id);
+            self.context().files.close_segment(segment.id);
         }
-        if !gone.is_empty() {
-            names.sync()?;
+        if !removed.is_empty() {
+            dir_handle.sync()?;
         }
-        remover.leave(left);
+        remover.enqueue(to_remove);
         Ok(())
     }
 }

@@ -1,76 +1,77 @@
-//! [`Began`]: when a segment began, by which its age is told; [`AgeLimit`]: how old it may become. Pure.
+//! Time-based segment rolling: [`SegmentStartTime`] measures a segment's age, and [`AgeLimit`]
+//! bounds it. Performs no I/O.
 //!
-//! Kafka's rule (KIP-32, KIP-33) is that of records: a segment is too old for a batch whose timestamp lies more than
-//! `segment.ms` behind that of the segment's first batch; a segment so holds no longer a time than that, and ages as a
-//! whole. Producers write timestamps, so one in the future counts as the moment when it came: else one such record would
-//! close a segment, and the next one, beginning in the future, would never be closed by age. Beside it a segment is
-//! closed when it was begun that long ago by the owner's clock, whatever its records say, since what is being written is
-//! never compacted.
+//! As in Kafka (KIP-32, KIP-33), a segment is rolled for a batch whose timestamp is more than
+//! `segment.ms` after that of its first batch, so a segment spans at most that time. A future
+//! timestamp counts as the time of the append; otherwise one such record would roll a segment, and
+//! the next segment would never roll by age. A segment is also rolled after `segment.ms` by the
+//! owner's clock, regardless of its records, because the active segment is never compacted.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use trimaran_records::BatchHeader;
 use trimaran_types::{Offset, Timestamp};
 
-/// When a segment began.
+/// The time at which a segment was started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Began {
-    /// By the owner's clock, when its first batch was written.
+pub(crate) struct SegmentStartTime {
+    /// The owner's clock when the first batch was written.
     written: Timestamp,
-    /// By its first batch.
+    /// The effective timestamp of the first batch.
     stamped: Timestamp,
 }
 
-impl Began {
-    /// With this batch, written now.
-    pub(crate) fn with(first: &BatchHeader, now: Timestamp) -> Self {
+impl SegmentStartTime {
+    /// Creates the start time of a segment whose first batch is written now.
+    pub(crate) fn new(first: &BatchHeader, now: Timestamp) -> Self {
         Self {
             written: now,
-            stamped: time_of(first, now),
+            stamped: effective_timestamp(first, now),
         }
     }
 
-    /// With this batch, which an earlier process wrote: then its own time is all that is known.
-    pub(crate) fn found_with(first: &BatchHeader, now: Timestamp) -> Self {
-        let stamped = time_of(first, now);
+    /// Creates the start time of a recovered segment, for which only the first batch's timestamp is
+    /// available.
+    pub(crate) fn recovered(first: &BatchHeader, now: Timestamp) -> Self {
+        let stamped = effective_timestamp(first, now);
         Self {
             written: stamped,
             stamped,
         }
     }
 
-    /// How old the segment is for a batch that is to be written now.
+    /// Returns the segment's age at the append of `next`.
     pub(crate) fn age_ms(self, next: &BatchHeader, now: Timestamp) -> u64 {
         let by_clock = now.0.saturating_sub(self.written.0);
-        let by_records = time_of(next, now).0.saturating_sub(self.stamped.0);
+        let by_records = effective_timestamp(next, now).0.saturating_sub(self.stamped.0);
         u64::try_from(by_clock.max(by_records)).unwrap_or(0)
     }
 }
 
-/// How old segments may become: `segment.ms`, earlier by an amount of each one's own, which its place decides, so that
-/// the same segment always gets the same.
+/// The maximum segment age: `segment.ms` minus a jitter that is derived deterministically from the
+/// log's name and the segment's base offset.
 #[derive(Debug, Clone)]
 pub(crate) struct AgeLimit {
     pub(crate) ms_max: u64,
     pub(crate) jitter_ms: u64,
-    /// Where the log is, hashed.
-    pub(crate) place: DefaultHasher,
+    /// A hasher seeded with the log's directory name.
+    pub(crate) hasher: DefaultHasher,
 }
 
 impl AgeLimit {
-    /// That of the segment at `base`.
-    pub(crate) fn ms_of(&self, base: Offset) -> u64 {
+    /// Returns the maximum age of the segment at `base`.
+    pub(crate) fn limit_ms(&self, base: Offset) -> u64 {
         if self.jitter_ms == 0 {
             return self.ms_max;
         }
-        let mut place = self.place.clone();
-        base.hash(&mut place);
-        self.ms_max.saturating_sub(place.finish() % self.jitter_ms)
+        let mut hasher = self.hasher.clone();
+        base.hash(&mut hasher);
+        self.ms_max.saturating_sub(hasher.finish() % self.jitter_ms)
     }
 }
 
-/// The time of a batch: its largest timestamp, or now where it has none, or one that is not yet.
-fn time_of(batch: &BatchHeader, now: Timestamp) -> Timestamp {
+/// Returns a batch's max timestamp, or `now` if it has none or it is in the future.
+fn effective_timestamp(batch: &BatchHeader, now: Timestamp) -> Timestamp {
     if (0..=now.0).contains(&batch.max_timestamp.0) {
         batch.max_timestamp
     } else {
@@ -93,11 +94,11 @@ mod tests {
     }
 
     #[test]
-    fn records_age_a_segment_and_so_does_the_clock() {
+    fn age_follows_both_record_timestamps_and_the_clock() {
         const NOW: i64 = 1_000_000;
         let age = |first: i64, next: i64, passed: i64| {
-            let began = Began::with(&batch(first), Timestamp(NOW));
-            began.age_ms(&batch(next), Timestamp(NOW + passed))
+            let start_time = SegmentStartTime::new(&batch(first), Timestamp(NOW));
+            start_time.age_ms(&batch(next), Timestamp(NOW + passed))
         };
         let table = [
             ("both are stamped now", (NOW, NOW, 0), 0),
@@ -117,17 +118,17 @@ mod tests {
             ("no timestamp, then one", (-1, NOW - 80, 3), 3),
             ("the clock goes back", (NOW, NOW - 100, -100), 0),
         ];
-        for (what, (first, next, passed), expected) in table {
-            assert_eq!(age(first, next, passed), expected, "{what}");
+        for (case, (first, next, passed), expected) in table {
+            assert_eq!(age(first, next, passed), expected, "{case}");
         }
     }
 
     #[test]
-    fn what_an_earlier_process_wrote_is_as_old_as_its_first_batch() {
+    fn recovered_segment_is_as_old_as_its_first_batch() {
         let now = Timestamp(1_000_000);
         for (first, expected) in [(400_000, 600_000), (i64::MAX, 0), (-1, 0)] {
-            let began = Began::found_with(&batch(first), now);
-            assert_eq!(began.age_ms(&batch(now.0), now), expected, "{first}");
+            let start_time = SegmentStartTime::recovered(&batch(first), now);
+            assert_eq!(start_time.age_ms(&batch(now.0), now), expected, "{first}");
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Appending: as leader, which assigns offsets, and as follower, which keeps them.
+//! Appends as a leader, which assigns offsets, and as a follower, which preserves them.
 //!
-//! Everything that waits goes to the file in one write call, more only where a segment ends in
-//! between. Readers see it after all of it is written; when a write fails, none of it remains.
+//! All batches of an append are written with one call per segment. Readers see them only after all
+//! are written, and a failed write is rolled back.
 
 use bytes::{Bytes, BytesMut};
 use trimaran_records::{
@@ -15,24 +15,24 @@ use crate::log::TruncateError;
 use crate::log::open::replay::read_producer_batch;
 use crate::log::write::run::{Run, RunPlanner};
 use crate::segment::damage::{Damage, epoch_text};
-use crate::segment::producers::{Draft, Origin, ProducerBatch, ProducerRefusal, Verdict};
+use crate::segment::producers::{AppendValidator, AppendOrigin, ProducerBatch, ProducerStateError, AppendDecision};
 use crate::segment::scan::check_order;
 
-/// What an append did.
+/// The result of an append.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Appended {
-    /// Offset of the first record that was given, which may be that of an earlier append; the log's
-    /// end when none was.
+pub struct AppendInfo {
+    /// The offset of the first record, which for a duplicate is its original offset. The log end
+    /// offset if there were no batches.
     pub base_offset: Offset,
-    /// The log's end after it.
+    /// The log end offset after the append.
     pub end: Offset,
-    /// Every batch that was given, in order.
+    /// The result for each batch, in order.
     pub batches: Vec<AppendedBatch>,
     /// Bytes written.
     pub bytes: u64,
 }
 
-/// Where one batch went.
+/// The offsets of one appended batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AppendedBatch {
     /// Offset of its first record.
@@ -41,13 +41,13 @@ pub struct AppendedBatch {
     pub last: Offset,
     /// The largest timestamp of its records.
     pub max_timestamp: Timestamp,
-    /// Whether it was in the log before, as the same producer's same records, and was not written
-    /// again. It is as durable as the log is at its offsets, no more.
+    /// Whether the batch was a duplicate and was not written again. The original is not necessarily
+    /// durable yet.
     pub is_duplicate: bool,
 }
 
 impl AppendedBatch {
-    const fn of(header: &BatchHeader) -> Self {
+    const fn from_header(header: &BatchHeader) -> Self {
         Self {
             base: header.base_offset,
             last: header.last_offset(),
@@ -60,20 +60,19 @@ impl AppendedBatch {
 /// Why nothing was appended.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
-    /// The directory is out of service, perhaps since this append.
+    /// The directory is out of service, possibly because of this append.
     #[error(transparent)]
     DirFailed(#[from] DirFailed),
-    /// No free space is left on the disk, or no descriptor for a file; the log is as it was, and a later
-    /// append may succeed.
+    /// Disk space or file descriptors are exhausted. The log is unchanged, and a retry may succeed.
     #[error("no free space is left for {bytes} bytes in {}: {cause}", dir.display())]
     NoSpace {
         /// The log's directory.
         dir: std::path::PathBuf,
-        /// What was to be written.
+        /// The size of the append.
         bytes: usize,
-        /// The disk or a quota is full, so that other logs of the directory find no free space either.
+        /// Whether the disk or a quota is full, which affects the directory's other logs too.
         disk_is_full: bool,
-        /// The system's answer.
+        /// The I/O error.
         cause: String,
     },
     /// The leader's epoch is not the one that was assigned last.
@@ -81,7 +80,7 @@ pub enum AppendError {
     WrongEpoch {
         /// The caller's epoch.
         epoch: LeaderEpoch,
-        /// The latest one.
+        /// The log's latest epoch.
         latest: Option<LeaderEpoch>,
     },
     /// Larger than `max.message.bytes` or than a segment.
@@ -92,32 +91,31 @@ pub enum AppendError {
         /// The limit.
         bytes_max: usize,
     },
-    /// The state of its producer does not allow it.
-    #[error("batch {number} is refused: {cause}")]
+    /// The batch violates its producer's state.
+    #[error("batch {number} was rejected: {cause}")]
     Producer {
-        /// Its place among those given, from 0.
+        /// The zero-based index of the batch in the append.
         number: usize,
         /// The rule that it breaks.
-        cause: ProducerRefusal,
+        cause: ProducerStateError,
     },
-    /// No good batch, or one that does not belong at the log's end.
+    /// The batch is invalid, or does not follow the log's last batch.
     #[error("batch {number} cannot be appended: {cause}")]
     Invalid {
-        /// Its place among those given, from 0.
+        /// The zero-based index of the batch in the append.
         number: usize,
-        /// What is wrong with it.
+        /// The problem with the batch.
         cause: Damage,
     },
 }
 
 impl Log {
-    /// Appends clients' batches at the log's end, in order, under `epoch`. `now` is the wall clock,
-    /// for the age of segments and producers, and for the records where
-    /// [`LogConfig::timestamp_type`] says so.
+    /// Appends client batches in order under `epoch`. `now` is the wall clock, used for segment
+    /// age, producer expiry and, depending on [`LogConfig::timestamp_type`], record timestamps.
     ///
-    /// A batch of a producer that repeats one of its last five is not written again and is answered
-    /// with the offsets that it has (promise P-ONCE). Whoever acknowledges it waits for these
-    /// offsets as for new ones: the first copy may not be durable yet.
+    /// A duplicate of one of a producer's last five batches is not written again, and its original
+    /// offsets are returned (invariant P-ONCE). The caller must still wait for those offsets before
+    /// acknowledging it, because the original may not be durable yet.
     ///
     /// [`LogConfig::timestamp_type`]: crate::LogConfig::timestamp_type
     ///
@@ -128,13 +126,13 @@ impl Log {
         batches: Vec<RecordBatch>,
         epoch: LeaderEpoch,
         now: Timestamp,
-    ) -> Result<Appended, AppendError> {
+    ) -> Result<AppendInfo, AppendError> {
         self.prepare_producers(&batches, now);
-        self.append(batches, epoch, now, Origin::Client)
+        self.append(batches, epoch, now, AppendOrigin::Client)
     }
 
-    /// Appends what a coordinator of the cluster writes: records whose sequence does not count, and
-    /// the markers that end transactions.
+    /// Appends a coordinator's batches: transaction markers, and records whose sequence numbers are
+    /// not checked.
     ///
     /// # Errors
     /// See [`AppendError`]; nothing was appended.
@@ -143,10 +141,10 @@ impl Log {
         batches: Vec<RecordBatch>,
         epoch: LeaderEpoch,
         now: Timestamp,
-    ) -> Result<Appended, AppendError> {
-        // Of the groups' log nobody else would.
+    ) -> Result<AppendInfo, AppendError> {
+        // Nothing else expires the producers of the group coordinator's log.
         self.expire_producers(now);
-        self.append(batches, epoch, now, Origin::Coordinator)
+        self.append(batches, epoch, now, AppendOrigin::Coordinator)
     }
 
     fn append(
@@ -154,8 +152,8 @@ impl Log {
         batches: Vec<RecordBatch>,
         epoch: LeaderEpoch,
         now: Timestamp,
-        origin: Origin,
-    ) -> Result<Appended, AppendError> {
+        origin: AppendOrigin,
+    ) -> Result<AppendInfo, AppendError> {
         self.context().health.check()?;
         let latest = self.latest_epoch();
         if latest != Some(epoch) {
@@ -165,9 +163,9 @@ impl Log {
         let bytes_max = self.config.batch_bytes_max.min(segment_bytes);
         let mut next = self.log_end;
         let mut planner = RunPlanner::new(self, now);
-        let mut groups: Vec<Group> = Vec::new();
-        let mut placed = Vec::with_capacity(batches.len());
-        let mut draft = Draft::new(&self.producers, origin);
+        let mut groups: Vec<UnstampedRun> = Vec::new();
+        let mut appended_batches = Vec::with_capacity(batches.len());
+        let mut validator = AppendValidator::new(&self.producers, origin);
         for (number, batch) in batches.into_iter().enumerate() {
             check_produced(number, &batch, bytes_max, next)?;
             let batch = match self.config.timestamp_type {
@@ -180,11 +178,11 @@ impl Log {
                 ..*batch.header()
             };
             let producer = read_producer_batch(&header, &batch);
-            let verdict = producer
-                .map_or(Ok(Verdict::New), |batch| draft.check(&batch))
+            let decision = producer
+                .map_or(Ok(AppendDecision::New), |batch| validator.check(&batch))
                 .map_err(|cause| AppendError::Producer { number, cause })?;
-            if let Verdict::Duplicate(original) = verdict {
-                placed.push(AppendedBatch {
+            if let AppendDecision::Duplicate(original) = decision {
+                appended_batches.push(AppendedBatch {
                     base: original.first_offset(),
                     last: original.last_offset,
                     max_timestamp: original.timestamp,
@@ -192,9 +190,9 @@ impl Log {
                 });
                 continue;
             }
-            placed.push(AppendedBatch::of(&header));
+            appended_batches.push(AppendedBatch::from_header(&header));
             if planner.starts_run(&header, next) {
-                groups.push(Group {
+                groups.push(UnstampedRun {
                     rolls: planner.last_rolls(),
                     headers: Vec::new(),
                     batches: Vec::new(),
@@ -209,11 +207,11 @@ impl Log {
         }
         let runs = groups.into_iter().map(|group| group.stamp(epoch)).collect();
         let bytes = self.write_runs(runs, now, true)?;
-        Ok(self.appended(next, placed, bytes))
+        Ok(self.appended(next, appended_batches, bytes))
     }
 
-    fn appended(&self, end_before: Offset, batches: Vec<AppendedBatch>, bytes: u64) -> Appended {
-        Appended {
+    fn appended(&self, end_before: Offset, batches: Vec<AppendedBatch>, bytes: u64) -> AppendInfo {
+        AppendInfo {
             base_offset: batches.first().map_or(end_before, |batch| batch.base),
             end: self.log_end,
             batches,
@@ -221,12 +219,12 @@ impl Log {
         }
     }
 
-    /// Appends what was read from a leader: whole batches with their offsets and epochs, which the
-    /// log learns from them. In an empty log, the first batch may hold the log's start: its earlier
-    /// records are there then, and not readable.
+    /// Appends batches fetched from the leader, preserving their offsets and epochs. In an empty
+    /// log, the first batch may start below the log start offset; its earlier records are then
+    /// stored but not readable.
     ///
-    /// A gap in front of a batch tells that the leader's log was compacted once, since the reader of
-    /// a dense log serves none. This log then is one with gaps, too, durably before it has the first.
+    /// An offset gap shows that the leader's log was compacted, because an uncompacted log never
+    /// serves one. This log then durably allows gaps before the batch is written.
     ///
     /// # Errors
     /// See [`AppendError`]; nothing was appended.
@@ -234,34 +232,34 @@ impl Log {
         &mut self,
         bytes: Bytes,
         now: Timestamp,
-    ) -> Result<Appended, AppendError> {
+    ) -> Result<AppendInfo, AppendError> {
         self.context().health.check()?;
         if bytes.is_empty() {
             return Ok(self.appended(self.log_end, Vec::new(), 0));
         }
         let log_start = self.log_start;
-        let Some(batch_start) = self.start_inside_of(&bytes) else {
+        let Some(batch_start) = self.straddling_batch_base(&bytes) else {
             return self.append_in_order(bytes, now);
         };
-        self.begin_at(batch_start)?;
+        self.restart_at(batch_start)?;
         let appended = self.append_in_order(bytes, now);
         match &appended {
-            Ok(_) => self.raise_log_start(log_start),
-            Err(_) => self.begin_at(log_start)?,
+            Ok(_) => self.advance_log_start(log_start),
+            Err(_) => self.restart_at(log_start)?,
         }
         appended
     }
 
-    /// Where the first batch begins, if the leader's log start lies inside of it (KIP-107) and this
-    /// log, which is empty, begins there.
-    fn start_inside_of(&self, bytes: &Bytes) -> Option<Offset> {
+    /// Returns the first batch's base offset if this log is empty and starts inside that batch
+    /// (KIP-107).
+    fn straddling_batch_base(&self, bytes: &Bytes) -> Option<Offset> {
         let header = BatchHeader::parse(bytes).ok()?;
         let is_empty = self.log_start == self.log_end && self.active.bytes == 0;
         (is_empty && header.base_offset < self.log_end && self.log_end < header.next_offset())
             .then_some(header.base_offset)
     }
 
-    fn begin_at(&mut self, offset: Offset) -> Result<(), AppendError> {
+    fn restart_at(&mut self, offset: Offset) -> Result<(), AppendError> {
         self.truncate_fully_and_start_at(offset)
             .map_err(|error| match error {
                 TruncateError::DirFailed(failed) => failed.into(),
@@ -274,15 +272,15 @@ impl Log {
             })
     }
 
-    fn append_in_order(&mut self, bytes: Bytes, now: Timestamp) -> Result<Appended, AppendError> {
-        // An epoch that has no record is the claim of a leader that wrote nothing; the leader that
-        // is followed now may send records of earlier epochs.
+    fn append_in_order(&mut self, bytes: Bytes, now: Timestamp) -> Result<AppendInfo, AppendError> {
+        // Drop a trailing epoch without records: its leader wrote nothing, and the current leader
+        // may send records of earlier epochs.
         self.epochs.truncate_from(self.log_end);
         let mut next = self.log_end;
         let mut latest = self.latest_epoch();
         let mut planner = RunPlanner::new(self, now);
         let mut runs: Vec<Run> = Vec::new();
-        let mut placed = Vec::new();
+        let mut appended_batches = Vec::new();
         let (mut at, mut has_gap) = (0, false);
         for (number, batch) in split(bytes.clone()).enumerate() {
             let invalid = |cause| AppendError::Invalid { number, cause };
@@ -306,15 +304,15 @@ impl Log {
             run.bytes = bytes.slice(start..end);
             run.headers.push(header);
             run.producers.extend(read_producer_batch(&header, &batch));
-            placed.push(AppendedBatch::of(&header));
+            appended_batches.push(AppendedBatch::from_header(&header));
             (at, next, latest) = (end, header.next_offset(), Some(epoch));
         }
         if has_gap {
-            self.take_gaps_over()?;
+            self.allow_leader_gaps()?;
         }
         let bytes = self.write_runs(runs, now, false)?;
         self.expire_producers(now);
-        Ok(self.appended(next, placed, bytes))
+        Ok(self.appended(next, appended_batches, bytes))
     }
 }
 
@@ -344,7 +342,7 @@ fn check_produced(
             bytes,
         }));
     }
-    // Offsets end one short of the largest number, so that an end always exists.
+    // Keep offsets below `i64::MAX`, so that the log end offset is always representable.
     if next.0 >= i64::MAX - 1 - i64::from(delta) {
         return Err(invalid(BatchError::OffsetOutOfBounds {
             base_offset: next.0,
@@ -354,17 +352,17 @@ fn check_produced(
     Ok(())
 }
 
-/// Producers' batches that go into one write.
-struct Group {
+/// The batches of one write, before their offsets and epoch are set.
+struct UnstampedRun {
     rolls: bool,
     headers: Vec<BatchHeader>,
     batches: Vec<RecordBatch>,
     producers: Vec<ProducerBatch>,
 }
 
-impl Group {
-    /// Puts offsets and epoch into the batches: a single one in place if nobody else holds it,
-    /// several while they are copied together.
+impl UnstampedRun {
+    /// Sets the offsets and epoch: in place for a single unshared batch, or while concatenating
+    /// several.
     fn stamp(mut self, epoch: LeaderEpoch) -> Run {
         let bytes = if self.batches.len() == 1 {
             let batch = self.batches.remove(0);

@@ -1,17 +1,17 @@
-//! [`FlushSizes`]: how much a log is appended between two flushes, and how much preallocated space that deserves.
+//! [`FlushSizes`] tracks the bytes appended between flushes, to decide how much space to
+//! preallocate. Performs no I/O.
 //!
-//! Pure. Small flushes are worth preallocated space: what a sync costs beyond its bytes then counts most. Large
-//! ones are not, since preallocated space writes each byte a second time; nor are logs that nobody has shown to
-//! be busy.
+//! Preallocation helps small flushes, where the fixed cost of a sync dominates. It does not help
+//! large flushes, because every byte is written twice, or logs that are not busy.
 
 use crate::dir::preallocation_budget::PreallocationLimits;
 
 const LARGE_FLUSH_BYTES_MIN: u64 = 64 * 1024;
 
-/// A chunk lasts for about so many flushes: one in so many changes the file's length.
+/// The approximate number of flushes per chunk. Only one of them extends the file.
 const FLUSHES_IN_CHUNK: u64 = 16;
 
-/// How much a log is appended between two flushes.
+/// Statistics on the bytes appended between flushes.
 #[derive(Debug, Default)]
 pub(crate) struct FlushSizes {
     bytes_since: u64,
@@ -20,16 +20,16 @@ pub(crate) struct FlushSizes {
 }
 
 impl FlushSizes {
-    /// Takes note of an append.
+    /// Records an append.
     pub(crate) const fn appended(&mut self, bytes: u64) {
         self.bytes_since = self.bytes_since.saturating_add(bytes);
     }
 
-    /// Takes note of a flush that begins.
-    pub(crate) fn flush_began(&mut self) {
+    /// Records the start of a flush.
+    pub(crate) fn record_flush(&mut self) {
         match std::mem::take(&mut self.bytes_since) {
             0 => {}
-            LARGE_FLUSH_BYTES_MIN.. => self.forget(),
+            LARGE_FLUSH_BYTES_MIN.. => self.reset(),
             bytes => {
                 self.mean_bytes = match self.small_in_a_row {
                     0 => bytes,
@@ -40,18 +40,19 @@ impl FlushSizes {
         }
     }
 
-    /// Begins to look anew.
-    pub(crate) fn forget(&mut self) {
+    /// Resets the statistics.
+    pub(crate) fn reset(&mut self) {
         *self = Self::default();
     }
 
-    /// How large the next chunk of preallocated space should be; `None` while the log should grow.
+    /// Returns the size of the next chunk to preallocate, or `None` if the log should not
+    /// preallocate.
     pub(crate) fn chunk_bytes(&self, limits: &PreallocationLimits) -> Option<u64> {
         let is_small = self.small_in_a_row >= limits.flushes_min.max(1)
             && self.bytes_since < LARGE_FLUSH_BYTES_MIN;
-        let wanted = FLUSHES_IN_CHUNK * self.mean_bytes;
+        let target_bytes = FLUSHES_IN_CHUNK * self.mean_bytes;
         is_small.then(|| {
-            wanted
+            target_bytes
                 .min(limits.chunk_bytes_max)
                 .max(limits.chunk_bytes_min)
         })
@@ -72,16 +73,16 @@ mod tests {
     fn flushes(flush_sizes: &mut FlushSizes, count: usize, bytes: u64) {
         for _ in 0..count {
             flush_sizes.appended(bytes);
-            flush_sizes.flush_began();
+            flush_sizes.record_flush();
         }
     }
 
     #[test]
-    fn a_log_shows_first_that_its_flushes_are_small() {
+    fn preallocation_starts_after_enough_small_flushes() {
         let mut flush_sizes = FlushSizes::default();
         flushes(&mut flush_sizes, 7, 1000);
         assert_eq!(flush_sizes.chunk_bytes(&LIMITS), None);
-        // Flushes without anything new show nothing.
+        // Empty flushes do not count.
         flushes(&mut flush_sizes, 9, 0);
         assert_eq!(flush_sizes.chunk_bytes(&LIMITS), None);
         flushes(&mut flush_sizes, 1, 1000);
@@ -89,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chunk_is_for_some_flushes_and_bounded() {
+    fn chunk_size_follows_the_flush_size_within_limits() {
         let chunk_after = |bytes| {
             let mut flush_sizes = FlushSizes::default();
             flushes(&mut flush_sizes, 20, bytes);
@@ -102,12 +103,12 @@ mod tests {
     }
 
     #[test]
-    fn one_large_append_begins_anew() {
+    fn large_append_resets_the_statistics() {
         let mut flush_sizes = FlushSizes::default();
         flushes(&mut flush_sizes, 20, 1000);
         flush_sizes.appended(65_536);
         assert_eq!(flush_sizes.chunk_bytes(&LIMITS), None);
-        flush_sizes.flush_began();
+        flush_sizes.record_flush();
         flushes(&mut flush_sizes, 7, 1000);
         assert_eq!(flush_sizes.chunk_bytes(&LIMITS), None);
         flushes(&mut flush_sizes, 1, 1000);

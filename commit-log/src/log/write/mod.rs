@@ -1,10 +1,10 @@
-//! Appending: batches are checked, written, indexed, and now and then a segment is finished.
+//! The append path, which validates, writes and indexes batches, and rolls segments.
 
-pub(crate) mod aborted_files;
+pub(crate) mod txn_index_files;
 pub(crate) mod age;
 pub(crate) mod append;
 pub(crate) mod flush_sizes;
-pub(crate) mod look_back;
+pub(crate) mod backfill;
 pub(crate) mod preallocated;
 pub(crate) mod producer_state;
 pub(crate) mod roll;

@@ -1,15 +1,15 @@
-//! [`Preallocated`]: zeros behind the data of the segment that is written, and what the log does with them.
+//! [`Preallocated`]: the zeros written after the data of the active segment.
 //!
-//! A sync of bytes that lengthen their file makes the file system commit its journal, too; a sync of
-//! bytes in blocks that were written before does not. So a log whose flushes are small writes zeros
-//! ahead of itself, a chunk at a time, and appends over them.
+//! Syncing a write that extends a file also commits the file system's journal, while syncing an
+//! overwrite does not. A log with small flushes therefore writes zeros ahead in chunks, and appends
+//! over them.
 //!
-//! * Behind the data of the active segment lie zeros and nothing else, never old batches.
-//! * A segment that is finished, closed or left alone has no preallocated space: it is truncated before its file is let
-//!   go, and the truncation is synced before anything that comes after it counts as durable.
-//! * Preallocated space never reaches beyond `segment.bytes`, and the directory's budget bounds all of it.
-//! * Without preallocated space the log grows as it is written: preallocated space that cannot be made fails no append, unless
-//!   the disk fails.
+//! * Only zeros follow the active segment's data, never old batches.
+//! * A sealed, closed or idle segment has no preallocated space. It is truncated before its file is
+//! closed, and that truncation is synced before anything later counts as durable.
+//! * Preallocated space never exceeds `segment.bytes`, and the directory's budget limits the total.
+//! * If space cannot be preallocated, the file grows with each write. The append fails only if the
+//! disk does.
 
 use std::io;
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use crate::dir::preallocation_budget::PreallocationBudget;
 use crate::disk::{DiskFile, is_exhausted, zeros};
 use crate::log::Log;
 
-/// Chunks end where a page does: the page behind would be written twice.
+/// Chunks end on a page boundary, so that no page is written twice.
 const PAGE_BYTES: u64 = 4096;
 
-/// The zeros behind the data of a segment; counted in the directory's budget while they are there.
+/// The zeros after a segment's data, which count against the directory's budget.
 #[derive(Debug)]
 pub(crate) struct Preallocated {
     bytes: u64,
@@ -33,70 +33,70 @@ impl Preallocated {
         Self { bytes: 0, budget }
     }
 
-    /// As much, if the budget has it.
-    fn take(budget: &Arc<PreallocationBudget>, bytes: u64) -> Option<Self> {
-        budget.take(bytes).then(|| Self {
+    /// Acquires `bytes` from the budget, if available.
+    fn try_acquire(budget: &Arc<PreallocationBudget>, bytes: u64) -> Option<Self> {
+        budget.try_acquire(bytes).then(|| Self {
             bytes,
             budget: Arc::clone(budget),
         })
     }
 
-    /// Bytes of zeros behind the data.
+    /// Returns the number of zeros after the data.
     pub(crate) const fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Data was written over so many of them.
-    pub(crate) fn used(&mut self, bytes: u64) {
+    /// Records that `bytes` of the zeros were overwritten with data.
+    pub(crate) fn consume(&mut self, bytes: u64) {
         let used = self.bytes.min(bytes);
         self.bytes -= used;
-        self.budget.give_back(used);
+        self.budget.release(used);
     }
 
-    /// They were truncated.
-    pub(crate) fn gone(&mut self) {
-        self.used(self.bytes);
+    /// Records that the zeros were truncated.
+    pub(crate) fn release_all(&mut self) {
+        self.consume(self.bytes);
     }
 }
 
 impl Drop for Preallocated {
     fn drop(&mut self) {
-        self.gone();
+        self.release_all();
     }
 }
 
 impl Log {
-    /// Writes a chunk of preallocated space behind data that ends at `end` in `file`, if the log deserves one. A
-    /// full disk gives none, and the log goes on growing.
+    /// Preallocates a chunk after position `end` in `file`, if the log's flushes are small. On a
+    /// full disk it preallocates nothing.
     pub(crate) fn new_preallocated(
         &mut self,
         file: &dyn DiskFile,
         end: u64,
     ) -> io::Result<Option<Preallocated>> {
         let budget = Arc::clone(&self.context().preallocated);
-        let wanted = self.flush_sizes.chunk_bytes(budget.limits());
-        let Some(wanted) = wanted.filter(|_| self.config.preallocate) else {
+        let chunk_bytes = self.flush_sizes.chunk_bytes(budget.limits());
+        let Some(chunk_bytes) = chunk_bytes.filter(|_| self.config.preallocate) else {
             return Ok(None);
         };
-        let whole = end.saturating_add(wanted);
-        let before = (whole - whole % PAGE_BYTES).min(self.config.segment_bytes);
-        let Some(preallocated) = before
+        let unaligned_end = end.saturating_add(chunk_bytes);
+        let chunk_end = (unaligned_end - unaligned_end % PAGE_BYTES).min(self.config.segment_bytes);
+        let Some(preallocated) = chunk_end
             .checked_sub(end)
             .filter(|bytes| *bytes > 0)
-            .and_then(|bytes| Preallocated::take(&budget, bytes))
+            .and_then(|bytes| Preallocated::try_acquire(&budget, bytes))
         else {
             return Ok(None);
         };
-        match zeros::write(file, end, before) {
+        match zeros::write(file, end, chunk_end) {
             Ok(()) => Ok(Some(preallocated)),
             Err(error) if is_exhausted(&error) => {
-                // What little space is left is for records.
+                // Leave the remaining disk space for records.
                 file.truncate(end)?;
                 tracing::debug!(
                     dir = %self.dir().display(), %error,
                     "cannot preallocate space; the log goes on without"
                 );
-                self.flush_sizes.forget();
+                self.flush_sizes.reset();
                 Ok(None)
             }
             Err(error) => Err(error),
@@ -105,23 +105,23 @@ impl Log {
 
     /// Removes the preallocated space of the active segment. The truncation is durable with the next flush.
     pub(crate) fn truncate_preallocated(&mut self) -> io::Result<()> {
-        self.truncate_preallocated_behind(self.active.bytes)?;
+        self.truncate_preallocated_after(self.active.bytes)?;
         if self.active.preallocated.bytes() > 0 {
-            self.active.preallocated.gone();
+            self.active.preallocated.release_all();
             self.flush.preallocation_truncated();
         }
         Ok(())
     }
 
-    /// Truncates what is left of the preallocated space once the active segment's data ends at `end`.
-    pub(crate) fn truncate_preallocated_behind(&self, end: u64) -> io::Result<()> {
-        let is_left = self
+    /// Truncates any preallocated space after position `end` of the active segment.
+    pub(crate) fn truncate_preallocated_after(&self, end: u64) -> io::Result<()> {
+        let has_remainder = self
             .active
             .bytes
             .saturating_add(self.active.preallocated.bytes())
             > end;
         match &self.active.file {
-            Some(file) if is_left => file.truncate(end),
+            Some(file) if has_remainder => file.truncate(end),
             _ => Ok(()),
         }
     }

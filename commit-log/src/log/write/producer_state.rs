@@ -1,5 +1,5 @@
-//! How a log keeps what it knows about producers: at the roll of a segment, at a truncation, for
-//! readers, for the cleaner.
+//! Maintains a log's producer state across segment rolls and truncations, and exposes it to readers
+//! and the cleaner.
 
 use std::io;
 use std::sync::Arc;
@@ -9,48 +9,48 @@ use trimaran_types::{Offset, ProducerId, Timestamp};
 
 use crate::disk::{DiskDir, DiskFile, is_exhausted};
 use crate::log::Log;
-use crate::log::open::replay::{Replay, read_producer_batch};
+use crate::log::open::replay::{ProducerReplay, read_producer_batch};
 use crate::log::reader::{ReadError, find_batch};
 use crate::segment::producers::{
-    Draft, Origin, ProducerEnd, ProducerRefusal, ProducerStates, SnapshotProducer,
+    AppendValidator, AppendOrigin, ProducerPosition, ProducerStateError, ProducerStates, SnapshotProducer,
 };
 
 impl Log {
-    /// Where every producer stands that the log remembers, by id.
-    pub fn producer_ends(&self) -> Vec<ProducerEnd> {
-        self.producers.ends()
+    /// Returns the position of every tracked producer, sorted by id.
+    pub fn producer_positions(&self) -> Vec<ProducerPosition> {
+        self.producers.positions()
     }
 
-    /// What the log knows of a producer.
+    /// Returns the state of one producer.
     pub fn producer(&self, producer: ProducerId) -> Option<SnapshotProducer> {
         self.producers.find(producer)
     }
 
-    /// What the log knows of its producers, by id.
+    /// Returns the state of all producers, sorted by id.
     pub fn all_producers(&self) -> Vec<SnapshotProducer> {
         self.producers.all()
     }
 
-    /// The first offset of the first transaction that is open, or whose end the high watermark has
-    /// not passed. Readers of committed records stop there, or at the high watermark.
+    /// Returns the first offset of the earliest transaction that is open or whose marker is not
+    /// below the high watermark. `read_committed` consumers stop there, or at the high watermark.
     pub fn first_unstable_offset(&self) -> Option<Offset> {
         self.producers.first_unstable()
     }
 
-    /// Takes note of the high watermark: transactions that ended below it hold nobody back.
-    pub fn high_watermark_passed(&mut self, high_watermark: Offset) {
-        self.producers.forget_ended_before(high_watermark);
+    /// Records the high watermark. Transactions that ended below it become stable.
+    pub fn on_high_watermark(&mut self, high_watermark: Offset) {
+        self.producers.prune_ended_before(high_watermark);
     }
 
-    /// Which of some clients' batches [`Log::append_as_leader`] would refuse because of their
-    /// producers, if each group were appended after those that are not refused. Writes nothing. `now` is
-    /// the wall clock.
+    /// Returns, for each group of client batches, the producer error with which
+    /// [`Log::append_as_leader`] would reject it after the preceding accepted groups. Writes
+    /// nothing. `now` is the wall clock.
     #[must_use]
-    pub fn producer_refusals(
+    pub fn validate_producer_batches(
         &mut self,
         groups: &[&[RecordBatch]],
         now: Timestamp,
-    ) -> Vec<Option<ProducerRefusal>> {
+    ) -> Vec<Option<ProducerStateError>> {
         let has_producer = |batch: &RecordBatch| batch.header().producer.is_some();
         if !groups.iter().any(|group| group.iter().any(has_producer)) {
             return vec![None; groups.len()];
@@ -61,23 +61,23 @@ impl Log {
         let batches = groups.iter().flat_map(|group| group.iter());
         let producers = batches.filter_map(|batch| batch.header().producer);
         self.producers
-            .make_space_for(producers.map(|producer| producer.id));
-        let mut draft = Draft::new(&self.producers, Origin::Client);
+            .evict_keys_for(producers.map(|producer| producer.id));
+        let mut validator = AppendValidator::new(&self.producers, AppendOrigin::Client);
         let mut next = self.log_end;
         groups
             .iter()
             .map(|group| {
-                let before = draft.clone();
+                let before = validator.clone();
                 for batch in *group {
                     let header = BatchHeader {
                         base_offset: next,
                         ..*batch.header()
                     };
-                    let judged = read_producer_batch(&header, batch)
-                        .map_or(Ok(()), |batch| draft.check(&batch).map(drop));
-                    if let Err(refusal) = judged {
-                        draft = before;
-                        return Some(refusal);
+                    let result = read_producer_batch(&header, batch)
+                        .map_or(Ok(()), |batch| validator.check(&batch).map(drop));
+                    if let Err(error) = result {
+                        validator = before;
+                        return Some(error);
                     }
                     next = header.next_offset();
                 }
@@ -86,8 +86,8 @@ impl Log {
             .collect()
     }
 
-    /// Takes a snapshot of the producers for a segment that starts at `base`, unsynced. A full disk
-    /// costs the next start some time; any other refusal ends the directory.
+    /// Writes an unsynced producer snapshot for the segment that starts at `base`. A full disk only
+    /// slows down the next start; any other error fails the directory.
     pub(crate) fn snapshot_producers(&mut self, base: Offset) -> Option<Arc<dyn DiskFile>> {
         let disk = Arc::clone(&self.context().disk);
         let dir = self.dir().to_owned();
@@ -102,7 +102,7 @@ impl Log {
                 None
             }
             Err(error) => {
-                // A restart starts from an earlier one.
+                // Recovery falls back to an earlier snapshot.
                 tracing::warn!(
                     dir = %dir.display(),
                     %error,
@@ -118,7 +118,7 @@ impl Log {
         }
     }
 
-    /// The producers as they stood when the log ended at `end`.
+    /// Rebuilds the producer state as of log end offset `end`.
     pub(crate) fn producers_before(&mut self, end: Offset) -> Result<ProducerStates, ReadError> {
         if self.producers.is_empty() {
             return Ok(ProducerStates::default());
@@ -137,23 +137,23 @@ impl Log {
                 path: dir.clone(),
                 source,
             })?;
-        // What lies below the segment that holds the log start was deleted, and may be there in part; a
-        // snapshot from before it is out of date.
+        // Segments before the one with the log start offset were deleted but may partly remain, so
+        // a snapshot from before it is stale.
         let first = segments.partition_point(|(base, _)| *base <= self.log_start);
         let first = segments[first.saturating_sub(1)].0;
         let loaded = loaded.filter(|(_, end)| *end >= first);
         let (mut states, from) = loaded.unwrap_or_else(|| (ProducerStates::default(), first));
-        // An index that is no help costs a walk.
+        // If the index lookup fails, the replay scans the segment from its start.
         let is_inside = from < end && !segments.iter().any(|(base, _)| *base == from);
-        let begins = match is_inside {
+        let first_batch = match is_inside {
             true => find_batch(&self.shared, from).ok().flatten(),
             false => None,
         };
-        let replay = Replay {
+        let replay = ProducerReplay {
             disk: disk.as_ref(),
             dir: &dir,
             segments: &segments,
-            begins: begins.map(|found| found.placed),
+            first_batch: first_batch.map(|located| located.positioned),
             verified_from: Offset(i64::MAX),
             gaps_allowed: self.config.compacted,
         };
@@ -161,32 +161,32 @@ impl Log {
         Ok(states)
     }
 
-    /// Removes the snapshots of a log that reached beyond `end`, durably.
+    /// Durably removes the snapshots beyond `end`.
     pub(crate) fn remove_snapshots_beyond(
         &mut self,
         end: Offset,
-        names: &dyn DiskDir,
+        dir_handle: &dyn DiskDir,
     ) -> io::Result<()> {
         let disk = Arc::clone(&self.context().disk);
         let dir = self.dir().to_owned();
         if self.snapshots.remove_beyond(disk.as_ref(), &dir, end)? {
-            names.sync()?;
+            dir_handle.sync()?;
         }
         Ok(())
     }
 
-    /// Brings the state up to what is needed to judge clients' batches.
+    /// Expires and backfills producers before client batches are validated.
     pub(crate) fn prepare_producers(&mut self, batches: &[RecordBatch], now: Timestamp) {
         if batches
             .iter()
             .any(|batch| batch.header().producer.is_some())
         {
             self.expire_producers(now);
-            self.look_back_for(batches);
+            self.backfill_producers(batches);
         }
     }
 
-    /// Forgets producers that were not heard of for long.
+    /// Removes producers that have been inactive for too long.
     pub(crate) fn expire_producers(&mut self, now: Timestamp) {
         self.producers
             .expire(now, self.config.producer_id_expiration_ms);

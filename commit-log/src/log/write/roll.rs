@@ -1,7 +1,7 @@
-//! What happens to the indexes while a segment is written and when it is finished.
+//! Writes the active segment's indexes, and seals the segment when it is rolled.
 //!
-//! Indexes are derived: an error in writing them fails no append. A finished segment has either
-//! whole index files or none, and without them readers walk its batches.
+//! Indexes are derived data, so an error writing them does not fail an append. A sealed segment has
+//! either complete index files or none; without them, readers scan its batches.
 
 use std::hash::{DefaultHasher, Hash as _};
 use std::io;
@@ -9,57 +9,57 @@ use std::sync::Arc;
 
 use trimaran_types::{Offset, Timestamp};
 
-use crate::disk::{DiskFile, OpenHow, if_there, lacks_descriptor};
+use crate::disk::{DiskFile, OpenMode, ignore_not_found, is_out_of_descriptors};
 use crate::log::Log;
 use crate::log::shared::SegmentView;
-use crate::log::write::age::{AgeLimit, Began};
+use crate::log::write::age::{AgeLimit, SegmentStartTime};
 use crate::segment::aborted::AbortedTransaction;
-use crate::segment::header_hop::HeaderHop;
+use crate::segment::header_iter::HeaderIter;
 use crate::segment::index::IndexEntry;
 use crate::segment::names::SegmentFile;
 
-/// Waiting entries go to the file when there are this many.
+/// The number of pending entries at which they are written to the file.
 const PENDING_MAX: usize = 1024;
 
 impl Log {
-    /// When the active segment began; `None` while it is empty.
-    pub(crate) fn began(&mut self, now: Timestamp) -> Option<Began> {
-        if self.active.bytes > 0 && self.active.began.is_none() {
+    /// Returns the active segment's start time, or `None` while it is empty.
+    pub(crate) fn active_start_time(&mut self, now: Timestamp) -> Option<SegmentStartTime> {
+        if self.active.bytes > 0 && self.active.start_time.is_none() {
             let bytes = self.active.bytes;
             let file = self.active_file().ok()?;
-            let first = HeaderHop::new(file.as_ref(), 0, bytes).next()?.ok()?;
-            self.active.began = Some(Began::found_with(&first.header, now));
+            let first = HeaderIter::new(file.as_ref(), 0, bytes).next()?.ok()?;
+            self.active.start_time = Some(SegmentStartTime::recovered(&first.header, now));
         }
-        self.active.began
+        self.active.start_time
     }
 
-    /// How old the segments of this log may become.
+    /// Returns the maximum age of this log's segments.
     pub(crate) fn age_limit(&self) -> AgeLimit {
-        let mut place = DefaultHasher::new();
-        self.dir().file_name().hash(&mut place);
+        let mut hasher = DefaultHasher::new();
+        self.dir().file_name().hash(&mut hasher);
         AgeLimit {
             ms_max: self.config.segment_age_ms_max(),
             jitter_ms: self.config.segment_jitter_ms,
-            place,
+            hasher,
         }
     }
 
-    /// Finishes the active segment and begins an empty one at the log's end.
+    /// Seals the active segment and starts an empty one at the log end offset.
     pub(crate) fn roll_empty(&mut self) -> io::Result<()> {
         let end = self.log_end;
-        self.hold_indexes()?;
+        self.pin_indexes()?;
         self.truncate_preallocated()?;
-        self.hold_names()?;
+        self.ensure_dir_handle()?;
         let path = self.shared.path(SegmentFile::Log, end);
         let context = self.context();
-        let open = || context.open(&path, OpenHow::Empty);
+        let open = || context.open(&path, OpenMode::Empty);
         context.reserve.with_reserve(0, open)?;
         self.roll_to(end);
         Ok(())
     }
 
-    /// Writes waiting index entries when there are many.
-    pub(crate) fn spill_if_many(&mut self) {
+    /// Writes the pending index entries if there are enough of them.
+    pub(crate) fn spill_if_needed(&mut self) {
         {
             let state = self.shared.read();
             let pending = state.offsets.pending.len().max(state.aborted.pending.len());
@@ -76,8 +76,8 @@ impl Log {
         }
     }
 
-    /// Writes the waiting entries of both indexes, so that neither file covers more batches than
-    /// the other, and the aborted transactions.
+    /// Writes the pending entries of all indexes together, so that the offset and time indexes
+    /// cover the same batches.
     pub(crate) fn spill(&mut self) -> io::Result<()> {
         self.spill_aborted()?;
         let (offsets, times) = {
@@ -111,14 +111,14 @@ impl Log {
             return Ok(());
         }
         if written == 0 {
-            self.hold_names()?;
+            self.ensure_dir_handle()?;
         }
-        self.write_entries::<AbortedTransaction>(SegmentFile::Aborted, (written, bytes))?;
+        self.write_entries::<AbortedTransaction>(SegmentFile::TxnIndex, (written, bytes))?;
         let mut state = self.shared.write();
-        state.aborted.spilled();
+        state.aborted.mark_written();
         if written == 0 {
             drop(state);
-            self.flush.name_added();
+            self.flush.record_dir_change();
         }
         Ok(())
     }
@@ -132,49 +132,50 @@ impl Log {
         file.write_all_at((written * E::BYTES) as u64, &bytes)
     }
 
-    /// Opens the indexes of the active segment and holds them until it is finished. Without a descriptor
-    /// whoever wants a new segment is refused and asks again, instead of finishing one without them.
-    pub(crate) fn hold_indexes(&mut self) -> io::Result<()> {
+    /// Opens the active segment's indexes and keeps them open until it is sealed. If descriptors
+    /// are exhausted the roll fails and can be retried, rather than sealing a segment without
+    /// indexes.
+    pub(crate) fn pin_indexes(&mut self) -> io::Result<()> {
         let has_aborted = {
             let state = self.shared.read();
             state.aborted.written.entries > 0 || !state.aborted.pending.is_empty()
         };
         let kinds = [SegmentFile::OffsetIndex, SegmentFile::TimeIndex];
-        let aborted = has_aborted.then_some(SegmentFile::Aborted);
-        let held = kinds.into_iter().chain(aborted).map(|kind| {
+        let aborted = has_aborted.then_some(SegmentFile::TxnIndex);
+        let pinned = kinds.into_iter().chain(aborted).map(|kind| {
             let file = self
                 .shared
-                .file(&self.active_view(), kind, OpenHow::OrCreate);
+                .file(&self.active_view(), kind, OpenMode::OrCreate);
             match file {
-                // For want of free space, or because the disk fails: the roll finds that out itself.
-                Err(error) if !lacks_descriptor(&error) => Ok(None),
+                // A full or failing disk is handled when the indexes are written.
+                Err(error) if !is_out_of_descriptors(&error) => Ok(None),
                 opened => opened.map(|file| Some((kind, file))),
             }
         });
-        let held: Vec<_> = held.collect::<io::Result<_>>()?;
-        self.active.indexes = held.into_iter().flatten().collect();
+        let pinned: Vec<_> = pinned.collect::<io::Result<_>>()?;
+        self.active.indexes = pinned.into_iter().flatten().collect();
         Ok(())
     }
 
     pub(crate) fn index_file(&self, kind: SegmentFile) -> io::Result<Arc<dyn DiskFile>> {
-        match self.active.indexes.iter().find(|(held, _)| *held == kind) {
+        match self.active.indexes.iter().find(|(pinned, _)| *pinned == kind) {
             Some((_, file)) => Ok(Arc::clone(file)),
             None => self
                 .shared
-                .file(&self.active_view(), kind, OpenHow::OrCreate),
+                .file(&self.active_view(), kind, OpenMode::OrCreate),
         }
     }
 
-    /// Adds the last time entry and writes what is waiting.
+    /// Adds the final time entry and writes all pending entries.
     pub(crate) fn complete_indexes(&mut self) -> io::Result<()> {
         let last = self.active.indexer.take_time_entry();
         self.shared.write().times.pending.extend(last);
         self.spill()
     }
 
-    /// Finishes the active segment: its indexes are completed, and its files wait for a flush,
-    /// with a snapshot of the producers for the next one, which starts at `next`. Once the directory
-    /// has failed, perhaps on the way, nothing more is written there.
+    /// Seals the active segment: completes its indexes, writes a producer snapshot for the segment
+    /// at `next`, and queues the files for a flush. Stops writing as soon as the directory has
+    /// failed.
     pub(crate) fn seal_active(&mut self, next: Offset) {
         let segment = self.active_view();
         let mut files: Vec<_> = self.active.file.take().into_iter().collect();
@@ -188,14 +189,14 @@ impl Log {
             files.extend(self.seal_indexes(&segment));
         }
         let end = self.log_end;
-        self.flush.sealed(end, files);
+        self.flush.record_seal(end, files);
     }
 
     fn has_failed(&self) -> bool {
         self.context().health.failure().is_some()
     }
 
-    /// Completes the other indexes, or removes them.
+    /// Completes the offset and time indexes, or removes them on an error.
     fn seal_indexes(&mut self, segment: &SegmentView) -> Vec<Arc<dyn DiskFile>> {
         let completed = self.complete_indexes().and_then(|()| {
             let kinds = [SegmentFile::OffsetIndex, SegmentFile::TimeIndex].into_iter();
@@ -207,8 +208,8 @@ impl Log {
         })
     }
 
-    /// Removes the indexes of a segment, which could not be written. If one of them stays, the
-    /// directory has failed: it would be believed.
+    /// Removes a segment's indexes after a failed write. If that fails too, the directory fails,
+    /// because the incomplete index would be trusted.
     pub(crate) fn drop_indexes_of(&self, segment: &SegmentView, cause: &io::Error) {
         tracing::warn!(
             dir = %self.dir().display(),
@@ -218,16 +219,15 @@ impl Log {
         );
         for kind in [SegmentFile::OffsetIndex, SegmentFile::TimeIndex] {
             let path = self.shared.path(kind, segment.base);
-            if let Err(error) = if_there(self.context().disk.remove_file(&path)) {
+            if let Err(error) = ignore_not_found(self.context().disk.remove_file(&path)) {
                 self.context().health.fail("remove", &path, &error);
             }
         }
-        self.context().files.forget(segment.id);
+        self.context().files.close_segment(segment.id);
     }
 
-    /// Completes the index of aborted transactions, if the segment has one. Unlike the others it
-    /// cannot be done without: a reader would take aborted records for committed ones. So it may draw
-    /// on the reserve of a full disk.
+    /// Completes the segment's transaction index, if it has one. Without it, readers would treat
+    /// aborted records as committed, so it may use the reserved space on a full disk.
     fn seal_aborted(&mut self, segment: &SegmentView) -> Option<Arc<dyn DiskFile>> {
         let reserve = Arc::clone(&self.context().reserve);
         let spilled = reserve.with_reserve(0, || self.spill_aborted());
@@ -236,14 +236,14 @@ impl Log {
             if written.entries == 0 {
                 return Ok(None);
             }
-            let file = self.index_file(SegmentFile::Aborted)?;
-            self.shared.write().aborted_in.insert(segment.base, written);
+            let file = self.index_file(SegmentFile::TxnIndex)?;
+            self.shared.write().sealed_txn_checksums.insert(segment.base, written);
             Ok(Some(file))
         });
         match result {
             Ok(file) => file,
             Err(error) => {
-                let path = self.shared.path(SegmentFile::Aborted, segment.base);
+                let path = self.shared.path(SegmentFile::TxnIndex, segment.base);
                 self.context().health.fail("write", &path, &error);
                 None
             }

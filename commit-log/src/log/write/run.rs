@@ -1,4 +1,4 @@
-//! [`Run`]: batches that go into one segment with one write, and how a group of runs is written.
+//! [`Run`]: batches that are written to one segment with one call. This module plans, writes and publishes runs.
 
 use std::io;
 use std::path::PathBuf;
@@ -8,12 +8,12 @@ use bytes::Bytes;
 use trimaran_records::BatchHeader;
 use trimaran_types::{Offset, Timestamp};
 
-use crate::disk::{DiskFile, OpenHow, if_there, is_exhausted, is_full};
+use crate::disk::{DiskFile, OpenMode, ignore_not_found, is_exhausted, is_full};
 use crate::log::shared::SegmentView;
-use crate::log::write::age::{AgeLimit, Began};
+use crate::log::write::age::{AgeLimit, SegmentStartTime};
 use crate::log::write::append::AppendError;
 use crate::log::write::preallocated::Preallocated;
-use crate::log::{Active, Log};
+use crate::log::{ActiveSegment, Log};
 use crate::segment::index::{IndexEntry, Indexer, OffsetEntry, TimeEntry};
 use crate::segment::names::SegmentFile;
 use crate::segment::producers::ProducerBatch;
@@ -21,19 +21,18 @@ use crate::segment::producers::ProducerBatch;
 /// Batches for one segment, in order.
 #[derive(Debug)]
 pub(crate) struct Run {
-    /// Whether a new segment starts with them.
+    /// Whether the run starts a new segment.
     pub rolls: bool,
-    /// Where the log ends before them. A segment that starts here is named by it and not by its
-    /// first batch, so that segments always join, whatever gaps a follower copies: a hole between
-    /// two of them is a loss.
+    /// The log end offset before the run. A new segment uses this as its base offset, rather than
+    /// its first batch's, so that segments stay contiguous even when a follower replicates gaps.
     pub base: Offset,
     pub headers: Vec<BatchHeader>,
     pub bytes: Bytes,
-    /// What of them concerns producers.
+    /// The producer metadata of the batches.
     pub producers: Vec<ProducerBatch>,
 }
 
-/// Tells, batch by batch, where a new run and a new segment must start.
+/// Decides for each batch whether it starts a new run or segment.
 pub(crate) struct RunPlanner {
     started: bool,
     rolls: bool,
@@ -44,18 +43,18 @@ pub(crate) struct RunPlanner {
     entries_max: usize,
     now: Timestamp,
     /// `None` while the segment is empty.
-    began: Option<Began>,
+    start_time: Option<SegmentStartTime>,
     age_limit: AgeLimit,
 }
 
 impl RunPlanner {
     pub(crate) fn new(log: &mut Log, now: Timestamp) -> Self {
-        let began = log.began(now);
+        let start_time = log.active_start_time(now);
         let index_bytes = log.config.index_bytes_max as usize;
         let state = log.shared.read();
-        let room = |used: usize, entry: usize| index_bytes.saturating_sub(used) / entry;
-        let entries_left = room(state.offsets.bytes(), OffsetEntry::BYTES)
-            .min(room(state.times.bytes(), TimeEntry::BYTES));
+        let free_entries = |used: usize, entry: usize| index_bytes.saturating_sub(used) / entry;
+        let entries_left = free_entries(state.offsets.bytes(), OffsetEntry::BYTES)
+            .min(free_entries(state.times.bytes(), TimeEntry::BYTES));
         Self {
             started: false,
             rolls: false,
@@ -65,130 +64,131 @@ impl RunPlanner {
             entries_left,
             entries_max: index_bytes / TimeEntry::BYTES,
             now,
-            began,
+            start_time,
             age_limit: log.age_limit(),
         }
     }
 
-    /// Whether the batch, before which the log ends at `end`, starts a run; the first one does.
+    /// Returns whether the batch starts a new run, as the first one always does. `end` is the log
+    /// end offset before it.
     pub(crate) fn starts_run(&mut self, header: &BatchHeader, end: Offset) -> bool {
         let total = header.total_bytes() as u64;
         let relative_last = header.last_offset().distance_from(self.base);
         self.rolls = self.bytes > 0
             && (self.bytes + total > self.segment_bytes
                 || self.is_too_old_for(header)
-                // One entry is kept for the timestamp at the end of the segment.
+                // Reserve one entry for the segment's final timestamp.
                 || self.entries_left <= 1
                 || relative_last > i64::from(i32::MAX));
         if self.rolls {
             self.base = end;
             self.bytes = 0;
             self.entries_left = self.entries_max;
-            self.began = None;
+            self.start_time = None;
         }
         self.bytes += total;
         self.entries_left = self.entries_left.saturating_sub(1);
-        self.began = self.began.or(Some(Began::with(header, self.now)));
+        self.start_time = self.start_time.or(Some(SegmentStartTime::new(header, self.now)));
         let starts = self.rolls || !self.started;
         self.started = true;
         starts
     }
 
     fn is_too_old_for(&self, next: &BatchHeader) -> bool {
-        self.began
-            .is_some_and(|began| began.age_ms(next, self.now) > self.age_limit.ms_of(self.base))
+        self.start_time
+            .is_some_and(|start_time| start_time.age_ms(next, self.now) > self.age_limit.limit_ms(self.base))
     }
 
-    /// Whether the last batch asked about starts a new segment.
+    /// Returns whether the most recent batch starts a new segment.
     pub(crate) const fn last_rolls(&self) -> bool {
         self.rolls
     }
 }
 
-/// A run whose bytes are in their file.
-struct Written {
+/// A run that has been written but not yet published.
+struct WrittenRun {
     run: Run,
     file: Arc<dyn DiskFile>,
 }
 
 impl Log {
-    /// Writes all runs, then shows them, and tells how many bytes they have. `keeps_tail` says
-    /// whether they stay in memory.
+    /// Writes and then publishes all runs, and returns their total size. `cache_tail` adds them to
+    /// the tail cache.
     pub(crate) fn write_runs(
         &mut self,
         runs: Vec<Run>,
         now: Timestamp,
-        keeps_tail: bool,
+        cache_tail: bool,
     ) -> Result<u64, AppendError> {
         let bytes: usize = runs.iter().map(|run| run.bytes.len()).sum();
         let (written, preallocated) = self.write_files(runs, bytes)?;
-        for Written { run, file } in written {
+        for WrittenRun { run, file } in written {
             if run.rolls {
                 self.roll_to(run.base);
             }
             self.active.file = Some(file);
-            self.publish(run, now, keeps_tail);
+            self.publish(run, now, cache_tail);
         }
         if let Some(preallocated) = preallocated {
             self.active.preallocated = preallocated;
         }
         if bytes > 0 {
-            self.flush.wrote(bytes as u64);
+            self.flush.record_write(bytes as u64);
             self.context().tails.enforce();
         }
         Ok(bytes as u64)
     }
 
-    /// Writes the bytes of all runs, and preallocated space behind them where it is due, or leaves the files as
-    /// they were.
+    /// Writes all runs and any new preallocated space. On an error, the files are rolled back.
     fn write_files(
         &mut self,
         runs: Vec<Run>,
         bytes: usize,
-    ) -> Result<(Vec<Written>, Option<Preallocated>), AppendError> {
-        let mut written: Vec<Written> = Vec::with_capacity(runs.len());
-        // The segments that it has begun.
-        let mut made = Vec::new();
+    ) -> Result<(Vec<WrittenRun>, Option<Preallocated>), AppendError> {
+        let mut written: Vec<WrittenRun> = Vec::with_capacity(runs.len());
+        // The segment files that this append creates.
+        let mut created = Vec::new();
         let mut end = self.active.bytes;
         for run in runs {
-            match self.write_run(&run, end, &mut made) {
+            match self.write_run(&run, end, &mut created) {
                 Ok(file) => {
                     end = run.bytes.len() as u64 + if run.rolls { 0 } else { end };
-                    written.push(Written { run, file });
+                    written.push(WrittenRun { run, file });
                 }
-                Err(error) => return Err(self.undo(&made, &error, bytes)),
+                Err(error) => return Err(self.roll_back(&created, &error, bytes)),
             }
         }
         self.flush_sizes.appended(bytes as u64);
-        let is_used_up =
-            !made.is_empty() || end >= self.active.bytes + self.active.preallocated.bytes();
+        let is_preallocation_exhausted =
+            !created.is_empty() || end >= self.active.bytes + self.active.preallocated.bytes();
         let preallocated = match written.last() {
-            Some(last) if is_used_up => self.new_preallocated(last.file.as_ref(), end),
+            Some(last) if is_preallocation_exhausted => self.new_preallocated(last.file.as_ref(), end),
             _ => Ok(None),
         };
         match preallocated {
             Ok(preallocated) => Ok((written, preallocated)),
-            Err(error) => Err(self.undo(&made, &error, bytes)),
+            Err(error) => Err(self.roll_back(&created, &error, bytes)),
         }
     }
 
-    /// Writes a run; `end` is where the file of the run before it, or the active one, ends.
+    /// Writes a run. `end` is the size of the previous run's segment, or of the active one.
     fn write_run(
         &mut self,
         run: &Run,
         end: u64,
-        made: &mut Vec<PathBuf>,
+        created: &mut Vec<PathBuf>,
     ) -> io::Result<Arc<dyn DiskFile>> {
         let (file, position) = if run.rolls {
-            if made.is_empty() {
-                self.hold_indexes()?;
-                self.hold_names()?;
-                // Before there is a segment behind it: a finished one has no preallocated space.
-                self.truncate_preallocated_behind(end)?;
+            if created.is_empty() {
+                self.pin_indexes()?;
+                self.ensure_dir_handle()?;
+                // Truncate before creating the next segment, because a sealed segment has no
+                // preallocated space.
+                self.truncate_preallocated_after(end)?;
             }
             let path = self.shared.path(SegmentFile::Log, run.base);
-            made.push(path.clone());
-            (self.context().open(&path, OpenHow::Empty)?, 0)
+            created.push(path.clone());
+            (self.context().open(&path, OpenMode::Empty)?, 0)
         } else {
             (self.active_file()?, end)
         };
@@ -196,26 +196,26 @@ impl Log {
         Ok(file)
     }
 
-    /// Takes back what a failed append wrote. Anything but a full disk ends the directory.
-    fn undo(&mut self, made: &[PathBuf], error: &io::Error, bytes: usize) -> AppendError {
+    /// Rolls back a failed append. Any error other than an exhausted resource fails the directory.
+    fn roll_back(&mut self, created: &[PathBuf], error: &io::Error, bytes: usize) -> AppendError {
         let dir = self.dir().to_owned();
         self.active.indexes.clear();
         if !is_exhausted(error) {
             return self.context().health.fail("append to", &dir, error).into();
         }
         let disk = Arc::clone(&self.context().disk);
-        let mut paths = made.iter().rev();
-        let removed = paths.try_for_each(|path| if_there(disk.remove_file(path)).map(drop));
+        let mut paths = created.iter().rev();
+        let removed = paths.try_for_each(|path| ignore_not_found(disk.remove_file(path)).map(drop));
         let bytes_before = self.active.bytes;
-        // Both are synced, so that what is taken back does not come back with a power cut: the caller
-        // hears that nothing was written.
+        // Sync the truncation and the removals, so that a power failure cannot restore the data of
+        // an append that was reported as failed.
         let truncated = match &self.active.file {
             Some(file) => file.truncate(bytes_before).and_then(|()| file.sync_data()),
             None => Ok(()),
         };
-        self.active.preallocated.gone();
-        let removed = removed.and_then(|()| match &self.flush.names_open {
-            Some(names) if !made.is_empty() => names.sync(),
+        self.active.preallocated.release_all();
+        let removed = removed.and_then(|()| match &self.flush.open_dir_handle {
+            Some(dir_handle) if !created.is_empty() => dir_handle.sync(),
             _ => Ok(()),
         });
         match removed.and(truncated) {
@@ -233,13 +233,13 @@ impl Log {
         }
     }
 
-    /// Shows a run that is in its file to readers.
-    fn publish(&mut self, run: Run, now: Timestamp, keeps_tail: bool) {
+    /// Publishes a written run to readers.
+    fn publish(&mut self, run: Run, now: Timestamp, cache_tail: bool) {
         let interval_bytes = self.config.index_interval_bytes;
         let (mut offsets, mut times) = (Vec::new(), Vec::new());
         for header in &run.headers {
             if let Some(epoch) = header.leader_epoch {
-                // Both ways of appending have refused an older epoch.
+                // Both append paths have already rejected older epochs.
                 let _ = self.epochs.assign(epoch, header.base_offset);
             }
             let position = self.active.bytes;
@@ -253,14 +253,15 @@ impl Log {
             self.active.bytes += header.total_bytes() as u64;
             self.log_end = header.next_offset();
         }
-        self.active.preallocated.used(run.bytes.len() as u64);
+        self.active.preallocated.consume(run.bytes.len() as u64);
         let position = self.active.bytes - run.bytes.len() as u64;
         if let Some(unsynced) = &mut self.unsynced {
-            if self.config.flush_messages <= 1 && unsynced.journal().is_crowded() {
-                unsynced.appended(position, self.log_end, &run.bytes, !keeps_tail);
+            if self.config.flush_messages <= 1 && unsynced.journal().is_contended() {
+                unsynced.appended(position, self.log_end, &run.bytes, !cache_tail);
             } else {
-                // The flush goes to the file: many appends gather for it, or few logs flush.
-                unsynced.lose(self.log_end);
+                // This flush will sync the file, because it batches many appends or few logs are
+                // flushing.
+                unsynced.discard(self.log_end);
             }
         }
         let aborted: Vec<_> = run
@@ -268,8 +269,8 @@ impl Log {
             .iter()
             .filter_map(|batch| self.producers.apply(batch, Some(now)))
             .collect();
-        let began = run.headers.first().map(|first| Began::with(first, now));
-        self.active.began = self.active.began.or(began);
+        let start_time = run.headers.first().map(|first| SegmentStartTime::new(first, now));
+        self.active.start_time = self.active.start_time.or(start_time);
         self.active.last_append = Some(now);
         self.shared.touch();
         let mut state = self.shared.write();
@@ -288,30 +289,30 @@ impl Log {
             self.config.tail_bytes_max,
         );
         self.shared.with_tail(&mut state, |tail| {
-            if keeps_tail {
+            if cache_tail {
                 tail.push(base, end, run.bytes, bytes_max);
             } else {
-                // A follower's bytes share memory with a whole answer of its leader.
+                // A follower's bytes would pin the leader's whole fetch response in memory.
                 tail.clear();
             }
         });
         drop(state);
-        self.spill_if_many();
+        self.spill_if_needed();
     }
 
-    /// Makes the segment that starts at `base` the one that is written; its file exists.
+    /// Makes the segment at `base`, whose file already exists, the active segment.
     pub(crate) fn roll_to(&mut self, base: Offset) {
         self.seal_active(base);
-        self.lose_kept(base);
+        self.discard_journal_buffer(base);
         let id = self.context().files.next_id();
         let segment = SegmentView { id, base, bytes: 0 };
-        self.active = Active::new(segment, Indexer::new(base, None), self.context());
+        self.active = ActiveSegment::new(segment, Indexer::new(base, None), self.context());
         let mut state = self.shared.write();
         state.offsets = crate::segment::index::IndexTail::default();
         state.times = crate::segment::index::IndexTail::default();
-        state.aborted = crate::segment::aborted::AbortedTail::default();
+        state.aborted = crate::segment::aborted::TxnIndexTail::default();
         state.segments.push(segment);
         drop(state);
-        self.flush.name_added();
+        self.flush.record_dir_change();
     }
 }

@@ -9,13 +9,13 @@ const VERSION: i16 = 0;
 /// A transaction that was aborted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AbortedTransaction {
-    /// Whose it was.
+    /// The producer that owned the transaction.
     pub producer: ProducerId,
     /// Offset of its first record.
     pub first: Offset,
     /// Offset of its marker.
     pub last: Offset,
-    /// The last stable offset when it had ended: no transaction that ended later began below it.
+    /// The last stable offset after the abort. No transaction that ends later starts below it.
     pub last_stable: Offset,
 }
 
@@ -24,7 +24,7 @@ pub struct AbortedTransaction {
 impl IndexEntry for AbortedTransaction {
     const BYTES: usize = 34;
 
-    fn put(self, into: &mut Vec<u8>) {
+    fn encode(self, into: &mut Vec<u8>) {
         into.extend_from_slice(&VERSION.to_be_bytes());
         for number in [
             self.producer.0,
@@ -36,7 +36,7 @@ impl IndexEntry for AbortedTransaction {
         }
     }
 
-    fn take(bytes: &[u8]) -> Option<Self> {
+    fn decode(bytes: &[u8]) -> Option<Self> {
         let (version, rest) = bytes.split_first_chunk()?;
         let number = |at: usize| Some(i64::from_be_bytes(*rest.get(at..)?.first_chunk()?));
         let entry = Self {
@@ -53,8 +53,8 @@ impl IndexEntry for AbortedTransaction {
         is_plausible.then_some(entry)
     }
 
-    fn follows(self, before: Self) -> bool {
-        self.last > before.last
+    fn follows(self, previous: Self) -> bool {
+        self.last > previous.last
     }
 }
 
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_damaged_entry_is_read() {
+    fn invalid_entries_are_rejected() {
         let entry = AbortedTransaction {
             producer: ProducerId(0x0102),
             first: Offset(3),
@@ -71,15 +71,15 @@ mod tests {
             last_stable: Offset(6),
         };
         let mut bytes = Vec::new();
-        entry.put(&mut bytes);
-        assert_eq!(AbortedTransaction::take(&bytes), Some(entry));
+        entry.encode(&mut bytes);
+        assert_eq!(AbortedTransaction::decode(&bytes), Some(entry));
         for (at, value) in [(1, 1), (2, 0x80), (10, 0x80), (17, 9), (26, 0x80)] {
             let mut damaged = bytes.clone();
             damaged[at] = value;
             if at == 17 {
                 damaged[16..18].copy_from_slice(&[9, 9]);
             }
-            assert_eq!(AbortedTransaction::take(&damaged), None, "byte {at}");
+            assert_eq!(AbortedTransaction::decode(&damaged), None, "byte {at}");
         }
     }
 }

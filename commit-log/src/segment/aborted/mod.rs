@@ -1,12 +1,12 @@
-//! Aborted transactions: which records a reader of committed ones must skip.
+//! The index of aborted transactions, which tells `read_committed` consumers which records to skip.
 //!
-//! Each segment may have a `.txnindex` file, made when the first transaction whose marker lies in
-//! the segment is aborted. Kafka's bytes, 34 an entry, in the order of the markers. What such a file
-//! holds is noted apart from it, with a checksum.
+//! A segment's `.txnindex` file is created when the first abort marker is appended to the segment.
+//! It uses Kafka's format: 34 bytes per entry, in marker order. Its entry count and checksum are
+//! stored in a separate file.
 
 mod entry;
-mod sums;
+mod checksums;
 
 pub use entry::AbortedTransaction;
-pub(crate) use sums::{AbortedSum, AbortedSums, AbortedTail};
-pub(crate) use sums::{format as format_sums, parse as parse_sums};
+pub(crate) use checksums::{TxnIndexChecksum, TxnIndexChecksums, TxnIndexTail};
+pub(crate) use checksums::{format as format_sums, parse as parse_sums};

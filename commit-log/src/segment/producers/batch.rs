@@ -1,11 +1,11 @@
-//! [`ProducerBatch`]: what of a batch concerns the state of its producer.
+//! [`ProducerBatch`]: the fields of a batch that affect producer state.
 
 use trimaran_records::{BatchHeader, EndMarker};
 use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp};
 
 use super::Sequence;
 
-/// A batch that names a producer, without its records.
+/// The metadata of a batch that has a producer id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ProducerBatch {
     pub producer: ProducerId,
@@ -13,37 +13,37 @@ pub(crate) struct ProducerBatch {
     pub first_offset: Offset,
     /// The last offset that the batch covers.
     pub last_offset: Offset,
-    /// The largest of its records.
+    /// The batch's max timestamp.
     pub timestamp: Timestamp,
-    pub content: Content,
+    pub kind: BatchKind,
 }
 
-/// What a producer's batch holds.
+/// The kind of a producer's batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Content {
-    /// Records.
+pub(crate) enum BatchKind {
+    /// Data records.
     Data {
         first: Sequence,
         transactional: bool,
     },
-    /// The end of a transaction.
+    /// A transaction marker.
     End(EndMarker),
-    /// A control batch without a marker: compaction has emptied it.
-    Nothing,
+    /// A control batch whose marker was removed by compaction.
+    EmptyControl,
 }
 
 impl ProducerBatch {
-    /// The batch with this header; `None` without a producer, which is all that is looked at then.
-    /// `marker` reads the records of a control batch.
-    pub(crate) fn of(
+    /// Extracts the producer metadata from a header, or returns `None` if the batch has no producer
+    /// id. `marker` is called only for a control batch, to read its record.
+    pub(crate) fn from_header(
         header: &BatchHeader,
         marker: impl FnOnce() -> Option<EndMarker>,
     ) -> Option<Self> {
         let producer = header.producer?;
-        let content = if header.attributes.is_control() {
-            marker().map_or(Content::Nothing, Content::End)
+        let kind = if header.attributes.is_control() {
+            marker().map_or(BatchKind::EmptyControl, BatchKind::End)
         } else {
-            Content::Data {
+            BatchKind::Data {
                 first: Sequence(producer.base_sequence),
                 transactional: header.attributes.is_transactional(),
             }
@@ -54,11 +54,11 @@ impl ProducerBatch {
             first_offset: header.base_offset,
             last_offset: header.last_offset(),
             timestamp: header.max_timestamp,
-            content,
+            kind,
         })
     }
 
-    /// How many offsets lie between the first and the last.
+    /// Returns the last offset relative to the first.
     pub(crate) fn offset_delta(&self) -> u32 {
         let delta = self.last_offset.distance_from(self.first_offset);
         u32::try_from(delta).unwrap_or(u32::MAX)

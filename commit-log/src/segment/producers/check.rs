@@ -1,36 +1,37 @@
-//! Whether a leader may append a producer's batch: the rules of Kafka's `ProducerAppendInfo`.
+//! Validates a producer's batch before the leader appends it, following the rules of Kafka's
+//! `ProducerAppendInfo`.
 
 use trimaran_records::EndMarker;
 use trimaran_types::{KafkaError, ProducerEpoch, ProducerId};
 
-use super::batch::{Content, ProducerBatch};
-use super::entry::{ProducerEntry, RememberedBatch};
+use super::batch::{BatchKind, ProducerBatch};
+use super::entry::{ProducerEntry, BatchMetadata};
 use super::{PRODUCERS_MAX, Sequence};
 
-/// Who asks for an append.
+/// The source of an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Origin {
-    /// A client, which may repeat itself and may not write markers.
+pub(crate) enum AppendOrigin {
+    /// A client, which may retry batches and may not write markers.
     Client,
-    /// A coordinator of the cluster, whose batches carry no sequence that counts.
+    /// A coordinator. The sequence numbers of its batches are not checked.
     Coordinator,
 }
 
-/// What to do with a batch that is not refused.
+/// What to do with a valid batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Verdict {
-    /// Append it.
+pub(crate) enum AppendDecision {
+    /// The batch is new and must be appended.
     New,
-    /// It is in the log already, here.
-    Duplicate(RememberedBatch),
+    /// The batch is a duplicate of this batch in the log.
+    Duplicate(BatchMetadata),
 }
 
-/// Why a producer's batch is refused. Nothing of it was written.
+/// The reason why a producer's batch is rejected. Nothing was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum ProducerRefusal {
-    /// A batch is missing before it, or it is too old to be recognised as a repetition.
+pub enum ProducerStateError {
+    /// An earlier batch is missing, or the batch is too old to be recognised as a duplicate.
     #[error(
-        "producer {producer} in epoch {epoch} sent sequence {found}, its last one here is {last}"
+        "producer {producer} in epoch {epoch} sent sequence {actual}, its last one here is {last}"
     )]
     OutOfOrderSequence {
         /// The producer.
@@ -38,49 +39,49 @@ pub enum ProducerRefusal {
         /// The epoch of the batch.
         epoch: ProducerEpoch,
         /// The batch's first sequence.
-        found: Sequence,
-        /// The last one in the log; none in an epoch that begins.
+        actual: Sequence,
+        /// The last sequence in the log, or `Sequence::NONE` for a new epoch.
         last: Sequence,
     },
-    /// Another holder of the id has a higher epoch.
-    #[error("producer {producer} has epoch {found}, the log has seen epoch {latest}")]
+    /// The producer has been fenced by a higher epoch.
+    #[error("producer {producer} has epoch {actual}, the log has seen epoch {latest}")]
     FencedEpoch {
         /// The producer.
         producer: ProducerId,
         /// The batch's epoch.
-        found: ProducerEpoch,
-        /// The latest one.
+        actual: ProducerEpoch,
+        /// The latest epoch in the log.
         latest: ProducerEpoch,
     },
-    /// A deposed transaction coordinator.
-    #[error("producer {producer}: marker of coordinator epoch {found}, the log has seen {latest}")]
+    /// The marker comes from a deposed transaction coordinator.
+    #[error("producer {producer}: marker of coordinator epoch {actual}, the log has seen {latest}")]
     FencedCoordinator {
         /// The producer.
         producer: ProducerId,
         /// The marker's coordinator epoch.
-        found: i32,
-        /// The latest one.
+        actual: i32,
+        /// The latest coordinator epoch in the log.
         latest: i32,
     },
-    /// Records outside of a transaction while one is open.
+    /// The producer sent non-transactional records while its transaction is open.
     #[error("producer {producer} has an open transaction and sent records outside of it")]
     OutsideTransaction {
         /// The producer.
         producer: ProducerId,
     },
-    /// The log remembers as many producers as it may.
+    /// The log already tracks the maximum number of producers.
     #[error(
-        "the partition remembers {PRODUCERS_MAX} producers, the most that it can, and refuses new ones \
+        "the partition has reached its limit of {PRODUCERS_MAX} producers and rejects new ones \
          until some expire (producer.id.expiration.ms)"
     )]
     TooManyProducers,
-    /// A client sent what only the cluster writes, or a producer without epoch or sequence.
+    /// A client sent a control batch, or a producer id without an epoch or sequence.
     #[error("batch is a marker, or has a producer id without epoch or sequence")]
-    NotFromProducer,
+    InvalidClientBatch,
 }
 
-impl ProducerRefusal {
-    /// The error that Kafka's protocol has for it.
+impl ProducerStateError {
+    /// Returns the corresponding Kafka error code.
     pub const fn kafka_error(&self) -> KafkaError {
         match self {
             Self::OutOfOrderSequence { .. } => KafkaError::OutOfOrderSequenceNumber,
@@ -88,64 +89,64 @@ impl ProducerRefusal {
             Self::FencedCoordinator { .. } => KafkaError::TransactionCoordinatorFenced,
             Self::OutsideTransaction { .. } => KafkaError::InvalidTxnState,
             Self::TooManyProducers => KafkaError::ThrottlingQuotaExceeded,
-            Self::NotFromProducer => KafkaError::InvalidRecord,
+            Self::InvalidClientBatch => KafkaError::InvalidRecord,
         }
     }
 }
 
-/// Judges a batch against what is known of its producer; `None` means nothing is known, and then
-/// any sequence is taken, since retention may have removed what came before (KAFKA-5793).
+/// Validates a batch against its producer's state. For an unknown producer (`entry` is `None`) any
+/// sequence is accepted, because retention may have removed its earlier batches (KAFKA-5793).
 pub(super) fn check(
     entry: Option<&ProducerEntry>,
     batch: &ProducerBatch,
-    origin: Origin,
-) -> Result<Verdict, ProducerRefusal> {
-    match batch.content {
-        Content::Data {
+    origin: AppendOrigin,
+) -> Result<AppendDecision, ProducerStateError> {
+    match batch.kind {
+        BatchKind::Data {
             first,
             transactional,
         } => {
-            if origin == Origin::Client && (first.0 < 0 || batch.epoch.0 < 0) {
-                return Err(ProducerRefusal::NotFromProducer);
+            if origin == AppendOrigin::Client && (first.0 < 0 || batch.epoch.0 < 0) {
+                return Err(ProducerStateError::InvalidClientBatch);
             }
             let Some(entry) = entry else {
-                return Ok(Verdict::New);
+                return Ok(AppendDecision::New);
             };
             check_epoch(entry, batch)?;
-            if origin == Origin::Client {
+            if origin == AppendOrigin::Client {
                 let last = first.plus(batch.offset_delta());
                 if batch.epoch == entry.epoch
-                    && let Some(found) = entry.find(first, last)
+                    && let Some(duplicate) = entry.find(first, last)
                 {
-                    return Ok(Verdict::Duplicate(found));
+                    return Ok(AppendDecision::Duplicate(duplicate));
                 }
                 check_sequence(entry, batch, first)?;
             }
-            if entry.transaction_first.is_some() && !transactional {
-                return Err(ProducerRefusal::OutsideTransaction {
+            if entry.transaction_start.is_some() && !transactional {
+                return Err(ProducerStateError::OutsideTransaction {
                     producer: batch.producer,
                 });
             }
         }
-        Content::End(_) | Content::Nothing if origin == Origin::Client => {
-            return Err(ProducerRefusal::NotFromProducer);
+        BatchKind::End(_) | BatchKind::EmptyControl if origin == AppendOrigin::Client => {
+            return Err(ProducerStateError::InvalidClientBatch);
         }
-        Content::End(marker) => {
+        BatchKind::End(marker) => {
             if let Some(entry) = entry {
                 check_epoch(entry, batch)?;
                 check_coordinator(entry, batch.producer, marker)?;
             }
         }
-        Content::Nothing => {}
+        BatchKind::EmptyControl => {}
     }
-    Ok(Verdict::New)
+    Ok(AppendDecision::New)
 }
 
-fn check_epoch(entry: &ProducerEntry, batch: &ProducerBatch) -> Result<(), ProducerRefusal> {
+fn check_epoch(entry: &ProducerEntry, batch: &ProducerBatch) -> Result<(), ProducerStateError> {
     if batch.epoch < entry.epoch {
-        return Err(ProducerRefusal::FencedEpoch {
+        return Err(ProducerStateError::FencedEpoch {
             producer: batch.producer,
-            found: batch.epoch,
+            actual: batch.epoch,
             latest: entry.epoch,
         });
     }
@@ -155,20 +156,20 @@ fn check_epoch(entry: &ProducerEntry, batch: &ProducerBatch) -> Result<(), Produ
 fn check_sequence(
     entry: &ProducerEntry,
     batch: &ProducerBatch,
-    found: Sequence,
-) -> Result<(), ProducerRefusal> {
+    actual: Sequence,
+) -> Result<(), ProducerStateError> {
     let last = if batch.epoch == entry.epoch {
         entry.last_sequence()
     } else {
         Sequence::NONE
     };
-    if last.is_followed_by(found) {
+    if last.is_followed_by(actual) {
         return Ok(());
     }
-    Err(ProducerRefusal::OutOfOrderSequence {
+    Err(ProducerStateError::OutOfOrderSequence {
         producer: batch.producer,
         epoch: batch.epoch,
-        found,
+        actual,
         last,
     })
 }
@@ -177,12 +178,12 @@ fn check_coordinator(
     entry: &ProducerEntry,
     producer: ProducerId,
     marker: EndMarker,
-) -> Result<(), ProducerRefusal> {
+) -> Result<(), ProducerStateError> {
     match entry.coordinator_epoch {
         Some(latest) if marker.coordinator_epoch < latest => {
-            Err(ProducerRefusal::FencedCoordinator {
+            Err(ProducerStateError::FencedCoordinator {
                 producer,
-                found: marker.coordinator_epoch,
+                actual: marker.coordinator_epoch,
                 latest,
             })
         }

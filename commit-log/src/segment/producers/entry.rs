@@ -1,26 +1,26 @@
-//! [`ProducerEntry`]: one producer, as one log knows it.
+//! [`ProducerEntry`]: the state of one producer in one log.
 
 use std::collections::VecDeque;
 
 use trimaran_records::EndMarker;
 use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp};
 
-use super::batch::{Content, ProducerBatch};
-use super::{BATCHES_REMEMBERED, Sequence};
+use super::batch::{BatchKind, ProducerBatch};
+use super::{BATCHES_RETAINED, Sequence};
 
-/// A batch that is in the log: the answer to its repetition.
+/// The metadata of a recent batch, used to detect and acknowledge a duplicate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct RememberedBatch {
+pub(crate) struct BatchMetadata {
     pub last: Sequence,
     pub last_offset: Offset,
     pub offset_delta: u32,
-    /// The largest of its records.
+    /// The batch's max timestamp.
     pub timestamp: Timestamp,
 }
 
-impl RememberedBatch {
-    /// A producer's batch of records, which begins with the sequence number `first`.
-    pub(super) fn of(batch: &ProducerBatch, first: Sequence) -> Self {
+impl BatchMetadata {
+    /// Creates the metadata of a data batch whose first sequence number is `first`.
+    pub(super) fn new(batch: &ProducerBatch, first: Sequence) -> Self {
         let offset_delta = batch.offset_delta();
         Self {
             last: first.plus(offset_delta),
@@ -43,14 +43,14 @@ impl RememberedBatch {
     }
 }
 
-/// Where a producer stands in a log: what a cleaner must keep of it.
+/// A producer's latest position in a log, which the cleaner must preserve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ProducerEnd {
+pub struct ProducerPosition {
     /// The producer.
     pub producer: ProducerId,
     /// Its latest epoch.
     pub epoch: ProducerEpoch,
-    /// The last offset of its last batch of records in that epoch, if it has sent one.
+    /// The last offset of its last data batch in that epoch, if any.
     pub last_offset: Option<Offset>,
     /// The last sequence number in that epoch; [`Sequence::NONE`] without a batch.
     pub last_sequence: Sequence,
@@ -59,32 +59,33 @@ pub struct ProducerEnd {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ProducerEntry {
     pub epoch: ProducerEpoch,
-    /// The last batches of the epoch, oldest first; never more than [`BATCHES_REMEMBERED`].
-    pub batches: VecDeque<RememberedBatch>,
-    /// Of the coordinator that sent the last marker.
+    /// The most recent batches of the epoch, oldest first; at most [`BATCHES_RETAINED`].
+    pub batches: VecDeque<BatchMetadata>,
+    /// The epoch of the coordinator that sent the last marker.
     pub coordinator_epoch: Option<i32>,
-    /// Of the last batch or marker.
+    /// The timestamp of the last batch or marker.
     pub last_timestamp: Timestamp,
-    /// Where the open transaction began.
-    pub transaction_first: Option<Offset>,
-    /// When this process saw the last batch, by the wall clock; `None` when an earlier one did.
+    /// The first offset of the open transaction, if any.
+    pub transaction_start: Option<Offset>,
+    /// The wall-clock time at which this process applied the last batch; `None` if it was written
+    /// before a restart.
     pub last_seen: Option<Timestamp>,
-    /// Whether the log may hold batches of this epoch that are not remembered, though fewer than
-    /// [`BATCHES_REMEMBERED`] are: a snapshot file has only the last one.
-    pub may_have_more: bool,
+    /// Whether the log may hold older batches of this epoch that belong in `batches`. This happens
+    /// after loading a snapshot, which stores only the last batch rather than [`BATCHES_RETAINED`].
+    pub may_have_older_batches: bool,
 }
 
 impl ProducerEntry {
-    /// A producer that was never heard of, before its first batch.
+    /// Creates the entry for a new producer, before its first batch.
     pub(crate) const fn new(epoch: ProducerEpoch) -> Self {
         Self {
             epoch,
             batches: VecDeque::new(),
             coordinator_epoch: None,
             last_timestamp: Timestamp(-1),
-            transaction_first: None,
+            transaction_start: None,
             last_seen: None,
-            may_have_more: false,
+            may_have_older_batches: false,
         }
     }
 
@@ -95,49 +96,49 @@ impl ProducerEntry {
             .map_or(Sequence::NONE, |batch| batch.last)
     }
 
-    /// The remembered batch with exactly these numbers.
-    pub(crate) fn find(&self, first: Sequence, last: Sequence) -> Option<RememberedBatch> {
-        let same = |batch: &&RememberedBatch| batch.first() == first && batch.last == last;
-        self.batches.iter().find(same).copied()
+    /// Returns the retained batch with exactly this sequence range.
+    pub(crate) fn find(&self, first: Sequence, last: Sequence) -> Option<BatchMetadata> {
+        let matches_range = |batch: &&BatchMetadata| batch.first() == first && batch.last == last;
+        self.batches.iter().find(matches_range).copied()
     }
 
-    /// Takes note of a batch that is in the log.
-    pub(crate) fn note(&mut self, batch: &ProducerBatch) {
-        match batch.content {
-            Content::Data {
+    /// Updates the entry for a batch that is in the log.
+    pub(crate) fn apply(&mut self, batch: &ProducerBatch) {
+        match batch.kind {
+            BatchKind::Data {
                 first,
                 transactional,
             } => {
-                self.enter(batch.epoch);
-                if self.batches.len() == BATCHES_REMEMBERED {
+                self.set_epoch(batch.epoch);
+                if self.batches.len() == BATCHES_RETAINED {
                     self.batches.pop_front();
-                    self.may_have_more = false;
+                    self.may_have_older_batches = false;
                 }
-                self.batches.push_back(RememberedBatch::of(batch, first));
+                self.batches.push_back(BatchMetadata::new(batch, first));
                 self.last_timestamp = batch.timestamp;
-                if transactional && self.transaction_first.is_none() {
-                    self.transaction_first = Some(batch.first_offset);
+                if transactional && self.transaction_start.is_none() {
+                    self.transaction_start = Some(batch.first_offset);
                 }
             }
-            Content::End(EndMarker {
+            BatchKind::End(EndMarker {
                 coordinator_epoch,
                 timestamp,
                 ..
             }) => {
-                self.enter(batch.epoch);
+                self.set_epoch(batch.epoch);
                 self.coordinator_epoch = Some(coordinator_epoch);
                 self.last_timestamp = timestamp;
-                self.transaction_first = None;
+                self.transaction_start = None;
             }
-            Content::Nothing => {}
+            BatchKind::EmptyControl => {}
         }
     }
 
-    fn enter(&mut self, epoch: ProducerEpoch) {
+    fn set_epoch(&mut self, epoch: ProducerEpoch) {
         if self.epoch != epoch {
             self.epoch = epoch;
             self.batches.clear();
-            self.may_have_more = false;
+            self.may_have_older_batches = false;
         }
     }
 }

@@ -1,10 +1,11 @@
-//! Our bytes are those that Apache Kafka writes for the same appends; see `tests/golden`.
+//! Tests that snapshots and transaction indexes match what Apache Kafka writes for the same
+//! appends; see `tests/golden`.
 
 use trimaran_records::{EndMarker, TransactionEnd};
 use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp};
 
 use super::Sequence;
-use super::batch::{Content, ProducerBatch};
+use super::batch::{BatchKind, ProducerBatch};
 use super::snapshot::{format, parse};
 use super::states::ProducerStates;
 use crate::segment::index::IndexEntry;
@@ -29,29 +30,29 @@ fn batch(
     producer: i64,
     epoch: i16,
     offsets: (i64, i64),
-    after: i64,
-    content: Content,
+    elapsed_ms: i64,
+    content: BatchKind,
 ) -> ProducerBatch {
     ProducerBatch {
         producer: ProducerId(producer),
         epoch: ProducerEpoch(epoch),
         first_offset: Offset(offsets.0),
         last_offset: Offset(offsets.1),
-        timestamp: Timestamp(1_700_000_000_000 + after),
-        content,
+        timestamp: Timestamp(1_700_000_000_000 + elapsed_ms),
+        kind: content,
     }
 }
 
 fn appends() -> Vec<ProducerBatch> {
-    let data = |first, transactional| Content::Data {
+    let data = |first, transactional| BatchKind::Data {
         first: Sequence(first),
         transactional,
     };
-    let end = |end, coordinator_epoch, after: i64| {
-        Content::End(EndMarker {
+    let end = |end, coordinator_epoch, elapsed_ms: i64| {
+        BatchKind::End(EndMarker {
             end,
             coordinator_epoch,
-            timestamp: Timestamp(1_700_000_000_000 + after),
+            timestamp: Timestamp(1_700_000_000_000 + elapsed_ms),
         })
     };
     let (abort, commit) = (TransactionEnd::Abort, TransactionEnd::Commit);
@@ -70,7 +71,7 @@ fn appends() -> Vec<ProducerBatch> {
 }
 
 #[test]
-fn snapshots_and_aborted_transactions_are_kafkas_bytes() {
+fn snapshots_and_transaction_index_match_kafka() {
     let mut states = ProducerStates::default();
     let mut aborted = Vec::new();
     let mut snapshots = SNAPSHOTS.into_iter().peekable();
@@ -81,7 +82,7 @@ fn snapshots_and_aborted_transactions_are_kafkas_bytes() {
             compared += 1;
         }
         if let Some(entry) = states.apply(batch, None) {
-            entry.put(&mut aborted);
+            entry.encode(&mut aborted);
         }
     }
     assert_eq!(format(&states), SNAPSHOTS[2].1);
@@ -97,9 +98,9 @@ fn kafkas_snapshots_give_the_same_state() {
             states.apply(batch, None);
         }
         let read = parse(golden).expect("Kafka wrote it");
-        assert_eq!(read.ends(), states.ends());
+        assert_eq!(read.positions(), states.positions());
         assert_eq!(format(&read), golden);
-        states.forget_ended_before(Offset(end));
+        states.prune_ended_before(Offset(end));
         assert_eq!(read.first_unstable(), states.first_unstable());
     }
 }

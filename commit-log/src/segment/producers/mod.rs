@@ -1,13 +1,13 @@
-//! What a log knows about the producers that write to it (KIP-98, KIP-360, KIP-854).
+//! The producer state of a log, for idempotence and transactions (KIP-98, KIP-360, KIP-854).
 //!
-//! A pure core: [`ProducerStates`] is a function of the batches that it was shown, in order, and
-//! answers whether the next one is new, a repetition, or refused (promise P-ONCE). The same batches
-//! give the same state on a leader, on a follower, and at a restart, which starts from a snapshot
-//! file and shows it the rest of the log. Files are dealt with in [`snapshot_files`].
+//! [`ProducerStates`] is a pure function of the batches applied to it, in order. It decides whether
+//! the next batch is new, a duplicate or invalid (invariant P-ONCE). The same batches produce the
+//! same state on the leader, on a follower and after a restart, which loads a snapshot and replays
+//! the rest of the log. [`snapshot_files`] does the file I/O.
 
 mod batch;
 mod check;
-mod draft;
+mod append_validator;
 mod entry;
 mod sequence;
 mod snapshot;
@@ -22,19 +22,19 @@ mod golden_test;
 mod states_test;
 
 pub(crate) use batch::ProducerBatch;
-pub use check::ProducerRefusal;
-pub(crate) use check::{Origin, Verdict};
-pub(crate) use draft::Draft;
-pub use entry::ProducerEnd;
+pub use check::ProducerStateError;
+pub(crate) use check::{AppendOrigin, AppendDecision};
+pub(crate) use append_validator::AppendValidator;
+pub use entry::ProducerPosition;
 pub use sequence::Sequence;
 pub(crate) use snapshot_files::{SnapshotFiles, load_snapshot, read_snapshot};
 pub use snapshot_producer::SnapshotProducer;
 pub(crate) use states::ProducerStates;
 
-/// Most producers that one log remembers. A leader refuses further ones until some have expired;
-/// 100,000 make a snapshot of 4.6 MB.
+/// The maximum number of producers that one log tracks. The leader rejects new producers until
+/// others expire. A snapshot of 100,000 producers takes 4.6 MB.
 pub const PRODUCERS_MAX: usize = 100_000;
 
-/// How many of a producer's last batches are remembered: as many as a client may have in flight
-/// (KIP-98).
-pub(crate) const BATCHES_REMEMBERED: usize = 5;
+/// The number of recent batches retained per producer, which is the most that a client may have in
+/// flight (KIP-98).
+pub(crate) const BATCHES_RETAINED: usize = 5;

@@ -1,14 +1,13 @@
-//! [`Sequence`]: the number of a producer's record in one partition.
+//! [`Sequence`]: the sequence number of a producer's record in one partition.
 
-/// The number that a producer gave a record. Follows `i32::MAX` with 0; -1 stands for none, as in
-/// Kafka's files.
+/// A producer-assigned sequence number. It wraps from `i32::MAX` to 0; as in Kafka, -1 means none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Sequence(pub i32);
 
 impl Sequence {
-    /// The first of a producer epoch.
+    /// The first sequence number of a producer epoch.
     pub const FIRST: Self = Self(0);
-    /// No sequence: of markers, and of a producer that has sent nothing in its epoch.
+    /// No sequence number. Used for markers, and for a producer that has sent nothing in its epoch.
     pub const NONE: Self = Self(-1);
 
     /// The number `count` records later (`DefaultRecordBatch.incrementSequence`).
@@ -16,7 +15,7 @@ impl Sequence {
     pub const fn plus(self, count: u32) -> Self {
         const NUMBERS: i64 = 1 << 31;
         let sum = self.0 as i64 + count as i64;
-        // Below 2^31 after it, since both parts are.
+        // The remainder is below 2^31, so it fits an `i32`.
         #[expect(clippy::cast_possible_truncation, reason = "the remainder fits")]
         let wrapped = if sum < 0 { sum } else { sum % NUMBERS } as i32;
         Self(wrapped)

@@ -1,15 +1,15 @@
-//! The content of a `.snapshot` file: every producer with its last batch.
+//! The `.snapshot` file format, which lists every producer with its last batch.
 //!
-//! Kafka's bytes (`ProducerSnapshot.json`, version 1), big-endian: version i16, CRC-32C u32 over all
-//! that follows it, count i32, then entries of 46 bytes: producer id i64, epoch i16, last sequence
-//! i32, last offset i64, offset delta i32, timestamp i64, coordinator epoch i32, first offset of the
-//! open transaction i64. What is absent is -1. Entries are in the order of the ids.
+//! The format is Kafka's (`ProducerSnapshot.json`, version 1), big-endian: version i16, CRC-32C u32
+//! of the remaining bytes, count i32, then entries of 46 bytes: producer id i64, epoch i16, last
+//! sequence i32, last offset i64, offset delta i32, timestamp i64, coordinator epoch i32, first
+//! offset of the open transaction i64. Absent values are -1. Entries are sorted by producer id.
 
 use std::collections::VecDeque;
 
 use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp};
 
-use super::entry::{ProducerEntry, RememberedBatch};
+use super::entry::{ProducerEntry, BatchMetadata};
 use super::states::ProducerStates;
 use super::{PRODUCERS_MAX, Sequence};
 
@@ -18,11 +18,11 @@ const CRC_REGION_AT: usize = 6;
 const ENTRIES_AT: usize = 10;
 const ENTRY_BYTES: usize = 46;
 
-/// Largest file that is read, in bytes: twice what a full state needs, for files of Kafka, which
-/// knows no bound.
+/// The size limit for reading a snapshot. It is twice the size of a full state, to accept files
+/// from Kafka, which has no producer limit.
 pub(super) const SNAPSHOT_BYTES_MAX: usize = ENTRIES_AT + 2 * PRODUCERS_MAX * ENTRY_BYTES;
 
-/// The file's content.
+/// Encodes a snapshot.
 pub(super) fn format(states: &ProducerStates) -> Vec<u8> {
     let all = states.sorted();
     let mut bytes = Vec::with_capacity(ENTRIES_AT + all.len() * ENTRY_BYTES);
@@ -31,7 +31,7 @@ pub(super) fn format(states: &ProducerStates) -> Vec<u8> {
     let count = i32::try_from(all.len()).unwrap_or(i32::MAX);
     bytes.extend_from_slice(&count.to_be_bytes());
     for (id, entry) in all {
-        let absent = RememberedBatch {
+        let absent = BatchMetadata {
             last: Sequence::NONE,
             last_offset: Offset(-1),
             offset_delta: 0,
@@ -45,7 +45,7 @@ pub(super) fn format(states: &ProducerStates) -> Vec<u8> {
         bytes.extend_from_slice(&last.offset_delta.to_be_bytes());
         bytes.extend_from_slice(&entry.last_timestamp.0.to_be_bytes());
         bytes.extend_from_slice(&entry.coordinator_epoch.unwrap_or(-1).to_be_bytes());
-        let transaction_first = entry.transaction_first.map_or(-1, |first| first.0);
+        let transaction_first = entry.transaction_start.map_or(-1, |first| first.0);
         bytes.extend_from_slice(&transaction_first.to_be_bytes());
     }
     let crc = crc32c::crc32c(&bytes[CRC_REGION_AT..]);
@@ -53,7 +53,7 @@ pub(super) fn format(states: &ProducerStates) -> Vec<u8> {
     bytes
 }
 
-/// Reads the file's content; `None` when it is damaged or of another version.
+/// Decodes a snapshot. Returns `None` if it is corrupt or has another version.
 pub(super) fn parse(bytes: &[u8]) -> Option<ProducerStates> {
     let (version, rest) = bytes.split_first_chunk()?;
     let (crc, region) = rest.split_first_chunk()?;
@@ -66,7 +66,7 @@ pub(super) fn parse(bytes: &[u8]) -> Option<ProducerStates> {
     if count.checked_mul(ENTRY_BYTES)? != entries.len() {
         return None;
     }
-    // Counted by the bytes that are there, and each entry takes no more than it has for good.
+    // The count was checked against the file size, so this allocation is bounded by the input.
     let mut states = ProducerStates::with_capacity(count);
     for raw in entries.chunks_exact(ENTRY_BYTES) {
         let (id, entry) = parse_entry(raw)?;
@@ -83,7 +83,7 @@ fn parse_entry(raw: &[u8]) -> Option<(ProducerId, ProducerEntry)> {
     let offset = |value: i64| (value >= 0).then_some(Offset(value));
     let mut batches = VecDeque::new();
     if let Some(last_offset) = offset(i64_at(14)?) {
-        batches = VecDeque::from([RememberedBatch {
+        batches = VecDeque::from([BatchMetadata {
             last: Sequence(i32_at(10)?),
             last_offset,
             offset_delta: u32::try_from(i32_at(22)?).ok()?,
@@ -95,11 +95,11 @@ fn parse_entry(raw: &[u8]) -> Option<(ProducerId, ProducerEntry)> {
         id,
         ProducerEntry {
             epoch,
-            may_have_more: !batches.is_empty(),
+            may_have_older_batches: !batches.is_empty(),
             batches,
             coordinator_epoch: (coordinator_epoch >= 0).then_some(coordinator_epoch),
             last_timestamp: Timestamp(i64_at(26)?),
-            transaction_first: offset(i64_at(38)?),
+            transaction_start: offset(i64_at(38)?),
             last_seen: None,
         },
     ))

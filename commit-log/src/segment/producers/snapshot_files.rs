@@ -1,10 +1,10 @@
-//! [`SnapshotFiles`]: the `.snapshot` files of one log.
+//! [`SnapshotFiles`] manages the producer `.snapshot` files of one log.
 //!
-//! As Kafka has it, a file is named after the log's end at the time, is written in place, and is
-//! believed only if its checksum is right; nothing is lost with one but time. One is taken when a
-//! segment is finished and one when the log is closed; those kept are the ones that a segment
-//! starts with, and the latest. A truncation removes those beyond it before anything is truncated, so that
-//! none can ever describe records that are gone.
+//! As in Kafka, a snapshot is named after the log end offset at the time, is written in place, and
+//! is used only if its checksum matches. Losing one only slows down recovery. A snapshot is written
+//! when a segment is rolled and when the log is closed. The log keeps those at segment base
+//! offsets, and the latest. Truncation first removes the snapshots beyond the new end, so that none
+//! ever describes truncated records.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -15,10 +15,10 @@ use trimaran_types::Offset;
 
 use super::snapshot::{SNAPSHOT_BYTES_MAX, format, parse};
 use super::{ProducerStates, SnapshotProducer};
-use crate::disk::{Disk, DiskFile, OpenHow, if_there};
+use crate::disk::{Disk, DiskFile, OpenMode, ignore_not_found};
 use crate::segment::names::SegmentFile;
 
-/// Which snapshots a log has.
+/// The offsets of a log's snapshots.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SnapshotFiles {
     ends: BTreeSet<Offset>,
@@ -29,12 +29,13 @@ impl SnapshotFiles {
         Self { ends }
     }
 
-    /// The log's end at the time of the latest one.
+    /// Returns the offset of the latest snapshot.
     pub(crate) fn latest(&self) -> Option<Offset> {
         self.ends.last().copied()
     }
 
-    /// Writes one for a log that ends at `end` and tells the file, which is not synced.
+    /// Writes a snapshot for the log end offset `end` and returns the file, which is not yet
+    /// synced.
     pub(crate) fn write(
         &mut self,
         disk: &dyn Disk,
@@ -42,14 +43,14 @@ impl SnapshotFiles {
         states: &ProducerStates,
         end: Offset,
     ) -> io::Result<Arc<dyn DiskFile>> {
-        let file = disk.open(&SegmentFile::Snapshot.path(dir, end), OpenHow::Empty)?;
+        let file = disk.open(&SegmentFile::Snapshot.path(dir, end), OpenMode::Empty)?;
         self.ends.insert(end);
         file.write_all_at(0, &format(states))?;
         Ok(file)
     }
 
-    /// The latest good one of a log that ended at `up_to` or before, and that end. Damaged ones are
-    /// removed on the way.
+    /// Loads the latest valid snapshot at or before `up_to`, and returns it with its offset.
+    /// Removes any corrupt snapshots that it encounters.
     pub(crate) fn load(
         &mut self,
         disk: &dyn Disk,
@@ -70,7 +71,7 @@ impl SnapshotFiles {
         Ok(None)
     }
 
-    /// Removes those of a log that ended beyond `end`; tells whether there were any.
+    /// Removes the snapshots beyond `end` and returns whether there were any.
     pub(crate) fn remove_beyond(
         &mut self,
         disk: &dyn Disk,
@@ -84,7 +85,8 @@ impl SnapshotFiles {
         Ok(!beyond.is_empty())
     }
 
-    /// Removes all but those that one of `bases` starts with, and the latest.
+    /// Removes all snapshots except the latest and those at one of the segment base offsets in
+    /// `bases`.
     pub(crate) fn remove_strays(
         &mut self,
         disk: &dyn Disk,
@@ -99,41 +101,41 @@ impl SnapshotFiles {
         Ok(())
     }
 
-    /// One is gone, with the segment that it belonged to.
+    /// Stops tracking a snapshot that was deleted along with its segment.
     pub(crate) fn forget(&mut self, end: Offset) {
         self.ends.remove(&end);
     }
 
-    /// Removes one; one that is not there is fine.
+    /// Removes a snapshot. Succeeds if the file does not exist.
     pub(crate) fn remove(&mut self, disk: &dyn Disk, dir: &Path, end: Offset) -> io::Result<()> {
-        if_there(disk.remove_file(&SegmentFile::Snapshot.path(dir, end)))?;
+        ignore_not_found(disk.remove_file(&SegmentFile::Snapshot.path(dir, end)))?;
         self.ends.remove(&end);
         Ok(())
     }
 }
 
-/// The snapshot of a log that ended at `end`; `None` when there is none that can be believed.
+/// Loads the snapshot at offset `end`. Returns `None` if it is missing or corrupt.
 pub(crate) fn load_snapshot(
     disk: &dyn Disk,
     dir: &Path,
     end: Offset,
 ) -> io::Result<Option<ProducerStates>> {
     let path = SegmentFile::Snapshot.path(dir, end);
-    let Some(file) = if_there(disk.open(&path, OpenHow::Existing))? else {
+    let Some(file) = ignore_not_found(disk.open(&path, OpenMode::Existing))? else {
         return Ok(None);
     };
-    Ok(parse(&content(file.as_ref())?))
+    Ok(parse(&read_bounded(file.as_ref())?))
 }
 
-/// A snapshot's bytes; a file that is too long is truncated, which its checksum shows.
-fn content(file: &dyn DiskFile) -> io::Result<Vec<u8>> {
-    let there = usize::try_from(file.bytes()?).unwrap_or(usize::MAX);
+/// Reads a snapshot file. An oversized file is read only in part, so its checksum fails.
+fn read_bounded(file: &dyn DiskFile) -> io::Result<Vec<u8>> {
+    let file_bytes = usize::try_from(file.bytes()?).unwrap_or(usize::MAX);
     let mut bytes = Vec::new();
-    file.read_at(0, there.min(SNAPSHOT_BYTES_MAX + 1), &mut bytes)?;
+    file.read_at(0, file_bytes.min(SNAPSHOT_BYTES_MAX + 1), &mut bytes)?;
     Ok(bytes)
 }
 
-/// The producers in a snapshot, by id; `None` when it cannot be believed.
+/// Returns the producers in a snapshot, sorted by id, or `None` if it is corrupt.
 pub(crate) fn read_snapshot(file: &dyn DiskFile) -> io::Result<Option<Vec<SnapshotProducer>>> {
-    Ok(parse(&content(file)?).map(|states| states.all()))
+    Ok(parse(&read_bounded(file)?).map(|states| states.all()))
 }

@@ -1,11 +1,11 @@
-//! [`SnapshotProducer`]: one producer, as a snapshot file has it and as it is now, for those who only look.
+//! [`SnapshotProducer`]: a read-only view of one producer, from a snapshot file or from the live state.
 
 use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp};
 
 use super::Sequence;
 use super::entry::ProducerEntry;
 
-/// One producer of a log, as its `.snapshot` files have it.
+/// The state of one producer, with the fields that a `.snapshot` file stores.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SnapshotProducer {
     /// The producer.
@@ -14,18 +14,18 @@ pub struct SnapshotProducer {
     pub epoch: ProducerEpoch,
     /// The last sequence number in that epoch; [`Sequence::NONE`] without a batch.
     pub last_sequence: Sequence,
-    /// First and last offset of its last batch of records in that epoch, if it has sent one.
+    /// The first and last offset of its last data batch in that epoch, if any.
     pub last_batch: Option<(Offset, Offset)>,
     /// The largest timestamp of its last batch or marker.
     pub last_timestamp: Timestamp,
-    /// Of the coordinator that sent its last marker.
+    /// The epoch of the coordinator that sent its last marker.
     pub coordinator_epoch: Option<i32>,
-    /// Where its open transaction began.
-    pub transaction_first: Option<Offset>,
+    /// The first offset of its open transaction, if any.
+    pub transaction_start: Option<Offset>,
 }
 
 impl SnapshotProducer {
-    pub(super) fn of(producer: ProducerId, entry: &ProducerEntry) -> Self {
+    pub(super) fn from_entry(producer: ProducerId, entry: &ProducerEntry) -> Self {
         let last = entry.batches.back();
         Self {
             producer,
@@ -34,7 +34,7 @@ impl SnapshotProducer {
             last_batch: last.map(|batch| (batch.first_offset(), batch.last_offset)),
             last_timestamp: entry.last_timestamp,
             coordinator_epoch: entry.coordinator_epoch,
-            transaction_first: entry.transaction_first,
+            transaction_start: entry.transaction_start,
         }
     }
 }

@@ -1,18 +1,19 @@
-//! [`Transactions`]: those that are open, and those that ended above the high watermark.
+//! [`Transactions`] tracks open transactions, and ended ones whose markers are not yet below the
+//! high watermark.
 
 use std::collections::BTreeMap;
 
 use trimaran_types::Offset;
 
-/// The transactions of one log that hold readers of committed records back.
+/// The transactions of one log that hold back the last stable offset.
 ///
-/// At most one is open for each producer, which bounds them. Ended ones go as the high watermark
-/// passes their markers.
+/// Each producer has at most one open transaction, which bounds their number. An ended transaction
+/// is removed when the high watermark passes its marker.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Transactions {
-    /// First offsets of open ones.
+    /// The first offsets of open transactions.
     open: std::collections::BTreeSet<Offset>,
-    /// First offset of ended ones, and the offset of the marker.
+    /// Maps the first offset of each ended transaction to the offset of its marker.
     ended: BTreeMap<Offset, Offset>,
 }
 
@@ -21,22 +22,23 @@ impl Transactions {
         self.open.insert(first);
     }
 
-    /// Ends the transaction that began at `first` by the marker at `marker`. Tells the last stable
-    /// offset that follows: where the next open one began, or right after the marker.
+    /// Ends the transaction that began at `first` with a marker at offset `marker`. Returns the
+    /// resulting last stable offset: the start of the earliest open transaction, or the offset
+    /// after the marker.
     pub(super) fn end(&mut self, first: Offset, marker: Offset) -> Offset {
         self.open.remove(&first);
         self.ended.insert(first, marker);
         self.open.first().copied().unwrap_or_else(|| marker.next())
     }
 
-    /// Forgets ended ones whose markers lie below `high_watermark`.
-    pub(super) fn forget_ended_before(&mut self, high_watermark: Offset) {
+    /// Removes ended transactions whose markers are below `high_watermark`.
+    pub(super) fn prune_ended_before(&mut self, high_watermark: Offset) {
         if !self.ended.is_empty() {
             self.ended.retain(|_, marker| *marker >= high_watermark);
         }
     }
 
-    /// The first offset of the first one that holds readers back.
+    /// Returns the first offset of the earliest unstable transaction.
     pub(super) fn first_unstable(&self) -> Option<Offset> {
         let ended = self.ended.keys().next();
         self.open.first().into_iter().chain(ended).min().copied()

@@ -1,5 +1,5 @@
-//! The halves of a journal: they take turns, one is begun anew only when nothing in it counts any more, and
-//! what has no place goes to the files.
+//! Tests the journal's two halves. They alternate, a half is reused only when none of its entries
+//! is needed, and flushes that do not fit go directly to the segment files.
 
 use std::path::Path;
 use std::sync::{Arc, mpsc};
@@ -10,45 +10,46 @@ use trimaran_types::Offset;
 
 use super::owner::{BLOCK, HALVES, Owner, assert_ends, cut_at_every_change};
 
-/// Only how long a sync that is never begun takes to fail the test.
+/// Determines only how long a sync that never starts takes to fail the test.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// While the files of a full half are not synced, and the other one is full, too, nobody waits.
+/// Flushes do not wait when both halves are full and their segment files are not yet synced.
 #[test]
-fn a_journal_without_a_place_is_passed_over_and_comes_back() {
+fn full_journal_is_bypassed_until_a_half_is_free() {
     let mut owner = Owner::new(SimDisk::empty(), 2);
     let mut journalled = 0;
     let mut direct = 0;
     for _ in 0..20 {
         let before = owner.syncs();
-        owner.add(0);
+        owner.append_and_flush(0);
         let after = owner.syncs();
         journalled += after.1 - before.1;
         direct += after.0 - before.0;
     }
-    // The direct flush of the only dirty file has made the other half clean by itself.
+    // Directly flushing the only dirty file also made the other half reusable.
     assert!(journalled > 12 && direct > 0, "{journalled} {direct}");
-    // Another log's bytes keep the half dirty until its file is synced for the journal's sake.
-    owner.add(1);
-    (0..20).for_each(|_| owner.add(0));
+    // A second log's entry keeps the half dirty until the journal's background work syncs that
+    // log's file.
+    owner.append_and_flush(1);
+    (0..20).for_each(|_| owner.append_and_flush(0));
     let stuck = owner.syncs();
-    owner.add(0);
+    owner.append_and_flush(0);
     let still = owner.syncs();
     assert_eq!((still.0 - stuck.0, still.1 - stuck.1), (1, 0));
     owner.clean_all();
     let cleaned = owner.syncs();
-    owner.add(0);
-    let back = owner.syncs();
-    assert_eq!(back.0, cleaned.0, "through the journal again");
-    assert!(back.1 > cleaned.1);
+    owner.append_and_flush(0);
+    let resumed = owner.syncs();
+    assert_eq!(resumed.0, cleaned.0, "through the journal again");
+    assert!(resumed.1 > cleaned.1);
     let ends = owner.ends();
-    let disk = SimDisk::holding(owner.cut());
+    let disk = SimDisk::from_tree(owner.cut());
     assert_ends(&disk, &ends, "after a power cut");
 }
 
-/// Many rounds over both halves, a start after each flush.
+/// Cycles through both halves many times and checks recovery after each flush.
 #[test]
-fn both_halves_are_begun_anew_many_times() {
+fn both_halves_are_reused_many_times() {
     let mut owner = Owner::new(SimDisk::empty(), 2);
     for round in 0..60 {
         let number = round % 2;
@@ -57,29 +58,29 @@ fn both_halves_are_begun_anew_many_times() {
         if round % 5 == 4 {
             owner.clean_all();
         }
-        let disk = SimDisk::holding(owner.left());
+        let disk = SimDisk::from_tree(owner.state_after_cut());
         assert_ends(&disk, &owner.ends(), &format!("round {round}"));
     }
     let (_, ops) = owner.disk.recorded();
     let halves = HALVES.map(|path| owner.disk.node(Path::new(path)).unwrap());
     for half in halves {
-        let begun = ops.iter().filter(
+        let starts_half = ops.iter().filter(
             |op| matches!(op, Op::Write { file, at: 0, bytes } if *file == half && bytes[0] == b'T'),
         );
-        assert!(begun.count() > 3);
+        assert!(starts_half.count() > 3);
     }
-    let long = ops.iter().any(
+    let exceeds_limit = ops.iter().any(
         |op| matches!(op, Op::Write { file, at, bytes } if halves.contains(file) && at + bytes.len() > 8 * BLOCK),
     );
-    assert!(!long, "a half has a bound");
+    assert!(!exceeds_limit, "a half must not exceed its size limit");
 }
 
-/// A group that is torn while it is written over older ones takes nothing with it.
+/// A group that is torn while overwriting older groups loses no records.
 #[test]
-fn a_half_may_be_written_over_in_part_when_its_files_are_synced() {
+fn half_can_be_partly_overwritten_once_its_segments_are_synced() {
     let mut owner = Owner::new(SimDisk::empty(), 1);
-    // All that has a place in the first half, and as much in the second that one block more has one, two not.
-    (0..8 + 7).for_each(|_| owner.add(0));
+    // Fill the first half, and fill the second until exactly one block is left.
+    (0..8 + 7).for_each(|_| owner.append_and_flush(0));
     owner.clean_all();
     let before = owner.ends();
     let from = owner.disk.ops_count();
@@ -87,34 +88,34 @@ fn a_half_may_be_written_over_in_part_when_its_files_are_synced() {
     owner.flush(0);
     let (_, ops) = owner.disk.recorded();
     let first = owner.disk.node(Path::new(HALVES[0])).unwrap();
-    let begun = |op: &Op| matches!(op, Op::Write { file, at: 0, bytes } if *file == first && bytes.len() == 2 * BLOCK);
+    let starts_half = |op: &Op| matches!(op, Op::Write { file, at: 0, bytes } if *file == first && bytes.len() == 2 * BLOCK);
     assert!(
-        ops[from..].iter().any(begun),
-        "not begun anew with two blocks"
+        ops[from..].iter().any(starts_half),
+        "the first half was not reused with a two-block group"
     );
     cut_at_every_change(&owner.disk, from, &before, &owner.ends());
 }
 
-/// A sync does nothing for what is written while it runs.
+/// A sync does not cover data that is written while it runs.
 #[test]
-fn what_was_appended_during_a_sync_keeps_its_half_from_being_begun_anew() {
+fn append_during_a_sync_prevents_reuse_of_its_half() {
     let mut owner = Owner::new(SimDisk::empty(), 2);
-    // The ninth begins the other half, and has the file synced for the first one's sake.
-    (0..9).for_each(|_| owner.add(0));
+    // The ninth flush starts the second half and schedules a segment sync to free the first.
+    (0..9).for_each(|_| owner.append_and_flush(0));
     let (entered, events) = mpsc::channel();
-    let keeper = owner.disk.hold_behind(owner.disk.calls() + 1, entered);
+    let gate = owner.disk.hold_after_sync(owner.disk.calls() + 1, entered);
     let flusher = Arc::clone(&owner.flusher);
-    let cleaning = std::thread::spawn(move || flusher.run_cleaning());
+    let cleaning = std::thread::spawn(move || flusher.run_reclaim());
     assert_eq!(events.recv_timeout(TIMEOUT).unwrap().name, "sync_data");
-    owner.add(0);
-    drop(keeper);
+    owner.append_and_flush(0);
+    drop(gate);
     assert!(cleaning.join().unwrap());
-    // The other log's bytes fill this half, and the next one begins that one anew.
-    (0..6).for_each(|_| owner.add(1));
+    // The second log's entries fill this half, and its next flush reuses the other one.
+    (0..6).for_each(|_| owner.append_and_flush(1));
     owner.clean_all();
-    owner.add(1);
+    owner.append_and_flush(1);
     let ends = owner.ends();
     assert_eq!(ends, [Offset(10), Offset(7)]);
-    let disk = SimDisk::holding(owner.cut());
+    let disk = SimDisk::from_tree(owner.cut());
     assert_ends(&disk, &ends, "after a power cut");
 }

@@ -1,13 +1,13 @@
-//! [`Owner`]: an owner of logs with a journal in front of them, and what power cuts leave of its disk.
+//! [`Owner`]: a test owner of logs that use a journal, with helpers for simulating power cuts.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use trimaran_commit_log::{FlushRequest, Flusher, Log, LogDir};
-use trimaran_sim_disk::{Op, PowerCut, Seeded, SimDisk, Survives, Tree, logs};
+use trimaran_sim_disk::{Op, PowerCut, Seeded, SimDisk, CrashOutcome, Tree, logs};
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
-use crate::promises::{open_dir, open_journalled, open_log, read_all};
+use crate::expectations::{open_dir, open_journalled, open_log, read_all};
 use crate::workload::batch;
 
 pub(super) const BLOCK: usize = 4096;
@@ -36,7 +36,7 @@ impl Owner {
         owner
     }
 
-    /// Opens the log as the last one, in an epoch of its own.
+    /// Opens a log, assigns it a new epoch and adds it to the end of `logs`.
     pub(super) fn open(&mut self, number: usize) -> trimaran_commit_log::RecoveryReport {
         let (mut log, report) = open_log(&self.dir, number, 0).unwrap();
         let end = log.log_end();
@@ -54,37 +54,37 @@ impl Owner {
             .unwrap();
     }
 
-    pub(super) fn begin(&mut self, number: usize) -> FlushRequest {
+    pub(super) fn begin_flush(&mut self, number: usize) -> FlushRequest {
         self.logs[number].begin_flush().unwrap()
     }
 
-    /// Has a request served; the log is not told.
+    /// Executes a flush request without notifying the log.
     pub(super) fn serve(&self, request: FlushRequest) {
         logs::serve(&self.flusher, request).unwrap();
     }
 
     pub(super) fn flush(&mut self, number: usize) {
-        let request = self.begin(number);
+        let request = self.begin_flush(number);
         let token = request.token();
         self.serve(request);
         self.logs[number].flushed(&token);
     }
 
     /// Appends a hundred bytes and makes them durable.
-    pub(super) fn add(&mut self, number: usize) {
+    pub(super) fn append_and_flush(&mut self, number: usize) {
         self.append(number, 100);
         self.flush(number);
     }
 
     pub(super) fn clean_all(&self) {
-        while self.flusher.run_cleaning() {}
+        while self.flusher.run_reclaim() {}
     }
 
     pub(super) fn ends(&self) -> Vec<Offset> {
         self.logs.iter().map(Log::flushed_end).collect()
     }
 
-    /// How often files of logs, and halves of the journal, have been synced.
+    /// Returns the numbers of segment syncs and journal syncs so far.
     pub(super) fn syncs(&self) -> (usize, usize) {
         let (_, ops) = self.disk.recorded();
         let halves = HALVES.map(|path| self.disk.node(Path::new(path)));
@@ -101,35 +101,36 @@ impl Owner {
         count
     }
 
-    /// What a power cut leaves now.
-    pub(super) fn left(&self) -> Tree {
-        left(&self.disk)
+    /// Returns the disk state that a power cut would leave now.
+    pub(super) fn state_after_cut(&self) -> Tree {
+        synced_state(&self.disk)
     }
 
-    /// The same, at the end.
+    /// Consumes the owner and returns the disk state that a power cut leaves.
     pub(super) fn cut(self) -> Tree {
-        self.left()
+        self.state_after_cut()
     }
 }
 
-/// What a power cut leaves of a disk that brings nothing through that was not synced.
-pub(super) fn left(disk: &SimDisk) -> Tree {
+/// Returns the disk state after a power cut that preserves only synced data.
+pub(super) fn synced_state(disk: &SimDisk) -> Tree {
     let cut = disk.cut();
-    cut.leaves(Survives::Nothing)
+    cut.tree_after(CrashOutcome::Nothing)
 }
 
-/// A start finds each log whole, up to its end.
-pub(super) fn assert_ends(disk: &SimDisk, ends: &[Offset], what: &str) {
+/// Asserts that each log recovers to its expected end offset without a torn tail.
+pub(super) fn assert_ends(disk: &SimDisk, ends: &[Offset], context: &str) {
     let dir = open_dir(disk).unwrap();
     for (number, end) in ends.iter().enumerate() {
         let (log, report) = open_log(&dir, number, 0).unwrap();
-        assert_eq!((log.log_end(), report.torn_tail), (*end, None), "{what}");
+        assert_eq!((log.log_end(), report.torn_tail), (*end, None), "{context}");
         read_all(&log).unwrap();
     }
 }
 
-/// Cuts the power after each change from the `from`th on, in the plain ways, with each page and name
-/// alone lost or kept, and by chance. Each log has at least what `before` says, and at the end what `after` says.
+/// Cuts the power after each operation from the `from`-th on, with none, all and random subsets of
+/// the unsynced changes surviving, and with each page or directory entry alone lost or preserved.
+/// Each log must reach its offset in `before`, and in `record` following the last operation.
 pub(super) fn cut_at_every_change(
     disk: &SimDisk,
     from: usize,
@@ -138,18 +139,18 @@ pub(super) fn cut_at_every_change(
 ) {
     let (base, ops) = disk.recorded();
     assert!(from < ops.len(), "nothing was changed");
-    let mut cut = PowerCut::before_anything(&base);
+    let mut cut = PowerCut::from_synced(&base);
     for (count, op) in (1..).zip(&ops) {
-        cut.after(op);
+        cut.record(op);
         if count < from {
             continue;
         }
         let ends = if count == ops.len() { after } else { before };
-        for way in cut.ways(8, &mut Seeded(count as u64)) {
-            let left = SimDisk::holding(cut.leaves(way));
-            let dir = open_dir(&left).unwrap();
+        for surviving in cut.outcomes(8, &mut Seeded(count as u64)) {
+            let after_cut = SimDisk::from_tree(cut.tree_after(surviving));
+            let dir = open_dir(&after_cut).unwrap();
             for (number, end) in ends.iter().enumerate() {
-                let name = format!("log {number}, {count} changes, {way:?}, after {op:.200?}");
+                let name = format!("log {number}, {count} changes, {surviving:?}, after {op:.200?}");
                 let (log, _) =
                     open_log(&dir, number, 0).unwrap_or_else(|error| panic!("{name}: {error:?}"));
                 assert!(log.log_end() >= *end, "{name}: {}", log.log_end());

@@ -1,5 +1,4 @@
-//! [`Known`]: what the batches of a log say about its producers, by a second reading of the rules
-//! (KIP-98): no snapshot, no index, nothing but the records.
+//! [`ProducerOracle`]: an independent implementation of the producer state rules (KIP-98). It uses only the batches, without snapshots or indexes.
 
 use std::collections::BTreeMap;
 
@@ -7,15 +6,15 @@ use trimaran_commit_log::{Log, Sequence};
 use trimaran_records::RecordBatch;
 use trimaran_types::Offset;
 
-/// As many batches of a producer are recognised when they come again.
-pub(crate) const REMEMBERED: usize = 5;
+/// The number of a producer's most recent batches for which duplicates are detected.
+pub(crate) const DEDUP_WINDOW: usize = 5;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Producer {
     pub(crate) epoch: i16,
-    /// Base, last and first sequence of the batches of this epoch.
+    /// The base offset, last offset and base sequence of each batch in this epoch.
     pub(crate) batches: Vec<(i64, i64, i32)>,
-    /// Where its open transaction began.
+    /// The first offset of the producer's open transaction.
     pub(crate) open: Option<i64>,
 }
 
@@ -27,28 +26,29 @@ impl Producer {
         })
     }
 
-    /// The sequence that its next batch begins with.
+    /// Returns the base sequence of the producer's next batch.
     pub(crate) fn next_sequence(&self) -> i32 {
         self.last_sequence().0 + 1
     }
 }
 
-/// All of them.
+/// The expected state of all producers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Known {
+pub(crate) struct ProducerOracle {
     pub(crate) producers: BTreeMap<i64, Producer>,
-    /// Producer, first offset, marker, and the last stable offset after it.
+    /// Each aborted transaction's producer id, first offset, marker offset and subsequent last
+    /// stable offset.
     pub(crate) aborted: Vec<[i64; 4]>,
     pub(crate) committed: usize,
 }
 
-impl Known {
-    pub(crate) fn of<'a>(batches: impl IntoIterator<Item = &'a RecordBatch>) -> Self {
-        let mut known = Self::default();
+impl ProducerOracle {
+    pub(crate) fn from_batches<'a>(batches: impl IntoIterator<Item = &'a RecordBatch>) -> Self {
+        let mut oracle = Self::default();
         for batch in batches {
-            known.push(batch);
+            oracle.push(batch);
         }
-        known
+        oracle
     }
 
     fn push(&mut self, batch: &RecordBatch) {
@@ -72,7 +72,7 @@ impl Known {
         let Some(first) = producer.open.take() else {
             return;
         };
-        // A marker's key is its version and its kind, 0 for an abort.
+        // A marker's key is its version followed by its type, where 0 means abort.
         let record = batch.records().unwrap().next().unwrap().unwrap();
         if record.key.unwrap()[..] == [0, 0, 0, 0] {
             let stable = self.first_open().unwrap_or(last + 1);
@@ -86,10 +86,10 @@ impl Known {
         self.producers.values().filter_map(|it| it.open).min()
     }
 
-    /// Compares what the log knows.
+    /// Checks the log's producer state against the oracle.
     pub(crate) fn check(&self, log: &mut Log) -> Result<(), String> {
         let ends: Vec<_> = log
-            .producer_ends()
+            .producer_positions()
             .iter()
             .map(|end| {
                 let last = end.last_offset.map(|at| at.0);
@@ -105,31 +105,32 @@ impl Known {
             })
             .collect();
         if ends != expected {
-            return Err(format!("producers {ends:?}, the records say {expected:?}"));
+            return Err(format!("the producers are {ends:?}, but the records imply {expected:?}"));
         }
         let end = log.log_end();
-        // All that is there is committed: transactions that have ended hold nobody back.
-        log.high_watermark_passed(end);
+        // Commit the whole log, so that completed transactions no longer hold back the last stable
+        // offset.
+        log.on_high_watermark(end);
         let unstable = log.first_unstable_offset().map(|at| at.0);
         if unstable != self.first_open() {
             let expected = self.first_open();
             return Err(format!(
-                "unstable at {unstable:?}, the records say {expected:?}"
+                "the first unstable offset is {unstable:?}, but the records imply {expected:?}"
             ));
         }
         for (from, before) in [(0, end.0), (end.0 / 3, end.0 / 2), (end.0 / 2, end.0)] {
-            let found: Vec<_> = log
+            let actual: Vec<_> = log
                 .reader()
                 .aborted_transactions(Offset(from), Offset(before))
                 .map_err(|error| format!("aborted transactions: {error}"))?
                 .iter()
                 .map(|it| [it.producer.0, it.first.0, it.last.0, it.last_stable.0])
                 .collect();
-            let touches = |it: &&[i64; 4]| it[2] >= from && it[1] < before;
-            let expected: Vec<_> = self.aborted.iter().filter(touches).copied().collect();
-            if found != expected {
+            let overlaps = |it: &&[i64; 4]| it[2] >= from && it[1] < before;
+            let expected: Vec<_> = self.aborted.iter().filter(overlaps).copied().collect();
+            if actual != expected {
                 return Err(format!(
-                    "aborted in {from}..{before}: {found:?}, the records say {expected:?}"
+                    "aborted in {from}..{before}: {actual:?}, but the records imply {expected:?}"
                 ));
             }
         }

@@ -1,4 +1,4 @@
-//! What a log is asked after each operation, and what its files are after a clean stop.
+//! Checks the log against the model after each operation, and its files after a clean shutdown.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use proptest::sample::Index;
 use trimaran_commit_log::{
-    Checkpointed, Disk, Problem, ReadError, Seen, Severity, inspect_partition,
+    Checkpointed, Disk, Problem, ReadError, InspectEvent, Severity, inspect_partition,
 };
 use trimaran_records::RecordBatch;
 use trimaran_sim_disk::SimDisk;
@@ -14,23 +14,23 @@ use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use super::model::{Batch, Model};
 use super::replica::Replica;
-use crate::rig::first_latest;
+use crate::rig::first_max_timestamp;
 
-/// Bytes of a read of everything: some batches.
+/// The read size for scanning the whole log, enough for a few batches.
 const READ_BYTES: usize = 700;
 
-fn bases(batches: &[Batch]) -> Vec<(i64, i64)> {
-    let place = |batch: &Batch| (batch.base, batch.last);
-    batches.iter().map(place).collect()
+fn offset_ranges(batches: &[Batch]) -> Vec<(i64, i64)> {
+    let range = |batch: &Batch| (batch.base, batch.last);
+    batches.iter().map(range).collect()
 }
 
 impl Replica {
-    /// Every batch from the log's start on.
+    /// Reads every batch from the log start offset.
     pub(super) fn read_all(&self) -> Vec<RecordBatch> {
         crate::batches::batches(&self.log.reader(), READ_BYTES).unwrap()
     }
 
-    /// The log holds what the model has, bit for bit, and nothing else.
+    /// Asserts that the log contains exactly the model's batches, bit for bit.
     pub(super) fn check(&self) {
         let (log, model) = (&self.log, &self.model);
         assert_eq!(
@@ -39,34 +39,34 @@ impl Replica {
         );
         let flushed_end = log.flushed_end().0;
         assert!((model.committed..=model.log_end).contains(&flushed_end));
-        let found = self.read_all();
-        let places = found.iter().map(|batch| {
+        let actual = self.read_all();
+        let ranges = actual.iter().map(|batch| {
             let header = batch.header();
             (header.base_offset.0, header.last_offset().0)
         });
         let visible = model.visible();
-        assert_eq!(places.collect::<Vec<_>>(), bases(visible));
-        for (found, known) in found.iter().zip(visible) {
+        assert_eq!(ranges.collect::<Vec<_>>(), offset_ranges(visible));
+        for (actual, expected) in actual.iter().zip(visible) {
             assert!(
-                *found.bytes() == known.bytes,
-                "other bytes at {}",
-                known.base
+                *actual.bytes() == expected.bytes,
+                "wrong bytes at offset {}",
+                expected.base
             );
         }
-        let known = |(_, end): &(i32, i64)| *end > model.log_start;
-        for (epoch, end) in model.epochs().into_iter().filter(known) {
+        let is_above_start = |(_, end): &(i32, i64)| *end > model.log_start;
+        for (epoch, end) in model.epochs().into_iter().filter(is_above_start) {
             let epoch = LeaderEpoch(epoch);
-            let found = log.end_offset_for_epoch(epoch);
-            assert_eq!(found, Some((epoch, Offset(end))));
+            let actual = log.end_offset_for_epoch(epoch);
+            assert_eq!(actual, Some((epoch, Offset(end))));
         }
         if let Some(last) = visible.last() {
             let latest = model.assigned.map_or(last.epoch, |(epoch, _)| epoch);
             assert_eq!(log.latest_epoch(), Some(LeaderEpoch(latest)));
         }
         for outside in [model.log_start - 1, model.log_end + 1] {
-            let refused = log.reader().read(Offset(outside), Offset(i64::MAX), 1);
-            let is_refused = matches!(refused, Err(ReadError::OutOfRange { .. }));
-            assert!(is_refused, "{outside}: {refused:?}");
+            let result = log.reader().read(Offset(outside), Offset(i64::MAX), 1);
+            let is_out_of_range = matches!(result, Err(ReadError::OutOfRange { .. }));
+            assert!(is_out_of_range, "{outside}: {result:?}");
         }
         self.check_sizes();
     }
@@ -77,54 +77,54 @@ impl Replica {
         let file_bytes: u64 = files.iter().map(|file| file.1.len() as u64).sum();
         assert!(file_bytes >= self.log.bytes());
         assert!(self.log.config().preallocate || file_bytes == self.log.bytes());
-        // Compaction may make what it keeps longer, by the horizons of tombstones.
+        // Compaction may enlarge batches when it sets a delete horizon.
         let config = self.log.config();
         let mut sizes = finished.iter().map(|file| file.1.len() as u64);
         assert!(config.compacted || sizes.all(|bytes| bytes <= config.segment_bytes));
     }
 
-    /// Whole batches from the one that holds an offset, or the next one; at least one, and no more than
-    /// fit.
+    /// Checks that a read returns whole batches, starting with the one at or after `from`. It must
+    /// return at least one, and further ones only within `bytes_max`.
     pub(super) fn read(&self, from: &Index, before: &Index, bytes_max: usize) {
         let model = &self.model;
-        let from = Model::place(from, model.log_start, model.log_end);
-        let before = Model::place(before, from, model.log_end + 1);
+        let from = Model::pick_offset(from, model.log_start, model.log_end);
+        let before = Model::pick_offset(before, from, model.log_end + 1);
         let reader = self.log.reader();
-        let given = reader
+        let bytes_read = reader
             .read(Offset(from), Offset(before), bytes_max)
             .unwrap();
         let visible = model.visible();
         let mut expected = visible[visible.partition_point(|it| it.last < from)..].iter();
         let first = expected.next().filter(|first| first.end() <= before);
         let Some(first) = first.filter(|_| from < before) else {
-            assert!(given.is_empty(), "{from} to {before}");
+            assert!(bytes_read.is_empty(), "{from} to {before}");
             return;
         };
-        assert!(given.starts_with(&first.bytes), "{from} to {before}");
-        assert!(given.len() <= bytes_max.max(first.bytes.len()));
-        let mut left = given.slice(first.bytes.len()..);
-        while !left.is_empty() {
+        assert!(bytes_read.starts_with(&first.bytes), "{from} to {before}");
+        assert!(bytes_read.len() <= bytes_max.max(first.bytes.len()));
+        let mut remaining = bytes_read.slice(first.bytes.len()..);
+        while !remaining.is_empty() {
             let next = expected.next().unwrap();
             assert!(
-                left.starts_with(&next.bytes),
-                "not the one at {}",
+                remaining.starts_with(&next.bytes),
+                "expected the batch at {}",
                 next.base
             );
             assert!(next.end() <= before);
-            let _ = left.split_to(next.bytes.len());
+            let _ = remaining.split_to(next.bytes.len());
         }
     }
 
     pub(super) fn find_time(&self, ms: i64, before: &Index) {
         let model = &self.model;
-        let before = Model::place(before, model.log_start, model.log_end);
+        let before = Model::pick_offset(before, model.log_start, model.log_end);
         let at_least = Timestamp(self.now().0 + ms);
         let reader = self.log.reader();
-        let found = reader
+        let actual = reader
             .offset_for_timestamp(at_least, Offset(before))
             .unwrap();
         assert_eq!(
-            found.map(|(time, offset)| (time.0, offset.0)),
+            actual.map(|(time, offset)| (time.0, offset.0)),
             model.times(before).find(|(time, _)| *time >= at_least.0),
             "first record at {at_least:?} or later below {before}"
         );
@@ -132,20 +132,20 @@ impl Replica {
 
     pub(super) fn find_max_time(&self, before: &Index) {
         let model = &self.model;
-        let before = Model::place(before, model.log_start, model.log_end);
+        let before = Model::pick_offset(before, model.log_start, model.log_end);
         let reader = self.log.reader();
-        let found = reader.offset_of_max_timestamp(Offset(before)).unwrap();
+        let actual = reader.offset_of_max_timestamp(Offset(before)).unwrap();
         assert_eq!(
-            found.map(|(time, offset)| (time.0, offset.0)),
-            first_latest(model.times(before)),
+            actual.map(|(time, offset)| (time.0, offset.0)),
+            first_max_timestamp(model.times(before)),
             "first record with the largest timestamp below {before}"
         );
     }
 }
 
-/// Nothing is wrong with the files of a log that was closed: batches, indexes, epochs, snapshots.
+/// Asserts that a closed log's batches, indexes, epochs and snapshots are all valid.
 pub(super) fn check_files(disk: &SimDisk, dir: &Path, model: &Model) {
-    let known = Checkpointed {
+    let checkpointed = Checkpointed {
         recovery_point: Some(Offset(model.log_end)),
         log_start: Some(Offset(model.log_start)),
         ..Checkpointed::default()
@@ -153,13 +153,13 @@ pub(super) fn check_files(disk: &SimDisk, dir: &Path, model: &Model) {
     let start = format!("{:020}.", model.log_start);
     let bases = disk.files(dir, ".log").into_iter().map(|file| file.0);
     let first = bases.filter(|name| *name <= format!("{start}log")).max();
-    let mut on_seen = |seen: &Seen<'_>| {
-        if let Seen::Finding(finding) = seen {
-            let is_fine = match finding.problem {
-                // One that a power cut took is removed by whoever needs it.
+    let mut on_event = |event: &InspectEvent<'_>| {
+        if let InspectEvent::Finding(finding) = event {
+            let is_acceptable = match finding.problem {
+                // A snapshot that a power cut corrupted is removed when it is next needed.
                 Problem::Snapshot => true,
                 Problem::EpochsDiffer { start } => start.0 < model.latest_start,
-                // A start does not look at segments below the log start.
+                // Recovery ignores segments below the log start offset.
                 _ if finding.severity == Severity::Rebuilt => {
                     let name = finding.file.with_extension("log");
                     let name = name.file_name().and_then(|name| name.to_str());
@@ -167,11 +167,11 @@ pub(super) fn check_files(disk: &SimDisk, dir: &Path, model: &Model) {
                 }
                 _ => finding.severity == Severity::Note,
             };
-            assert!(is_fine, "{finding:?}");
+            assert!(is_acceptable, "{finding:?}");
         }
         ControlFlow::Continue(())
     };
     let disk: Arc<dyn Disk> = Arc::new(disk.clone());
-    let summary = inspect_partition(&disk, dir, &known, &mut on_seen).unwrap();
+    let summary = inspect_partition(&disk, dir, &checkpointed, &mut on_event).unwrap();
     assert_eq!(summary.end, Some(Offset(model.log_end)));
 }

@@ -1,10 +1,10 @@
-//! A log that follows: it copies what a second log has, which began as a copy of it and has led since.
+//! Makes the log replicate from a second log, which starts as its copy and then acts as the leader.
 
 use bytes::Bytes;
 use trimaran_types::Offset;
 
 use super::model::{Batch, Model};
-use super::operation::{Follow, Lead};
+use super::operation::{Follow, LeaderAction};
 use super::replica::Replica;
 
 impl Replica {
@@ -12,20 +12,20 @@ impl Replica {
         let mut leader = self.copied();
         let mut shared_end = self.model.log_end;
         if let Some(fork) = &follow.fork {
-            let to = Model::place(fork, leader.model.committed, leader.model.log_end);
+            let to = Model::pick_offset(fork, leader.model.committed, leader.model.log_end);
             leader.truncate(to);
             shared_end = leader.model.log_end;
         }
         leader.new_epoch();
-        for lead in &follow.lead {
-            leader.lead_on(lead);
+        for action in &follow.leader_actions {
+            leader.apply_as_leader(action);
             leader.check();
         }
-        // Below the high watermark both have the same, so the truncation lies at or above it.
+        // Both logs are equal below the high watermark, so the truncation is at or above it.
         self.truncate(shared_end);
         let start = leader.model.log_start;
-        if follow.anew || self.model.log_end < start {
-            self.start_over(start);
+        if follow.from_scratch || self.model.log_end < start {
+            self.truncate_fully(start);
         }
         for _ in 0..follow.reads {
             self.fetch(&leader, follow.bytes_max);
@@ -33,20 +33,20 @@ impl Replica {
         }
     }
 
-    fn lead_on(&mut self, lead: &Lead) {
-        match lead {
-            Lead::Append(batches) => self.append(batches),
-            Lead::Commit => {
+    fn apply_as_leader(&mut self, action: &LeaderAction) {
+        match action {
+            LeaderAction::Append(batches) => self.append(batches),
+            LeaderAction::Commit => {
                 self.flush();
                 self.commit();
             }
-            Lead::Trim(to) => self.trim(to),
-            Lead::Clean(pass) => self.clean(pass),
-            Lead::AllowGaps => self.log.allow_gaps().unwrap(),
+            LeaderAction::Trim(to) => self.trim(to),
+            LeaderAction::Clean(pass) => self.clean(pass),
+            LeaderAction::AllowGaps => self.log.allow_gaps().unwrap(),
         }
     }
 
-    /// One read of the leader's log, appended as it is.
+    /// Reads once from the leader's log and appends the result unchanged.
     fn fetch(&mut self, leader: &Self, bytes_max: usize) {
         let from = self.model.log_end;
         let reader = leader.log.reader();
@@ -58,20 +58,20 @@ impl Replica {
             return;
         }
         let now = self.now();
-        let mut left: Bytes = bytes.clone();
+        let mut remaining: Bytes = bytes.clone();
         let is_next = |batch: &&Batch| batch.last >= from;
         for batch in leader.model.visible().iter().filter(is_next) {
-            if left.is_empty() {
+            if remaining.is_empty() {
                 break;
             }
             assert!(
-                left.starts_with(&batch.bytes),
-                "not the one at {}",
+                remaining.starts_with(&batch.bytes),
+                "expected the batch at {}",
                 batch.base
             );
-            let _ = left.split_to(batch.bytes.len());
+            let _ = remaining.split_to(batch.bytes.len());
             if batch.base < from {
-                // The leader's log starts inside of its first batch.
+                // The leader's log start offset is inside its first batch.
                 assert_eq!(self.model.durable_start, from);
                 self.model.durable_start = batch.base;
                 self.model.committed = batch.base;
@@ -81,9 +81,9 @@ impl Replica {
                 ..batch.clone()
             });
         }
-        assert!(left.is_empty());
+        assert!(remaining.is_empty());
         self.model.assigned = None;
-        let done = self.log.append_as_follower(bytes, now).unwrap();
-        assert_eq!(done.end.0, self.model.log_end);
+        let appended = self.log.append_as_follower(bytes, now).unwrap();
+        assert_eq!(appended.end.0, self.model.log_end);
     }
 }

@@ -1,4 +1,4 @@
-//! [`Model`]: what a log must hold, as a plain `Vec` of batches, and how operations change it. Knows no log.
+//! [`Model`]: the expected contents of a log as a plain `Vec` of batches, and the effect of each operation on them. It is independent of the log implementation.
 
 use bytes::Bytes;
 use proptest::sample::Index;
@@ -9,7 +9,7 @@ use trimaran_records::{
 use trimaran_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp};
 
 use super::operation::BatchSpec;
-use crate::clean_rig::packed;
+use crate::clean_rig::with_codec;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Record {
@@ -24,20 +24,20 @@ pub(super) struct Batch {
     pub(super) base: i64,
     pub(super) last: i64,
     pub(super) epoch: i32,
-    /// Its producer, and its first sequence.
+    /// The producer id and base sequence.
     pub(super) producer: Option<(i64, i32)>,
     pub(super) codec: Compression,
-    /// From when on its tombstones may go.
+    /// The delete horizon, from which the batch's tombstones may be removed.
     pub(super) horizon: Option<i64>,
     pub(super) records: Vec<Record>,
-    /// As they are in the file.
+    /// The batch as stored in the file.
     pub(super) bytes: Bytes,
-    /// By the clock of the log that has it.
+    /// The append time, by the clock of the log that contains the batch.
     pub(super) appended_at: i64,
 }
 
 impl Batch {
-    /// What a log gave.
+    /// Converts a batch that was read from a log.
     pub(super) fn read(batch: &RecordBatch) -> Self {
         let header = batch.header();
         let plain = decompress(batch, &DecompressLimits::default()).unwrap();
@@ -74,57 +74,60 @@ impl Batch {
     }
 }
 
-/// A batch that a producer has in the log, or had before a deletion.
+/// A producer's batch that is in the log or has been deleted from its start.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Sent {
+pub(super) struct ProducedBatch {
     pub(super) producer: i64,
     pub(super) sequence: i32,
     pub(super) base: i64,
     pub(super) last: i64,
 }
 
-impl Sent {
+impl ProducedBatch {
     pub(super) fn count(&self) -> i32 {
         i32::try_from(self.last - self.base + 1).unwrap()
     }
 }
 
-/// What the log holds. `durable_start ≤ log_start` and `committed ≤ log_end`. The start lies beyond what is committed only
-/// in a copy that begins with the batch in which its leader starts.
+/// The expected log contents, where `durable_start ≤ log_start` and `committed ≤ log_end`. The
+/// start exceeds `committed` only on a follower that began with the batch containing its leader's
+/// start offset.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Model {
-    /// From the durable start on.
+    /// The batches from `durable_start` on.
     pub(super) batches: Vec<Batch>,
     pub(super) log_start: i64,
-    /// Where it started at the latest: of epochs that began before, less may be known.
+    /// The highest log start offset so far. The history of epochs that began before it may be
+    /// incomplete.
     pub(super) latest_start: i64,
-    /// Where the log starts again after a stop.
+    /// The persisted log start offset, which applies after a restart.
     pub(super) durable_start: i64,
     pub(super) log_end: i64,
-    /// The high watermark: the end of a batch, below which nothing is ever truncated.
+    /// The high watermark: a batch boundary below which the log is never truncated.
     pub(super) committed: i64,
-    /// An epoch that has no record yet, and where it begins.
+    /// An epoch that has no record yet, and its start offset.
     pub(super) assigned: Option<(i32, i64)>,
-    /// The latest one that was ever given out.
+    /// The highest epoch assigned so far.
     pub(super) epoch: i32,
-    pub(super) sent: Vec<Sent>,
-    made: u32,
+    pub(super) produced: Vec<ProducedBatch>,
+    record_count: u32,
 }
 
 impl Model {
-    /// An offset from `low` to `high`, both included.
-    pub(super) fn place(index: &Index, low: i64, high: i64) -> i64 {
+    /// Picks an offset from `low` to `high`, inclusive.
+    pub(super) fn pick_offset(index: &Index, low: i64, high: i64) -> i64 {
         let span = usize::try_from(high.max(low) - low + 1).unwrap();
         low + i64::try_from(index.index(span)).unwrap()
     }
 
-    /// What a reader is shown.
+    /// Returns the batches that readers can see.
     pub(super) fn visible(&self) -> &[Batch] {
         let below = |batch: &Batch| batch.last < self.log_start;
         &self.batches[self.batches.partition_point(below)..]
     }
 
-    /// Timestamp and offset of each record that a reader below `before` is shown.
+    /// Returns the timestamp and offset of each visible record in batches that end at or below
+    /// `before`.
     pub(super) fn times(&self, before: i64) -> impl Iterator<Item = (i64, i64)> {
         let batches = self.visible().iter().filter(move |it| it.end() <= before);
         batches
@@ -133,7 +136,7 @@ impl Model {
             .map(|record| (record.timestamp, record.offset))
     }
 
-    /// Each epoch that has records, and where they end.
+    /// Returns each epoch that has records, with its end offset.
     pub(super) fn epochs(&self) -> Vec<(i32, i64)> {
         let mut ends: Vec<(i32, i64)> = Vec::new();
         for batch in self.visible() {
@@ -153,11 +156,11 @@ impl Model {
     }
 
     pub(super) fn next_sequence(&self, producer: i64) -> i32 {
-        let last = self.sent.iter().rfind(|sent| sent.producer == producer);
-        last.map_or(0, |sent| sent.sequence + sent.count())
+        let last = self.produced.iter().rfind(|produced| produced.producer == producer);
+        last.map_or(0, |produced| produced.sequence + produced.count())
     }
 
-    /// Adds a batch that a leader is given, and tells what it is given.
+    /// Builds a batch from `spec`, adds it to the model and returns it for appending to the log.
     pub(super) fn produce(
         &mut self,
         spec: &BatchSpec,
@@ -169,8 +172,8 @@ impl Model {
         let records: Vec<Record> = (base..)
             .zip(&spec.records)
             .map(|(offset, record)| {
-                self.made += 1;
-                let value = format!("{}{}", self.made, "-".repeat(record.bytes));
+                self.record_count += 1;
+                let value = format!("{}{}", self.record_count, "-".repeat(record.bytes));
                 Record {
                     offset,
                     timestamp: now.0 + record.ms,
@@ -179,7 +182,7 @@ impl Model {
                 }
             })
             .collect();
-        let batch = packed(&built(producer, &records), spec.codec);
+        let batch = with_codec(&build_batch(producer, &records), spec.codec);
         self.push(Batch {
             base,
             last: base + i64::try_from(records.len()).unwrap() - 1,
@@ -197,8 +200,8 @@ impl Model {
     pub(super) fn push(&mut self, batch: Batch) {
         self.log_end = batch.end();
         let (base, last) = (batch.base, batch.last);
-        self.sent
-            .extend(batch.producer.map(|(producer, sequence)| Sent {
+        self.produced
+            .extend(batch.producer.map(|(producer, sequence)| ProducedBatch {
                 producer,
                 sequence,
                 base,
@@ -211,7 +214,8 @@ impl Model {
         self.batches.push(batch);
     }
 
-    /// Where a truncation at `to` ends the log: with the last batch that does not reach past it.
+    /// Returns the log end offset after a truncation to `to`, which is the end of the last batch
+    /// entirely below it.
     pub(super) fn end_of_truncation(&self, to: i64) -> i64 {
         let before = self.batches.iter().rfind(|batch| batch.last < to);
         before.map_or(self.committed, |it| it.end().max(self.committed))
@@ -219,22 +223,22 @@ impl Model {
 
     pub(super) fn truncate(&mut self, end: i64) {
         self.batches.retain(|batch| batch.base < end);
-        self.sent.retain(|sent| sent.base < end);
+        self.produced.retain(|produced| produced.base < end);
         self.log_end = end;
         self.log_start = self.log_start.min(end);
         self.durable_start = self.durable_start.min(end);
         self.assigned = None;
     }
 
-    /// Nothing of it is left; it starts here.
-    pub(super) fn start_over(&mut self, at: i64) {
+    /// Removes all records and restarts the log at `at`.
+    pub(super) fn truncate_fully(&mut self, at: i64) {
         *self = Self {
             log_start: at,
             durable_start: at,
             log_end: at,
             committed: at,
             epoch: self.epoch,
-            made: self.made,
+            record_count: self.record_count,
             ..Self::default()
         };
     }
@@ -244,31 +248,31 @@ impl Model {
         self.latest_start = self.latest_start.max(to);
     }
 
-    /// The log start is on the disk.
-    pub(super) fn settle_start(&mut self) {
+    /// Records that the log start offset has been persisted.
+    pub(super) fn persist_start(&mut self) {
         self.durable_start = self.log_start;
         self.batches.retain(|batch| batch.last >= self.log_start);
     }
 
-    /// The process has ended.
-    pub(super) fn stopped(&mut self) {
+    /// Discards the state that does not survive a restart.
+    pub(super) fn on_process_exit(&mut self) {
         self.assigned = None;
         self.log_start = self.durable_start;
     }
 
-    /// What was not synced is gone from `end` on.
-    pub(super) fn lost(&mut self, end: i64) {
-        let is_place = |batch: &Batch| batch.end() == end || batch.base == end;
+    /// Removes the unsynced records from `end` on, which a crash lost.
+    pub(super) fn lose_from(&mut self, end: i64) {
+        let is_boundary = |batch: &Batch| batch.end() == end || batch.base == end;
         assert!(
-            end == self.durable_start || self.batches.iter().any(is_place),
+            end == self.durable_start || self.batches.iter().any(is_boundary),
             "ends inside a batch, at {end}"
         );
         self.truncate(end);
     }
 }
 
-/// A batch of these records, not compressed.
-pub(super) fn built(producer: Option<(i64, i32)>, records: &[Record]) -> RecordBatch {
+/// Builds an uncompressed batch of these records.
+pub(super) fn build_batch(producer: Option<(i64, i32)>, records: &[Record]) -> RecordBatch {
     let mut builder = BatchBuilder::new(TimestampType::CreateTime);
     if let Some((id, base_sequence)) = producer {
         builder = builder.producer(BatchProducer {

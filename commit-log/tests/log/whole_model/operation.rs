@@ -1,4 +1,4 @@
-//! [`Operation`]: what may be done to a log, drawn in any order, and the [`Form`] of the log it is done to.
+//! [`Operation`]: the randomly generated operations on a log, and [`LogSetup`]: the log's configuration.
 
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -10,12 +10,12 @@ pub(super) const DELETE_RETENTION_MS: i64 = 1500;
 /// `segment.ms` of every log.
 pub(super) const SEGMENT_MS: i64 = 4000;
 
-/// Halves of six small flushes.
+/// Each half holds six small flushes.
 pub(super) const JOURNAL: JournalLimits = JournalLimits {
     half_bytes: 8 * 4096,
-    flush_bytes_end: 1500,
+    flush_bytes_limit: 1500,
     chunk_bytes: 4096,
-    kept_bytes_max: 4000,
+    buffered_bytes_max: 4000,
     logs_min: 1,
 };
 
@@ -23,7 +23,7 @@ pub(super) const JOURNAL: JournalLimits = JournalLimits {
 pub(super) struct RecordSpec {
     pub(super) key: u8,
     pub(super) is_tombstone: bool,
-    /// Its timestamp, from now.
+    /// The record's timestamp, relative to now.
     pub(super) ms: i64,
     pub(super) bytes: usize,
 }
@@ -31,60 +31,61 @@ pub(super) struct RecordSpec {
 #[derive(Debug, Clone)]
 pub(super) struct BatchSpec {
     pub(super) records: Vec<RecordSpec>,
-    /// Not compressed, or in one of four codecs.
+    /// 0 for no compression, or 1 to 4 to select a codec.
     pub(super) codec: i64,
     pub(super) producer: Option<i64>,
 }
 
-/// A pass of the cleaner.
+/// The parameters of a cleaner pass.
 #[derive(Debug, Clone)]
-pub(super) struct Pass {
-    /// Slots of its map.
+pub(super) struct PassSpec {
+    /// The number of slots in the offset map.
     pub(super) slots: usize,
-    /// Answers until it is stopped.
-    pub(super) go_on: usize,
+    /// The number of progress callbacks before the pass is stopped.
+    pub(super) steps_max: usize,
 }
 
-/// What a leader does while its follower looks away.
+/// An operation that the leader performs before the follower fetches.
 #[derive(Debug, Clone)]
-pub(super) enum Lead {
+pub(super) enum LeaderAction {
     Append(Vec<BatchSpec>),
     Commit,
     Trim(Index),
-    Clean(Pass),
-    /// Its topic is compacted from now on.
+    Clean(PassSpec),
+    /// Enables compaction for the topic.
     AllowGaps,
 }
 
 #[derive(Debug, Clone)]
 pub(super) struct Follow {
-    /// From the leader's start; from the log's end otherwise.
-    pub(super) anew: bool,
-    /// Where the two histories part, if they do.
+    /// Whether to replicate from the leader's log start offset instead of the follower's log end
+    /// offset.
+    pub(super) from_scratch: bool,
+    /// The offset at which the two logs diverge, if they do.
     pub(super) fork: Option<Index>,
-    pub(super) lead: Vec<Lead>,
+    pub(super) leader_actions: Vec<LeaderAction>,
     pub(super) reads: usize,
     pub(super) bytes_max: usize,
 }
 
-/// What a power cut takes.
+/// The unsynced changes that a power cut loses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Loss {
-    /// Names that are not synced.
+pub(super) struct PowerLoss {
+    /// Whether unsynced directory entries are lost.
     pub(super) names: bool,
-    /// Bytes that are not synced, of each file whose bit is set.
+    /// A bit mask of the files whose unsynced bytes are lost.
     pub(super) files: u64,
 }
 
-impl Loss {
-    /// That of a process which dies alone.
+impl PowerLoss {
+    /// No loss, as when only the process dies.
     pub(super) const NOTHING: Self = Self {
         names: false,
         files: 0,
     };
 
-    /// What is left of a disk.
-    pub(super) fn of(self, disk: &SimDisk) -> SimDisk {
+    /// Returns the disk after this loss.
+    pub(super) fn apply_to(self, disk: &SimDisk) -> SimDisk {
         disk.after_cut(self.names, |file| self.files >> (file % 64) & 1 == 1)
     }
 }
@@ -92,10 +93,10 @@ impl Loss {
 #[derive(Debug, Clone)]
 pub(super) enum Operation {
     Append(Vec<BatchSpec>),
-    /// A producer sends one of its batches again; 0 is its last one.
-    Repeat(i64, usize),
+    /// A producer resends one of its batches, counting back from 0 for the last.
+    Resend(i64, usize),
     Follow(Follow),
-    /// Time passes, so that the next append begins a segment.
+    /// Advances the clock and appends, which rolls a segment.
     Roll(Vec<BatchSpec>),
     NewEpoch,
     Read {
@@ -103,29 +104,29 @@ pub(super) enum Operation {
         before: Index,
         bytes_max: usize,
     },
-    /// The first record at a time, from now, or later.
+    /// Looks up the first record at or after a timestamp relative to now.
     FindTime(i64, Index),
     FindMaxTime(Index),
     Flush {
         commits: bool,
     },
-    /// A flush whose end the log hears of later.
+    /// Runs a flush but delays notifying the log until `Synced`.
     Sync,
     Synced,
     Checkpoint,
-    /// Where nothing is committed.
+    /// Truncates at or above the high watermark.
     Truncate(Index),
-    /// From the log's end.
-    StartOver(i64),
+    /// Empties the log and restarts it at this distance from the log end offset.
+    TruncateFully(i64),
     Trim(Index),
     Retain {
         bytes: Option<u64>,
         ms: Option<u64>,
     },
-    Clean(Pass),
+    Clean(PassSpec),
     Wait(i64),
-    Crash(Loss),
-    Close(Loss),
+    Crash(PowerLoss),
+    Close(PowerLoss),
 }
 
 fn record() -> impl Strategy<Value = RecordSpec> {
@@ -156,44 +157,44 @@ fn batches() -> impl Strategy<Value = Vec<BatchSpec>> {
     prop::collection::vec(batch, 1..7)
 }
 
-fn pass() -> impl Strategy<Value = Pass> {
-    let go_on = prop_oneof![4 => Just(usize::MAX), 1 => 1..60_usize];
-    (17..60_usize, go_on).prop_map(|(slots, go_on)| Pass { slots, go_on })
+fn pass() -> impl Strategy<Value = PassSpec> {
+    let steps_max = prop_oneof![4 => Just(usize::MAX), 1 => 1..60_usize];
+    (17..60_usize, steps_max).prop_map(|(slots, steps_max)| PassSpec { slots, steps_max })
 }
 
 fn follow() -> impl Strategy<Value = Follow> {
-    let lead = prop_oneof![
-        6 => batches().prop_map(Lead::Append),
-        3 => Just(Lead::Commit),
-        1 => any::<Index>().prop_map(Lead::Trim),
-        3 => pass().prop_map(Lead::Clean),
-        1 => Just(Lead::AllowGaps),
+    let leader_actions = prop_oneof![
+        6 => batches().prop_map(LeaderAction::Append),
+        3 => Just(LeaderAction::Commit),
+        1 => any::<Index>().prop_map(LeaderAction::Trim),
+        3 => pass().prop_map(LeaderAction::Clean),
+        1 => Just(LeaderAction::AllowGaps),
     ];
     (
         prop::bool::weighted(0.25),
         prop::option::weighted(0.3, any::<Index>()),
-        prop::collection::vec(lead, 1..8),
+        prop::collection::vec(leader_actions, 1..8),
         0..12_usize,
         1..3000_usize,
     )
-        .prop_map(|(anew, fork, lead, reads, bytes_max)| Follow {
-            anew,
+        .prop_map(|(from_scratch, fork, leader_actions, reads, bytes_max)| Follow {
+            from_scratch,
             fork,
-            lead,
+            leader_actions,
             reads,
             bytes_max,
         })
 }
 
-fn loss() -> impl Strategy<Value = Loss> {
+fn loss() -> impl Strategy<Value = PowerLoss> {
     let files = prop_oneof![1 => Just(0), 2 => Just(u64::MAX), 2 => any::<u64>()];
-    (any::<bool>(), files).prop_map(|(names, files)| Loss { names, files })
+    (any::<bool>(), files).prop_map(|(names, files)| PowerLoss { names, files })
 }
 
 fn operation() -> impl Strategy<Value = Operation> {
     prop_oneof![
         12 => batches().prop_map(Operation::Append),
-        3 => (0..3_i64, 0..6_usize).prop_map(|(who, back)| Operation::Repeat(who, back)),
+        3 => (0..3_i64, 0..6_usize).prop_map(|(producer, back)| Operation::Resend(producer, back)),
         3 => follow().prop_map(Operation::Follow),
         3 => batches().prop_map(Operation::Roll),
         1 => Just(Operation::NewEpoch),
@@ -206,7 +207,7 @@ fn operation() -> impl Strategy<Value = Operation> {
         1 => Just(Operation::Synced),
         1 => Just(Operation::Checkpoint),
         3 => any::<Index>().prop_map(Operation::Truncate),
-        1 => (-200..200_i64).prop_map(Operation::StartOver),
+        1 => (-200..200_i64).prop_map(Operation::TruncateFully),
         2 => any::<Index>().prop_map(Operation::Trim),
         2 => (prop::option::of(0..8000_u64), prop::option::of(0..9000_u64))
             .prop_map(|(bytes, ms)| Operation::Retain { bytes, ms }),
@@ -221,16 +222,16 @@ pub(super) fn operations() -> impl Strategy<Value = Vec<Operation>> {
     prop::collection::vec(operation(), 1..120)
 }
 
-/// How a log is kept.
+/// The storage configuration of the log under test.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Form {
+pub(super) struct LogSetup {
     pub(super) compacted: bool,
     pub(super) has_journal: bool,
     pub(super) preallocated_bytes: Option<u64>,
     pub(super) tail_bytes_max: usize,
 }
 
-impl Form {
+impl LogSetup {
     pub(super) fn config(self) -> LogConfig {
         LogConfig {
             segment_bytes: 2048,
@@ -256,17 +257,17 @@ impl Form {
     }
 }
 
-pub(super) fn form() -> impl Strategy<Value = Form> {
+pub(super) fn log_setup() -> impl Strategy<Value = LogSetup> {
     let preallocated_bytes = prop_oneof![Just(None), Just(Some(100)), Just(Some(3000))];
     let tail_bytes_max = prop_oneof![Just(0), Just(700), Just(1 << 20)];
-    let drawn = (
+    let fields = (
         prop::bool::weighted(0.75),
         any::<bool>(),
         preallocated_bytes,
         tail_bytes_max,
     );
-    drawn.prop_map(
-        |(compacted, has_journal, preallocated_bytes, tail_bytes_max)| Form {
+    fields.prop_map(
+        |(compacted, has_journal, preallocated_bytes, tail_bytes_max)| LogSetup {
             compacted,
             has_journal,
             preallocated_bytes,

@@ -1,4 +1,4 @@
-//! [`Replica`]: a log in a directory of its own, and the model of what it must hold. Every operation is done to both.
+//! [`Replica`]: a log in its own directory, together with its model. Every operation is applied to both.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,8 +10,8 @@ use trimaran_commit_log::{
 use trimaran_sim_disk::{SimDisk, logs};
 use trimaran_types::{LeaderEpoch, Offset, Timestamp, TopicPartition};
 
-use super::model::{Model, Record, built};
-use super::operation::{BatchSpec, Form, JOURNAL, Loss, Operation, SEGMENT_MS};
+use super::model::{Model, Record, build_batch};
+use super::operation::{BatchSpec, LogSetup, JOURNAL, PowerLoss, Operation, SEGMENT_MS};
 use crate::rig::{NOW, topic_id};
 
 pub(super) fn partition() -> TopicPartition {
@@ -19,38 +19,38 @@ pub(super) fn partition() -> TopicPartition {
 }
 
 pub(super) struct Replica {
-    form: Form,
+    setup: LogSetup,
     pub(super) disk: SimDisk,
     pub(super) dir: LogDir,
     flusher: Flusher,
     pub(super) log: Log,
     pub(super) model: Model,
-    /// Of flushes that the log has not heard of.
-    told_later: Vec<FlushToken>,
+    /// The tokens of completed flushes that the log has not been notified of.
+    pending_tokens: Vec<FlushToken>,
 }
 
 impl Replica {
-    pub(super) fn new(form: Form) -> Self {
-        Self::open(form, SimDisk::at(NOW), Model::default()).0
+    pub(super) fn new(setup: LogSetup) -> Self {
+        Self::open(setup, SimDisk::with_clock(NOW), Model::default()).0
     }
 
-    fn open(form: Form, disk: SimDisk, model: Model) -> (Self, RecoveryReport) {
+    fn open(setup: LogSetup, disk: SimDisk, model: Model) -> (Self, RecoveryReport) {
         let mut dir = logs::open_dir(Arc::new(disk.clone()), Path::new("/data")).unwrap();
-        dir.limit_preallocation(form.preallocation());
-        if form.has_journal {
-            dir.use_journal(JOURNAL).unwrap();
+        dir.limit_preallocation(setup.preallocation());
+        if setup.has_journal {
+            dir.enable_journal(JOURNAL).unwrap();
         }
-        let (log, report) = logs::open_log(&dir, "t-0", topic_id(), form.config())
+        let (log, report) = logs::open_log(&dir, "t-0", topic_id(), setup.config())
             .unwrap_or_else(|error| panic!("not opened: {error:?}"));
         let flusher = Flusher::without_threads(Arc::clone(&dir.context().health));
         let replica = Self {
-            form,
+            setup,
             disk,
             dir,
             flusher,
             log,
             model,
-            told_later: Vec::new(),
+            pending_tokens: Vec::new(),
         };
         (replica, report)
     }
@@ -62,10 +62,10 @@ impl Replica {
     pub(super) fn apply(mut self, operation: &Operation) -> Self {
         match operation {
             Operation::Append(batches) => self.append(batches),
-            Operation::Repeat(producer, back) => self.repeat(*producer, *back),
+            Operation::Resend(producer, back) => self.resend(*producer, *back),
             Operation::Follow(follow) => self.follow(follow),
             Operation::Roll(batches) => {
-                self.disk.pass(SEGMENT_MS + 1);
+                self.disk.advance_clock(SEGMENT_MS + 1);
                 self.append(batches);
             }
             Operation::NewEpoch => self.new_epoch(),
@@ -85,31 +85,31 @@ impl Replica {
             Operation::Sync => {
                 if let Some(request) = self.log.begin_flush() {
                     let token = self.sync(request);
-                    self.told_later.push(token);
+                    self.pending_tokens.push(token);
                 }
             }
-            Operation::Synced => self.tell_synced(),
+            Operation::Synced => self.notify_synced(),
             Operation::Checkpoint => self.checkpoint(),
             Operation::Truncate(to) => {
-                let to = Model::place(to, self.model.committed, self.model.log_end);
+                let to = Model::pick_offset(to, self.model.committed, self.model.log_end);
                 self.truncate(to);
             }
-            Operation::StartOver(distance) => {
+            Operation::TruncateFully(distance) => {
                 let at = (self.model.log_end + distance).max(0);
-                self.start_over(at);
+                self.truncate_fully(at);
             }
             Operation::Trim(to) => self.trim(to),
             Operation::Retain { bytes, ms } => self.retain(*bytes, *ms),
             Operation::Clean(pass) => self.clean(pass),
-            Operation::Wait(ms) => self.disk.pass(*ms),
+            Operation::Wait(ms) => self.disk.advance_clock(*ms),
             Operation::Crash(loss) => return self.crash(*loss),
             Operation::Close(loss) => return self.close(*loss),
         }
         self
     }
 
-    /// The epoch that a leader appends in; an empty log may have forgotten it.
-    fn lead(&mut self) -> LeaderEpoch {
+    /// Returns the epoch to append in, assigning it again if an emptied log has none.
+    fn current_epoch(&mut self) -> LeaderEpoch {
         if let Some(epoch) = self.log.latest_epoch() {
             return epoch;
         }
@@ -120,32 +120,32 @@ impl Replica {
     }
 
     pub(super) fn append(&mut self, batches: &[BatchSpec]) {
-        let (now, epoch, base) = (self.now(), self.lead(), self.model.log_end);
-        let given = batches
+        let (now, epoch, base) = (self.now(), self.current_epoch(), self.model.log_end);
+        let to_append = batches
             .iter()
             .map(|batch| self.model.produce(batch, epoch, now))
             .collect();
-        let done = self.log.append_as_leader(given, epoch, now).unwrap();
-        assert_eq!((done.base_offset.0, done.end.0), (base, self.model.log_end));
-        let placed: Vec<(i64, i64, bool)> = done
+        let appended = self.log.append_as_leader(to_append, epoch, now).unwrap();
+        assert_eq!((appended.base_offset.0, appended.end.0), (base, self.model.log_end));
+        let actual: Vec<(i64, i64, bool)> = appended
             .batches
             .iter()
             .map(|batch| (batch.base.0, batch.last.0, batch.is_duplicate))
             .collect();
         let new = &self.model.batches[self.model.batches.len() - batches.len()..];
         let expected: Vec<_> = new.iter().map(|it| (it.base, it.last, false)).collect();
-        assert_eq!(placed, expected);
+        assert_eq!(actual, expected);
     }
 
-    /// A producer's last batch is always known; one before it may have gone with compaction, and then it
-    /// is refused. None is ever written twice.
-    fn repeat(&mut self, producer: i64, back: usize) {
-        let sent = self.model.sent.iter().rev();
-        let mut sent = sent.filter(|sent| sent.producer == producer);
-        let Some(sent) = sent.nth(back).copied() else {
+    /// Resends a producer's batch. The last batch is always detected as a duplicate, while an
+    /// earlier one may be rejected if compaction removed it. No batch is ever written twice.
+    fn resend(&mut self, producer: i64, back: usize) {
+        let produced = self.model.produced.iter().rev();
+        let mut produced = produced.filter(|produced| produced.producer == producer);
+        let Some(produced) = produced.nth(back).copied() else {
             return;
         };
-        if sent.base < self.model.log_start {
+        if produced.base < self.model.log_start {
             return;
         }
         let record = Record {
@@ -154,18 +154,18 @@ impl Replica {
             key: "repeated".into(),
             value: None,
         };
-        let records = vec![record; usize::try_from(sent.count()).unwrap()];
-        let batch = built(Some((producer, sent.sequence)), &records);
-        let epoch = self.lead();
+        let records = vec![record; usize::try_from(produced.count()).unwrap()];
+        let batch = build_batch(Some((producer, produced.sequence)), &records);
+        let epoch = self.current_epoch();
         let now = self.now();
         match self.log.append_as_leader(vec![batch], epoch, now) {
-            Ok(done) => {
-                let placed = done.batches[0];
-                assert!(placed.is_duplicate, "{sent:?} is written twice");
-                assert_eq!((placed.base.0, placed.last.0), (sent.base, sent.last));
+            Ok(appended) => {
+                let actual = appended.batches[0];
+                assert!(actual.is_duplicate, "{produced:?} is written twice");
+                assert_eq!((actual.base.0, actual.last.0), (produced.base, produced.last));
             }
             Err(AppendError::Producer { .. }) if back > 0 => {}
-            Err(error) => panic!("{sent:?}: {error}"),
+            Err(error) => panic!("{produced:?}: {error}"),
         }
     }
 
@@ -176,20 +176,20 @@ impl Replica {
         self.model.assigned = Some((epoch.0, self.model.log_end));
     }
 
-    /// Tells what the log is to be told.
+    /// Executes a flush request and returns the token with which to notify the log.
     fn sync(&self, request: FlushRequest) -> FlushToken {
         let token = request.token();
         logs::serve(&self.flusher, request).unwrap();
         token
     }
 
-    fn tell_synced(&mut self) {
-        for token in self.told_later.drain(..) {
+    fn notify_synced(&mut self) {
+        for token in self.pending_tokens.drain(..) {
             self.log.flushed(&token);
         }
     }
 
-    /// As a broker does it, through the journal where there is one.
+    /// Flushes as a broker does, through the journal if there is one.
     pub(super) fn flush(&mut self) {
         logs::flush(&self.flusher, &mut self.log);
         assert_eq!(self.log.flushed_end(), self.log.log_end());
@@ -198,7 +198,7 @@ impl Replica {
     pub(super) fn commit(&mut self) {
         let end = self.log.flushed_end();
         self.model.committed = end.0;
-        self.log.high_watermark_passed(end);
+        self.log.on_high_watermark(end);
     }
 
     fn checkpoint(&mut self) {
@@ -209,7 +209,7 @@ impl Replica {
             }
             None => self.log.close_idle_file(),
         }
-        while self.flusher.run_cleaning() {}
+        while self.flusher.run_reclaim() {}
         self.dir.write_recovery_points().unwrap();
         self.dir.sync_flushed_ends().unwrap();
         self.write_start();
@@ -217,7 +217,7 @@ impl Replica {
 
     pub(super) fn write_start(&mut self) {
         self.dir.write_log_starts().unwrap();
-        self.model.settle_start();
+        self.model.persist_start();
     }
 
     pub(super) fn truncate(&mut self, to: i64) {
@@ -230,49 +230,49 @@ impl Replica {
         self.model.truncate(end);
     }
 
-    pub(super) fn start_over(&mut self, at: i64) {
+    pub(super) fn truncate_fully(&mut self, at: i64) {
         self.log.truncate_fully_and_start_at(Offset(at)).unwrap();
-        self.model.start_over(at);
+        self.model.truncate_fully(at);
     }
 
-    /// The process dies, perhaps with the machine.
-    fn crash(self, loss: Loss) -> Self {
-        let left = loss.of(&self.disk);
+    /// Simulates a process crash, with a power cut unless `loss` is empty.
+    fn crash(self, loss: PowerLoss) -> Self {
+        let after_crash = loss.apply_to(&self.disk);
         let flushed_end = self.log.flushed_end().0;
         assert!(self.model.committed <= flushed_end);
-        let found = Self::restarted(self.form, left, self.model, flushed_end);
-        assert!(loss != Loss::NOTHING || found.1, "what nobody lost is gone");
-        found.0
+        let recovered = Self::restarted(self.setup, after_crash, self.model, flushed_end);
+        assert!(loss != PowerLoss::NOTHING || recovered.1, "records are missing after a crash that lost no writes");
+        recovered.0
     }
 
-    /// Another log with the same content, in a directory of its own.
+    /// Returns a copy of this replica on its own disk.
     pub(super) fn copied(&self) -> Self {
-        let left = Loss::NOTHING.of(&self.disk);
+        let after_crash = PowerLoss::NOTHING.apply_to(&self.disk);
         let flushed_end = self.log.flushed_end().0;
-        let (copy, is_whole) = Self::restarted(self.form, left, self.model.clone(), flushed_end);
-        assert!(is_whole);
+        let (copy, is_complete) = Self::restarted(self.setup, after_crash, self.model.clone(), flushed_end);
+        assert!(is_complete);
         copy
     }
 
-    /// What the next process finds, and whether that is everything.
-    fn restarted(form: Form, disk: SimDisk, mut model: Model, flushed_end: i64) -> (Self, bool) {
+    /// Recovers the log from `disk`. Returns the replica and whether all records survived.
+    fn restarted(setup: LogSetup, disk: SimDisk, mut model: Model, flushed_end: i64) -> (Self, bool) {
         let log_end = model.log_end;
-        model.stopped();
-        let (mut replica, report) = Self::open(form, disk, model);
+        model.on_process_exit();
+        let (mut replica, report) = Self::open(setup, disk, model);
         let end = replica.log.log_end().0;
         assert!(
             (flushed_end..=log_end).contains(&end),
             "{end} is not from {flushed_end} to {log_end}"
         );
-        replica.model.lost(end);
+        replica.model.lose_from(end);
         (replica, end == log_end && report.torn_tail.is_none())
     }
 
-    /// After a clean stop nothing can be lost, and the files are as they should be.
-    pub(super) fn close(mut self, loss: Loss) -> Self {
+    /// Shuts down cleanly, checks the files and reopens the log, which must have lost no records.
+    pub(super) fn close(mut self, loss: PowerLoss) -> Self {
         self.write_start();
         let Self {
-            form,
+            setup,
             disk,
             dir,
             flusher,
@@ -284,10 +284,10 @@ impl Replica {
         drop(flusher);
         dir.mark_clean_shutdown(None).unwrap();
         super::checks::check_files(&disk, &dir.partition_dir(&partition()), &model);
-        let disk = loss.of(&disk);
+        let disk = loss.apply_to(&disk);
         drop(dir);
-        model.stopped();
-        let (replica, report) = Self::open(form, disk, model);
+        model.on_process_exit();
+        let (replica, report) = Self::open(setup, disk, model);
         assert!(replica.dir.clean_shutdown().is_some());
         assert_eq!(report.torn_tail, None);
         assert_eq!(replica.log.log_end().0, replica.model.log_end);

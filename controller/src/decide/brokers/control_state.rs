@@ -1,37 +1,37 @@
-//! Where a broker stands, and where a heartbeat takes it (KIP-631, the table of broker states).
+//! The broker state machine, driven by heartbeats (the table of broker states in KIP-631).
 
 use trimaran_metadata::BrokerRegistration;
 
-/// Where a broker stands.
+/// The state of a registered broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ControlState {
     /// Registered and not in service.
     Fenced,
     /// In service.
     Unfenced,
-    /// Out of every ISR, waiting until the other brokers know.
+    /// Removed from every ISR, and waiting until the other brokers have applied that change.
     ControlledShutdown,
     /// Fenced, and may stop.
     ShutdownNow,
 }
 
-/// What a heartbeat says, and what the controller knows beside it.
+/// The inputs to a state transition, from the heartbeat and from the controller's own state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Facts {
+pub(super) struct TransitionInputs {
     pub(super) want_fence: bool,
     pub(super) want_shutdown: bool,
-    /// It has applied its own registration and has a directory to serve from.
+    /// The broker has applied its own registration and has an online directory.
     pub(super) is_ready: bool,
-    /// It leads a partition.
-    pub(super) leads: bool,
-    /// Every active broker has applied its going, so nobody calls it any more.
-    pub(super) shutdown_is_known: bool,
-    /// It has begun to shut down under this registration: there is no way back.
+    /// The broker leads at least one partition.
+    pub(super) has_leaderships: bool,
+    /// Every active broker has applied this broker's shutdown record, so none sends it requests.
+    pub(super) shutdown_is_propagated: bool,
+    /// The broker has begun a controlled shutdown under this registration, which cannot be undone.
     pub(super) began_shutdown: bool,
 }
 
 impl ControlState {
-    pub(super) const fn of(registration: &BrokerRegistration) -> Self {
+    pub(super) const fn from_registration(registration: &BrokerRegistration) -> Self {
         if registration.fenced {
             Self::Fenced
         } else if registration.in_controlled_shutdown {
@@ -41,20 +41,20 @@ impl ControlState {
         }
     }
 
-    /// The state after a heartbeat.
-    pub(super) const fn after(self, facts: Facts) -> Self {
+    /// Returns the state after a heartbeat.
+    pub(super) const fn next_state(self, inputs: TransitionInputs) -> Self {
         match self {
-            Self::Fenced if facts.want_shutdown => Self::ShutdownNow,
-            Self::Fenced if !facts.want_fence && facts.is_ready && !facts.began_shutdown => {
+            Self::Fenced if inputs.want_shutdown => Self::ShutdownNow,
+            Self::Fenced if !inputs.want_fence && inputs.is_ready && !inputs.began_shutdown => {
                 Self::Unfenced
             }
             Self::Fenced => Self::Fenced,
-            Self::Unfenced if facts.want_fence && facts.want_shutdown => Self::ShutdownNow,
-            Self::Unfenced if facts.want_fence => Self::Fenced,
-            Self::Unfenced if facts.want_shutdown && facts.leads => Self::ControlledShutdown,
-            Self::Unfenced if facts.want_shutdown => Self::ShutdownNow,
+            Self::Unfenced if inputs.want_fence && inputs.want_shutdown => Self::ShutdownNow,
+            Self::Unfenced if inputs.want_fence => Self::Fenced,
+            Self::Unfenced if inputs.want_shutdown && inputs.has_leaderships => Self::ControlledShutdown,
+            Self::Unfenced if inputs.want_shutdown => Self::ShutdownNow,
             Self::Unfenced => Self::Unfenced,
-            Self::ControlledShutdown if !facts.leads && facts.shutdown_is_known => {
+            Self::ControlledShutdown if !inputs.has_leaderships && inputs.shutdown_is_propagated => {
                 Self::ShutdownNow
             }
             Self::ControlledShutdown => Self::ControlledShutdown,
@@ -72,24 +72,24 @@ mod tests {
     use super::ControlState::{ControlledShutdown, Fenced, ShutdownNow, Unfenced};
     use super::*;
 
-    const IDLE: Facts = Facts {
+    const IDLE: TransitionInputs = TransitionInputs {
         want_fence: false,
         want_shutdown: false,
         is_ready: false,
-        leads: false,
-        shutdown_is_known: false,
+        has_leaderships: false,
+        shutdown_is_propagated: false,
         began_shutdown: false,
     };
 
     #[test]
-    fn every_row_of_the_state_table() {
-        let want_fence = Facts {
+    fn transitions_match_the_kip_631_state_table() {
+        let want_fence = TransitionInputs {
             want_fence: true,
             is_ready: true,
-            leads: true,
+            has_leaderships: true,
             ..IDLE
         };
-        let want_shutdown = Facts {
+        let want_shutdown = TransitionInputs {
             want_shutdown: true,
             is_ready: true,
             ..IDLE
@@ -104,7 +104,7 @@ mod tests {
             (
                 "caught up",
                 Fenced,
-                Facts {
+                TransitionInputs {
                     is_ready: true,
                     ..IDLE
                 },
@@ -118,21 +118,21 @@ mod tests {
                 Fenced,
             ),
             (
-                "no way back from shutdown",
+                "a shutdown cannot be undone",
                 Fenced,
-                Facts {
+                TransitionInputs {
                     is_ready: true,
                     began_shutdown: true,
                     ..IDLE
                 },
                 Fenced,
             ),
-            ("wants nothing", Unfenced, IDLE, Unfenced),
+            ("requests no change", Unfenced, IDLE, Unfenced),
             ("wants to be fenced", Unfenced, want_fence, Fenced),
             (
                 "wants both",
                 Unfenced,
-                Facts {
+                TransitionInputs {
                     want_shutdown: true,
                     ..want_fence
                 },
@@ -142,8 +142,8 @@ mod tests {
             (
                 "leads something",
                 Unfenced,
-                Facts {
-                    leads: true,
+                TransitionInputs {
+                    has_leaderships: true,
                     ..want_shutdown
                 },
                 ControlledShutdown,
@@ -151,31 +151,31 @@ mod tests {
             (
                 "still leads",
                 ControlledShutdown,
-                Facts {
-                    leads: true,
-                    shutdown_is_known: true,
+                TransitionInputs {
+                    has_leaderships: true,
+                    shutdown_is_propagated: true,
                     ..want_shutdown
                 },
                 ControlledShutdown,
             ),
             (
-                "others do not know yet",
+                "other brokers have not applied the shutdown",
                 ControlledShutdown,
                 want_shutdown,
                 ControlledShutdown,
             ),
             (
-                "others know",
+                "other brokers have applied the shutdown",
                 ControlledShutdown,
-                Facts {
-                    shutdown_is_known: true,
+                TransitionInputs {
+                    shutdown_is_propagated: true,
                     ..want_shutdown
                 },
                 ShutdownNow,
             ),
         ];
-        for (row, state, facts, expected) in rows {
-            assert_eq!(state.after(facts), expected, "{row}");
+        for (row, state, inputs, expected) in rows {
+            assert_eq!(state.next_state(inputs), expected, "{row}");
         }
     }
 }

@@ -1,47 +1,48 @@
-//! [`fence`]: a broker is gone, or seems so.
+//! [`fence`]: fences a broker that has failed or appears to have failed.
 //!
-//! One broker a decision, so that the next fencing sees what this one did to the ISRs.
+//! Each decision fences one broker, so that the next one sees the resulting ISRs.
 
 use trimaran_metadata::{ChangeReason, FenceReason, MetadataImage};
 use trimaran_types::{BrokerEpoch, BrokerId, TopicIdPartition};
 
-use super::registered_under;
-use super::transition::{leave_first, leave_service, unchanged};
+use super::registration_with_epoch;
+use super::transition::{leave_urgent_partitions, leave_service, empty_registration_change};
 use crate::decide::budget::RecordBudget;
-use crate::decide::{Decision, FollowUp, Refusal};
+use crate::decide::{Decision, FollowUp, DecisionError};
 
-/// Takes `broker` out of every ISR and leadership, and fences it.
+/// Removes `broker` from every ISR and leadership, and fences it.
 ///
 /// # Errors
-/// The broker is not registered, or under another epoch: whoever was to be fenced is gone already.
+/// Fails if the broker is not registered with `epoch`, which means that the registration to fence
+/// no longer exists.
 pub fn fence(
     view: &MetadataImage,
     broker: BrokerId,
     epoch: BrokerEpoch,
     reason: FenceReason,
-) -> Result<Decision<FollowUp>, Refusal> {
-    let budget = RecordBudget::of_a_small_part();
-    fence_within(view, (broker, epoch), reason, budget)
+) -> Result<Decision<FollowUp>, DecisionError> {
+    let budget = RecordBudget::small_batch();
+    fence_with_budget(view, (broker, epoch), reason, budget)
 }
 
-/// Begins to fence a broker with many replicas: gives the partitions that it leads to others, or takes it out of
-/// `only` those partitions that clients write to. All that is left is for [`fence`], behind which no producer
-/// should have to wait.
+/// Performs the urgent part of fencing a broker with many replicas. Moves its leaderships to other
+/// brokers or, if `only` is given, removes it from just those partitions (the ones that clients are
+/// writing to). [`fence`] does the rest, which should then delay no producer.
 ///
 /// # Errors
-/// As [`fence`].
-pub fn replace_leader(
+/// Fails if the broker is not registered with `epoch`.
+pub fn fence_urgent_partitions(
     view: &MetadataImage,
     (broker, epoch): (BrokerId, BrokerEpoch),
     reason: FenceReason,
     only: Option<&[TopicIdPartition]>,
-) -> Result<Decision<FollowUp>, Refusal> {
-    let registration = registered_under(view, broker, epoch)?;
+) -> Result<Decision<FollowUp>, DecisionError> {
+    let registration = registration_with_epoch(view, broker, epoch)?;
     let mut records = Vec::new();
     if !registration.fenced {
-        let mut change = unchanged(registration, reason);
+        let mut change = empty_registration_change(registration, reason);
         change.fenced = Some(true);
-        records = leave_first(view, change, ChangeReason::BrokerFenced, only)?;
+        records = leave_urgent_partitions(view, change, ChangeReason::BrokerFenced, only)?;
     }
     Ok(Decision {
         records,
@@ -49,20 +50,20 @@ pub fn replace_leader(
     })
 }
 
-pub(super) fn fence_within(
+pub(super) fn fence_with_budget(
     view: &MetadataImage,
     (broker, epoch): (BrokerId, BrokerEpoch),
     reason: FenceReason,
     budget: RecordBudget,
-) -> Result<Decision<FollowUp>, Refusal> {
-    let registration = registered_under(view, broker, epoch)?;
+) -> Result<Decision<FollowUp>, DecisionError> {
+    let registration = registration_with_epoch(view, broker, epoch)?;
     if registration.fenced {
         return Ok(Decision {
             records: Vec::new(),
             response: FollowUp::Nothing,
         });
     }
-    let mut change = unchanged(registration, reason);
+    let mut change = empty_registration_change(registration, reason);
     change.fenced = Some(true);
     let (records, response) = leave_service(view, change, ChangeReason::BrokerFenced, budget)?;
     Ok(Decision { records, response })

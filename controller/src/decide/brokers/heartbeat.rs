@@ -1,7 +1,7 @@
-//! [`heartbeat`]: what a broker says of itself, and where that takes it (KIP-631).
+//! [`heartbeat`]: applies a broker heartbeat to the broker's state and partitions (KIP-631).
 //!
-//! That the broker lives is the caller's to note, whatever is decided here: a late heartbeat still
-//! refreshes its session.
+//! The caller records the broker's liveness regardless of this decision, so a late heartbeat still
+//! refreshes the session.
 
 use trimaran_api::controller::{HeartbeatRequest, HeartbeatResponse};
 use trimaran_metadata::record::PartitionChange;
@@ -10,60 +10,61 @@ use trimaran_metadata::{
 };
 use trimaran_types::{DirectoryId, MetadataOffset, TopicIdPartition};
 
-use super::control_state::{ControlState, Facts};
-use super::registered_under;
-use super::transition::{enter_service, leave_first, leave_service, unchanged};
+use super::control_state::{ControlState, TransitionInputs};
+use super::registration_with_epoch;
+use super::transition::{enter_service, leave_urgent_partitions, leave_service, empty_registration_change};
 use crate::decide::budget::RecordBudget;
 use crate::decide::partitions::{
-    Connectivity, LackingSpace, changes_for_isolation, changes_for_space, changes_of_reports,
+    Connectivity, FullReplicas, changes_for_isolation, full_disk_changes, replica_report_changes,
 };
-use crate::decide::{Decision, FollowUp, Refusal};
+use crate::decide::{Decision, FollowUp, DecisionError};
 
-/// What only the sessions know.
+/// The session state that a heartbeat decision needs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HeartbeatContext {
-    /// The lowest `metadata_end` that any active broker reported last; absent when there is none.
-    /// An active broker that has not reported yet counts as 0.
+    /// The lowest `metadata_end` last reported by an active broker, or `None` if there is no active
+    /// broker. An active broker that has not reported yet counts as 0.
     pub lowest_active_metadata_end: Option<MetadataOffset>,
-    /// Which replicas lack free space, by the last heartbeat of each broker.
-    pub lacking_space: LackingSpace,
+    /// The replicas that are out of disk space, according to each broker's last heartbeat.
+    pub full_replicas: FullReplicas,
     /// Which brokers cannot reach each other, by the last heartbeat of each broker.
     pub connectivity: Connectivity,
-    /// The partitions that clients write to; filled only when the broker wants to stop.
-    pub written: Vec<TopicIdPartition>,
+    /// The partitions that clients are writing to; set only when the broker requests shutdown.
+    pub written_partitions: Vec<TopicIdPartition>,
 }
 
-/// The answer, and what is left to do.
+/// The heartbeat response and the required follow-up.
 #[derive(Debug, Clone, PartialEq)]
 pub struct HeartbeatOutcome {
-    /// The answer to the broker; final when `follow_up` is nothing or elections.
+    /// The response to the broker; final unless `follow_up` is `DecideAgain`.
     pub response: HeartbeatResponse,
-    /// What the caller owes. On "decide again" with the same heartbeat, the later answer counts.
+    /// The caller's next action. On `DecideAgain` it repeats the heartbeat and uses the later
+    /// response.
     pub follow_up: FollowUp,
 }
 
-/// Moves the broker to the state that the heartbeat takes it to.
+/// Decides the broker's next state from its heartbeat.
 ///
 /// # Errors
-/// The broker is not registered, or under another epoch: it must register anew.
+/// Fails if the broker is not registered with this epoch; it must then register again.
 pub fn heartbeat(
     view: &MetadataImage,
     request: &HeartbeatRequest,
     context: HeartbeatContext,
-) -> Result<Decision<HeartbeatOutcome>, Refusal> {
-    heartbeat_within(view, request, context, RecordBudget::of_a_part())
+) -> Result<Decision<HeartbeatOutcome>, DecisionError> {
+    heartbeat_with_budget(view, request, context, RecordBudget::half_entry())
 }
 
-pub(super) fn heartbeat_within(
+pub(super) fn heartbeat_with_budget(
     view: &MetadataImage,
     request: &HeartbeatRequest,
     context: HeartbeatContext,
     budget: RecordBudget,
-) -> Result<Decision<HeartbeatOutcome>, Refusal> {
-    let registration = registered_under(view, request.broker_id, request.broker_epoch)?;
+) -> Result<Decision<HeartbeatOutcome>, DecisionError> {
+    let registration = registration_with_epoch(view, request.broker_id, request.broker_epoch)?;
     let is_caught_up = request.metadata_end.0 > registration.broker_epoch.0;
-    let now = ControlState::of(registration);
-    let answer = |state: ControlState, (records, follow_up): (Vec<MetadataRecord>, FollowUp)| {
+    let current = ControlState::from_registration(registration);
+    let decision = |state: ControlState, (records, follow_up): (Vec<MetadataRecord>, FollowUp)| {
         let response = HeartbeatResponse {
             is_caught_up,
             is_fenced: state.is_fenced(),
@@ -78,39 +79,40 @@ pub(super) fn heartbeat_within(
             },
         }
     };
-    if let Some(left) = directories_left(registration, &request.offline_directories) {
-        let mut change = unchanged(registration, FenceReason::DirectoryFailed);
-        change.directories = Some(left);
+    if let Some(online) = remaining_directories(registration, &request.offline_directories) {
+        let mut change = empty_registration_change(registration, FenceReason::DirectoryFailed);
+        change.directories = Some(online);
         let (records, _) = leave_service(view, change, ChangeReason::DirectoryFailed, budget)?;
-        return Ok(answer(now, (records, FollowUp::DecideAgain)));
+        return Ok(decision(current, (records, FollowUp::DecideAgain)));
     }
-    let mut left = budget.clone();
-    let reported = changes_of_reports(view, request, &mut left);
+    let mut remaining_budget = budget.clone();
+    let reported = replica_report_changes(view, request, &mut remaining_budget);
     if !reported.is_empty() {
-        // Before the broker comes into service: it must not be elected to what it cannot serve.
+        // Apply damage reports before unfencing, so that the broker is not elected for a replica
+        // that it cannot serve.
         let records = reported.into_iter().map(MetadataRecord::from).collect();
-        return Ok(answer(now, (records, FollowUp::DecideAgain)));
+        return Ok(decision(current, (records, FollowUp::DecideAgain)));
     }
-    let handed_over = handovers(view, request, &context, &mut left);
-    if !handed_over.is_empty() {
-        let records = handed_over.into_iter().map(MetadataRecord::from).collect();
-        return Ok(answer(now, (records, FollowUp::DecideAgain)));
+    let space_changes = handovers(view, request, &context, &mut remaining_budget);
+    if !space_changes.is_empty() {
+        let records = space_changes.into_iter().map(MetadataRecord::from).collect();
+        return Ok(decision(current, (records, FollowUp::DecideAgain)));
     }
-    let next = now.after(facts(view, registration, request, &context));
-    if (now, next) == (ControlState::Unfenced, ControlState::ControlledShutdown) {
-        let records = written_handed_over(view, registration, context.written)?;
+    let next = current.next_state(transition_inputs(view, registration, request, &context));
+    if (current, next) == (ControlState::Unfenced, ControlState::ControlledShutdown) {
+        let records = transfer_written_partitions(view, registration, context.written_partitions)?;
         if !records.is_empty() {
-            return Ok(answer(now, (records, FollowUp::DecideAgain)));
+            return Ok(decision(current, (records, FollowUp::DecideAgain)));
         }
     }
-    let work = transition(view, registration, (now, next), budget)?;
-    // While partitions are left to hand over, the broker is where it was.
+    let work = transition(view, registration, (current, next), budget)?;
+    // The broker stays in its old state until all its partitions have been moved.
     let reached = if work.1 == FollowUp::DecideAgain {
-        now
+        current
     } else {
         next
     };
-    Ok(answer(reached, work))
+    Ok(decision(reached, work))
 }
 
 /// The changes for partitions that the broker cannot serve, because its disk is full or it is isolated. One decision
@@ -121,8 +123,8 @@ fn handovers(
     context: &HeartbeatContext,
     budget: &mut RecordBudget,
 ) -> Vec<PartitionChange> {
-    let (connectivity, lacking) = (&context.connectivity, &context.lacking_space);
-    let changes = changes_for_space(view, request, lacking, budget);
+    let (connectivity, lacking) = (&context.connectivity, &context.full_replicas);
+    let changes = full_disk_changes(view, request, lacking, budget);
     if changes.is_empty() {
         changes_for_isolation(view, request, connectivity, lacking, budget)
     } else {
@@ -130,102 +132,104 @@ fn handovers(
     }
 }
 
-/// Gives the partitions that clients write to to other leaders, so that no producer waits for thousands of others.
-fn written_handed_over(
+/// Moves the leadership of actively written partitions first, so that producers do not wait for
+/// thousands of idle partitions.
+fn transfer_written_partitions(
     view: &MetadataImage,
     registration: &BrokerRegistration,
-    mut written: Vec<TopicIdPartition>,
-) -> Result<Vec<MetadataRecord>, Refusal> {
-    // Where it follows, it goes on until it stops.
+    mut written_partitions: Vec<TopicIdPartition>,
+) -> Result<Vec<MetadataRecord>, DecisionError> {
+    // Where the broker is a follower, it continues to replicate until it stops.
     let leader = Some(registration.broker_id);
-    written.retain(|id| view.partition(*id).is_some_and(|it| it.leader == leader));
-    let mut change = unchanged(registration, FenceReason::ControlledShutdown);
+    written_partitions.retain(|id| view.partition(*id).is_some_and(|state| state.leader == leader));
+    let mut change = empty_registration_change(registration, FenceReason::ControlledShutdown);
     change.in_controlled_shutdown = Some(true);
     let reason = ChangeReason::ControlledShutdown;
-    leave_first(view, change, reason, Some(&written))
+    leave_urgent_partitions(view, change, reason, Some(&written_partitions))
 }
 
 fn transition(
     view: &MetadataImage,
     registration: &BrokerRegistration,
-    (now, next): (ControlState, ControlState),
+    (current, next): (ControlState, ControlState),
     budget: RecordBudget,
-) -> Result<(Vec<MetadataRecord>, FollowUp), Refusal> {
-    let is_same = now == next || (now.is_fenced() && next.is_fenced());
+) -> Result<(Vec<MetadataRecord>, FollowUp), DecisionError> {
+    let is_same = current == next || (current.is_fenced() && next.is_fenced());
     if is_same {
         return Ok((Vec::new(), FollowUp::Nothing));
     }
     match next {
         ControlState::Unfenced => {
-            let mut change = unchanged(registration, FenceReason::CaughtUp);
+            let mut change = empty_registration_change(registration, FenceReason::CaughtUp);
             change.fenced = Some(false);
             enter_service(view, change, budget)
         }
         ControlState::Fenced => {
-            let mut change = unchanged(registration, FenceReason::Requested);
+            let mut change = empty_registration_change(registration, FenceReason::Requested);
             change.fenced = Some(true);
             leave_service(view, change, ChangeReason::BrokerFenced, budget)
         }
         ControlState::ShutdownNow => {
-            let mut change = unchanged(registration, FenceReason::ShutDown);
+            let mut change = empty_registration_change(registration, FenceReason::ShutDown);
             change.fenced = Some(true);
             leave_service(view, change, ChangeReason::ControlledShutdown, budget)
         }
         ControlState::ControlledShutdown => {
-            let mut change = unchanged(registration, FenceReason::ControlledShutdown);
+            let mut change = empty_registration_change(registration, FenceReason::ControlledShutdown);
             change.in_controlled_shutdown = Some(true);
             leave_service(view, change, ChangeReason::ControlledShutdown, budget)
         }
     }
 }
 
-fn facts(
+fn transition_inputs(
     view: &MetadataImage,
     registration: &BrokerRegistration,
     request: &HeartbeatRequest,
     context: &HeartbeatContext,
-) -> Facts {
+) -> TransitionInputs {
     let broker = registration.broker_id;
     let is_caught_up = request.metadata_end.0 > registration.broker_epoch.0;
-    let leaves = request.want_shutdown || registration.in_controlled_shutdown;
-    // The last change of a broker that shuts down is, or comes after, its going.
-    let going = registration.last_change.origin.offset;
-    Facts {
+    let is_stopping = request.want_shutdown || registration.in_controlled_shutdown;
+    // A stopping broker's last change is its controlled shutdown record, or a later one.
+    let shutdown_offset = registration.last_change.origin.offset;
+    TransitionInputs {
         want_fence: request.want_fence,
         want_shutdown: request.want_shutdown,
         is_ready: is_caught_up && !registration.directories.is_empty(),
-        leads: leaves
+        has_leaderships: is_stopping
             && (view.partitions_led_by(broker).next().is_some()
-                || has_handed_over(view, registration)),
-        shutdown_is_known: context
+                || has_transferred_leaderships(view, registration)),
+        shutdown_is_propagated: context
             .lowest_active_metadata_end
-            .is_none_or(|lowest| lowest > going),
+            .is_none_or(|lowest| lowest > shutdown_offset),
         began_shutdown: registration.in_controlled_shutdown,
     }
 }
 
-/// Whether it has given leaderships away to shut down, in this run, and the shutdown has not begun: clients and other
-/// brokers may still take it for the leader, as if it led.
-fn has_handed_over(view: &MetadataImage, registration: &BrokerRegistration) -> bool {
+/// Returns whether this incarnation has transferred leaderships for a shutdown that is not recorded
+/// yet. Clients and other brokers may still treat it as the leader, so it counts as one.
+fn has_transferred_leaderships(view: &MetadataImage, registration: &BrokerRegistration) -> bool {
     let (broker, epoch) = (registration.broker_id, registration.broker_epoch);
-    let is_handover = |found: PartitionRef<'_>| {
-        let last = found.state.last_change;
+    let is_transfer = |partition: PartitionRef<'_>| {
+        let last = partition.state.last_change;
         last.reason == ChangeReason::ControlledShutdown
             && last.broker == Some(broker)
             && last.origin.offset.0 > epoch.0
     };
-    !registration.in_controlled_shutdown && view.partitions_hosted_on(broker).any(is_handover)
+    !registration.in_controlled_shutdown && view.partitions_hosted_on(broker).any(is_transfer)
 }
 
-/// What is left of the broker's directories; `None` when none of them is reported as failed.
-fn directories_left(
+/// Returns the broker's directories that are still online, or `None` if none is newly reported
+/// offline.
+fn remaining_directories(
     registration: &BrokerRegistration,
     offline: &[DirectoryId],
 ) -> Option<Vec<DirectoryId>> {
     let directories = &registration.directories;
     let is_online = |directory: &&DirectoryId| !offline.contains(directory);
-    let left: Vec<DirectoryId> = directories.iter().filter(is_online).copied().collect();
-    (left.len() < directories.len()).then_some(left)
+    let online: Vec<DirectoryId> = directories.iter().filter(is_online).copied().collect();
+    (online.len() < directories.len()).then_some(online)
 }
 
 #[cfg(test)]

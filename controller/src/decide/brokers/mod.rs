@@ -1,7 +1,6 @@
-//! Decisions about brokers: who is registered, who is in service, who is leaving.
+//! Decisions about broker registration, fencing and shutdown.
 //!
-//! Sessions and heartbeats are soft state and live with the caller; what they imply comes in as an
-//! argument.
+//! Sessions and heartbeat times are soft state that the caller owns and passes in as arguments.
 
 mod control_state;
 mod fence;
@@ -10,36 +9,36 @@ mod register;
 mod transition;
 mod unregister;
 
-pub use fence::{fence, replace_leader};
+pub use fence::{fence, fence_urgent_partitions};
 pub use heartbeat::{HeartbeatContext, HeartbeatOutcome, heartbeat};
 pub use register::{RegisterContext, RegisterOutcome, register};
-pub use unregister::remove;
+pub use unregister::unregister;
 
 use trimaran_metadata::{BrokerRegistration, MetadataImage};
 use trimaran_types::{BrokerEpoch, BrokerId, KafkaError};
 
-use super::Refusal;
+use super::DecisionError;
 
-/// The registration of `broker`, provided that it is the one under `epoch`.
-pub(super) fn registered_under(
+/// Returns the registration of `broker` if its epoch is `epoch`.
+pub(super) fn registration_with_epoch(
     view: &MetadataImage,
     broker: BrokerId,
     epoch: BrokerEpoch,
-) -> Result<&BrokerRegistration, Refusal> {
-    let registration = registered(view, broker)?;
-    let registered = registration.broker_epoch;
-    if registered != epoch {
-        return Err(Refusal::new(
+) -> Result<&BrokerRegistration, DecisionError> {
+    let registration = find_registration(view, broker)?;
+    let registered_epoch = registration.broker_epoch;
+    if registered_epoch != epoch {
+        return Err(DecisionError::new(
             KafkaError::StaleBrokerEpoch,
-            format!("broker {broker} is registered under epoch {registered}, not {epoch}"),
+            format!("broker {broker} is registered under epoch {registered_epoch}, not {epoch}"),
         ));
     }
     Ok(registration)
 }
 
-fn registered(view: &MetadataImage, broker: BrokerId) -> Result<&BrokerRegistration, Refusal> {
+fn find_registration(view: &MetadataImage, broker: BrokerId) -> Result<&BrokerRegistration, DecisionError> {
     view.brokers.get(broker).ok_or_else(|| {
         let message = format!("broker {broker} is not registered");
-        Refusal::new(KafkaError::BrokerIdNotRegistered, message)
+        DecisionError::new(KafkaError::BrokerIdNotRegistered, message)
     })
 }

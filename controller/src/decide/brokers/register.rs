@@ -1,9 +1,9 @@
-//! [`register`]: a broker process joins, or joins again (KIP-631).
+//! [`register`]: registers a new or restarted broker process (KIP-631).
 //!
-//! A new run starts fenced, under a new epoch, out of every ISR. What it may have lost decides
-//! whether it stays an eligible leader: nothing after a clean stop, which it proves by the epoch
-//! that it wrote down when it stopped; else what was not synced; everything in a directory that it
-//! no longer has.
+//! A new incarnation starts fenced, with a new epoch and outside every ISR. Whether it remains an
+//! eligible leader depends on what it may have lost. After a clean shutdown, which it proves with
+//! the epoch that it persisted then, it has lost nothing. Otherwise it may have lost unsynced
+//! records. It has lost everything in a directory that it no longer has.
 
 use trimaran_api::controller::{RegisterBrokerRequest, RegisterBrokerResponse};
 use trimaran_metadata::record::RegisterBroker;
@@ -14,87 +14,88 @@ use trimaran_types::{BrokerEpoch, ClusterId, DirectoryId, KafkaError};
 
 use super::transition::view_after;
 use crate::decide::budget::RecordBudget;
-use crate::decide::partitions::{Loss, changes_of_departure};
-use crate::decide::{Decision, FollowUp, Refusal};
+use crate::decide::partitions::{RestartLoss, departure_changes};
+use crate::decide::{Decision, FollowUp, DecisionError};
 
 /// Ids below are reserved by KIP-858 for "unassigned", "lost" and "migrating".
 const RESERVED_DIRECTORY_IDS: u128 = 100;
-/// Most log directories of one broker.
+/// The maximum number of log directories per broker.
 const DIRECTORIES_MAX: usize = 64;
 /// Longest `host:port`: a DNS name of 253 characters, a colon, five digits, brackets.
 const ADDRESS_LENGTH_MAX: usize = 261;
 /// Longest name of a rack.
 const RACK_LENGTH_MAX: usize = 255;
 
-/// What the request and the image do not tell.
+/// The inputs to a registration that are in neither the request nor the image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RegisterContext {
     /// The cluster that this controller belongs to.
     pub cluster_id: ClusterId,
-    /// Whether the broker id was heard of within the session timeout.
+    /// Whether a broker with this id sent a heartbeat within the session timeout.
     pub session_is_valid: bool,
 }
 
-/// What became of a registration.
+/// The result of a registration decision.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RegisterOutcome {
-    /// The answer; `None` while `follow_up` is "decide again".
+    /// The response; `None` while `follow_up` is `DecideAgain`.
     pub response: Option<RegisterBrokerResponse>,
-    /// What the caller owes: nothing, or the same decision again.
+    /// The caller's next action: `Nothing` or `DecideAgain`.
     pub follow_up: FollowUp,
 }
 
-/// Registers the broker, or amends the registration of the same run.
+/// Registers the broker, or amends the registration of the same incarnation.
 ///
 /// # Errors
-/// In Kafka's order: another cluster; a release that is too old; another run is alive under this id; directories or addresses
-/// that cannot be.
+/// Fails on the following, checked in Kafka's order: a different cluster id, an unsupported
+/// metadata version, another live incarnation with this broker id, and invalid directories,
+/// addresses or rack.
 pub fn register(
     view: &MetadataImage,
     request: &RegisterBrokerRequest,
     context: RegisterContext,
-) -> Result<Decision<RegisterOutcome>, Refusal> {
-    register_within(view, request, context, RecordBudget::of_a_part())
+) -> Result<Decision<RegisterOutcome>, DecisionError> {
+    register_with_budget(view, request, context, RecordBudget::half_entry())
 }
 
-pub(super) fn register_within(
+pub(super) fn register_with_budget(
     view: &MetadataImage,
     request: &RegisterBrokerRequest,
     context: RegisterContext,
     mut budget: RecordBudget,
-) -> Result<Decision<RegisterOutcome>, Refusal> {
+) -> Result<Decision<RegisterOutcome>, DecisionError> {
     check_cluster(request, context.cluster_id)?;
-    check_level(view, request)?;
+    check_metadata_version(view, request)?;
     let existing = view.brokers.get(request.broker_id);
-    check_not_alive(request, existing, context.session_is_valid)?;
+    check_no_live_duplicate(request, existing, context.session_is_valid)?;
     check_directories(view, request)?;
-    check_texts(request)?;
-    let same_run = existing.filter(|known| known.incarnation_id == request.incarnation_id);
-    let mut record = registration_record(view, request, same_run);
-    if same_run.is_some_and(|known| is_same(known, &record)) {
-        return Ok(registered(Vec::new(), record.broker_epoch, context));
+    check_addresses_and_rack(request)?;
+    let same_incarnation = existing.filter(|previous| previous.incarnation_id == request.incarnation_id);
+    let mut record = registration_record(view, request, same_incarnation);
+    if same_incarnation.is_some_and(|previous| is_unchanged(previous, &record)) {
+        return Ok(registered_decision(Vec::new(), record.broker_epoch, context));
     }
-    budget.take(&record.clone().into());
+    budget.try_reserve(&record.clone().into());
     let after = view_after(view, &record.clone().into())?;
-    let (loss, reason) = loss_of(request, existing);
-    let (changes, all) = changes_of_departure(&after, request.broker_id, loss, reason, &mut budget);
+    let (loss, reason) = possible_loss(request, existing);
+    let (changes, is_complete) = departure_changes(&after, request.broker_id, loss, reason, &mut budget);
     let mut records: Vec<MetadataRecord> = changes.into_iter().map(Into::into).collect();
-    if !all {
+    if !is_complete {
         let response = RegisterOutcome {
             response: None,
             follow_up: FollowUp::DecideAgain,
         };
         return Ok(Decision { records, response });
     }
-    if same_run.is_none() {
+    if same_incarnation.is_none() {
         record.broker_epoch = epoch_at(view, records.len());
     }
     let epoch = record.broker_epoch;
     records.push(record.into());
-    Ok(registered(records, epoch, context))
+    Ok(registered_decision(records, epoch, context))
 }
 
-fn registered(
+fn registered_decision(
     records: Vec<MetadataRecord>,
     broker_epoch: BrokerEpoch,
     context: RegisterContext,
@@ -112,21 +113,23 @@ fn registered(
     }
 }
 
-/// The epoch of a registration whose record comes after `before` others: its offset in the log.
+/// Returns the epoch of a registration record that follows `before` other records. The epoch is the
+/// record's metadata offset.
 const fn epoch_at(view: &MetadataImage, before: usize) -> BrokerEpoch {
     BrokerEpoch(view.position.next_offset.plus(before as u64).0)
 }
 
-/// The same run keeps its epoch, its fence and its shutdown.
+/// Builds the registration record. The same incarnation retains its epoch and its fenced and
+/// shutdown state.
 fn registration_record(
     view: &MetadataImage,
     request: &RegisterBrokerRequest,
-    same_run: Option<&BrokerRegistration>,
+    same_incarnation: Option<&BrokerRegistration>,
 ) -> RegisterBroker {
     RegisterBroker {
         broker_id: request.broker_id,
         incarnation_id: request.incarnation_id,
-        broker_epoch: same_run.map_or_else(|| epoch_at(view, 0), |known| known.broker_epoch),
+        broker_epoch: same_incarnation.map_or_else(|| epoch_at(view, 0), |previous| previous.broker_epoch),
         client_address: request.client_address.clone(),
         inter_node_address: request.inter_node_address.clone(),
         kafka_address: if view.metadata_version() >= MetadataVersion::V2 {
@@ -136,9 +139,9 @@ fn registration_record(
         },
         rack: request.rack.clone(),
         directories: request.directories.clone(),
-        fenced: same_run.is_none_or(|known| known.fenced),
-        in_controlled_shutdown: same_run.is_some_and(|known| known.in_controlled_shutdown),
-        reason: match same_run {
+        fenced: same_incarnation.is_none_or(|previous| previous.fenced),
+        in_controlled_shutdown: same_incarnation.is_some_and(|previous| previous.in_controlled_shutdown),
+        reason: match same_incarnation {
             Some(_) => FenceReason::RegistrationAmended,
             None => FenceReason::Registered,
         },
@@ -146,32 +149,32 @@ fn registration_record(
     }
 }
 
-fn is_same(known: &BrokerRegistration, record: &RegisterBroker) -> bool {
-    known.client_address == record.client_address
-        && known.inter_node_address == record.inter_node_address
-        && known.kafka_address == record.kafka_address
-        && known.rack == record.rack
-        && known.directories == record.directories
+fn is_unchanged(previous: &BrokerRegistration, record: &RegisterBroker) -> bool {
+    previous.client_address == record.client_address
+        && previous.inter_node_address == record.inter_node_address
+        && previous.kafka_address == record.kafka_address
+        && previous.rack == record.rack
+        && previous.directories == record.directories
 }
 
-fn loss_of(
+fn possible_loss(
     request: &RegisterBrokerRequest,
     existing: Option<&BrokerRegistration>,
-) -> (Loss, ChangeReason) {
+) -> (RestartLoss, ChangeReason) {
     match existing {
-        Some(known) if known.incarnation_id == request.incarnation_id => {
-            (Loss::Nothing, ChangeReason::DirectoryFailed)
+        Some(previous) if previous.incarnation_id == request.incarnation_id => {
+            (RestartLoss::Nothing, ChangeReason::DirectoryFailed)
         }
-        Some(known) if request.previous_broker_epoch == Some(known.broker_epoch) => {
-            (Loss::Nothing, ChangeReason::BrokerFenced)
+        Some(previous) if request.previous_broker_epoch == Some(previous.broker_epoch) => {
+            (RestartLoss::Nothing, ChangeReason::BrokerFenced)
         }
-        _ => (Loss::Unsynced, ChangeReason::ReplicaUncleanRestart),
+        _ => (RestartLoss::Unsynced, ChangeReason::ReplicaUncleanRestart),
     }
 }
 
-fn check_cluster(request: &RegisterBrokerRequest, ours: ClusterId) -> Result<(), Refusal> {
+fn check_cluster(request: &RegisterBrokerRequest, ours: ClusterId) -> Result<(), DecisionError> {
     match request.cluster_id {
-        Some(theirs) if theirs != ours => Err(Refusal::new(
+        Some(theirs) if theirs != ours => Err(DecisionError::new(
             KafkaError::InconsistentClusterId,
             format!(
                 "broker {} belongs to cluster {theirs}, this is {ours}",
@@ -182,60 +185,61 @@ fn check_cluster(request: &RegisterBrokerRequest, ours: ClusterId) -> Result<(),
     }
 }
 
-/// Whoever does not know the cluster's level cannot read its log.
-fn check_level(view: &MetadataImage, request: &RegisterBrokerRequest) -> Result<(), Refusal> {
-    let (known, level) = (request.metadata_version_max, view.metadata_version());
-    if known >= level {
+/// Rejects a broker that does not support the cluster's metadata version, because it cannot read
+/// the log.
+fn check_metadata_version(view: &MetadataImage, request: &RegisterBrokerRequest) -> Result<(), DecisionError> {
+    let (supported_max, level) = (request.metadata_version_max, view.metadata_version());
+    if supported_max >= level {
         return Ok(());
     }
-    // By the name of an error that the first release takes for final, too.
-    Err(Refusal::new(
+    // Use an error code that the first release also treats as fatal.
+    Err(DecisionError::new(
         KafkaError::InvalidRegistration,
         format!(
-            "broker {} knows metadata.version {known} at most, and the cluster is at {level}; install \
-             the release that the other nodes run",
+            "broker {} supports metadata.version {supported_max} at most, but the cluster is at \
+             {level}; install the release that the other nodes run",
             request.broker_id
         ),
     ))
 }
 
-fn check_not_alive(
+fn check_no_live_duplicate(
     request: &RegisterBrokerRequest,
     existing: Option<&BrokerRegistration>,
     session_is_valid: bool,
-) -> Result<(), Refusal> {
-    let is_alive = existing.is_some_and(|known| {
-        !known.fenced && session_is_valid && known.incarnation_id != request.incarnation_id
+) -> Result<(), DecisionError> {
+    let is_alive = existing.is_some_and(|previous| {
+        !previous.fenced && session_is_valid && previous.incarnation_id != request.incarnation_id
     });
     if !is_alive {
         return Ok(());
     }
     let id = request.broker_id;
-    Err(Refusal::new(
+    Err(DecisionError::new(
         KafkaError::DuplicateBrokerRegistration,
         format!("another process is registered as broker {id} and its session has not ended"),
     ))
 }
 
-fn check_directories(view: &MetadataImage, request: &RegisterBrokerRequest) -> Result<(), Refusal> {
+fn check_directories(view: &MetadataImage, request: &RegisterBrokerRequest) -> Result<(), DecisionError> {
     let directories = &request.directories;
-    let invalid = |message: String| Err(Refusal::new(KafkaError::InvalidRegistration, message));
+    let invalid = |message: String| Err(DecisionError::new(KafkaError::InvalidRegistration, message));
     if directories.is_empty() || directories.len() > DIRECTORIES_MAX {
         let count = directories.len();
         return invalid(format!(
             "{count} log directories, expected 1 to {DIRECTORIES_MAX}"
         ));
     }
-    for (place, directory) in directories.iter().enumerate() {
+    for (index, directory) in directories.iter().enumerate() {
         if is_reserved(*directory) {
             return invalid(format!("directory id {directory} is reserved"));
         }
         if directories
             .iter()
-            .take(place)
+            .take(index)
             .any(|earlier| earlier == directory)
         {
-            return invalid(format!("directory id {directory} is named twice"));
+            return invalid(format!("directory id {directory} is listed twice"));
         }
         let owner = view.brokers.iter().find(|broker| {
             broker.broker_id != request.broker_id && broker.directories.contains(directory)
@@ -254,13 +258,13 @@ const fn is_reserved(directory: DirectoryId) -> bool {
     directory.as_uuid().as_u128() < RESERVED_DIRECTORY_IDS
 }
 
-fn check_texts(request: &RegisterBrokerRequest) -> Result<(), Refusal> {
-    let invalid = |message: String| Err(Refusal::new(KafkaError::InvalidRegistration, message));
+fn check_addresses_and_rack(request: &RegisterBrokerRequest) -> Result<(), DecisionError> {
+    let invalid = |message: String| Err(DecisionError::new(KafkaError::InvalidRegistration, message));
     let addresses = [&request.client_address, &request.inter_node_address];
     for address in addresses.into_iter().chain(&request.kafka_address) {
         if !is_address(address) {
-            let shown: String = address.chars().take(64).collect();
-            return invalid(format!("'{shown}' is not an address of the form host:port"));
+            let truncated: String = address.chars().take(64).collect();
+            return invalid(format!("'{truncated}' is not an address of the form host:port"));
         }
     }
     match &request.rack {

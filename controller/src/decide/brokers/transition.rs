@@ -1,4 +1,4 @@
-//! The records of a broker's change of state, together with what the change does to partitions.
+//! Builds the records for a broker state change and for its effects on partitions.
 
 use trimaran_metadata::record::BrokerRegistrationChange;
 use trimaran_metadata::{
@@ -7,14 +7,15 @@ use trimaran_metadata::{
 use trimaran_types::{KafkaError, TopicIdPartition};
 
 use crate::decide::budget::RecordBudget;
-use crate::decide::partitions::{Loss, changes_of_departure, changes_of_return, urgent_changes};
-use crate::decide::{FollowUp, Refusal};
+use crate::decide::partitions::{RestartLoss, departure_changes, unfence_changes, urgent_departure_changes};
+use crate::decide::{FollowUp, DecisionError};
 
-/// With fewer replicas in sync a broker leaves by one entry, which no one waits longer for than for two.
-pub(super) const AT_ONCE_MAX: usize = 500;
+/// A broker with fewer in-sync replicas than this is removed in a single entry, because two entries
+/// would be no faster for clients.
+pub(super) const SINGLE_ENTRY_REPLICAS_MAX: usize = 500;
 
-/// A registration change that changes nothing yet.
-pub(super) const fn unchanged(
+/// Returns a registration change with no fields set.
+pub(super) const fn empty_registration_change(
     registration: &BrokerRegistration,
     reason: FenceReason,
 ) -> BrokerRegistrationChange {
@@ -28,65 +29,67 @@ pub(super) const fn unchanged(
     }
 }
 
-/// Takes a broker out of (some of) its service.
+/// Takes a broker, or some of its directories, out of service.
 ///
-/// Its partitions go first and the broker last, once all the rest fits into one entry. Until then it
-/// is still registered as in service, so a controller that takes over in between sees work undone
-/// and begins anew; afterwards it is in no ISR, as nothing can get in between the two.
+/// The partition changes come first. The broker record comes last, once all remaining changes fit
+/// into one entry. Until then the broker is still registered as in service, so a controller that
+/// takes over midway sees unfinished work and starts again. Afterwards the broker is in no ISR,
+/// because the last partition changes and the broker record commit atomically.
 pub(super) fn leave_service(
     view: &MetadataImage,
     change: BrokerRegistrationChange,
     reason: ChangeReason,
     mut budget: RecordBudget,
-) -> Result<(Vec<MetadataRecord>, FollowUp), Refusal> {
+) -> Result<(Vec<MetadataRecord>, FollowUp), DecisionError> {
     let broker = change.broker_id;
     let change = MetadataRecord::from(change);
-    budget.take(&change);
+    budget.try_reserve(&change);
     let after = view_after(view, &change)?;
-    let (changes, all) = changes_of_departure(&after, broker, Loss::Nothing, reason, &mut budget);
+    let (changes, is_complete) = departure_changes(&after, broker, RestartLoss::Nothing, reason, &mut budget);
     let mut records: Vec<MetadataRecord> = changes.into_iter().map(Into::into).collect();
-    if !all {
+    if !is_complete {
         return Ok((records, FollowUp::DecideAgain));
     }
     records.push(change);
     Ok((records, FollowUp::Nothing))
 }
 
-/// What [`leave_service`] would change and clients wait for: gives the partitions that the broker leads to others, or
-/// takes it out of `only` these partitions. Nothing where it has few replicas.
-pub(super) fn leave_first(
+/// Returns the changes of [`leave_service`] that clients are waiting for. They move the broker's
+/// leaderships or, if `only` is given, remove it from just those partitions. Returns no records if
+/// the broker has few replicas.
+pub(super) fn leave_urgent_partitions(
     view: &MetadataImage,
     change: BrokerRegistrationChange,
     reason: ChangeReason,
     only: Option<&[TopicIdPartition]>,
-) -> Result<Vec<MetadataRecord>, Refusal> {
+) -> Result<Vec<MetadataRecord>, DecisionError> {
     let broker = change.broker_id;
     let in_sync = view.partitions_in_sync_on(broker);
-    if in_sync.take(AT_ONCE_MAX).count() < AT_ONCE_MAX {
+    if in_sync.take(SINGLE_ENTRY_REPLICAS_MAX).count() < SINGLE_ENTRY_REPLICAS_MAX {
         return Ok(Vec::new());
     }
     let after = view_after(view, &change.into())?;
-    let mut budget = RecordBudget::of_a_small_part();
-    let changes = urgent_changes(&after, broker, (reason, only), &mut budget);
+    let mut budget = RecordBudget::small_batch();
+    let changes = urgent_departure_changes(&after, broker, (reason, only), &mut budget);
     Ok(changes.into_iter().map(Into::into).collect())
 }
 
-/// Takes a broker into service: the broker first, then elections where there is no leader.
+/// Unfences a broker, then elects leaders for its leaderless partitions.
 pub(super) fn enter_service(
     view: &MetadataImage,
     change: BrokerRegistrationChange,
     mut budget: RecordBudget,
-) -> Result<(Vec<MetadataRecord>, FollowUp), Refusal> {
+) -> Result<(Vec<MetadataRecord>, FollowUp), DecisionError> {
     let broker = change.broker_id;
     let change = MetadataRecord::from(change);
-    budget.take(&change);
+    budget.try_reserve(&change);
     let after = view_after(view, &change)?;
-    let (changes, all) = changes_of_return(&after, broker, &mut budget);
+    let (changes, is_complete) = unfence_changes(&after, broker, &mut budget);
     let mut records = vec![change];
     records.extend(changes.into_iter().map(MetadataRecord::from));
     Ok((
         records,
-        if all {
+        if is_complete {
             FollowUp::Nothing
         } else {
             FollowUp::ElectLeaderless
@@ -94,11 +97,11 @@ pub(super) fn enter_service(
     ))
 }
 
-/// The view once `record` is committed.
+/// Returns the image as it will be once `record` is committed.
 pub(super) fn view_after(
     view: &MetadataImage,
     record: &MetadataRecord,
-) -> Result<MetadataImage, Refusal> {
+) -> Result<MetadataImage, DecisionError> {
     view.replay_pending(std::slice::from_ref(record))
-        .map_err(|cause| Refusal::new(KafkaError::UnknownServerError, cause.to_string()))
+        .map_err(|cause| DecisionError::new(KafkaError::UnknownServerError, cause.to_string()))
 }

@@ -1,29 +1,29 @@
-//! [`remove`]: a broker leaves for good (Kafka's UnregisterBroker).
+//! [`unregister`]: permanently removes a broker (Kafka's UnregisterBroker).
 
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::record::UnregisterBroker;
 use trimaran_types::{BrokerId, KafkaError};
 
-use super::registered;
-use crate::decide::{Decision, Refusal};
+use super::find_registration;
+use crate::decide::{Decision, DecisionError};
 
-/// Removes the registration of a broker that is stopped and holds nothing.
+/// Removes the registration of a stopped broker that hosts no replicas.
 ///
 /// # Errors
-/// The broker is not registered, partitions still count on it, or it is in service: it would only
-/// register again.
-pub fn remove(view: &MetadataImage, broker: BrokerId) -> Result<Decision<()>, Refusal> {
-    let registration = registered(view, broker)?;
-    let held = view.partitions_hosted_on(broker).count();
-    if held > 0 {
+/// Fails if the broker is not registered, still hosts replicas, or is unfenced (it would only
+/// register again).
+pub fn unregister(view: &MetadataImage, broker: BrokerId) -> Result<Decision<()>, DecisionError> {
+    let registration = find_registration(view, broker)?;
+    let hosted = view.partitions_hosted_on(broker).count();
+    if hosted > 0 {
         let message = format!(
-            "broker {broker} has replicas of {held} partitions; move them to others first: trimaran broker \
+            "broker {broker} has replicas of {hosted} partitions; move them to others first: trimaran broker \
              drain {broker}"
         );
-        return Err(Refusal::new(KafkaError::InvalidRequest, message));
+        return Err(DecisionError::new(KafkaError::InvalidRequest, message));
     }
     if !registration.fenced {
-        return Err(Refusal::new(
+        return Err(DecisionError::new(
             KafkaError::InvalidRequest,
             format!("broker {broker} is in service; stop it before it is unregistered"),
         ));

@@ -1,17 +1,17 @@
-//! The cluster's level rises with its slowest node, and falls only without loss.
+//! Tests that upgrades need support from every node and that downgrades lose no metadata.
 
 use super::*;
-use crate::decide::world::{World, id, ids, refused};
+use crate::decide::test_cluster::{TestCluster, id, ids, expect_error};
 
 const V1: MetadataVersion = MetadataVersion::V1;
 const V2: MetadataVersion = MetadataVersion::V2;
 const V3: MetadataVersion = MetadataVersion::V3;
 
-/// Three controllers and all brokers know the newest level.
-fn all_know(world: &World) -> KnownLevels {
+/// Returns levels in which three controllers and all brokers support the latest version.
+fn all_support_latest(cluster: &TestCluster) -> SupportedLevels {
     let newest = Some(MetadataVersion::LATEST);
-    let brokers = world.image.brokers.iter();
-    KnownLevels {
+    let brokers = cluster.image.brokers.iter();
+    SupportedLevels {
         controllers: (1..=3).map(|id| (ControllerId(id), newest)).collect(),
         brokers: brokers
             .map(|broker| ((broker.broker_id, broker.broker_epoch), newest))
@@ -19,14 +19,14 @@ fn all_know(world: &World) -> KnownLevels {
     }
 }
 
-fn to(level: MetadataVersion) -> UpdateFeaturesRequest {
+fn upgrade_to(level: MetadataVersion) -> UpdateFeaturesRequest {
     UpdateFeaturesRequest {
         metadata_version: Some(level),
         ..UpdateFeaturesRequest::default()
     }
 }
 
-const fn back_to(level: MetadataVersion) -> UpdateFeaturesRequest {
+const fn downgrade_to(level: MetadataVersion) -> UpdateFeaturesRequest {
     UpdateFeaturesRequest {
         metadata_version: Some(level),
         allow_downgrade: true,
@@ -34,82 +34,82 @@ const fn back_to(level: MetadataVersion) -> UpdateFeaturesRequest {
     }
 }
 
-fn message(world: &World, request: &UpdateFeaturesRequest, known: &KnownLevels) -> String {
-    let refusal = refused(update_features(&world.image, request, known));
-    assert_eq!(refusal.error, KafkaError::FeatureUpdateFailed);
-    refusal.message
+fn error_message(cluster: &TestCluster, request: &UpdateFeaturesRequest, supported: &SupportedLevels) -> String {
+    let error = expect_error(update_features(&cluster.image, request, supported));
+    assert_eq!(error.error, KafkaError::FeatureUpdateFailed);
+    error.message
 }
 
 #[test]
-fn it_rises_once_every_node_knows_the_level() {
-    let mut world = World::at_level(V1, 3);
-    let mut known = all_know(&world);
+fn upgrade_requires_support_from_every_node() {
+    let mut cluster = TestCluster::at_level(V1, 3);
+    let mut supported = all_support_latest(&cluster);
     let newest = UpdateFeaturesRequest::default();
-    known.controllers.insert(ControllerId(2), Some(V1));
-    let told = message(&world, &to(V2), &known);
-    assert!(told.starts_with("controller 2 knows metadata.version 1 at most"));
-    let stays = update_features(&world.image, &newest, &known).unwrap();
-    assert_eq!(stays.records, []);
-    known.controllers.insert(ControllerId(2), None);
-    assert!(message(&world, &newest, &known).starts_with("controller 2 does not say"));
-    known.controllers.insert(ControllerId(2), Some(V2));
+    supported.controllers.insert(ControllerId(2), Some(V1));
+    let message = error_message(&cluster, &upgrade_to(V2), &supported);
+    assert!(message.starts_with("controller 2 supports metadata.version 1 at most"));
+    let unchanged = update_features(&cluster.image, &newest, &supported).unwrap();
+    assert_eq!(unchanged.records, []);
+    supported.controllers.insert(ControllerId(2), None);
+    assert!(error_message(&cluster, &newest, &supported).starts_with("controller 2 has not reported"));
+    supported.controllers.insert(ControllerId(2), Some(V2));
 
-    let broker = (BrokerId(3), world.epoch(3));
-    known.brokers.insert(broker, Some(V1));
-    assert!(message(&world, &to(V2), &known).starts_with("broker 3 knows"));
-    // Another run of it has registered since it was asked.
-    known.brokers.remove(&broker);
-    assert!(message(&world, &to(V2), &known).starts_with("broker 3 does not say"));
-    // Out of service it does not count, unless it holds something.
-    world.fence(3);
-    update_features(&world.image, &to(V2), &known).unwrap();
-    world.create("t", &[&[1, 2, 3]], &[]);
-    assert!(message(&world, &to(V2), &known).starts_with("broker 3 does not say"));
+    let broker = (BrokerId(3), cluster.epoch(3));
+    supported.brokers.insert(broker, Some(V1));
+    assert!(error_message(&cluster, &upgrade_to(V2), &supported).starts_with("broker 3 supports"));
+    // A new incarnation has registered since the broker was queried.
+    supported.brokers.remove(&broker);
+    assert!(error_message(&cluster, &upgrade_to(V2), &supported).starts_with("broker 3 has not reported"));
+    // A fenced broker counts only if it hosts replicas.
+    cluster.fence(3);
+    update_features(&cluster.image, &upgrade_to(V2), &supported).unwrap();
+    cluster.create_topic("t", &[&[1, 2, 3]], &[]);
+    assert!(error_message(&cluster, &upgrade_to(V2), &supported).starts_with("broker 3 has not reported"));
 
-    let known = all_know(&world);
-    let decided = update_features(&world.image, &newest, &known).unwrap();
-    assert_eq!((decided.response.from, decided.response.to), (V1, V3));
-    world.commit(decided);
-    assert_eq!(world.image.metadata_version(), V3);
-    let beyond = MetadataVersion(MetadataVersion::LATEST.0 + 1);
-    assert!(message(&world, &to(beyond), &known).contains("there is no metadata.version"));
+    let supported = all_support_latest(&cluster);
+    let decision = update_features(&cluster.image, &newest, &supported).unwrap();
+    assert_eq!((decision.response.from, decision.response.to), (V1, V3));
+    cluster.commit(decision);
+    assert_eq!(cluster.image.metadata_version(), V3);
+    let unsupported = MetadataVersion(MetadataVersion::LATEST.0 + 1);
+    assert!(error_message(&cluster, &upgrade_to(unsupported), &supported).contains("there is no metadata.version"));
 }
 
 #[test]
-fn addresses_for_kafka_come_with_the_level_and_go_with_it() {
-    let mut world = World::at_level(V1, 1);
-    let kafka = |world: &World| {
-        let broker = world.image.brokers.get(BrokerId(1)).unwrap();
+fn kafka_address_is_stored_only_from_version_2() {
+    let mut cluster = TestCluster::at_level(V1, 1);
+    let kafka = |cluster: &TestCluster| {
+        let broker = cluster.image.brokers.get(BrokerId(1)).unwrap();
         (broker.kafka_address.clone(), broker.last_change.reason)
     };
-    let request = world.request(1);
-    let epoch = world.register(&request);
-    assert_eq!(kafka(&world).0, None);
-    let known = all_know(&world);
-    world.commit(update_features(&world.image, &to(V2), &known).unwrap());
-    // The same run says it again, and keeps its epoch.
-    assert_eq!(world.register(&request), epoch);
-    assert_eq!(kafka(&world).0, request.kafka_address);
+    let request = cluster.register_request(1);
+    let epoch = cluster.register(&request);
+    assert_eq!(kafka(&cluster).0, None);
+    let supported = all_support_latest(&cluster);
+    cluster.commit(update_features(&cluster.image, &upgrade_to(V2), &supported).unwrap());
+    // The same incarnation registers again and retains its epoch.
+    assert_eq!(cluster.register(&request), epoch);
+    assert_eq!(kafka(&cluster).0, request.kafka_address);
 
-    let reason = kafka(&world).1;
-    assert!(message(&world, &to(V1), &known).contains("is a downgrade"));
-    world.commit(update_features(&world.image, &back_to(V1), &known).unwrap());
-    assert_eq!(kafka(&world), (None, reason));
-    assert_eq!(world.image.metadata_version(), V1);
-    assert!(message(&world, &back_to(MetadataVersion(0)), &known).contains("there is no"));
+    let reason = kafka(&cluster).1;
+    assert!(error_message(&cluster, &upgrade_to(V1), &supported).contains("is a downgrade"));
+    cluster.commit(update_features(&cluster.image, &downgrade_to(V1), &supported).unwrap());
+    assert_eq!(kafka(&cluster), (None, reason));
+    assert_eq!(cluster.image.metadata_version(), V1);
+    assert!(error_message(&cluster, &downgrade_to(MetadataVersion(0)), &supported).contains("there is no"));
 }
 
 #[test]
-fn nothing_is_lost_by_a_downgrade_and_nothing_done_by_a_check() {
-    let mut world = World::with_brokers(3);
-    world.create("t", &[&[1, 2]], &[]);
-    let known = all_know(&world);
+fn downgrade_fails_during_reassignment_and_validate_only_writes_nothing() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.create_topic("t", &[&[1, 2]], &[]);
+    let supported = all_support_latest(&cluster);
     let checked = UpdateFeaturesRequest {
         validate_only: true,
-        ..back_to(V1)
+        ..downgrade_to(V1)
     };
-    let decided = update_features(&world.image, &checked, &known).unwrap();
-    assert_eq!((decided.records, decided.response.to), (Vec::new(), V1));
+    let decision = update_features(&cluster.image, &checked, &supported).unwrap();
+    assert_eq!((decision.records, decision.response.to), (Vec::new(), V1));
     let moves = trimaran_api::controller::ReassignRequest {
         reassignments: vec![trimaran_api::controller::Reassignment {
             topic: trimaran_types::TopicName::new("t").unwrap(),
@@ -120,56 +120,56 @@ fn nothing_is_lost_by_a_downgrade_and_nothing_done_by_a_check() {
         planned_for: None,
         validate_only: false,
     };
-    let begun =
-        crate::decide::partitions::reassign(&world.image, &world.lacking_space, &moves).unwrap();
-    world.commit(begun);
-    assert!(message(&world, &back_to(V1), &known).starts_with("t-0 is being moved"));
-    let old = World::at_level(V1, 3);
-    let refusal = refused(crate::decide::partitions::reassign(
+    let reassignment =
+        crate::decide::partitions::reassign(&cluster.image, &cluster.full_replicas, &moves).unwrap();
+    cluster.commit(reassignment);
+    assert!(error_message(&cluster, &downgrade_to(V1), &supported).starts_with("t-0 is being moved"));
+    let old = TestCluster::at_level(V1, 3);
+    let error = expect_error(crate::decide::partitions::reassign(
         &old.image,
-        &old.lacking_space,
+        &old.full_replicas,
         &moves,
     ));
-    assert_eq!(refusal.error, KafkaError::UnsupportedVersion);
+    assert_eq!(error.error, KafkaError::UnsupportedVersion);
 }
 
 #[test]
-fn who_does_not_know_the_level_stays_outside() {
-    let mut world = World::with_brokers(1);
-    let mut request = world.request(2);
+fn broker_below_the_cluster_version_cannot_register() {
+    let mut cluster = TestCluster::with_brokers(1);
+    let mut request = cluster.register_request(2);
     request.metadata_version_max = V1;
     let context = crate::decide::brokers::RegisterContext {
         cluster_id: id(1),
         session_is_valid: false,
     };
-    let refusal = refused(crate::decide::brokers::register(
-        &world.image,
+    let error = expect_error(crate::decide::brokers::register(
+        &cluster.image,
         &request,
         context,
     ));
-    assert_eq!(refusal.error, KafkaError::InvalidRegistration);
-    assert!(refusal.message.contains("install the release"));
+    assert_eq!(error.error, KafkaError::InvalidRegistration);
+    assert!(error.message.contains("install the release"));
 }
 
 #[test]
 fn downgrade_to_level_2_keeps_kafka_addresses() {
-    let mut world = World::at_level(V3, 1);
-    world.create("t", &[&[1]], &[("max.message.bytes", "9437184")]);
-    let decided = update_features(&world.image, &back_to(V2), &all_know(&world)).unwrap();
-    assert_eq!(decided.records, [V2.record().into()]);
+    let mut cluster = TestCluster::at_level(V3, 1);
+    cluster.create_topic("t", &[&[1]], &[("max.message.bytes", "9437184")]);
+    let decision = update_features(&cluster.image, &downgrade_to(V2), &all_support_latest(&cluster)).unwrap();
+    assert_eq!(decision.records, [V2.record().into()]);
 }
 
 #[test]
 fn downgrade_from_level_3_is_rejected_while_a_topic_accepts_large_batches() {
     let large = [("max.message.bytes", "9437185")];
-    let mut world = World::at_level(V3, 1);
-    world.create("large", &[&[1]], &large);
+    let mut cluster = TestCluster::at_level(V3, 1);
+    cluster.create_topic("large", &[&[1]], &large);
     for level in [V1, V2] {
-        let message = message(&world, &back_to(level), &all_know(&world));
-        assert!(message.starts_with("topic large has max.message.bytes=9437185"));
+        let error_message = error_message(&cluster, &downgrade_to(level), &all_support_latest(&cluster));
+        assert!(error_message.starts_with("topic large has max.message.bytes=9437185"));
     }
     // At level 2 the setting has never let a larger batch in.
-    let mut world = World::at_level(V2, 1);
-    world.create("large", &[&[1]], &large);
-    update_features(&world.image, &back_to(V1), &all_know(&world)).unwrap();
+    let mut cluster = TestCluster::at_level(V2, 1);
+    cluster.create_topic("large", &[&[1]], &large);
+    update_features(&cluster.image, &downgrade_to(V1), &all_support_latest(&cluster)).unwrap();
 }

@@ -1,11 +1,12 @@
-//! [`alter_partitions`]: leaders ask for another ISR (Kafka's AlterPartition, KIP-497).
+//! [`alter_partitions`]: handles ISR change requests from leaders (Kafka's AlterPartition, KIP-497).
 //!
-//! The checks run in Kafka's order; the order is part of the contract, as leaders act on the error.
-//! Asking says that the leader has recovered, if it had to: the request carries no recovery state,
-//! so Kafka's rule on it cannot be broken.
+//! The checks run in Kafka's order. That order is part of the contract, because leaders act on the
+//! error code. A request implies that the leader has finished any recovery. It carries no recovery
+//! state, so it cannot violate Kafka's rule on that state.
 //!
-//! Beyond Kafka's, nobody joins whom the controllers do not hear. A broker may be cut off from them alone: its
-//! replicas follow on, and where it is fenced in parts, they would be back in sync before the last one.
+//! In addition to Kafka's checks, a broker whose session has expired may not join an ISR. Such a
+//! broker may be cut off from the controllers only and continue to replicate. If fencing it takes
+//! several entries, its replicas would otherwise rejoin their ISRs before the last entry.
 
 use std::collections::BTreeSet;
 
@@ -20,61 +21,62 @@ use trimaran_metadata::{
 use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, PartitionEpoch};
 
 use super::change_builder::ChangeBuilder;
-use crate::decide::brokers::registered_under;
+use crate::decide::brokers::registration_with_epoch;
 use crate::decide::budget::RecordBudget;
-use crate::decide::{Decision, Refusal};
+use crate::decide::{Decision, DecisionError};
 
-/// Judges every change by itself; the answer has one result for each, in order.
+/// Validates each change independently and returns one result per change, in request order.
 ///
-/// What does not fit into one entry is answered with a retriable error. `silent` are the brokers whose session
-/// is over.
+/// Changes that do not fit into one entry get a retriable error. `unresponsive` holds the brokers
+/// whose session has expired.
 ///
 /// # Errors
-/// The sender is not registered under the epoch that it names: it must register anew.
+/// Fails if the sender is not registered with the epoch in the request; it must then register
+/// again.
 pub fn alter_partitions(
     view: &MetadataImage,
-    silent: &BTreeSet<BrokerId>,
+    unresponsive: &BTreeSet<BrokerId>,
     request: &AlterPartitionsRequest,
-) -> Result<Decision<AlterPartitionsResponse>, Refusal> {
-    alter_within(view, silent, request, RecordBudget::of_a_part())
+) -> Result<Decision<AlterPartitionsResponse>, DecisionError> {
+    alter_with_budget(view, unresponsive, request, RecordBudget::half_entry())
 }
 
-fn alter_within(
+fn alter_with_budget(
     view: &MetadataImage,
-    silent: &BTreeSet<BrokerId>,
+    unresponsive: &BTreeSet<BrokerId>,
     request: &AlterPartitionsRequest,
     mut budget: RecordBudget,
-) -> Result<Decision<AlterPartitionsResponse>, Refusal> {
-    registered_under(view, request.broker_id, request.broker_epoch)?;
-    // Changes of one request see each other, should it name a partition twice.
+) -> Result<Decision<AlterPartitionsResponse>, DecisionError> {
+    registration_with_epoch(view, request.broker_id, request.broker_epoch)?;
+    // Apply each change to the view, in case the request lists a partition twice.
     let mut view = view.clone();
     let mut records = Vec::new();
     let mut partitions = Vec::with_capacity(request.partitions.len());
     for alteration in &request.partitions {
-        let judged = judge(&view, silent, request.broker_id, alteration);
-        let record = match judged {
+        let validated = validate_alteration(&view, unresponsive, request.broker_id, alteration);
+        let record = match validated {
             Ok(change) => MetadataRecord::from(change),
             Err(error) => {
-                partitions.push(result(&view, alteration, Some(error)));
+                partitions.push(alteration_result(&view, alteration, Some(error)));
                 continue;
             }
         };
-        if !budget.take(&record) {
-            partitions.push(result(&view, alteration, Some(KafkaError::RequestTimedOut)));
+        if !budget.try_reserve(&record) {
+            partitions.push(alteration_result(&view, alteration, Some(KafkaError::RequestTimedOut)));
             continue;
         }
-        let Ok(next) = view.replay_pending(std::slice::from_ref(&record)) else {
-            partitions.push(result(
+        let Ok(updated_view) = view.replay_pending(std::slice::from_ref(&record)) else {
+            partitions.push(alteration_result(
                 &view,
                 alteration,
                 Some(KafkaError::UnknownServerError),
             ));
             continue;
         };
-        view = next;
+        view = updated_view;
         records.push(record);
-        let error = deposed(&view, request.broker_id, alteration);
-        partitions.push(result(&view, alteration, error));
+        let error = new_leader_error(&view, request.broker_id, alteration);
+        partitions.push(alteration_result(&view, alteration, error));
     }
     Ok(Decision {
         records,
@@ -82,13 +84,13 @@ fn alter_within(
     })
 }
 
-/// The change that is asked for.
+/// Validates one alteration and returns its partition change.
 ///
-/// Where all is so already it changes nothing but the partition epoch. A leader asks for that when
-/// an earlier request of its own had no answer: it must not be carried out after this one.
-fn judge(
+/// If the ISR is unchanged, only the partition epoch is bumped. A leader requests this after an
+/// earlier request got no response, so that the earlier request can no longer take effect.
+fn validate_alteration(
     view: &MetadataImage,
-    silent: &BTreeSet<BrokerId>,
+    unresponsive: &BTreeSet<BrokerId>,
     sender: BrokerId,
     alteration: &PartitionAlteration,
 ) -> Result<PartitionChange, KafkaError> {
@@ -104,7 +106,7 @@ fn judge(
     check_members(state, sender, &alteration.new_isr)?;
     for member in &alteration.new_isr {
         check_eligible(view, member)?;
-        if silent.contains(&member.broker_id) && !state.isr.contains(&member.broker_id) {
+        if unresponsive.contains(&member.broker_id) && !state.isr.contains(&member.broker_id) {
             return Err(KafkaError::IneligibleReplica);
         }
     }
@@ -113,15 +115,15 @@ fn judge(
         .iter()
         .map(|member| member.broker_id)
         .collect();
-    let (reason, reason_broker) = reason(state, &isr);
-    let found = PartitionRef {
+    let (reason, reason_broker) = isr_change_reason(state, &isr);
+    let partition_ref = PartitionRef {
         topic,
         partition,
         state,
     };
-    let change = ChangeBuilder::new(view, found, reason, reason_broker)
+    let change = ChangeBuilder::new(view, partition_ref, reason, reason_broker)
         .with_isr(isr)
-        .with_leaders_word()
+        .requested_by_leader()
         .build();
     Ok(change.unwrap_or_else(|| PartitionChange {
         reason_broker: Some(sender),
@@ -137,7 +139,7 @@ fn check_epochs_and_sender(
     if alteration.leader_epoch > state.leader_epoch
         || alteration.partition_epoch > state.partition_epoch
     {
-        // The sender knows more than this controller: which is the one that is out of date.
+        // The sender has newer metadata than this controller, so this controller is stale.
         return Err(KafkaError::NotController);
     }
     if alteration.leader_epoch < state.leader_epoch {
@@ -157,15 +159,15 @@ fn check_members(
     sender: BrokerId,
     members: &[IsrMember],
 ) -> Result<(), KafkaError> {
-    let is_new = |place: usize, id: BrokerId| {
+    let is_first_occurrence = |index: usize, id: BrokerId| {
         members
             .iter()
-            .take(place)
+            .take(index)
             .all(|earlier| earlier.broker_id != id)
     };
     let all_replicas = members.len() <= state.replicas.len()
-        && members.iter().enumerate().all(|(place, member)| {
-            state.replicas.contains(&member.broker_id) && is_new(place, member.broker_id)
+        && members.iter().enumerate().all(|(index, member)| {
+            state.replicas.contains(&member.broker_id) && is_first_occurrence(index, member.broker_id)
         });
     let has_leader = members.iter().any(|member| member.broker_id == sender);
     if all_replicas && has_leader {
@@ -175,8 +177,9 @@ fn check_members(
     }
 }
 
-/// The broker epoch is that of the follower's own fetch: it keeps a leader with old news from
-/// letting in a broker that restarted with an empty disk (KIP-903), or that is fenced (KIP-841).
+/// Checks that `member` may be in the ISR. Its broker epoch comes from the follower's own fetch.
+/// The check prevents a leader with stale state from admitting a broker that restarted with an
+/// empty disk (KIP-903) or is fenced (KIP-841).
 fn check_eligible(view: &MetadataImage, member: &IsrMember) -> Result<(), KafkaError> {
     let eligible = view.brokers.get(member.broker_id).is_some_and(|broker| {
         broker.is_active()
@@ -192,18 +195,18 @@ fn check_eligible(view: &MetadataImage, member: &IsrMember) -> Result<(), KafkaE
     }
 }
 
-fn reason(state: &PartitionState, isr: &[BrokerId]) -> (ChangeReason, Option<BrokerId>) {
-    let entered = isr.iter().find(|member| !state.isr.contains(member));
-    let left = state.isr.iter().find(|member| !isr.contains(member));
-    match (entered, left) {
-        (Some(entered), _) => (ChangeReason::IsrExpanded, Some(*entered)),
-        (None, Some(left)) => (ChangeReason::IsrShrunkByLag, Some(*left)),
+fn isr_change_reason(state: &PartitionState, isr: &[BrokerId]) -> (ChangeReason, Option<BrokerId>) {
+    let added = isr.iter().find(|member| !state.isr.contains(member));
+    let removed = state.isr.iter().find(|member| !isr.contains(member));
+    match (added, removed) {
+        (Some(added), _) => (ChangeReason::IsrExpanded, Some(*added)),
+        (None, Some(removed)) => (ChangeReason::IsrShrunkByLag, Some(*removed)),
         (None, None) => (ChangeReason::LeaderRecovered, state.leader),
     }
 }
 
-/// The change was made, and its sender is not the leader any more.
-fn deposed(
+/// Returns `NewLeaderElected` if the sender is no longer the leader after the change.
+fn new_leader_error(
     view: &MetadataImage,
     sender: BrokerId,
     alteration: &PartitionAlteration,
@@ -212,10 +215,11 @@ fn deposed(
     (leader != Some(sender)).then_some(KafkaError::NewLeaderElected)
 }
 
-/// The partition as it is in `view`, so that the leader can go on before it hears from the log.
+/// Returns the partition's state in `view`, so that the leader can proceed before the change
+/// reaches it through the metadata log.
 ///
-/// Of an unknown partition nothing is known: no leader, no ISR, and the sender's own epochs.
-fn result(
+/// For an unknown partition, returns no leader, an empty ISR and the sender's own epochs.
+fn alteration_result(
     view: &MetadataImage,
     alteration: &PartitionAlteration,
     error: Option<KafkaError>,

@@ -1,82 +1,83 @@
-//! Which partitions a broker's coming or going touches, and how.
+//! Computes the partition changes for a broker that enters or leaves service.
 //!
-//! Walks every partition: milliseconds at 100,000 of them, once each time a broker changes state.
+//! Each broker state change scans every partition, which takes milliseconds for 100,000 partitions.
 
 use trimaran_metadata::record::PartitionChange;
 use trimaran_metadata::{ChangeReason, MetadataImage, PartitionRef};
 use trimaran_types::{BrokerId, TopicIdPartition, TopicName};
 
 use super::change_builder::ChangeBuilder;
-use super::election::has_its_directory;
+use super::election::has_assigned_directory;
 use crate::decide::budget::RecordBudget;
 
-/// What a departing broker may have lost.
+/// The data that a departing broker may have lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::decide) enum Loss {
-    /// Nothing: it was cut off, or stopped cleanly.
+pub(in crate::decide) enum RestartLoss {
+    /// The broker was only disconnected, or shut down cleanly.
     Nothing,
-    /// What was not synced: its process ended without a clean stop.
+    /// The broker crashed and may have lost unsynced records.
     Unsynced,
 }
 
-/// The changes of the partitions that `broker` can no longer serve as before, in `view`, which shows
-/// it as it will be; the flag says whether all fitted into `budget`.
+/// Returns the changes for the partitions that `broker` can no longer serve, and whether all of
+/// them fit into `budget`. `view` must already show the broker's new state.
 ///
-/// It leaves every ISR unless `view` shows it as active, with the directory in place. Replicas whose directory is gone are lost, whatever `loss` says.
-pub(in crate::decide) fn changes_of_departure(
+/// The broker leaves every ISR unless it is active and still has the replica's directory. A replica
+/// whose directory is missing counts as lost, regardless of `loss`.
+pub(in crate::decide) fn departure_changes(
     view: &MetadataImage,
     broker: BrokerId,
-    loss: Loss,
+    loss: RestartLoss,
     reason: ChangeReason,
     budget: &mut RecordBudget,
 ) -> (Vec<PartitionChange>, bool) {
-    let leaving = (broker, loss, reason);
+    let departing = (broker, loss, reason);
     let hosted = view.partitions_hosted_on(broker);
-    take_what_fits(hosted.filter_map(|it| departure(view, it, leaving)), budget)
+    collect_within_budget(hosted.filter_map(|partition| departure_change(view, partition, departing)), budget)
 }
 
-/// Of the changes that the departure of `broker` makes, those of the partitions that it leads, or of `only` these
-/// partitions, whoever leads them; as many as fit.
-pub(in crate::decide) fn urgent_changes(
+/// Returns the departure changes for the partitions that `broker` leads or, if `only` is given, for
+/// just those partitions regardless of their leader. Stops when `budget` is exhausted.
+pub(in crate::decide) fn urgent_departure_changes(
     view: &MetadataImage,
     broker: BrokerId,
     (reason, only): (ChangeReason, Option<&[TopicIdPartition]>),
     budget: &mut RecordBudget,
 ) -> Vec<PartitionChange> {
-    let change = |found| departure(view, found, (broker, Loss::Nothing, reason));
+    let change = |partition| departure_change(view, partition, (broker, RestartLoss::Nothing, reason));
     let (changes, _) = match only {
-        None => take_what_fits(view.partitions_led_by(broker).filter_map(change), budget),
+        None => collect_within_budget(view.partitions_led_by(broker).filter_map(change), budget),
         Some(ids) => {
-            let named = ids.iter().filter_map(|id| view.partition_ref(*id));
-            take_what_fits(named.filter_map(change), budget)
+            let selected = ids.iter().filter_map(|id| view.partition_ref(*id));
+            collect_within_budget(selected.filter_map(change), budget)
         }
     };
     changes
 }
 
-/// What the departure of a broker changes in a partition that it hosts.
-fn departure(
+/// Returns the change that a broker's departure causes in one of its partitions, if any.
+fn departure_change(
     view: &MetadataImage,
-    found: PartitionRef<'_>,
-    (broker, loss, reason): (BrokerId, Loss, ChangeReason),
+    partition: PartitionRef<'_>,
+    (broker, loss, reason): (BrokerId, RestartLoss, ChangeReason),
 ) -> Option<PartitionChange> {
-    let state = found.state;
+    let state = partition.state;
     if !state.isr.contains(&broker) && !state.eligible_leader_replicas.contains(&broker) {
         return None;
     }
-    let disk_is_gone = !has_its_directory(&view.brokers, state, broker);
-    let is_lost = disk_is_gone
+    let directory_is_missing = !has_assigned_directory(&view.brokers, state, broker);
+    let is_lost = directory_is_missing
         || match loss {
-            Loss::Nothing => false,
-            Loss::Unsynced => !crash_keeps_acknowledged(view, &found.topic.name),
+            RestartLoss::Nothing => false,
+            RestartLoss::Unsynced => !acks_survive_crash(view, &partition.topic.name),
         };
     let reason = match reason {
-        ChangeReason::BrokerFenced | ChangeReason::ReplicaUncleanRestart if disk_is_gone => {
+        ChangeReason::BrokerFenced | ChangeReason::ReplicaUncleanRestart if directory_is_missing => {
             ChangeReason::DiskReplaced
         }
         other => other,
     };
-    let builder = ChangeBuilder::new(view, found, reason, Some(broker));
+    let builder = ChangeBuilder::new(view, partition, reason, Some(broker));
     if is_lost {
         builder.with_lost(broker).build()
     } else {
@@ -84,45 +85,46 @@ fn departure(
     }
 }
 
-/// The elections that the return of `broker` makes possible; the flag says whether all fitted.
+/// Returns the elections that unfencing `broker` makes possible, and whether all of them fit into
+/// `budget`.
 ///
-/// Only partitions without a leader: who comes back takes no leadership from anybody.
-pub(in crate::decide) fn changes_of_return(
+/// Only leaderless partitions are affected: a returning broker never displaces a leader.
+pub(in crate::decide) fn unfence_changes(
     view: &MetadataImage,
     broker: BrokerId,
     budget: &mut RecordBudget,
 ) -> (Vec<PartitionChange>, bool) {
-    let leaderless = |found: &PartitionRef<'_>| {
-        found.state.leader.is_none() && found.state.replicas.contains(&broker)
+    let leaderless = |partition: &PartitionRef<'_>| {
+        partition.state.leader.is_none() && partition.state.replicas.contains(&broker)
     };
-    let changes = view.partitions().filter(leaderless).filter_map(|found| {
-        ChangeBuilder::new(view, found, ChangeReason::BrokerUnfenced, Some(broker)).build()
+    let changes = view.partitions().filter(leaderless).filter_map(|partition| {
+        ChangeBuilder::new(view, partition, ChangeReason::BrokerUnfenced, Some(broker)).build()
     });
-    take_what_fits(changes, budget)
+    collect_within_budget(changes, budget)
 }
 
-/// Whether whatever was acknowledged on this topic survives the crash of a process or machine:
-/// when every batch is synced before it is acknowledged, which is the default.
+/// Returns whether acknowledged records of this topic survive a process or machine crash. They do
+/// if every batch is synced before it is acknowledged, which is the default.
 ///
-/// Such a replica has lost nothing below the high watermark, so it stays eligible; the power failing
-/// everywhere at once then leaves more than one replica to go on with.
-fn crash_keeps_acknowledged(view: &MetadataImage, topic: &TopicName) -> bool {
+/// Such a replica has lost nothing below the high watermark, so it stays eligible. After a
+/// cluster-wide power failure, more than one replica can therefore become leader.
+fn acks_survive_crash(view: &MetadataImage, topic: &TopicName) -> bool {
     view.effective_config(topic, "flush.messages")
         .is_none_or(|messages| messages == "1")
 }
 
-pub(super) fn take_what_fits(
+pub(super) fn collect_within_budget(
     changes: impl Iterator<Item = PartitionChange>,
     budget: &mut RecordBudget,
 ) -> (Vec<PartitionChange>, bool) {
-    let mut taken = Vec::new();
+    let mut collected = Vec::new();
     for change in changes {
-        if !budget.take_change(&change) {
-            return (taken, false);
+        if !budget.try_reserve_change(&change) {
+            return (collected, false);
         }
-        taken.push(change);
+        collected.push(change);
     }
-    (taken, true)
+    (collected, true)
 }
 
 #[cfg(test)]

@@ -1,25 +1,28 @@
-//! [`ChangeBuilder`]: from the ISR that is wanted to the record that makes it so.
+//! [`ChangeBuilder`]: turns a target ISR into a partition change record.
 //!
-//! What it upholds, whoever asks:
-//! - the ISR holds active brokers only, each with its directory in place, and it holds the leader;
-//! - it is empty only when nobody in it is left, and then there is no leader;
-//! - below the minimum ISR, whoever leaves becomes an eligible leader replica, unless it may have
-//!   lost records: since the high watermark stands still there (strict minimum ISR), such a replica
-//!   holds every acknowledged record (KIP-966);
-//! - whoever enters the ISR is recorded in a directory that its broker has;
-//! - a leader is named, and so the leader epoch moves, only when the leadership changes: an ISR
-//!   change alone must not stall producers (KAFKA-15021). The exceptions are asked for by name, and
-//!   the end of a reassignment that takes replicas away: what the leader has heard from those must not
-//!   be believed should they come back empty;
-//! - a reassignment ends with the first change after which all replicas that stay are in the ISR, and
-//!   never before. While one that goes is in the ISR, too, that change is the leader's to ask for.
+//! It maintains these invariants for every caller:
+//! - The ISR contains the leader, and only active brokers that still have the replica's directory.
+//! - The ISR is empty only if none of its members can stay, and then there is no leader.
+//! - While the ISR is below the minimum, a replica that leaves it becomes an eligible leader
+//!   replica, unless it may have lost records. The high watermark cannot advance below the minimum
+//!   (strict minimum ISR), so such a replica holds every acknowledged record (KIP-966).
+//! - A replica that enters the ISR is assigned to a directory that its broker has.
+//! - The record sets the leader, and so bumps the leader epoch, only when the leader changes,
+//!   because an ISR change alone must not stall producers (KAFKA-15021). The exceptions are an
+//!   explicit request for a new epoch, and the completion of a reassignment that removes replicas:
+//!   the leader must discard their fetch positions in case they return with empty logs.
+//! - A reassignment completes with the first change after which all target replicas are in the ISR,
+//!   and never earlier. While a replica that is being removed is also in the ISR, only the leader
+//!   may request that change.
 //!
-//! Why by the leader's word: whoever leads, or led a moment ago, may tell under its lease (ADR 0015) where the log
-//! ends, until it hears of another leader. So no living broker may leave the ISR before it knows: then others can
-//! commit without it. Where it stays in the ISR, as after an election, nothing is committed before it follows; where
-//! it goes by its own word, as at a planned stop, it has given its lease up. Here the leader speaks only if it has
-//! seen the reassignment, under which it relies on no lease (`leader_proof`), and if all others that go have fetched
-//! from it in its epoch.
+//! The last rule protects leader leases (ADR 0015). A current or recent leader may report the log
+//! end offset under its lease until it learns of a new leader. A live broker must therefore not
+//! leave the ISR without knowing it, or the others could commit records without it. If it stays in
+//! the ISR, as after an election, nothing commits until it follows the new leader. If it leaves at
+//! its own request, as in a controlled shutdown, it has released its lease. For a reassignment, the
+//! leader sends its request only after it has seen the reassignment, during which it relies on no
+//! lease (`leader_proof`), and after every other replica that is being removed has fetched from it
+//! in its epoch.
 
 use trimaran_metadata::record::PartitionChange;
 use trimaran_metadata::{
@@ -27,139 +30,141 @@ use trimaran_metadata::{
 };
 use trimaran_types::{BrokerId, DirectoryId};
 
-use super::election::{Elected, Election, has_its_directory};
+use super::election::{ElectionResult, Election, has_assigned_directory};
 
 /// Builds the change of one partition.
 pub(super) struct ChangeBuilder<'a> {
     view: &'a MetadataImage,
-    found: PartitionRef<'a>,
+    partition: PartitionRef<'a>,
     isr: Vec<BrokerId>,
     lost: Option<BrokerId>,
     damaged: Option<BrokerId>,
-    begins_epoch: bool,
-    wanted: Option<BrokerId>,
+    bumps_epoch: bool,
+    requested_leader: Option<BrokerId>,
     unclean_allowed: bool,
-    fullest: Option<BrokerId>,
-    leader_asks: bool,
+    most_up_to_date: Option<BrokerId>,
+    is_leader_request: bool,
     reason: ChangeReason,
     reason_broker: Option<BrokerId>,
 }
 
 impl<'a> ChangeBuilder<'a> {
-    /// A change of `found` that keeps what can be kept of its ISR.
+    /// Creates a builder for `partition` that retains as much of the current ISR as possible.
     ///
-    /// `view` shows the brokers as they will be once the decision is committed.
+    /// `view` must show the brokers as they will be once the decision is committed.
     pub(super) fn new(
         view: &'a MetadataImage,
-        found: PartitionRef<'a>,
+        partition: PartitionRef<'a>,
         reason: ChangeReason,
         reason_broker: Option<BrokerId>,
     ) -> Self {
-        let isr = found.state.isr.clone();
-        let unclean_allowed = view.unclean_leader_election_enabled(&found.topic.name);
+        let isr = partition.state.isr.clone();
+        let unclean_allowed = view.unclean_leader_election_enabled(&partition.topic.name);
         Self {
             view,
-            found,
+            partition,
             isr,
             lost: None,
             damaged: None,
-            begins_epoch: false,
-            wanted: None,
+            bumps_epoch: false,
+            requested_leader: None,
             unclean_allowed,
-            fullest: None,
-            leader_asks: false,
+            most_up_to_date: None,
+            is_leader_request: false,
             reason,
             reason_broker,
         }
     }
 
-    /// Wants this ISR instead. New members are recorded in a directory that their broker has.
+    /// Sets the target ISR. New members are assigned to a directory that their broker has.
     pub(super) fn with_isr(mut self, isr: Vec<BrokerId>) -> Self {
         self.isr = isr;
         self
     }
 
-    /// Takes `replica` for one that may have lost records: out of the ISR, and not eligible.
+    /// Treats `replica` as having possibly lost records: it leaves the ISR and is not eligible.
     pub(super) const fn with_lost(mut self, replica: BrokerId) -> Self {
         self.lost = Some(replica);
         self
     }
 
-    /// Takes `replica` for one that is damaged or gone: lost, marked so until it enters the ISR
-    /// again, and no leader on any ground.
+    /// Treats `replica` as corrupt or missing. It is marked as lost until it rejoins the ISR, and
+    /// cannot win any kind of election.
     pub(super) const fn with_damaged(mut self, replica: BrokerId) -> Self {
         self.lost = Some(replica);
         self.damaged = Some(replica);
         self
     }
 
-    /// Begins a new leader epoch even if the leader stays: what it has learned in this one must not
-    /// be believed any more.
+    /// Bumps the leader epoch even if the leader stays, so that the leader discards its follower
+    /// state.
     pub(super) const fn with_new_epoch(mut self) -> Self {
-        self.begins_epoch = true;
+        self.bumps_epoch = true;
         self
     }
 
-    /// Wants this member of the ISR to lead, if it may, though the present leader could stay.
-    pub(super) const fn with_leader(mut self, wanted: BrokerId) -> Self {
-        self.wanted = Some(wanted);
+    /// Requests this ISR member as leader, if it is electable, even if the current leader could
+    /// stay.
+    pub(super) const fn with_leader(mut self, requested_leader: BrokerId) -> Self {
+        self.requested_leader = Some(requested_leader);
         self
     }
 
-    /// Lets a replica lead that may lack acknowledged records, where nobody else can, whatever the topic says;
-    /// before all others `fullest`.
-    pub(super) const fn with_unclean(mut self, fullest: Option<BrokerId>) -> Self {
+    /// Allows an unclean election if no clean one is possible, regardless of the topic's setting.
+    /// Prefers `most_up_to_date`.
+    pub(super) const fn with_unclean(mut self, most_up_to_date: Option<BrokerId>) -> Self {
         self.unclean_allowed = true;
-        self.fullest = fullest;
+        self.most_up_to_date = most_up_to_date;
         self
     }
 
-    /// The leader asks for this, and so says that it has recovered and knows the partition as it is.
-    pub(super) const fn with_leaders_word(mut self) -> Self {
-        self.leader_asks = true;
+    /// Marks the change as requested by the leader, which implies that the leader has recovered and
+    /// has the current partition state.
+    pub(super) const fn requested_by_leader(mut self) -> Self {
+        self.is_leader_request = true;
         self
     }
 
-    /// The record; `None` when nothing changes. It ends the partition's reassignment where that can
-    /// end.
+    /// Builds the record, or returns `None` if nothing changes. Completes the partition's
+    /// reassignment if possible.
     pub(super) fn build(self) -> Option<PartitionChange> {
-        let state = self.found.state;
-        let isr = self.reachable_isr();
-        let is_over = state.is_reassigning() && state.target_replicas().all(|it| isr.contains(&it));
-        let goes = |member| state.removing_replicas.contains(member);
-        if is_over && (self.leader_asks || !isr.iter().any(goes)) {
+        let state = self.partition.state;
+        let isr = self.valid_isr();
+        let is_complete = state.is_reassigning() && state.target_replicas().all(|replica| isr.contains(&replica));
+        let is_removing = |member| state.removing_replicas.contains(member);
+        if is_complete && (self.is_leader_request || !isr.iter().any(is_removing)) {
             return Some(self.build_without(&state.removing_replicas));
         }
-        self.build_around(isr)
+        self.build_for_isr(isr)
     }
 
-    /// The record that ends the partition's reassignment and takes the replicas `leaving` away.
-    /// Somebody else must be in the ISR.
+    /// Builds the record that ends the partition's reassignment and removes the `leaving` replicas.
+    /// At least one other replica must be in the ISR.
     pub(super) fn build_without(self, leaving: &[BrokerId]) -> PartitionChange {
-        let (old, id) = (self.found.state, self.found.id());
-        let state = without(old, leaving);
+        let (old, id) = (self.partition.state, self.partition.id());
+        let state = without_replicas(old, leaving);
         let isr = self.isr.iter().copied();
-        let rest = ChangeBuilder {
-            found: PartitionRef {
+        let builder = ChangeBuilder {
+            partition: PartitionRef {
                 state: &state,
-                ..self.found
+                ..self.partition
             },
             isr: isr.filter(|member| !leaving.contains(member)).collect(),
-            begins_epoch: self.begins_epoch || !leaving.is_empty(),
+            bumps_epoch: self.bumps_epoch || !leaving.is_empty(),
             reason: ChangeReason::Reassigned,
             reason_broker: None,
             ..self
         };
-        let isr = rest.reachable_isr();
-        let change = rest.build_around(isr).unwrap_or_else(|| {
+        let isr = builder.valid_isr();
+        let change = builder.build_for_isr(isr).unwrap_or_else(|| {
             PartitionChange::new(id.topic_id, id.partition, ChangeReason::Reassigned)
         });
-        change_since(old, state, change)
+        rebase_change(old, state, change)
     }
 
-    /// The record that goes with this ISR; `None` when nothing changes.
-    fn build_around(self, mut isr: Vec<BrokerId>) -> Option<PartitionChange> {
-        let state = self.found.state;
+    /// Builds the record for `isr`, or returns `None` if nothing changes.
+    fn build_for_isr(self, mut isr: Vec<BrokerId>) -> Option<PartitionChange> {
+        let state = self.partition.state;
         let mut eligible = self.eligible_for(&isr);
         let last_known = self.last_known(&isr);
         let elected = Election {
@@ -169,63 +174,63 @@ impl<'a> ChangeBuilder<'a> {
             eligible: &eligible,
             last_known,
             damaged: self.damaged,
-            wanted: self.wanted,
+            requested_leader: self.requested_leader,
             unclean_allowed: self.unclean_allowed,
-            fullest: self.fullest,
+            most_up_to_date: self.most_up_to_date,
         }
         .run();
         let leader = match elected {
-            Elected::FromIsr(leader) => Some(leader),
-            Elected::FromEligible(leader) => {
+            ElectionResult::FromIsr(leader) => Some(leader),
+            ElectionResult::FromEligible(leader) => {
                 isr = vec![leader];
                 eligible = self.eligible_for(&isr);
                 Some(leader)
             }
-            Elected::LastKnown(leader) | Elected::Uncleanly(leader) => {
+            ElectionResult::LastKnown(leader) | ElectionResult::Unclean(leader) => {
                 isr = vec![leader];
                 eligible = Vec::new();
                 Some(leader)
             }
-            Elected::Nobody => None,
+            ElectionResult::NoLeader => None,
         };
         let recovery = self.recovery(elected);
         let last_known = if leader.is_some() { None } else { last_known };
-        let topic_id = self.found.topic.topic_id;
+        let topic_id = self.partition.topic.topic_id;
         let change = PartitionChange {
             directories: self.directories_for(&isr),
             isr: (isr != state.isr).then_some(isr),
-            leader: (leader != state.leader || (self.begins_epoch && leader.is_some()))
+            leader: (leader != state.leader || (self.bumps_epoch && leader.is_some()))
                 .then_some(leader),
             leader_recovery: (recovery != state.leader_recovery).then_some(recovery),
-            eligible_leader_replicas: differs(eligible, &state.eligible_leader_replicas),
-            last_known_eligible: differs(
+            eligible_leader_replicas: if_changed(eligible, &state.eligible_leader_replicas),
+            last_known_eligible: if_changed(
                 last_known.into_iter().collect(),
                 &state.last_known_eligible,
             ),
-            reason: reason_of(elected).unwrap_or(self.reason),
+            reason: election_reason(elected).unwrap_or(self.reason),
             reason_broker: self.reason_broker,
-            ..PartitionChange::new(topic_id, self.found.partition, self.reason)
+            ..PartitionChange::new(topic_id, self.partition.partition, self.reason)
         };
         changes_anything(&change).then_some(change)
     }
 
-    /// What is wanted of the ISR, less those who cannot be in it.
-    fn reachable_isr(&self) -> Vec<BrokerId> {
-        let state = self.found.state;
+    /// Returns the target ISR without the replicas that cannot be members.
+    fn valid_isr(&self) -> Vec<BrokerId> {
+        let state = self.partition.state;
         let brokers = &self.view.brokers;
         let stays = |member: &BrokerId| {
             let enters = !state.isr.contains(member);
             Some(*member) != self.lost
                 && brokers.is_active(*member)
-                && (enters || has_its_directory(brokers, state, *member))
+                && (enters || has_assigned_directory(brokers, state, *member))
         };
         self.isr.iter().copied().filter(stays).collect()
     }
 
-    /// The eligible leader replicas that go with `isr`, in the order of the replicas.
+    /// Returns the eligible leader replicas for `isr`, in replica order.
     fn eligible_for(&self, isr: &[BrokerId]) -> Vec<BrokerId> {
-        let state = self.found.state;
-        if isr.len() >= self.view.min_insync_replicas(&self.found.topic.name, state) {
+        let state = self.partition.state;
+        if isr.len() >= self.view.min_insync_replicas(&self.partition.topic.name, state) {
             return Vec::new();
         }
         let was_safe = |replica: &BrokerId| {
@@ -237,38 +242,39 @@ impl<'a> ChangeBuilder<'a> {
         state.replicas.iter().copied().filter(is_eligible).collect()
     }
 
-    /// The last leader, while the ISR is empty.
+    /// Returns the last known leader if `isr` is empty.
     fn last_known(&self, isr: &[BrokerId]) -> Option<BrokerId> {
-        let state = self.found.state;
-        let remembered = state.last_known_eligible.first().copied();
+        let state = self.partition.state;
+        let recorded = state.last_known_eligible.first().copied();
         if isr.is_empty() {
-            state.leader.or(remembered)
+            state.leader.or(recorded)
         } else {
             None
         }
     }
 
-    fn recovery(&self, elected: Elected) -> LeaderRecovery {
+    fn recovery(&self, elected: ElectionResult) -> LeaderRecovery {
         match elected {
-            Elected::LastKnown(_) | Elected::Uncleanly(_) => LeaderRecovery::Recovering,
-            _ if self.leader_asks => LeaderRecovery::Recovered,
-            _ => self.found.state.leader_recovery,
+            ElectionResult::LastKnown(_) | ElectionResult::Unclean(_) => LeaderRecovery::Recovering,
+            _ if self.is_leader_request => LeaderRecovery::Recovered,
+            _ => self.partition.state.leader_recovery,
         }
     }
 
-    /// The directories, when somebody enters the ISR from another than the recorded one.
+    /// Returns the new directory list if a replica is marked as lost or enters the ISR from a
+    /// different directory.
     fn directories_for(&self, isr: &[BrokerId]) -> Option<Vec<DirectoryId>> {
-        let state = self.found.state;
+        let state = self.partition.state;
         let directories: Vec<DirectoryId> = state
             .replicas
             .iter()
             .zip(&state.directories)
-            .map(|(replica, recorded)| self.directory_of(isr, *replica, *recorded, state))
+            .map(|(replica, recorded)| self.replica_directory(isr, *replica, *recorded, state))
             .collect();
         (directories != state.directories).then_some(directories)
     }
 
-    fn directory_of(
+    fn replica_directory(
         &self,
         isr: &[BrokerId],
         replica: BrokerId,
@@ -281,7 +287,7 @@ impl<'a> ChangeBuilder<'a> {
         let enters = isr.contains(&replica) && !state.isr.contains(&replica);
         match self.view.brokers.get(replica) {
             Some(broker) if enters => {
-                directory_for(&broker.directories, self.found.id(), Some(recorded))
+                directory_for(&broker.directories, self.partition.id(), Some(recorded))
                     .unwrap_or(recorded)
             }
             _ => recorded,
@@ -289,68 +295,69 @@ impl<'a> ChangeBuilder<'a> {
     }
 }
 
-/// What `change`, which was built on `begun`, comes to for the partition as it still is, `old`.
-pub(super) fn change_since(
+/// Converts `change`, which was built on the `intermediate` state, into a change relative to the
+/// partition's actual state `old`.
+pub(super) fn rebase_change(
     old: &PartitionState,
-    begun: PartitionState,
+    intermediate: PartitionState,
     change: PartitionChange,
 ) -> PartitionChange {
-    let left = |new: Option<Vec<BrokerId>>, begun: Vec<BrokerId>, was: &[BrokerId]| {
-        new.or_else(|| differs(begun, was))
+    let rebase_list = |new: Option<Vec<BrokerId>>, intermediate: Vec<BrokerId>, original: &[BrokerId]| {
+        new.or_else(|| if_changed(intermediate, original))
     };
-    let leader = (begun.leader != old.leader).then_some(begun.leader);
+    let leader = (intermediate.leader != old.leader).then_some(intermediate.leader);
     PartitionChange {
-        isr: left(change.isr, begun.isr, &old.isr),
+        isr: rebase_list(change.isr, intermediate.isr, &old.isr),
         leader: change.leader.or(leader),
-        eligible_leader_replicas: left(
+        eligible_leader_replicas: rebase_list(
             change.eligible_leader_replicas,
-            begun.eligible_leader_replicas,
+            intermediate.eligible_leader_replicas,
             &old.eligible_leader_replicas,
         ),
-        last_known_eligible: left(
+        last_known_eligible: rebase_list(
             change.last_known_eligible,
-            begun.last_known_eligible,
+            intermediate.last_known_eligible,
             &old.last_known_eligible,
         ),
-        directories: change.directories.or(Some(begun.directories)),
-        replicas: change.replicas.or(Some(begun.replicas)),
-        adding_replicas: change.adding_replicas.or(Some(begun.adding_replicas)),
-        removing_replicas: change.removing_replicas.or(Some(begun.removing_replicas)),
+        directories: change.directories.or(Some(intermediate.directories)),
+        replicas: change.replicas.or(Some(intermediate.replicas)),
+        adding_replicas: change.adding_replicas.or(Some(intermediate.adding_replicas)),
+        removing_replicas: change.removing_replicas.or(Some(intermediate.removing_replicas)),
         ..change
     }
 }
 
-/// The partition as if the replicas `leaving` had never been, and nothing were moved.
-pub(super) fn without(state: &PartitionState, leaving: &[BrokerId]) -> PartitionState {
+/// Returns the partition state without the `leaving` replicas and without a reassignment.
+pub(super) fn without_replicas(state: &PartitionState, leaving: &[BrokerId]) -> PartitionState {
     let stays = |broker: &BrokerId| !leaving.contains(broker);
-    let rest = |list: &[BrokerId]| list.iter().copied().filter(stays).collect();
-    let places = state.replicas.iter().zip(&state.directories);
+    let remaining = |list: &[BrokerId]| list.iter().copied().filter(stays).collect();
+    let assignments = state.replicas.iter().zip(&state.directories);
     PartitionState {
-        replicas: rest(&state.replicas),
-        directories: places
+        replicas: remaining(&state.replicas),
+        directories: assignments
             .filter(|(replica, _)| stays(replica))
             .map(|(_, directory)| *directory)
             .collect(),
-        isr: rest(&state.isr),
+        isr: remaining(&state.isr),
         leader: state.leader.filter(stays),
-        eligible_leader_replicas: rest(&state.eligible_leader_replicas),
-        last_known_eligible: rest(&state.last_known_eligible),
+        eligible_leader_replicas: remaining(&state.eligible_leader_replicas),
+        last_known_eligible: remaining(&state.last_known_eligible),
         adding_replicas: Vec::new(),
         removing_replicas: Vec::new(),
         ..state.clone()
     }
 }
 
-/// What an election says about itself, over why it was held.
-const fn reason_of(elected: Elected) -> Option<ChangeReason> {
+/// Returns the reason for a possibly lossy election, which overrides the caller's reason.
+const fn election_reason(elected: ElectionResult) -> Option<ChangeReason> {
     match elected {
-        Elected::LastKnown(_) => Some(ChangeReason::ElectedLastKnown),
-        Elected::Uncleanly(_) => Some(ChangeReason::ElectedUncleanly),
-        Elected::FromIsr(_) | Elected::FromEligible(_) | Elected::Nobody => None,
+        ElectionResult::LastKnown(_) => Some(ChangeReason::ElectedLastKnown),
+        ElectionResult::Unclean(_) => Some(ChangeReason::ElectedUncleanly),
+        ElectionResult::FromIsr(_) | ElectionResult::FromEligible(_) | ElectionResult::NoLeader => None,
     }
 }
 
-fn differs(new: Vec<BrokerId>, old: &[BrokerId]) -> Option<Vec<BrokerId>> {
+fn if_changed(new: Vec<BrokerId>, old: &[BrokerId]) -> Option<Vec<BrokerId>> {
     (new != old).then_some(new)
 }
 

@@ -1,13 +1,14 @@
-//! What a broker says of single replicas: that their log is damaged or gone, or there after all.
+//! Handles a broker's reports that a replica's log is corrupt, missing or restored.
 //!
-//! A damaged replica leaves the ISR and the eligible leader replicas in one decision with the
-//! election that follows, and is marked as lost (KIP-858): the mark is in the log, so no later
-//! controller elects it, whatever it has heard. It goes when the replica enters the ISR again. Where
-//! nobody else may lead, the partition is left without a leader and remembers who led last.
+//! One decision removes a damaged replica from the ISR and the eligible leader replicas, runs any
+//! election and marks the replica as lost (KIP-858). The mark is in the metadata log, so no later
+//! controller elects the replica, even one that never received the report. The mark is cleared when
+//! the replica rejoins the ISR. If no other replica is electable, the partition stays leaderless
+//! and records its last leader.
 //!
-//! What its leader knows of a replica's position was told by the log that is given up. It must not
-//! let the empty log that takes its place into the ISR, so a replica that has fetched under its
-//! broker's registration costs a new leader epoch, which knows nothing.
+//! The leader's fetch position for the replica describes the discarded log, and must not admit the
+//! empty replacement log into the ISR. If the replica has fetched under its broker's current
+//! registration, the leader epoch is therefore bumped, which resets that position.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,17 +17,17 @@ use trimaran_metadata::record::PartitionChange;
 use trimaran_metadata::{ChangeReason, MetadataImage, PartitionRef};
 use trimaran_types::{BrokerId, DirectoryId, LeaderEpoch, TopicIdPartition};
 
-use super::broker_changes::take_what_fits;
+use super::broker_changes::collect_within_budget;
 use super::change_builder::ChangeBuilder;
 use super::election::is_marked_lost;
 use crate::decide::budget::RecordBudget;
 
-/// The changes that the reports of one heartbeat make necessary, as many as fit into `budget`: to be
-/// asked for until there is none. None for what is known already, and for partitions that the broker
-/// does not host.
+/// Returns the changes that the replica reports in one heartbeat require, up to `budget`. The
+/// caller repeats the call until it returns no changes. Ignores reports that are already applied
+/// and partitions that the broker does not host.
 ///
-/// Of each list, only the first [`REPLICAS_REPORTED_MAX`] count.
-pub(in crate::decide) fn changes_of_reports(
+/// Only the first [`REPLICAS_REPORTED_MAX`] items of each list are considered.
+pub(in crate::decide) fn replica_report_changes(
     view: &MetadataImage,
     request: &HeartbeatRequest,
     budget: &mut RecordBudget,
@@ -45,18 +46,18 @@ pub(in crate::decide) fn changes_of_reports(
         .filter(|partition| !damaged.contains_key(partition))
         .copied()
         .collect();
-    let hosted = |partition: &TopicIdPartition| find(view, *partition, broker);
-    let given_up = damaged.iter().filter_map(|(partition, served_up_to)| {
-        give_up(view, hosted(partition)?, broker, *served_up_to)
+    let hosted = |partition: &TopicIdPartition| find_hosted_partition(view, *partition, broker);
+    let lost_changes = damaged.iter().filter_map(|(partition, served_up_to)| {
+        mark_replica_lost(view, hosted(partition)?, broker, *served_up_to)
     });
-    let taken_back = restored
+    let restored_changes = restored
         .iter()
         .filter_map(hosted)
-        .filter_map(|found| take_back(view, found, broker));
-    take_what_fits(given_up.chain(taken_back), budget).0
+        .filter_map(|partition_ref| restore_replica(view, partition_ref, broker));
+    collect_within_budget(lost_changes.chain(restored_changes), budget).0
 }
 
-fn find(view: &MetadataImage, id: TopicIdPartition, broker: BrokerId) -> Option<PartitionRef<'_>> {
+fn find_hosted_partition(view: &MetadataImage, id: TopicIdPartition, broker: BrokerId) -> Option<PartitionRef<'_>> {
     let topic = view.topics.get(id.topic_id)?;
     let partition = id.partition;
     let state = topic.partition(partition)?;
@@ -67,59 +68,60 @@ fn find(view: &MetadataImage, id: TopicIdPartition, broker: BrokerId) -> Option<
     })
 }
 
-fn give_up(
+fn mark_replica_lost(
     view: &MetadataImage,
-    found: PartitionRef<'_>,
+    partition_ref: PartitionRef<'_>,
     broker: BrokerId,
     served_up_to: Option<LeaderEpoch>,
 ) -> Option<PartitionChange> {
-    let state = found.state;
-    let is_believed = served_up_to.is_some_and(|epoch| epoch >= state.leader_epoch);
-    let is_known = !is_believed
+    let state = partition_ref.state;
+    let leader_has_stale_position = served_up_to.is_some_and(|epoch| epoch >= state.leader_epoch);
+    let is_already_applied = !leader_has_stale_position
         && is_marked_lost(state, broker)
         && !state.isr.contains(&broker)
         && !state.eligible_leader_replicas.contains(&broker);
-    if is_known {
+    if is_already_applied {
         return None;
     }
-    let builder = ChangeBuilder::new(view, found, ChangeReason::ReplicaDamaged, Some(broker))
+    let builder = ChangeBuilder::new(view, partition_ref, ChangeReason::ReplicaDamaged, Some(broker))
         .with_damaged(broker);
-    if is_believed {
+    if leader_has_stale_position {
         builder.with_new_epoch().build()
     } else {
         builder.build()
     }
 }
 
-/// Only of the replica that led last, where nobody leads: everybody else fetches what it lacks.
-fn take_back(
+/// Clears the lost mark, but only for the last leader of a leaderless partition. Any other replica
+/// catches up by fetching.
+fn restore_replica(
     view: &MetadataImage,
-    found: PartitionRef<'_>,
+    partition_ref: PartitionRef<'_>,
     broker: BrokerId,
 ) -> Option<PartitionChange> {
-    let state = found.state;
+    let state = partition_ref.state;
     let is_awaited = state.leader.is_none() && state.last_known_eligible.contains(&broker);
     if !is_awaited || !is_marked_lost(state, broker) {
         return None;
     }
     let directory = view.brokers.get(broker)?.directories.first().copied()?;
-    let mut there = state.clone();
-    for (replica, recorded) in there.replicas.iter().zip(&mut there.directories) {
+    let mut restored_state = state.clone();
+    for (replica, recorded) in restored_state.replicas.iter().zip(&mut restored_state.directories) {
         if *replica == broker && *recorded == DirectoryId::LOST {
             *recorded = directory;
         }
     }
     let reason = ChangeReason::ReplicaRestored;
     let changed = PartitionRef {
-        state: &there,
-        ..found
+        state: &restored_state,
+        ..partition_ref
     };
     let change = ChangeBuilder::new(view, changed, reason, Some(broker)).build();
     let mut change = change.unwrap_or_else(|| PartitionChange {
         reason_broker: Some(broker),
-        ..PartitionChange::new(found.topic.topic_id, found.partition, reason)
+        ..PartitionChange::new(partition_ref.topic.topic_id, partition_ref.partition, reason)
     });
-    change.directories = Some(there.directories);
+    change.directories = Some(restored_state.directories);
     Some(change)
 }
 

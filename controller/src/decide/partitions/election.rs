@@ -1,58 +1,59 @@
-//! Who may lead a partition, and who does (KIP-631, KIP-966).
+//! Partition leader election (KIP-631, KIP-966).
 //!
-//! A replica is **electable** when its broker is active, the directory it was last in sync in is
-//! still that broker's (a replaced disk holds nothing), and it is in the ISR or, the ISR being
-//! empty, among the eligible leader replicas. Nobody else may lead, save by the two last rungs:
-//! the last known leader, when nobody is left who is known to hold every acknowledged record; and
-//! anyone at all, where the topic allows unclean election. The dead are never elected
-//! (KAFKA-19522), nor are the lost: replicas whose broker said that their log is damaged or gone.
+//! A replica is **electable** if its broker is active, the broker still has the directory in which
+//! the replica was last in sync (a replaced disk is empty), and the replica is in the ISR or, if
+//! the ISR is empty, among the eligible leader replicas. There are two fallbacks: the last known
+//! leader, if no remaining replica is known to hold every acknowledged record; and any replica, if
+//! the topic allows unclean elections. Inactive brokers are never elected (KAFKA-19522), nor are
+//! lost replicas, whose broker reported their log as corrupt or missing.
 
 use trimaran_metadata::{BrokersImage, PartitionState};
 use trimaran_types::{BrokerId, DirectoryId};
 
-/// What an election looks at.
+/// The inputs to a leader election.
 pub(super) struct Election<'a> {
     /// The brokers, as they will be once the decision is committed.
     pub(super) brokers: &'a BrokersImage,
-    /// The partition, as it is.
+    /// The partition's current state.
     pub(super) state: &'a PartitionState,
-    /// The ISR, as it will be.
+    /// The new ISR.
     pub(super) isr: &'a [BrokerId],
-    /// The eligible leader replicas, as they will be.
+    /// The new eligible leader replicas.
     pub(super) eligible: &'a [BrokerId],
-    /// The last leader, as it will be.
+    /// The new last known leader.
     pub(super) last_known: Option<BrokerId>,
-    /// A replica that is damaged or gone, as its broker says now.
+    /// A replica that its broker has just reported as corrupt or missing.
     pub(super) damaged: Option<BrokerId>,
-    /// A member of the ISR that is to lead, before the present leader, if it may.
-    pub(super) wanted: Option<BrokerId>,
+    /// An ISR member that takes precedence over the current leader if it is electable.
+    pub(super) requested_leader: Option<BrokerId>,
     /// Whether a replica that may lack acknowledged records may lead.
     pub(super) unclean_allowed: bool,
-    /// The one of those that has most, if that is known.
-    pub(super) fullest: Option<BrokerId>,
+    /// The preferred candidate for an unclean election: the replica with the latest record, if
+    /// known.
+    pub(super) most_up_to_date: Option<BrokerId>,
 }
 
-/// Who leads, and on what ground.
+/// The elected leader and the rule that elected it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Elected {
+pub(super) enum ElectionResult {
     /// A member of the ISR.
     FromIsr(BrokerId),
-    /// An eligible leader replica; the ISR becomes this one.
+    /// An eligible leader replica, which becomes the only ISR member.
     FromEligible(BrokerId),
-    /// The last leader; it may have lost what it had not synced.
+    /// The last known leader, which may have lost unsynced records.
     LastKnown(BrokerId),
     /// A replica that may lack acknowledged records.
-    Uncleanly(BrokerId),
-    /// Nobody may lead.
-    Nobody,
+    Unclean(BrokerId),
+    /// No replica is electable.
+    NoLeader,
 }
 
 impl Election<'_> {
-    /// The leader: the one that is wanted, or the present one, if it may; else the first that may in
-    /// the order of the replicas.
-    pub(super) fn run(&self) -> Elected {
-        let wanted = self.wanted.filter(|wanted| self.isr.contains(wanted));
-        let candidates = wanted
+    /// Elects the first electable candidate among the requested leader, the current leader and the
+    /// replicas in assignment order, then tries the fallbacks.
+    pub(super) fn run(&self) -> ElectionResult {
+        let requested_leader = self.requested_leader.filter(|requested_leader| self.isr.contains(requested_leader));
+        let candidates = requested_leader
             .into_iter()
             .chain(self.state.leader)
             .chain(self.state.replicas.iter().copied());
@@ -61,10 +62,10 @@ impl Election<'_> {
                 continue;
             }
             if self.isr.contains(&candidate) {
-                return Elected::FromIsr(candidate);
+                return ElectionResult::FromIsr(candidate);
             }
             if self.isr.is_empty() && self.eligible.contains(&candidate) {
-                return Elected::FromEligible(candidate);
+                return ElectionResult::FromEligible(candidate);
             }
         }
         if let Some(last) = self.last_known
@@ -73,31 +74,32 @@ impl Election<'_> {
             && self.state.replicas.contains(&last)
             && self.is_acceptable(last)
         {
-            return Elected::LastKnown(last);
+            return ElectionResult::LastKnown(last);
         }
-        self.unclean()
+        self.run_unclean()
     }
 
-    /// Prefers a replica whose disk is in place over one that has nothing, and one that was there
-    /// before a running reassignment over one that this adds. One that is lost could not serve, and to
-    /// begin it anew would throw away what a person may still save.
-    fn unclean(&self) -> Elected {
+    /// Runs an unclean election if allowed. Prefers a replica that still has its directory over an
+    /// empty one, and an original replica over one that a reassignment is adding. Never elects a
+    /// lost replica: it could not serve, and resetting it would discard data that an operator may
+    /// still salvage.
+    fn run_unclean(&self) -> ElectionResult {
         if !self.unclean_allowed {
-            return Elected::Nobody;
+            return ElectionResult::NoLeader;
         }
         let replicas = || self.state.replicas.iter().copied();
-        let is_new = |replica: &BrokerId| self.state.adding_replicas.contains(replica);
-        self.fullest
+        let is_adding = |replica: &BrokerId| self.state.adding_replicas.contains(replica);
+        self.most_up_to_date
             .filter(|replica| self.is_acceptable(*replica))
-            .or_else(|| replicas().find(|it| !is_new(it) && self.is_acceptable(*it)))
+            .or_else(|| replicas().find(|replica| !is_adding(replica) && self.is_acceptable(*replica)))
             .or_else(|| replicas().find(|replica| self.is_acceptable(*replica)))
             .or_else(|| {
-                let may_begin_anew = |replica: &BrokerId| {
+                let may_start_empty = |replica: &BrokerId| {
                     self.brokers.is_active(*replica) && !self.is_lost(*replica)
                 };
-                replicas().find(may_begin_anew)
+                replicas().find(may_start_empty)
             })
-            .map_or(Elected::Nobody, Elected::Uncleanly)
+            .map_or(ElectionResult::NoLeader, ElectionResult::Unclean)
     }
 
     fn is_acceptable(&self, candidate: BrokerId) -> bool {
@@ -109,15 +111,15 @@ impl Election<'_> {
     }
 }
 
-/// Whether the replica's broker is in service, and has its log as far as anybody knows.
+/// Returns whether the replica's broker is active and, as far as the controller knows, has its log.
 pub(super) fn is_usable(brokers: &BrokersImage, state: &PartitionState, replica: BrokerId) -> bool {
     brokers.is_active(replica)
         && !is_marked_lost(state, replica)
-        && has_its_directory(brokers, state, replica)
+        && has_assigned_directory(brokers, state, replica)
 }
 
-/// Whether the directory that the replica was last in sync in is in place on its broker.
-pub(super) fn has_its_directory(
+/// Returns whether the broker still has the directory in which the replica was last in sync.
+pub(super) fn has_assigned_directory(
     brokers: &BrokersImage,
     state: &PartitionState,
     replica: BrokerId,
@@ -128,8 +130,7 @@ pub(super) fn has_its_directory(
     }
 }
 
-/// Whether the replica's broker said that its log is damaged or gone, and it has not been in sync
-/// since.
+/// Returns whether the replica was reported as corrupt or missing and has not been in sync since.
 pub(super) fn is_marked_lost(state: &PartitionState, replica: BrokerId) -> bool {
     state.directory_of(replica) == Some(DirectoryId::LOST)
 }

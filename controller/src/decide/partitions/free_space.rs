@@ -1,13 +1,13 @@
-//! What a broker says of replicas that find no free space on their disk: another member of the ISR leads.
+//! Moves leadership from replicas whose disk is full to another ISR member.
 //!
-//! A leader without free space refuses every append, while the log that it has is whole: it stays in the
-//! ISR, as a follower, and leaves it by its lag if it cannot append there either. Nobody outside the
-//! ISR is chosen for it, and nobody who lacks free space: where no member has any, the leader stays, so
-//! that a leadership does not go round among full disks.
+//! A leader with a full disk rejects every append, but its log is intact. It therefore stays in the
+//! ISR as a follower, and drops out through lag if it cannot append as a follower either. The new
+//! leader must be an ISR member with free space. If there is none, the leader stays, so that
+//! leadership does not rotate among full disks.
 //!
-//! Who lacks free space is soft: each heartbeat says it anew, and a new active controller knows it after
-//! the first one of each broker. Elections for any other reason do not look at it; a leader that they
-//! have made of a replica without free space is replaced at its next heartbeat.
+//! The set of full replicas is soft state. Every heartbeat reports it again, so a new active
+//! controller has it after one heartbeat from each broker. Failover elections ignore it; if they
+//! elect a full replica, that leader is replaced at its next heartbeat.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,55 +17,56 @@ use trimaran_metadata::record::PartitionChange;
 use trimaran_metadata::{ChangeReason, MetadataImage, PartitionRef};
 use trimaran_types::{BrokerId, DirectoryId, TopicIdPartition};
 
-use super::broker_changes::take_what_fits;
+use super::broker_changes::collect_within_budget;
 use super::change_builder::ChangeBuilder;
 use crate::decide::budget::RecordBudget;
 
-/// Which replicas lack free space, as their brokers last said. Cheap to clone.
+/// The replicas that are out of disk space, as last reported by their brokers. Cheap to clone.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct LackingSpace(BTreeMap<BrokerId, Arc<BTreeSet<TopicIdPartition>>>);
+pub struct FullReplicas(BTreeMap<BrokerId, Arc<BTreeSet<TopicIdPartition>>>);
 
-impl LackingSpace {
-    /// Takes in what a heartbeat said, in the place of what the one before it did. Of the list, only
-    /// the first [`REPLICAS_REPORTED_MAX`] count.
-    pub fn said(&mut self, broker: BrokerId, partitions: &[TopicIdPartition]) {
+impl FullReplicas {
+    /// Replaces the broker's previous report. Only the first [`REPLICAS_REPORTED_MAX`] partitions
+    /// are stored.
+    pub fn update(&mut self, broker: BrokerId, partitions: &[TopicIdPartition]) {
         if partitions.is_empty() {
             self.0.remove(&broker);
             return;
         }
-        let told = partitions.iter().take(REPLICAS_REPORTED_MAX).copied();
-        self.0.insert(broker, Arc::new(told.collect()));
+        let reported = partitions.iter().take(REPLICAS_REPORTED_MAX).copied();
+        self.0.insert(broker, Arc::new(reported.collect()));
     }
 
-    /// Forgets what every broker said.
-    pub fn forget_all(&mut self) {
+    /// Discards the reports of all brokers.
+    pub fn clear(&mut self) {
         self.0.clear();
     }
 
-    /// Whether in each log directory of the broker a replica lacks free space.
+    /// Returns whether every log directory of the broker has a replica that is out of space.
     pub(in crate::decide) fn is_full(&self, view: &MetadataImage, broker: BrokerId) -> bool {
-        let (Some(told), Some(registered)) = (self.0.get(&broker), view.brokers.get(broker)) else {
+        let (Some(reported), Some(registered)) = (self.0.get(&broker), view.brokers.get(broker)) else {
             return false;
         };
-        let of = |id: &TopicIdPartition| view.partition(*id)?.directory_of(broker);
-        let full: BTreeSet<DirectoryId> = told.iter().filter_map(of).collect();
-        registered.directories.iter().all(|it| full.contains(it))
+        let directory_of = |id: &TopicIdPartition| view.partition(*id)?.directory_of(broker);
+        let full: BTreeSet<DirectoryId> = reported.iter().filter_map(directory_of).collect();
+        registered.directories.iter().all(|directory| full.contains(directory))
     }
 
-    /// A full list says that there may be more, so it stands for all.
-    pub(super) fn has(&self, broker: BrokerId, partition: TopicIdPartition) -> bool {
+    /// Returns whether the replica is out of space. A report of maximum length may be truncated, so
+    /// it covers all the broker's replicas.
+    pub(super) fn contains(&self, broker: BrokerId, partition: TopicIdPartition) -> bool {
         self.0
             .get(&broker)
-            .is_some_and(|told| told.len() >= REPLICAS_REPORTED_MAX || told.contains(&partition))
+            .is_some_and(|reported| reported.len() >= REPLICAS_REPORTED_MAX || reported.contains(&partition))
     }
 }
 
-/// The changes that give the partitions which the broker leads without free space to a member of the ISR
-/// that has some, as many as fit into `budget`: to be asked for until there is none.
-pub(in crate::decide) fn changes_for_space(
+/// Returns the changes that move leadership of the broker's full replicas to ISR members with free
+/// space, up to `budget`. The caller repeats the call until it returns no changes.
+pub(in crate::decide) fn full_disk_changes(
     view: &MetadataImage,
     request: &HeartbeatRequest,
-    lacking: &LackingSpace,
+    full_replicas: &FullReplicas,
     budget: &mut RecordBudget,
 ) -> Vec<PartitionChange> {
     let broker = request.broker_id;
@@ -75,29 +76,29 @@ pub(in crate::decide) fn changes_for_space(
         let topic = view.topics.get(id.topic_id)?;
         let partition = id.partition;
         let state = topic.partition(partition)?;
-        let found = PartitionRef {
+        let partition_ref = PartitionRef {
             topic,
             partition,
             state,
         };
         (state.leader == Some(broker)).then_some(())?;
-        hand_over(view, found, broker, lacking)
+        move_leadership(view, partition_ref, broker, full_replicas)
     });
-    take_what_fits(changes, budget).0
+    collect_within_budget(changes, budget).0
 }
 
-fn hand_over(
+fn move_leadership(
     view: &MetadataImage,
-    found: PartitionRef<'_>,
+    partition_ref: PartitionRef<'_>,
     broker: BrokerId,
-    lacking: &LackingSpace,
+    full_replicas: &FullReplicas,
 ) -> Option<PartitionChange> {
-    let (state, id) = (found.state, found.id());
+    let (state, id) = (partition_ref.state, partition_ref.id());
     let has_space = |replica: &&BrokerId| {
-        **replica != broker && state.isr.contains(replica) && !lacking.has(**replica, id)
+        **replica != broker && state.isr.contains(replica) && !full_replicas.contains(**replica, id)
     };
     state.replicas.iter().filter(has_space).find_map(|replica| {
-        let change = ChangeBuilder::new(view, found, ChangeReason::Elected, Some(broker))
+        let change = ChangeBuilder::new(view, partition_ref, ChangeReason::Elected, Some(broker))
             .with_leader(*replica)
             .build()?;
         (change.leader == Some(Some(*replica))).then_some(change)

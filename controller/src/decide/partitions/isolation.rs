@@ -18,10 +18,10 @@ use trimaran_metadata::{ChangeReason, MetadataImage, PartitionRef, PartitionStat
 use trimaran_types::heartbeat::PeerReachability;
 use trimaran_types::{BrokerEpoch, BrokerId};
 
-use super::broker_changes::take_what_fits;
+use super::broker_changes::collect_within_budget;
 use super::change_builder::ChangeBuilder;
 use super::election::is_usable;
-use super::free_space::LackingSpace;
+use super::free_space::FullReplicas;
 use crate::decide::budget::RecordBudget;
 
 /// The reachability that each broker reported in its last heartbeat. Cheap to clone.
@@ -62,15 +62,15 @@ impl Connectivity {
     fn outranks(
         &self,
         view: &MetadataImage,
-        found: PartitionRef<'_>,
+        partition: PartitionRef<'_>,
         replica: BrokerId,
         other: BrokerId,
     ) -> bool {
-        let confirmed = active_replicas(view, found.state)
+        let confirmed = active_replicas(view, partition.state)
             .filter(|from| *from == replica || self.can_reach(view, *from, replica))
             .count();
-        confirmed > self.possible_isr_size(view, found.state, other)
-            && confirmed >= view.min_insync_replicas(&found.topic.name, found.state)
+        confirmed > self.possible_isr_size(view, partition.state, other)
+            && confirmed >= view.min_insync_replicas(&partition.topic.name, partition.state)
     }
 
     /// The size of the largest ISR that `leader` could have: itself and the replicas that may be able to reach it.
@@ -103,7 +103,7 @@ pub(in crate::decide) fn changes_for_isolation(
     view: &MetadataImage,
     request: &HeartbeatRequest,
     connectivity: &Connectivity,
-    lacking: &LackingSpace,
+    full_replicas: &FullReplicas,
     budget: &mut RecordBudget,
 ) -> Vec<PartitionChange> {
     let broker = request.broker_id;
@@ -113,40 +113,40 @@ pub(in crate::decide) fn changes_for_isolation(
     {
         return Vec::new();
     }
-    let changes = view.partitions_in_sync_on(broker).filter_map(|found| {
-        if found.state.leader == Some(broker) {
-            replace_leader(view, found, connectivity, lacking)
+    let changes = view.partitions_in_sync_on(broker).filter_map(|partition| {
+        if partition.state.leader == Some(broker) {
+            replace_leader(view, partition, connectivity, full_replicas)
         } else {
-            remove_follower(view, found, connectivity, request)
+            remove_follower(view, partition, connectivity, request)
         }
     });
-    take_what_fits(changes, budget).0
+    collect_within_budget(changes, budget).0
 }
 
 /// Step 1. If the leader has already shrunk the ISR below the minimum, an eligible leader replica takes over: the
 /// high watermark has not moved since it left, so it has every acknowledged record (P-ACKED).
 fn replace_leader(
     view: &MetadataImage,
-    found: PartitionRef<'_>,
+    partition: PartitionRef<'_>,
     connectivity: &Connectivity,
-    lacking: &LackingSpace,
+    full_replicas: &FullReplicas,
 ) -> Option<PartitionChange> {
-    let (state, leader) = (found.state, found.state.leader?);
-    let min_isr = view.min_insync_replicas(&found.topic.name, state);
+    let (state, leader) = (partition.state, partition.state.leader?);
+    let min_isr = view.min_insync_replicas(&partition.topic.name, state);
     let can_form_isr = connectivity.possible_isr_size(view, state, leader) >= min_isr;
     let mut electable = state.isr.iter().chain(&state.eligible_leader_replicas);
     let successor = *electable.find(|replica| {
         is_usable(&view.brokers, state, **replica)
             // A leader that can still acknowledge writes does not yield to one of its own followers.
             && (!can_form_isr || connectivity.cannot_reach(view, **replica, leader))
-            && !lacking.has(**replica, found.id())
-            && connectivity.outranks(view, found, **replica, leader)
+            && !full_replicas.contains(**replica, partition.id())
+            && connectivity.outranks(view, partition, **replica, leader)
     })?;
     let mut isr = state.isr.clone();
     if !isr.contains(&successor) {
         isr.push(successor);
     }
-    ChangeBuilder::new(view, found, ChangeReason::Elected, Some(leader))
+    ChangeBuilder::new(view, partition, ChangeReason::Elected, Some(leader))
         .with_isr(isr)
         .with_leader(successor)
         .build()
@@ -155,20 +155,20 @@ fn replace_leader(
 /// Step 2. A follower that can still fetch stays, since its leader would only add it again.
 fn remove_follower(
     view: &MetadataImage,
-    found: PartitionRef<'_>,
+    partition: PartitionRef<'_>,
     connectivity: &Connectivity,
     request: &HeartbeatRequest,
 ) -> Option<PartitionChange> {
-    let (state, follower) = (found.state, request.broker_id);
+    let (state, follower) = (partition.state, request.broker_id);
     let leader = state.leader?;
     let knows_leader = request.metadata_end > state.last_change.origin.offset;
     let is_isolated = connectivity.cannot_reach(view, follower, leader)
-        && connectivity.outranks(view, found, leader, follower);
+        && connectivity.outranks(view, partition, leader, follower);
     if !(knows_leader && is_isolated) {
         return None;
     }
     let isr = state.isr.iter().copied().filter(|it| *it != follower);
-    ChangeBuilder::new(view, found, ChangeReason::IsrShrunkByLag, Some(follower))
+    ChangeBuilder::new(view, partition, ChangeReason::IsrShrunkByLag, Some(follower))
         .with_isr(isr.collect())
         .build()
 }

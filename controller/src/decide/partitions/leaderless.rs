@@ -1,27 +1,27 @@
-//! [`elect_leaderless`]: leaders for the partitions that have none.
+//! [`elect_leaderless`]: elects leaders for leaderless partitions.
 
 use trimaran_metadata::{ChangeReason, MetadataImage, MetadataRecord};
 
-use super::broker_changes::take_what_fits;
+use super::broker_changes::collect_within_budget;
 use super::change_builder::ChangeBuilder;
 use crate::decide::budget::RecordBudget;
 use crate::decide::{Decision, FollowUp};
 
-/// Elects a leader wherever there is none and somebody may lead.
+/// Elects a leader for every leaderless partition that has an electable replica.
 ///
-/// To be made once by every new active controller, whose predecessor may have died between two parts
-/// of a decision, and whenever another decision asks for it.
+/// Every new active controller must call this once, because its predecessor may have failed in the
+/// middle of a split decision. Other decisions request it as a follow-up.
 pub fn elect_leaderless(view: &MetadataImage) -> Decision<FollowUp> {
-    elect_within(view, RecordBudget::of_a_part())
+    elect_with_budget(view, RecordBudget::half_entry())
 }
 
-fn elect_within(view: &MetadataImage, mut budget: RecordBudget) -> Decision<FollowUp> {
+fn elect_with_budget(view: &MetadataImage, mut budget: RecordBudget) -> Decision<FollowUp> {
     let changes = view
         .leaderless_partitions()
-        .filter_map(|found| ChangeBuilder::new(view, found, ChangeReason::Elected, None).build());
-    let (changes, all) = take_what_fits(changes, &mut budget);
+        .filter_map(|partition| ChangeBuilder::new(view, partition, ChangeReason::Elected, None).build());
+    let (changes, is_complete) = collect_within_budget(changes, &mut budget);
     let records = changes.into_iter().map(MetadataRecord::from).collect();
-    let response = if all {
+    let response = if is_complete {
         FollowUp::Nothing
     } else {
         FollowUp::DecideAgain

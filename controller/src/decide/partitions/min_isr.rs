@@ -1,4 +1,4 @@
-//! [`changes_of_min_isr`]: what another minimum ISR means for the partitions of a topic, or of all.
+//! [`min_isr_changes`]: the partition changes that follow from a new `min.insync.replicas`.
 
 use trimaran_metadata::record::PartitionChange;
 use trimaran_metadata::{ChangeReason, MetadataImage};
@@ -6,20 +6,20 @@ use trimaran_types::TopicName;
 
 use super::change_builder::ChangeBuilder;
 
-/// The changes of the partitions whose ISR is not below the minimum any more: nobody outside it is
-/// an eligible leader replica then. `view` shows the minimum as it will be.
+/// Returns the changes that clear the eligible leader replicas of partitions whose ISR is no longer
+/// below the minimum, for one topic or for all. `view` must show the new minimum.
 ///
-/// They belong in the entry that lowers the minimum: a leader that has heard of it may move its
-/// high watermark at once.
-pub(in crate::decide) fn changes_of_min_isr(
+/// The changes must be in the same entry that lowers the minimum, because a leader may advance its
+/// high watermark as soon as it sees the new value.
+pub(in crate::decide) fn min_isr_changes(
     view: &MetadataImage,
     topic: Option<&TopicName>,
 ) -> Vec<PartitionChange> {
     view.partitions()
-        .filter(|found| topic.is_none_or(|topic| found.topic.name == *topic))
-        .filter(|found| !found.state.eligible_leader_replicas.is_empty())
-        .filter_map(|found| {
-            ChangeBuilder::new(view, found, ChangeReason::MinIsrLowered, None).build()
+        .filter(|partition| topic.is_none_or(|topic| partition.topic.name == *topic))
+        .filter(|partition| !partition.state.eligible_leader_replicas.is_empty())
+        .filter_map(|partition| {
+            ChangeBuilder::new(view, partition, ChangeReason::MinIsrLowered, None).build()
         })
         .collect()
 }

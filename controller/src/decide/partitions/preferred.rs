@@ -1,8 +1,7 @@
-//! [`elect_preferred`]: leaderships go back to the replicas that are to have them (Kafka's
-//! `auto.leader.rebalance.enable`).
+//! [`elect_preferred`]: preferred leader election (Kafka's `auto.leader.rebalance.enable`).
 //!
-//! Who comes back into service takes no leadership from anybody. So they would gather on the brokers
-//! that failed least; asked for now and then, this spreads them again.
+//! A returning broker never displaces a leader, so leaderships accumulate on the brokers that fail
+//! least. Running this election periodically rebalances them.
 
 use std::collections::BTreeSet;
 
@@ -11,25 +10,26 @@ use trimaran_metadata::{ChangeReason, MetadataImage, MetadataRecord, PartitionRe
 use trimaran_types::TopicIdPartition;
 
 use super::change_builder::ChangeBuilder;
-use super::free_space::LackingSpace;
+use super::free_space::FullReplicas;
 use super::isolation::Connectivity;
 use crate::decide::{Decision, FollowUp};
 
-/// Leaderships that one decision moves at most: each is a short stop for its producers (Kafka's number).
+/// The maximum number of leaderships that one decision moves, as in Kafka. Each move briefly stalls
+/// producers.
 const ELECTIONS_MAX: usize = 1_000;
 
 /// Elects the first replica wherever another one leads, if it is in sync, has free space and is reachable for the
 /// other replicas. `only` restricts the election to the given partitions.
 pub fn elect_preferred(
     view: &MetadataImage,
-    lacking: &LackingSpace,
+    full_replicas: &FullReplicas,
     connectivity: &Connectivity,
     only: Option<&BTreeSet<TopicIdPartition>>,
 ) -> Decision<FollowUp> {
     let mut changes = view
         .partitions()
-        .filter(|found| only.is_none_or(|only| only.contains(&found.id())))
-        .filter_map(|found| back_to_preferred(view, found, lacking, connectivity));
+        .filter(|partition| only.is_none_or(|only| only.contains(&partition.id())))
+        .filter_map(|partition| preferred_leader_change(view, partition, full_replicas, connectivity));
     let records: Vec<MetadataRecord> = changes
         .by_ref()
         .take(ELECTIONS_MAX)
@@ -42,22 +42,22 @@ pub fn elect_preferred(
     Decision { records, response }
 }
 
-fn back_to_preferred(
+fn preferred_leader_change(
     view: &MetadataImage,
-    found: PartitionRef<'_>,
-    lacking: &LackingSpace,
+    partition: PartitionRef<'_>,
+    full_replicas: &FullReplicas,
     connectivity: &Connectivity,
 ) -> Option<PartitionChange> {
-    let state = found.state;
+    let state = partition.state;
     let preferred = *state.replicas.first()?;
     let is_led_by_another = state.leader.is_some_and(|leader| leader != preferred);
-    if !is_led_by_another || !state.isr.contains(&preferred) || lacking.has(preferred, found.id()) {
+    if !is_led_by_another || !state.isr.contains(&preferred) || full_replicas.contains(preferred, partition.id()) {
         return None;
     }
     if connectivity.is_unreachable_for_a_replica(view, state, preferred) {
         return None;
     }
-    let change = ChangeBuilder::new(view, found, ChangeReason::Elected, Some(preferred))
+    let change = ChangeBuilder::new(view, partition, ChangeReason::Elected, Some(preferred))
         .with_leader(preferred)
         .build()?;
     (change.leader == Some(Some(preferred))).then_some(change)
@@ -68,41 +68,41 @@ mod tests {
     use trimaran_types::BrokerId;
 
     use super::*;
-    use crate::decide::world::World;
+    use crate::decide::test_cluster::TestCluster;
 
     #[test]
-    fn leaders_go_back_when_they_are_in_sync_and_have_free_space() {
-        let mut world = World::with_brokers(3);
-        world.create("t", &[&[1, 2, 3], &[2, 3, 1]], &[]);
-        world.fence(1);
-        world.unfence(1);
-        let balance = |world: &mut World| {
+    fn preferred_replica_is_elected_when_in_sync_with_free_space() {
+        let mut cluster = TestCluster::with_brokers(3);
+        cluster.create_topic("t", &[&[1, 2, 3], &[2, 3, 1]], &[]);
+        cluster.fence(1);
+        cluster.unfence(1);
+        let balance = |cluster: &mut TestCluster| {
             let decision = elect_preferred(
-                &world.image,
-                &world.lacking_space,
-                &world.connectivity,
+                &cluster.image,
+                &cluster.full_replicas,
+                &cluster.connectivity,
                 None,
             );
             let count = decision.records.len();
-            assert_eq!(world.commit(decision), FollowUp::Nothing);
+            assert_eq!(cluster.commit(decision), FollowUp::Nothing);
             count
         };
-        assert_eq!(balance(&mut world), 0, "not in sync yet");
-        world.set_isr("t", 0, &[1, 2, 3]);
-        let partition = world.partition_id("t", 0);
-        world.lacking_space.said(BrokerId(1), &[partition]);
-        assert_eq!(balance(&mut world), 0, "no free space");
-        world.lacking_space.said(BrokerId(1), &[]);
-        let other = BTreeSet::from([world.partition_id("t", 1)]);
+        assert_eq!(balance(&mut cluster), 0, "not in sync yet");
+        cluster.set_isr("t", 0, &[1, 2, 3]);
+        let partition = cluster.partition_id("t", 0);
+        cluster.full_replicas.update(BrokerId(1), &[partition]);
+        assert_eq!(balance(&mut cluster), 0, "no free space");
+        cluster.full_replicas.update(BrokerId(1), &[]);
+        let other = BTreeSet::from([cluster.partition_id("t", 1)]);
         let decision = elect_preferred(
-            &world.image,
-            &world.lacking_space,
-            &world.connectivity,
+            &cluster.image,
+            &cluster.full_replicas,
+            &cluster.connectivity,
             Some(&other),
         );
-        assert_eq!(decision.records, [], "another partition is meant");
-        assert_eq!(balance(&mut world), 1);
-        assert_eq!(world.state("t", 0).leader, Some(BrokerId(1)));
-        assert_eq!(balance(&mut world), 0);
+        assert_eq!(decision.records, [], "only another partition was requested");
+        assert_eq!(balance(&mut cluster), 1);
+        assert_eq!(cluster.state("t", 0).leader, Some(BrokerId(1)));
+        assert_eq!(balance(&mut cluster), 0);
     }
 }

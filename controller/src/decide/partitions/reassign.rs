@@ -1,12 +1,13 @@
-//! [`reassign`]: replicas move to other brokers, or a move is taken back (KIP-455).
+//! [`reassign`]: starts and cancels partition reassignments (KIP-455).
 //!
-//! The partition gets the new replicas beside the old ones. They fetch, and enter the ISR as any
-//! follower does. The first change after which all that are to stay are in sync takes the others away
-//! (`change_builder`); until then every replica that was in sync counts as before, so whoever dies
-//! meanwhile, clients notice no more of it than they would without a move.
+//! The new replicas are added alongside the old ones. They fetch and join the ISR like any
+//! follower. The first change after which all target replicas are in sync removes the others
+//! (`change_builder`). Until then the old in-sync replicas count as before, so a broker failure
+//! affects clients no more than it would without a reassignment.
 //!
-//! Another target takes the place of a running move. The old replicas are still those from before both, and
-//! who was on the way in and is not wanted any more goes at once, as when a move is taken back.
+//! A new target replaces a running reassignment. The original replicas remain those from before
+//! both reassignments. Replicas that were being added and are not in the new target are removed
+//! immediately, as on cancellation.
 
 use std::collections::BTreeSet;
 
@@ -21,49 +22,50 @@ use trimaran_metadata::{
 use trimaran_types::limits::REPLICATION_FACTOR_MAX;
 use trimaran_types::{BrokerId, KafkaError, PartitionEpoch, PartitionIndex, TopicName};
 
-use super::LackingSpace;
-use super::change_builder::{ChangeBuilder, change_since, without};
+use super::FullReplicas;
+use super::change_builder::{ChangeBuilder, rebase_change, without_replicas};
 use crate::decide::budget::RecordBudget;
 use crate::decide::topics::DirectoryLoad;
-use crate::decide::{Decision, Refusal};
+use crate::decide::{Decision, DecisionError};
 
-/// Begins all moves that are asked for, or none. `lacking` says which brokers have no free space.
+/// Starts all requested reassignments, or none. `full_replicas` identifies the brokers without free
+/// space.
 ///
 /// # Errors
-/// One of them cannot be, or was planned for another state of the cluster.
+/// Fails if any reassignment is invalid or was planned for a different cluster state.
 pub fn reassign(
     view: &MetadataImage,
-    lacking: &LackingSpace,
+    full_replicas: &FullReplicas,
     request: &ReassignRequest,
-) -> Result<Decision<ReassignResponse>, Refusal> {
-    check_level(view)?;
+) -> Result<Decision<ReassignResponse>, DecisionError> {
+    check_metadata_version(view)?;
     if let Some(planned_for) = &request.planned_for {
-        check_brokers(view, planned_for)?;
+        check_planned_brokers(view, planned_for)?;
     }
     let mut load = DirectoryLoad::new(view);
-    let mut budget = RecordBudget::of_an_entry();
+    let mut budget = RecordBudget::full_entry();
     let mut records = Vec::with_capacity(request.reassignments.len());
     let mut partitions = Vec::with_capacity(request.reassignments.len());
-    let mut named = BTreeSet::new();
-    for asked in &request.reassignments {
-        let found = find(view, &asked.topic, asked.partition)?;
-        let name = format!("{}-{}", asked.topic, asked.partition);
-        if !named.insert((&asked.topic, asked.partition)) {
-            let message = format!("partition {name} is named twice");
-            return Err(Refusal::new(KafkaError::InvalidRequest, message));
+    let mut seen_partitions = BTreeSet::new();
+    for reassignment in &request.reassignments {
+        let partition_ref = find_partition(view, &reassignment.topic, reassignment.partition)?;
+        let name = format!("{}-{}", reassignment.topic, reassignment.partition);
+        if !seen_partitions.insert((&reassignment.topic, reassignment.partition)) {
+            let message = format!("partition {name} is listed twice");
+            return Err(DecisionError::new(KafkaError::InvalidRequest, message));
         }
-        let change = judge((view, lacking), found, asked, (&name, &mut load))?;
-        let next = i32::from(change.is_some() && !request.validate_only);
+        let change = reassignment_change((view, full_replicas), partition_ref, reassignment, (&name, &mut load))?;
+        let epoch_increment = i32::from(change.is_some() && !request.validate_only);
         partitions.push(ReassignedPartition {
-            partition: found.id(),
-            partition_epoch: PartitionEpoch(found.state.partition_epoch.0.saturating_add(next)),
+            partition: partition_ref.id(),
+            partition_epoch: PartitionEpoch(partition_ref.state.partition_epoch.0.saturating_add(epoch_increment)),
         });
         let Some(change) = change else { continue };
         let record = MetadataRecord::from(change);
-        if !budget.take(&record) {
+        if !budget.try_reserve(&record) {
             let count = request.reassignments.len();
-            let message = format!("{count} partitions are too many at once; move them in parts");
-            return Err(Refusal::new(KafkaError::PolicyViolation, message));
+            let message = format!("{count} partitions are too many for one request; move them in smaller batches");
+            return Err(DecisionError::new(KafkaError::PolicyViolation, message));
         }
         records.push(record);
     }
@@ -74,9 +76,9 @@ pub fn reassign(
     Ok(Decision { records, response })
 }
 
-/// Controllers of the first release do not bring a move to its end, and its brokers count in-sync replicas
-/// otherwise meanwhile.
-fn check_level(view: &MetadataImage) -> Result<(), Refusal> {
+/// Requires `metadata.version` 2. Controllers of the first release never complete a reassignment,
+/// and its brokers count in-sync replicas differently during one.
+fn check_metadata_version(view: &MetadataImage) -> Result<(), DecisionError> {
     let level = view.metadata_version();
     if level >= MetadataVersion::V2 {
         return Ok(());
@@ -85,35 +87,35 @@ fn check_level(view: &MetadataImage) -> Result<(), Refusal> {
         "moving partitions needs metadata.version 2, and the cluster is at {level}; once every node has \
          the new release: trimaran features upgrade"
     );
-    Err(Refusal::new(KafkaError::UnsupportedVersion, message))
+    Err(DecisionError::new(KafkaError::UnsupportedVersion, message))
 }
 
-/// A plan shares the partitions out over the brokers there were.
-fn check_brokers(view: &MetadataImage, planned_for: &[BrokerId]) -> Result<(), Refusal> {
+/// Checks that the active brokers are still those over which the plan distributed the partitions.
+fn check_planned_brokers(view: &MetadataImage, planned_for: &[BrokerId]) -> Result<(), DecisionError> {
     let active = view.brokers.iter().filter(|broker| broker.is_active());
     let active: BTreeSet<BrokerId> = active.map(|broker| broker.broker_id).collect();
     if active == planned_for.iter().copied().collect() {
         return Ok(());
     }
     let active: Vec<BrokerId> = active.into_iter().collect();
-    Err(outdated(format!(
+    Err(stale_plan_error(format!(
         "the plan was made for brokers {} in service, and now there are {}",
-        listed(planned_for),
-        listed(&active)
+        format_broker_ids(planned_for),
+        format_broker_ids(&active)
     )))
 }
 
-fn outdated(cause: String) -> Refusal {
+fn stale_plan_error(cause: String) -> DecisionError {
     let message = format!("{cause}; make a new plan");
-    Refusal::new(KafkaError::InvalidUpdateVersion, message)
+    DecisionError::new(KafkaError::InvalidUpdateVersion, message)
 }
 
-fn find<'a>(
+fn find_partition<'a>(
     view: &'a MetadataImage,
     name: &TopicName,
     partition: PartitionIndex,
-) -> Result<PartitionRef<'a>, Refusal> {
-    let missing = |message| Refusal::new(KafkaError::UnknownTopicOrPartition, message);
+) -> Result<PartitionRef<'a>, DecisionError> {
+    let missing = |message| DecisionError::new(KafkaError::UnknownTopicOrPartition, message);
     let topic = view.topics.by_name(name);
     let topic = topic.ok_or_else(|| missing(format!("topic '{name}' does not exist")))?;
     let state = topic.partition(partition).ok_or_else(|| {
@@ -129,213 +131,215 @@ fn find<'a>(
     })
 }
 
-/// The change of one partition; `None` when it is under way or in place already.
-fn judge(
-    (view, lacking): (&MetadataImage, &LackingSpace),
-    found: PartitionRef<'_>,
-    asked: &Reassignment,
+/// Validates one reassignment and returns its change, or `None` if it is already in progress or
+/// complete.
+fn reassignment_change(
+    (view, full_replicas): (&MetadataImage, &FullReplicas),
+    partition_ref: PartitionRef<'_>,
+    reassignment: &Reassignment,
     (name, load): (&str, &mut DirectoryLoad<'_>),
-) -> Result<Option<PartitionChange>, Refusal> {
-    let state = found.state;
-    if let Some(from) = &asked.from
+) -> Result<Option<PartitionChange>, DecisionError> {
+    let state = partition_ref.state;
+    if let Some(from) = &reassignment.from
         && *from != state.replicas
     {
-        return Err(outdated(format!(
+        return Err(stale_plan_error(format!(
             "the plan was made when {name} was on brokers {}, and now it is on {}",
-            listed(from),
-            listed(&state.replicas)
+            format_broker_ids(from),
+            format_broker_ids(&state.replicas)
         )));
     }
-    let Some(to) = &asked.to else {
-        return take_back(view, found, name).map(Some);
+    let Some(to) = &reassignment.to else {
+        return cancel_reassignment(view, partition_ref, name).map(Some);
     };
     if state.is_reassigning() {
         if state.target_replicas().eq(to.iter().copied()) {
             return Ok(None);
         }
-        if asked.from.is_some() {
-            // A plan knows of no move that began since.
+        if reassignment.from.is_some() {
+            // A plan must not override a reassignment that started after the plan was made.
             let target: Vec<BrokerId> = state.target_replicas().collect();
             let message = format!(
                 "{name} is being reassigned to brokers {} already; wait until that is done, or cancel it first",
-                listed(&target)
+                format_broker_ids(&target)
             );
-            return Err(Refusal::new(KafkaError::ReassignmentInProgress, message));
+            return Err(DecisionError::new(KafkaError::ReassignmentInProgress, message));
         }
     } else if *to == state.replicas {
         return Ok(None);
     }
-    check_target(view, found, name, to)?;
-    for broker in to.iter().filter(|it| !state.replicas.contains(it)) {
-        check_receiver(view, lacking, *broker, name)?;
+    check_target(view, partition_ref, name, to)?;
+    for broker in to.iter().filter(|replica| !state.replicas.contains(replica)) {
+        check_receiver(view, full_replicas, *broker, name)?;
     }
-    begin(view, found, (name, to), load).map(Some)
+    start_reassignment(view, partition_ref, (name, to), load).map(Some)
 }
 
 fn check_target(
     view: &MetadataImage,
-    found: PartitionRef<'_>,
+    partition_ref: PartitionRef<'_>,
     name: &str,
     to: &[BrokerId],
-) -> Result<(), Refusal> {
-    let refused = |message| Err(Refusal::new(KafkaError::InvalidReplicaAssignment, message));
-    let state = found.state;
+) -> Result<(), DecisionError> {
+    let reject = |message| Err(DecisionError::new(KafkaError::InvalidReplicaAssignment, message));
+    let state = partition_ref.state;
     if to.is_empty() || to.len() > usize::from(REPLICATION_FACTOR_MAX) {
         let count = to.len();
-        return refused(format!(
+        return reject(format!(
             "{name} would have {count} replicas, expected 1 to {REPLICATION_FACTOR_MAX}"
         ));
     }
-    for (place, broker) in to.iter().enumerate() {
-        if to.iter().take(place).any(|earlier| earlier == broker) {
-            return refused(format!("broker {broker} is named twice for {name}"));
+    for (index, broker) in to.iter().enumerate() {
+        if to.iter().take(index).any(|earlier| earlier == broker) {
+            return reject(format!("broker {broker} is listed twice for {name}"));
         }
         if view.brokers.get(*broker).is_none() {
-            return refused(format!("broker {broker} does not exist"));
+            return reject(format!("broker {broker} does not exist"));
         }
     }
-    let minimum = view.min_insync_replicas(&found.topic.name, state);
+    let minimum = view.min_insync_replicas(&partition_ref.topic.name, state);
     if to.len() < minimum {
         let count = to.len();
-        return refused(format!(
+        return reject(format!(
             "{name} would have {count} replicas, and its min.insync.replicas is {minimum}"
         ));
     }
     if state.leader.is_none() {
-        let message = format!("{name} has no leader, so nobody can copy it");
-        return Err(Refusal::new(KafkaError::LeaderNotAvailable, message));
+        let message = format!("{name} has no leader, so new replicas cannot replicate it");
+        return Err(DecisionError::new(KafkaError::LeaderNotAvailable, message));
     }
     Ok(())
 }
 
-/// Whether a broker that has nothing of the partition can take it.
+/// Checks that `broker` can host a new replica of the partition.
 fn check_receiver(
     view: &MetadataImage,
-    lacking: &LackingSpace,
+    full_replicas: &FullReplicas,
     broker: BrokerId,
     name: &str,
-) -> Result<(), Refusal> {
+) -> Result<(), DecisionError> {
     let registered = view.brokers.get(broker);
-    let is = |test: fn(&BrokerRegistration) -> bool| registered.is_some_and(test);
-    let why = if is(|it| it.directories.is_empty()) {
-        "has no log directory that works"
-    } else if is(|it| it.fenced) {
+    let broker_matches = |test: fn(&BrokerRegistration) -> bool| registered.is_some_and(test);
+    let cause = if broker_matches(|registration| registration.directories.is_empty()) {
+        "has no online log directory"
+    } else if broker_matches(|registration| registration.fenced) {
         "is fenced; start it first"
-    } else if is(|it| it.in_controlled_shutdown) {
+    } else if broker_matches(|registration| registration.in_controlled_shutdown) {
         "is shutting down; start it again first"
     } else if view.is_cordoned(broker) {
         "is cordoned and gets no new replicas"
-    } else if lacking.is_full(view, broker) {
+    } else if full_replicas.is_full(view, broker) {
         "has no free space on its disks"
     } else {
         return Ok(());
     };
-    let message = format!("{name} cannot move to broker {broker}, which {why}");
-    Err(Refusal::new(KafkaError::InvalidReplicaAssignment, message))
+    let message = format!("{name} cannot move to broker {broker}, which {cause}");
+    Err(DecisionError::new(KafkaError::InvalidReplicaAssignment, message))
 }
 
-fn begin(
+fn start_reassignment(
     view: &MetadataImage,
-    found: PartitionRef<'_>,
+    partition_ref: PartitionRef<'_>,
     (name, to): (&str, &[BrokerId]),
     load: &mut DirectoryLoad<'_>,
-) -> Result<PartitionChange, Refusal> {
-    let (old, adding) = (found.state, &found.state.adding_replicas);
-    let unwanted = adding.iter().filter(|it| !to.contains(it)).copied();
-    let unwanted: Vec<BrokerId> = unwanted.collect();
-    check_leaving(view, found, name, &unwanted)?;
-    let settled = old.replicas.iter().filter(|it| !adding.contains(it));
-    let settled: Vec<BrokerId> = settled.copied().collect();
-    let going = settled.iter().filter(|it| !to.contains(it)).copied();
-    let removing_replicas: Vec<BrokerId> = going.collect();
-    let coming = to.iter().filter(|it| !settled.contains(it)).copied();
-    let adding_replicas: Vec<BrokerId> = coming.collect();
+) -> Result<PartitionChange, DecisionError> {
+    let (old, adding) = (partition_ref.state, &partition_ref.state.adding_replicas);
+    let dropped = adding.iter().filter(|replica| !to.contains(replica)).copied();
+    let dropped: Vec<BrokerId> = dropped.collect();
+    check_removable(view, partition_ref, name, &dropped)?;
+    let original = old.replicas.iter().filter(|replica| !adding.contains(replica));
+    let original: Vec<BrokerId> = original.copied().collect();
+    let to_remove = original.iter().filter(|replica| !to.contains(replica)).copied();
+    let removing_replicas: Vec<BrokerId> = to_remove.collect();
+    let to_add = to.iter().filter(|replica| !original.contains(replica)).copied();
+    let adding_replicas: Vec<BrokerId> = to_add.collect();
     let replicas: Vec<BrokerId> = to.iter().chain(&removing_replicas).copied().collect();
     let directory = |broker: &BrokerId| {
-        let known = old.directory_of(*broker);
-        known.or_else(|| load.take_emptiest(*broker))
+        let assigned = old.directory_of(*broker);
+        assigned.or_else(|| load.take_emptiest(*broker))
     };
     let directories: Option<Vec<_>> = replicas.iter().map(directory).collect();
     let directories = directories.ok_or_else(|| {
-        let message = "a broker without a log directory was let through";
-        Refusal::new(KafkaError::UnknownServerError, message)
+        let message = "internal error: a broker without a log directory passed validation";
+        DecisionError::new(KafkaError::UnknownServerError, message)
     })?;
-    let begun = PartitionState {
+    let reassigning_state = PartitionState {
         replicas,
         directories,
         adding_replicas,
         removing_replicas,
-        ..without(old, &unwanted)
+        ..without_replicas(old, &dropped)
     };
     let reason = ChangeReason::Reassigned;
-    let now = PartitionRef {
-        state: &begun,
-        ..found
+    let reassigning = PartitionRef {
+        state: &reassigning_state,
+        ..partition_ref
     };
-    let mut builder = ChangeBuilder::new(view, now, reason, None);
-    if !unwanted.is_empty() {
+    let mut builder = ChangeBuilder::new(view, reassigning, reason, None);
+    if !dropped.is_empty() {
         builder = builder.with_new_epoch();
     }
-    // Where nothing has to be copied, it ends as it begins.
+    // If nothing needs to be replicated, this change also completes the reassignment.
     let change = builder.build();
     let change = change
-        .unwrap_or_else(|| PartitionChange::new(found.topic.topic_id, found.partition, reason));
-    Ok(change_since(old, begun, change))
+        .unwrap_or_else(|| PartitionChange::new(partition_ref.topic.topic_id, partition_ref.partition, reason));
+    Ok(rebase_change(old, reassigning_state, change))
 }
 
-/// The old replicas stay, and those that were on their way in go.
-fn take_back(
+/// Cancels a reassignment: retains the original replicas and removes those being added.
+fn cancel_reassignment(
     view: &MetadataImage,
-    found: PartitionRef<'_>,
+    partition_ref: PartitionRef<'_>,
     name: &str,
-) -> Result<PartitionChange, Refusal> {
-    let state = found.state;
+) -> Result<PartitionChange, DecisionError> {
+    let state = partition_ref.state;
     if !state.is_reassigning() {
         let message = format!("{name} is not being moved");
-        return Err(Refusal::new(KafkaError::NoReassignmentInProgress, message));
+        return Err(DecisionError::new(KafkaError::NoReassignmentInProgress, message));
     }
     let adding = &state.adding_replicas;
-    check_leaving(view, found, name, adding)?;
-    let builder = ChangeBuilder::new(view, found, ChangeReason::Reassigned, None);
+    check_removable(view, partition_ref, name, adding)?;
+    let builder = ChangeBuilder::new(view, partition_ref, ChangeReason::Reassigned, None);
     Ok(builder.build_without(adding))
 }
 
-/// Whether the partition can do without the new replicas `leaving`, which are not wanted any more.
-fn check_leaving(
+/// Checks that the new replicas in `leaving` can be removed without losing availability or records.
+fn check_removable(
     view: &MetadataImage,
-    found: PartitionRef<'_>,
+    partition_ref: PartitionRef<'_>,
     name: &str,
     leaving: &[BrokerId],
-) -> Result<(), Refusal> {
-    let state = found.state;
-    let left = state.isr.iter().filter(|it| !leaving.contains(it)).count();
-    let minimum = view.min_insync_replicas(&found.topic.name, state);
-    if left < minimum && left < state.isr.len() {
+) -> Result<(), DecisionError> {
+    let state = partition_ref.state;
+    let remaining_isr = state.isr.iter().filter(|replica| !leaving.contains(replica)).count();
+    let minimum = view.min_insync_replicas(&partition_ref.topic.name, state);
+    if remaining_isr < minimum && remaining_isr < state.isr.len() {
         let message = format!(
-            "without the new replicas {name} has {left} in sync, and its min.insync.replicas is \
+            "without the new replicas {name} has {remaining_isr} in sync, and its min.insync.replicas is \
              {minimum}; start the brokers that it was on first"
         );
-        return Err(Refusal::new(KafkaError::NotEnoughReplicas, message));
+        return Err(DecisionError::new(KafkaError::NotEnoughReplicas, message));
     }
     let complete = complete_replicas(state);
-    if !complete.is_empty() && complete.iter().all(|it| leaving.contains(it)) {
+    if !complete.is_empty() && complete.iter().all(|replica| leaving.contains(replica)) {
         let message = format!(
             "only new replicas of {name} have all acknowledged records; start broker {} first",
-            listed(complete)
+            format_broker_ids(complete)
         );
-        return Err(Refusal::new(KafkaError::NotEnoughReplicas, message));
+        return Err(DecisionError::new(KafkaError::NotEnoughReplicas, message));
     }
     Ok(())
 }
 
-/// Who has every acknowledged record, as far as is known: while nobody is in sync, those who were last.
+/// Returns the replicas known to hold every acknowledged record: the ISR, else the eligible leader
+/// replicas, else the last known leader.
 fn complete_replicas(state: &PartitionState) -> &[BrokerId] {
     let lists = [&state.isr, &state.eligible_leader_replicas];
     let first = lists.into_iter().find(|list| !list.is_empty());
     first.unwrap_or(&state.last_known_eligible)
 }
 
-fn listed(brokers: &[BrokerId]) -> String {
+fn format_broker_ids(brokers: &[BrokerId]) -> String {
     let texts: Vec<String> = brokers.iter().map(ToString::to_string).collect();
     texts.join(",")
 }

@@ -1,7 +1,8 @@
-//! [`elect_unclean`]: somebody has decided that partitions without a leader go on with what is left (KIP-460).
+//! [`elect_unclean`]: unclean leader election on an operator's request (KIP-460).
 //!
-//! Of the replicas that can lead, the one with the latest record does, by leader epoch and then by offset: what
-//! it has, the others have or must give up. The answer tells what may be lost.
+//! It elects the usable replica with the latest record, by leader epoch and then by offset. The
+//! other replicas must truncate any records that the new leader does not have. The response reports
+//! which records may be lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,94 +17,94 @@ use super::election::is_usable;
 use crate::decide::budget::RecordBudget;
 use crate::decide::{Decision, FollowUp};
 
-/// How far replicas go, as their brokers say.
+/// The log end of each replica, as reported by its broker.
 pub type ReplicaEnds = BTreeMap<(TopicIdPartition, BrokerId), ReplicaEnd>;
 
-/// What became of the partitions that have no leader.
+/// The result of unclean elections for leaderless partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct UncleanElections {
-    /// Each of them that was decided on.
+pub struct UncleanElectionOutcome {
+    /// One result for each partition that this decision covers.
     pub elected: Vec<UncleanElection>,
-    /// Whether there are more.
+    /// `DecideAgain` if more partitions remain.
     pub follow_up: FollowUp,
 }
 
-/// The partitions without a leader, of `only` these or of all.
-pub fn without_leader<'a>(
+/// Returns the leaderless partitions, restricted to `only` if it is given.
+pub fn select_leaderless<'a>(
     view: &'a MetadataImage,
     only: Option<&'a BTreeSet<TopicIdPartition>>,
 ) -> impl Iterator<Item = PartitionRef<'a>> {
     view.leaderless_partitions()
-        .filter(move |found| only.is_none_or(|only| only.contains(&found.id())))
+        .filter(move |partition_ref| only.is_none_or(|only| only.contains(&partition_ref.id())))
 }
 
-/// Has partitions led by whoever has most, wherever there is no leader. With `is_dry` nothing is changed, and
-/// the answer tells what would be.
+/// Elects the most up-to-date replica of each leaderless partition. With `is_dry_run`, writes no
+/// records and only reports the results.
 pub fn elect_unclean(
     view: &MetadataImage,
     only: Option<&BTreeSet<TopicIdPartition>>,
     ends: &ReplicaEnds,
-    is_dry: bool,
-) -> Decision<UncleanElections> {
-    elect_within(view, only, ends, is_dry, RecordBudget::of_a_part())
+    is_dry_run: bool,
+) -> Decision<UncleanElectionOutcome> {
+    elect_with_budget(view, only, ends, is_dry_run, RecordBudget::half_entry())
 }
 
-fn elect_within(
+fn elect_with_budget(
     view: &MetadataImage,
     only: Option<&BTreeSet<TopicIdPartition>>,
     ends: &ReplicaEnds,
-    is_dry: bool,
+    is_dry_run: bool,
     mut budget: RecordBudget,
-) -> Decision<UncleanElections> {
+) -> Decision<UncleanElectionOutcome> {
     let (mut records, mut elected) = (Vec::new(), Vec::new());
     let mut follow_up = FollowUp::Nothing;
-    for found in without_leader(view, only) {
-        let fullest = fullest(view, found, ends);
-        let change = ChangeBuilder::new(view, found, ChangeReason::Elected, None)
-            .with_unclean(fullest)
+    for partition_ref in select_leaderless(view, only) {
+        let candidate = most_up_to_date_replica(view, partition_ref, ends);
+        let change = ChangeBuilder::new(view, partition_ref, ChangeReason::Elected, None)
+            .with_unclean(candidate)
             .build();
         let change = change.filter(|change| matches!(change.leader, Some(Some(_))));
-        elected.push(told(found, change.as_ref(), ends));
-        let Some(change) = change.filter(|_| !is_dry) else {
+        elected.push(election_report(partition_ref, change.as_ref(), ends));
+        let Some(change) = change.filter(|_| !is_dry_run) else {
             continue;
         };
-        if !budget.take_change(&change) {
+        if !budget.try_reserve_change(&change) {
             elected.pop();
-            // Those that cannot have a leader are met again, and told then.
-            elected.retain(|told| told.leader.is_some());
+            // Partitions that remain leaderless are visited and reported by the next decision.
+            elected.retain(|election| election.leader.is_some());
             follow_up = FollowUp::DecideAgain;
             break;
         }
         records.push(MetadataRecord::from(change));
     }
-    let response = UncleanElections { elected, follow_up };
+    let response = UncleanElectionOutcome { elected, follow_up };
     Decision { records, response }
 }
 
-/// The replica with the latest record among those that can lead; of equal ones the first.
-fn fullest(view: &MetadataImage, found: PartitionRef<'_>, ends: &ReplicaEnds) -> Option<BrokerId> {
-    let replicas = found.state.replicas.iter().rev().copied();
-    let usable = replicas.filter(|it| is_usable(&view.brokers, found.state, *it));
-    let known = usable.filter_map(|it| Some((it, ends.get(&(found.id(), it))?)));
-    let last = known.max_by_key(|(_, end)| (end.last_epoch, end.log_end));
-    last.map(|(replica, _)| replica)
+/// Returns the usable replica with the latest record. Ties go to the first in replica order.
+fn most_up_to_date_replica(view: &MetadataImage, partition_ref: PartitionRef<'_>, ends: &ReplicaEnds) -> Option<BrokerId> {
+    let replicas = partition_ref.state.replicas.iter().rev().copied();
+    let usable = replicas.filter(|replica| is_usable(&view.brokers, partition_ref.state, *replica));
+    let with_ends = usable.filter_map(|replica| Some((replica, ends.get(&(partition_ref.id(), replica))?)));
+    let latest = with_ends.max_by_key(|(_, end)| (end.last_epoch, end.log_end));
+    latest.map(|(replica, _)| replica)
 }
 
-fn told(
-    found: PartitionRef<'_>,
+fn election_report(
+    partition_ref: PartitionRef<'_>,
     change: Option<&PartitionChange>,
     ends: &ReplicaEnds,
 ) -> UncleanElection {
     let leader = change.and_then(|change| change.leader.flatten());
-    let loses = change.is_some_and(|change| {
+    let may_lose_records = change.is_some_and(|change| {
         let reason = change.reason;
         matches!(
             reason,
             ChangeReason::ElectedUncleanly | ChangeReason::ElectedLastKnown
         )
     });
-    let possible_loss = leader.filter(|_| loses).map(|leader| {
-        let (id, state) = (found.id(), found.state);
+    let possible_loss = leader.filter(|_| may_lose_records).map(|leader| {
+        let (id, state) = (partition_ref.id(), partition_ref.state);
         let end = ends.get(&(id, leader));
         let holders = state.isr.iter().chain(&state.eligible_leader_replicas);
         let holders: BTreeSet<BrokerId> = holders
@@ -118,7 +119,7 @@ fn told(
         }
     });
     UncleanElection {
-        partition: found.id(),
+        partition: partition_ref.id(),
         leader,
         possible_loss,
     }

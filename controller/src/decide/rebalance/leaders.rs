@@ -1,23 +1,24 @@
-//! Who is to lead: the preferred leaderships go round until no broker has two more than it must.
+//! Balances preferred leaders until no leadership can move to a broker that has at least two fewer.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use trimaran_types::BrokerId;
 
-use super::spread::Spread;
+use super::layout::ReplicaLayout;
 
-impl Spread {
-    /// Puts other replicas first where that evens the leaders out.
-    pub(super) fn even_leaders(&mut self) {
+impl ReplicaLayout {
+    /// Reorders replicas wherever that balances the preferred leaders.
+    pub(super) fn balance_leaders(&mut self) {
         while let Some(chain) = self.next_chain() {
-            for (place, leader) in chain {
-                self.prefer(place, leader);
+            for (index, leader) in chain {
+                self.prefer(index, leader);
             }
         }
     }
 
-    /// Partitions with their new leaders, which take one leadership from a broker with many to one that
-    /// has at least two less; where no partition is on both, over others in between.
+    /// Returns partitions and their new preferred leaders that together move one leadership to a
+    /// broker with at least two fewer. If the two brokers share no partition, the chain passes
+    /// through other brokers.
     fn next_chain(&self) -> Option<Vec<(usize, BrokerId)>> {
         let mut brokers: Vec<BrokerId> = self.brokers().collect();
         brokers.sort_by_key(|broker| (self.preferred_on(*broker), *broker));
@@ -30,20 +31,20 @@ impl Spread {
     }
 
     fn chain_from(&self, from: BrokerId) -> Option<Vec<(usize, BrokerId)>> {
-        let mut came_by: BTreeMap<BrokerId, (usize, BrokerId)> = BTreeMap::new();
-        let mut waiting = VecDeque::from([from]);
-        while let Some(broker) = waiting.pop_front() {
-            for place in self.led_by(broker).filter(|place| self.may_change(*place)) {
-                for replica in &self.partition(place).replicas {
-                    let is_new = *replica != from && !came_by.contains_key(replica);
-                    if !is_new || !self.is_usable(*replica) {
+        let mut predecessors: BTreeMap<BrokerId, (usize, BrokerId)> = BTreeMap::new();
+        let mut queue = VecDeque::from([from]);
+        while let Some(broker) = queue.pop_front() {
+            for index in self.led_by(broker).filter(|index| self.may_change(*index)) {
+                for replica in &self.partition(index).replicas {
+                    let is_unvisited = *replica != from && !predecessors.contains_key(replica);
+                    if !is_unvisited || !self.is_usable(*replica) {
                         continue;
                     }
-                    came_by.insert(*replica, (place, broker));
+                    predecessors.insert(*replica, (index, broker));
                     if self.preferred_on(*replica) + 2 <= self.preferred_on(from) {
-                        return Some(way_to(*replica, &came_by));
+                        return Some(trace_chain(*replica, &predecessors));
                     }
-                    waiting.push_back(*replica);
+                    queue.push_back(*replica);
                 }
             }
         }
@@ -51,15 +52,15 @@ impl Spread {
     }
 }
 
-fn way_to(
+fn trace_chain(
     end: BrokerId,
-    came_by: &BTreeMap<BrokerId, (usize, BrokerId)>,
+    predecessors: &BTreeMap<BrokerId, (usize, BrokerId)>,
 ) -> Vec<(usize, BrokerId)> {
     let mut chain = Vec::new();
     let mut leader = end;
-    while let Some((place, before)) = came_by.get(&leader) {
-        chain.push((*place, leader));
-        leader = *before;
+    while let Some((index, previous)) = predecessors.get(&leader) {
+        chain.push((*index, leader));
+        leader = *previous;
     }
     chain
 }

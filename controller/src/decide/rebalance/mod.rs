@@ -1,72 +1,73 @@
-//! [`plan`]: which partitions to move so that brokers and racks share replicas and leaders alike.
+//! [`plan`]: plans reassignments that balance replicas and leaders across brokers and racks.
 //!
-//! Few moves: a replica moves only off a broker that is to be empty, out of a rack that has two of a
-//! partition while another has none, from a broker to one that has at least two replicas less, or to swap a
-//! large one for a smaller one where brokers hold very different amounts of data. The preferred leader
-//! changes by another order of the same replicas, which copies nothing.
+//! The planner minimises moves. It moves a replica only to drain a broker, to leave a rack that has
+//! two replicas of a partition while another rack has none, to reach a broker with at least two
+//! fewer replicas, or to swap a large replica for a smaller one when disk usage is very uneven. It
+//! changes a preferred leader by reordering the replicas, which transfers no data.
 //!
-//! A plan changes nothing. It says for which brokers and which replicas it was made, and `reassign`
-//! refuses it when they are others.
+//! A plan has no effect by itself. It records the brokers and replicas that it was made for, and
+//! `reassign` rejects it if they have changed.
 
 mod bytes;
 mod leaders;
 mod replicas;
-mod spread;
+mod layout;
 
 use trimaran_api::controller::{BrokerLoad, RebalancePlan, RebalanceRequest};
 use trimaran_api::rest::{PlannedReassignment, ReassignmentPlan};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{BrokerId, KafkaError};
 
-use self::spread::Spread;
-use super::Refusal;
-use super::partitions::LackingSpace;
+use self::layout::ReplicaLayout;
+use super::DecisionError;
+use super::partitions::FullReplicas;
 
-/// Most partitions that one plan moves: what is copied at once, and the work of planning it.
+/// The maximum number of partitions that one plan moves. It bounds concurrent replication and
+/// planning time.
 const MOVES_MAX: usize = 500;
 
-/// The next moves towards an even cluster, the broker `without` having nothing in the end. Brokers that are
-/// cordoned, or have no free space by `lacking`, get nothing.
+/// Plans the next moves towards a balanced cluster, draining the broker `request.without` if it is
+/// set. Cordoned brokers and brokers with full disks get no new replicas.
 ///
 /// # Errors
-/// There is no such broker, or nobody else is in service.
+/// Fails if the broker to drain does not exist, or if no other active broker accepts replicas.
 pub fn plan(
     view: &MetadataImage,
-    lacking: &LackingSpace,
+    full_replicas: &FullReplicas,
     request: &RebalanceRequest,
-) -> Result<RebalancePlan, Refusal> {
-    plan_up_to(view, lacking, request, MOVES_MAX)
+) -> Result<RebalancePlan, DecisionError> {
+    plan_with_limit(view, full_replicas, request, MOVES_MAX)
 }
 
-fn plan_up_to(
+fn plan_with_limit(
     view: &MetadataImage,
-    lacking: &LackingSpace,
+    full_replicas: &FullReplicas,
     request: &RebalanceRequest,
     moves_max: usize,
-) -> Result<RebalancePlan, Refusal> {
-    let without = request.without;
-    if let Some(broker) = without
+) -> Result<RebalancePlan, DecisionError> {
+    let drained = request.without;
+    if let Some(broker) = drained
         && view.brokers.get(broker).is_none()
     {
         let message = format!("broker {broker} does not exist");
-        return Err(Refusal::new(KafkaError::BrokerIdNotRegistered, message));
+        return Err(DecisionError::new(KafkaError::BrokerIdNotRegistered, message));
     }
-    let gets_none = |broker: BrokerId| {
-        Some(broker) == without || view.is_cordoned(broker) || lacking.is_full(view, broker)
+    let is_excluded = |broker: BrokerId| {
+        Some(broker) == drained || view.is_cordoned(broker) || full_replicas.is_full(view, broker)
     };
-    let mut spread = Spread::of(view, request, gets_none, moves_max);
-    if spread.brokers().next().is_none() {
-        let message = "no other broker is in service and takes replicas";
-        return Err(Refusal::new(KafkaError::InvalidReplicaAssignment, message));
+    let mut layout = ReplicaLayout::new(view, request, is_excluded, moves_max);
+    if layout.brokers().next().is_none() {
+        let message = "no other broker is in service and accepts replicas";
+        return Err(DecisionError::new(KafkaError::InvalidReplicaAssignment, message));
     }
-    let before = spread.clone();
-    let stuck = spread.empty(without);
-    spread.use_all_racks();
-    spread.even_replicas();
-    spread.even_bytes();
-    spread.even_leaders();
+    let before = layout.clone();
+    let stuck = layout.drain(drained);
+    layout.use_all_racks();
+    layout.balance_replicas();
+    layout.balance_bytes();
+    layout.balance_leaders();
     let active = view.brokers.iter().filter(|broker| broker.is_active());
-    let moves = spread.moves().map(|placed| PlannedReassignment {
+    let moves = layout.moves().map(|placed| PlannedReassignment {
         topic_name: placed.topic.clone(),
         partition_id: placed.partition,
         from: Some(placed.before.clone()),
@@ -79,10 +80,10 @@ fn plan_up_to(
             rack: broker.rack.clone(),
             replicas: before.replicas_on(id),
             preferred: before.preferred_on(id),
-            replicas_after: spread.replicas_on(id),
-            preferred_after: spread.preferred_on(id),
+            replicas_after: layout.replicas_on(id),
+            preferred_after: layout.preferred_on(id),
             bytes: before.bytes_on(id),
-            bytes_after: spread.bytes_on(id),
+            bytes_after: layout.bytes_on(id),
         }
     });
     Ok(RebalancePlan {
@@ -91,7 +92,7 @@ fn plan_up_to(
             data: moves.collect(),
             validate_only: false,
         },
-        has_more: spread.is_full(),
+        has_more: layout.is_full(),
         brokers: registered.collect(),
         stuck,
     })

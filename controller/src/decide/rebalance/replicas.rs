@@ -1,33 +1,33 @@
-//! Where replicas go: off a broker, into every rack, and to those that have few.
+//! Plans replica moves that drain a broker, cover all racks and balance replica counts.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use trimaran_types::{BrokerId, TopicId};
 
-use super::spread::Spread;
+use super::layout::ReplicaLayout;
 
-/// How many partitions that cannot move are named.
+/// The maximum number of unmovable partitions that a plan lists.
 const STUCK_MAX: usize = 10;
 
-impl Spread {
-    /// Takes everything off one broker. What cannot go is named.
-    pub(super) fn empty(&mut self, broker: Option<BrokerId>) -> Vec<String> {
+impl ReplicaLayout {
+    /// Moves all replicas off `broker`, and returns descriptions of those that cannot move.
+    pub(super) fn drain(&mut self, broker: Option<BrokerId>) -> Vec<String> {
         let Some(broker) = broker else {
             return Vec::new();
         };
         let mut stuck = Vec::new();
         let held: Vec<usize> = self.held_by(broker).collect();
-        for place in held {
+        for index in held {
             if self.is_full() {
                 break;
             }
-            let placed = self.partition(place);
+            let placed = self.partition(index);
             let name = format!("{}-{}", placed.topic, placed.partition);
-            let why = if !self.may_change(place) {
+            let why = if !self.may_change(index) {
                 "it is being moved, has no leader, or another of its brokers is out of service"
-            } else if let Some(to) = self.best_for(place, broker) {
-                self.replace(place, broker, to);
+            } else if let Some(to) = self.best_destination(index, broker) {
+                self.replace(index, broker, to);
                 continue;
             } else {
                 "every other broker in service has it already"
@@ -39,52 +39,53 @@ impl Spread {
         stuck
     }
 
-    /// The broker that best takes over a replica: in a rack of its own, then with the fewest replicas.
-    fn best_for(&self, place: usize, from: BrokerId) -> Option<BrokerId> {
-        let replicas = &self.partition(place).replicas;
+    /// Returns the best destination for a replica: preferably in an unused rack, then with the
+    /// fewest replicas.
+    fn best_destination(&self, index: usize, from: BrokerId) -> Option<BrokerId> {
+        let replicas = &self.partition(index).replicas;
         let candidates = self.brokers().filter(|it| !replicas.contains(it));
         candidates.min_by_key(|to| {
-            let shares_rack = self.has_in_rack_of(place, from, *to);
+            let shares_rack = self.has_in_rack_of(index, from, *to);
             (shares_rack, self.replicas_on(*to), *to)
         })
     }
 
-    /// Where a rack has two replicas of a partition and another one none, one moves there.
+    /// Moves a replica from a rack that has two of a partition to a rack that has none.
     pub(super) fn use_all_racks(&mut self) {
-        for place in 0..self.partition_count() {
+        for index in 0..self.partition_count() {
             loop {
-                if !self.may_change(place) {
+                if !self.may_change(index) {
                     break;
                 }
-                let replicas = self.partition(place).replicas.clone();
+                let replicas = self.partition(index).replicas.clone();
                 let usable = replicas.into_iter().filter(|it| self.is_usable(*it));
                 let better = usable.filter_map(|from| {
-                    let to = self.best_for(place, from)?;
-                    let gain = self.has_in_rack_of(place, from, from)
-                        && !self.has_in_rack_of(place, from, to);
+                    let to = self.best_destination(index, from)?;
+                    let gain = self.has_in_rack_of(index, from, from)
+                        && !self.has_in_rack_of(index, from, to);
                     gain.then(|| (Reverse(self.replicas_on(from)), from, to))
                 });
                 let Some((_, from, to)) = better.min() else {
                     break;
                 };
-                self.replace(place, from, to);
+                self.replace(index, from, to);
             }
         }
     }
 
     /// Moves replicas from brokers with many to brokers with few, as long as one has at least two more
     /// than the other.
-    pub(super) fn even_replicas(&mut self) {
+    pub(super) fn balance_replicas(&mut self) {
         let mut by_topic: BTreeMap<(BrokerId, TopicId), usize> = BTreeMap::new();
         for broker in self.brokers().collect::<Vec<_>>() {
-            for place in self.held_by(broker) {
-                let topic = self.partition(place).topic_id;
+            for index in self.held_by(broker) {
+                let topic = self.partition(index).topic_id;
                 *by_topic.entry((broker, topic)).or_default() += 1;
             }
         }
-        while let Some((place, from, to)) = self.next_move(&by_topic) {
-            self.replace(place, from, to);
-            let topic = self.partition(place).topic_id;
+        while let Some((index, from, to)) = self.next_move(&by_topic) {
+            self.replace(index, from, to);
+            let topic = self.partition(index).topic_id;
             if let Some(count) = by_topic.get_mut(&(from, topic)) {
                 *count -= 1;
             }
@@ -92,7 +93,8 @@ impl Spread {
         }
     }
 
-    /// Of the widest gap that can be narrowed, the partition of the topic that is spread worst.
+    /// Returns a move across the widest gap that can be narrowed, choosing the most unevenly spread
+    /// topic.
     fn next_move(
         &self,
         by_topic: &BTreeMap<(BrokerId, TopicId), usize>,
@@ -104,19 +106,19 @@ impl Spread {
                 if self.replicas_on(*from) < self.replicas_on(*to) + 2 {
                     break;
                 }
-                let held_of = |broker: BrokerId, place: usize| {
-                    let topic = self.partition(place).topic_id;
+                let topic_replica_count = |broker: BrokerId, index: usize| {
+                    let topic = self.partition(index).topic_id;
                     by_topic.get(&(broker, topic)).copied().unwrap_or(0)
                 };
                 let candidates = self
                     .held_by(*from)
-                    .filter(|place| self.may_go(*place, *from, *to));
-                let worst = candidates.min_by_key(|place| {
-                    let gap = held_of(*from, *place).saturating_sub(held_of(*to, *place));
-                    (Reverse(gap), *place)
+                    .filter(|index| self.can_move_replica(*index, *from, *to));
+                let worst = candidates.min_by_key(|index| {
+                    let gap = topic_replica_count(*from, *index).saturating_sub(topic_replica_count(*to, *index));
+                    (Reverse(gap), *index)
                 });
-                if let Some(place) = worst {
-                    return Some((place, *from, *to));
+                if let Some(index) = worst {
+                    return Some((index, *from, *to));
                 }
             }
         }

@@ -1,47 +1,46 @@
-//! [`alter_broker_configs`]: what all brokers, or one of them, are told while they run.
+//! [`alter_broker_configs`]: changes dynamic settings of one broker or of all brokers.
 
 use trimaran_api::controller::{AlterBrokerConfigsRequest, BrokerConfigs};
 use trimaran_metadata::record::{Config, ConfigResourceType};
 use trimaran_metadata::{MetadataImage, MetadataRecord};
 use trimaran_types::{BrokerId, KafkaError};
 
-use super::check::check_of_brokers;
+use super::check::validate_broker_configs;
 use super::{Consequences, check_lags, consequences, touches_lags};
 use crate::decide::budget::RecordBudget;
-use crate::decide::{Decision, FollowUp, Refusal};
+use crate::decide::{Decision, FollowUp, DecisionError};
 
-/// What becomes of a change of brokers' settings.
+/// The result of changing broker settings.
 #[derive(Debug, Clone, PartialEq)]
 pub struct AlteredBrokerConfigs {
-    /// What is set then.
+    /// The settings after the change.
     pub configs: BrokerConfigs,
     /// Elections may be due.
     pub follow_up: FollowUp,
 }
 
-/// Changes the settings that are named, all or none, for all brokers or for the one named. What is so
-/// already needs no record.
+/// Atomically changes the listed settings for one broker or for all. Unchanged values produce no
+/// record.
 ///
 /// # Errors
-/// The broker is not registered; a setting is unknown, cannot change while brokers run or for one
-/// alone, is given twice, or has a value that it cannot have, also together with what is set on a
-/// topic.
+/// Fails if the broker is not registered, or if a setting is unknown, static, cluster-wide but set
+/// for one broker, duplicated, invalid or in conflict with a topic setting.
 pub fn alter_broker_configs(
     view: &MetadataImage,
     request: &AlterBrokerConfigsRequest,
-) -> Result<Decision<AlteredBrokerConfigs>, Refusal> {
+) -> Result<Decision<AlteredBrokerConfigs>, DecisionError> {
     let broker = request.broker_id;
     if let Some(id) = broker.filter(|id| view.brokers.get(*id).is_none()) {
         let message = format!("broker {id} is not registered");
-        return Err(Refusal::new(KafkaError::BrokerIdNotRegistered, message));
+        return Err(DecisionError::new(KafkaError::BrokerIdNotRegistered, message));
     }
-    let changes = check_of_brokers(&request.configs, broker)?;
+    let changes = validate_broker_configs(&request.configs, broker)?;
     let is_about_lags = touches_lags(&changes);
-    let known = configs_of(view, broker).configs;
-    let news = changes
+    let current = configs_of(view, broker).configs;
+    let changed = changes
         .into_iter()
-        .filter(|change| known.get(&change.name) != change.value.as_ref());
-    let records: Vec<MetadataRecord> = news
+        .filter(|change| current.get(&change.name) != change.value.as_ref());
+    let records: Vec<MetadataRecord> = changed
         .map(|change| {
             MetadataRecord::from(Config {
                 resource_type: ConfigResourceType::Broker,
@@ -85,14 +84,14 @@ fn configs_of(view: &MetadataImage, broker: Option<BrokerId>) -> BrokerConfigs {
     }
 }
 
-/// A lower minimum of in-sync replicas ends the eligibility of others in the same entry, so all of
-/// that must fit.
-fn check_size(records: &[MetadataRecord]) -> Result<(), Refusal> {
-    let mut budget = RecordBudget::of_an_entry();
-    if records.iter().all(|record| budget.take(record)) {
+/// Checks that the records fit into one entry. Lowering the minimum ISR must clear eligible leader
+/// replicas in the same entry.
+fn check_size(records: &[MetadataRecord]) -> Result<(), DecisionError> {
+    let mut budget = RecordBudget::full_entry();
+    if records.iter().all(|record| budget.try_reserve(record)) {
         return Ok(());
     }
-    Err(Refusal::new(
+    Err(DecisionError::new(
         KafkaError::PolicyViolation,
         "more partitions wait for their in-sync replicas than one change of the metadata log can \
          hold; start their brokers first",

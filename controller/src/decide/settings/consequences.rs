@@ -1,11 +1,11 @@
-//! What follows from changed settings, in the same entry or right after it.
+//! Computes the partition changes and elections that follow from a setting change.
 
 use trimaran_metadata::{MetadataImage, MetadataRecord};
 use trimaran_types::{KafkaError, TopicName};
 
 use super::check::{Change, invalid};
-use crate::decide::partitions::changes_of_min_isr;
-use crate::decide::{FollowUp, Refusal};
+use crate::decide::partitions::min_isr_changes;
+use crate::decide::{FollowUp, DecisionError};
 
 const LAG_MIN: &str = "min.compaction.lag.ms";
 const LAG_MAX: &str = "max.compaction.lag.ms";
@@ -14,39 +14,39 @@ const LAG_MAX: &str = "max.compaction.lag.ms";
 pub(in crate::decide) struct Consequences {
     /// The settings' records, and those that have to be in the same entry.
     pub(in crate::decide) records: Vec<MetadataRecord>,
-    /// What the cluster knows then.
+    /// The image after the records are applied.
     pub(in crate::decide) after: MetadataImage,
-    /// Elections are due where unclean ones are allowed and somebody waits for a leader.
+    /// `ElectLeaderless` if a leaderless partition allows unclean elections.
     pub(in crate::decide) follow_up: FollowUp,
 }
 
-/// What follows from `records`, which change settings of one topic, or of all.
+/// Returns the side effects of `records`, which change the settings of one topic or of all.
 ///
 /// # Errors
-/// The records make no sense, which no caller's mistake can bring about.
+/// Fails if the records cannot be replayed, which is an internal error.
 pub(in crate::decide) fn consequences(
     view: &MetadataImage,
     mut records: Vec<MetadataRecord>,
     topic: Option<&TopicName>,
-) -> Result<Consequences, Refusal> {
+) -> Result<Consequences, DecisionError> {
     let replayed = |records: &[MetadataRecord]| {
         let after = view.replay_pending(records);
-        after.map_err(|cause| Refusal::new(KafkaError::UnknownServerError, cause.to_string()))
+        after.map_err(|cause| DecisionError::new(KafkaError::UnknownServerError, cause.to_string()))
     };
     let mut after = replayed(&records)?;
-    // In the same entry: once the high watermark may move with fewer in sync, a replica that was
-    // eligible because it could not move is eligible no longer (KIP-966).
-    let changes = changes_of_min_isr(&after, topic);
+    // This must be in the same entry: once the high watermark can advance with a smaller ISR,
+    // replicas outside the ISR are no longer eligible (KIP-966).
+    let changes = min_isr_changes(&after, topic);
     if !changes.is_empty() {
         records.extend(changes.into_iter().map(MetadataRecord::from));
         after = replayed(&records)?;
     }
-    let may_be_led = after.topics.iter().any(|found| {
-        topic.is_none_or(|topic| found.name == *topic)
-            && found.partitions().any(|(_, state)| state.leader.is_none())
-            && after.unclean_leader_election_enabled(&found.name)
+    let needs_election = after.topics.iter().any(|candidate| {
+        topic.is_none_or(|topic| candidate.name == *topic)
+            && candidate.partitions().any(|(_, state)| state.leader.is_none())
+            && after.unclean_leader_election_enabled(&candidate.name)
     });
-    let follow_up = match may_be_led {
+    let follow_up = match needs_election {
         true => FollowUp::ElectLeaderless,
         false => FollowUp::Nothing,
     };
@@ -57,18 +57,18 @@ pub(in crate::decide) fn consequences(
     })
 }
 
-/// Whether one of the changes is about how old records are when they are compacted, by either name.
+/// Returns whether any change affects a compaction lag, under its topic or broker name.
 pub(in crate::decide) fn touches_lags(changes: &[Change]) -> bool {
     changes
         .iter()
         .any(|change| change.name.ends_with("compaction.lag.ms"))
 }
 
-/// Refuses a topic whose records would have to be compacted before they may be.
+/// Rejects a topic whose minimum compaction lag exceeds its maximum.
 pub(in crate::decide) fn check_lags(
     after: &MetadataImage,
     topic: &TopicName,
-) -> Result<(), Refusal> {
+) -> Result<(), DecisionError> {
     let lag = |key| after.effective_config(topic, key)?.parse::<u64>().ok();
     let (min, max) = (lag(LAG_MIN).unwrap_or(0), lag(LAG_MAX).unwrap_or(u64::MAX));
     if min <= max {

@@ -1,4 +1,4 @@
-//! Decisions about settings: what topics, brokers and the cluster may be told, and what follows from it.
+//! Validates changes to topic, broker and cluster settings, and computes their side effects.
 
 mod alter_brokers;
 mod check;
@@ -6,5 +6,5 @@ mod consequences;
 mod hint;
 
 pub use alter_brokers::{AlteredBrokerConfigs, alter_broker_configs};
-pub(super) use check::{Change, check_of_topic};
+pub(super) use check::{Change, validate_topic_configs};
 pub(super) use consequences::{Consequences, check_lags, consequences, touches_lags};

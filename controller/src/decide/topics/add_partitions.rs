@@ -1,4 +1,4 @@
-//! [`add_partitions`]: a topic grows. It never shrinks: the records of a partition have no other place.
+//! [`add_partitions`]: increases a topic's partition count. The count never decreases, because that would lose records.
 
 use trimaran_api::controller::{AddPartitionsRequest, TopicStatus};
 use trimaran_metadata::{MetadataImage, MetadataRecord};
@@ -8,41 +8,41 @@ use trimaran_types::{KafkaError, PartitionIndex, TopicName};
 use super::create::{check_size, new_partition};
 use super::directory_load::DirectoryLoad;
 use super::{assignment, topic_status};
-use crate::decide::{Decision, Refusal};
+use crate::decide::{Decision, DecisionError};
 
-/// Adds partitions until the topic has as many as asked for, with as many replicas as its first one;
-/// the seed decides the placement. The answer is the topic as it will be.
+/// Adds partitions up to the requested count, with the replication factor of partition 0, and
+/// returns the resulting topic. `seed` determines the placement.
 ///
 /// # Errors
-/// There is no such topic; it has as many partitions already, or would have more than a topic can; there
-/// are too few brokers for its replicas.
+/// Fails if the topic does not exist, the count is not higher or exceeds the limit, or there are
+/// too few brokers.
 pub fn add_partitions(
     view: &MetadataImage,
     name: &TopicName,
     request: &AddPartitionsRequest,
     seed: u64,
-) -> Result<Decision<TopicStatus>, Refusal> {
+) -> Result<Decision<TopicStatus>, DecisionError> {
     let topic = view.topics.by_name(name).ok_or_else(|| {
         let message = format!("topic '{name}' does not exist");
-        Refusal::new(KafkaError::UnknownTopicOrPartition, message)
+        DecisionError::new(KafkaError::UnknownTopicOrPartition, message)
     })?;
-    let there = u32::try_from(topic.partition_count()).unwrap_or(u32::MAX);
-    let wanted = check_count(name, there, request.partitions)?;
+    let current = u32::try_from(topic.partition_count()).unwrap_or(u32::MAX);
+    let requested = check_count(name, current, request.partitions)?;
     let first = topic.partition(PartitionIndex(0));
-    // Where it is being moved, it has more for a while.
+    // Count the target replicas, because a reassignment temporarily adds more.
     let replicas = first.map_or(1, |state| state.target_replicas().count());
-    let new = there..wanted;
+    let new = current..requested;
     let assignments = match &request.assignments {
-        Some(assignments) => assignment::as_wished(view, new, replicas, assignments)?,
-        None => assignment::place(view, wanted - there, replicas, seed)?,
+        Some(assignments) => assignment::validate_added_assignments(view, new, replicas, assignments)?,
+        None => assignment::place(view, requested - current, replicas, seed)?,
     };
     let mut load = DirectoryLoad::new(view);
     let mut records: Vec<MetadataRecord> = Vec::with_capacity(assignments.len());
-    for (partition, replicas) in (there..).map(PartitionIndex).zip(assignments) {
+    for (partition, replicas) in (current..).map(PartitionIndex).zip(assignments) {
         records.push(new_partition(&mut load, topic.topic_id, partition, replicas)?.into());
     }
     check_size(name, &records)?;
-    let impossible = |cause: String| Refusal::new(KafkaError::UnknownServerError, cause);
+    let impossible = |cause: String| DecisionError::new(KafkaError::UnknownServerError, cause);
     let after = view
         .replay_pending(&records)
         .map_err(|cause| impossible(cause.to_string()))?;
@@ -57,22 +57,22 @@ pub fn add_partitions(
     Ok(Decision { records, response })
 }
 
-/// The number that the topic is to have.
-fn check_count(name: &TopicName, there: u32, wanted: i64) -> Result<u32, Refusal> {
-    let refused = |message| Err(Refusal::new(KafkaError::InvalidPartitions, message));
-    match u32::try_from(wanted) {
-        Ok(wanted) if wanted > TOPIC_PARTITIONS_MAX => refused(format!(
-            "{wanted} partitions, expected at most {TOPIC_PARTITIONS_MAX}"
+/// Validates the requested partition count.
+fn check_count(name: &TopicName, current: u32, requested: i64) -> Result<u32, DecisionError> {
+    let reject = |message| Err(DecisionError::new(KafkaError::InvalidPartitions, message));
+    match u32::try_from(requested) {
+        Ok(requested) if requested > TOPIC_PARTITIONS_MAX => reject(format!(
+            "{requested} partitions, expected at most {TOPIC_PARTITIONS_MAX}"
         )),
-        Ok(wanted) if wanted > there => Ok(wanted),
-        Ok(wanted) if wanted == there => {
-            refused(format!("topic '{name}' has {there} partitions already"))
+        Ok(requested) if requested > current => Ok(requested),
+        Ok(requested) if requested == current => {
+            reject(format!("topic '{name}' has {current} partitions already"))
         }
-        _ if wanted > i64::from(there) => refused(format!(
-            "{wanted} partitions, expected at most {TOPIC_PARTITIONS_MAX}"
+        _ if requested > i64::from(current) => reject(format!(
+            "{requested} partitions, expected at most {TOPIC_PARTITIONS_MAX}"
         )),
-        _ => refused(format!(
-            "topic '{name}' has {there} partitions and cannot have {wanted}: partitions can be added, \
+        _ => reject(format!(
+            "topic '{name}' has {current} partitions and cannot have {requested}: partitions can be added, \
              not taken away"
         )),
     }
@@ -84,9 +84,9 @@ mod tests {
 
     use super::*;
     use crate::decide::partitions::reassign;
-    use crate::decide::world::{World, ids, refused};
+    use crate::decide::test_cluster::{TestCluster, ids, expect_error};
 
-    fn asked(partitions: i64) -> AddPartitionsRequest {
+    fn add_request(partitions: i64) -> AddPartitionsRequest {
         AddPartitionsRequest {
             partitions,
             assignments: None,
@@ -95,42 +95,42 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_grows_behind_what_it_has() {
-        let mut world = World::with_brokers(4);
-        world.create("t", &[&[1, 2, 3]], &[("retention.ms", "5")]);
-        world.create("u", &[&[1]], &[]);
-        let before = world.state("t", 0).clone();
+    fn new_partitions_are_appended_to_existing_ones() {
+        let mut cluster = TestCluster::with_brokers(4);
+        cluster.create_topic("t", &[&[1, 2, 3]], &[("retention.ms", "5")]);
+        cluster.create_topic("u", &[&[1]], &[]);
+        let before = cluster.state("t", 0).clone();
         let name = TopicName::new("t").unwrap();
         let only_checked = AddPartitionsRequest {
             validate_only: true,
-            ..asked(5)
+            ..add_request(5)
         };
-        let checked = add_partitions(&world.image, &name, &only_checked, 7).unwrap();
-        let decision = add_partitions(&world.image, &name, &asked(5), 7).unwrap();
+        let checked = add_partitions(&cluster.image, &name, &only_checked, 7).unwrap();
+        let decision = add_partitions(&cluster.image, &name, &add_request(5), 7).unwrap();
         assert_eq!((checked.records.len(), decision.records.len()), (0, 4));
         assert_eq!(checked.response, decision.response);
-        let told = world.commit(decision);
-        assert_eq!(told.partitions.len(), 5);
-        assert_eq!(*world.state("t", 0), before);
+        let status = cluster.commit(decision);
+        assert_eq!(status.partitions.len(), 5);
+        assert_eq!(*cluster.state("t", 0), before);
         for partition in 1..5 {
-            let state = world.state("t", partition);
+            let state = cluster.state("t", partition);
             assert_eq!((state.replicas.len(), state.isr.len()), (3, 3));
             assert_eq!(state.leader, state.replicas.first().copied());
         }
         // The new ones are spread, and the other topic has none of them.
-        let leaders = (1..5).map(|partition| world.state("t", partition).leader);
+        let leaders = (1..5).map(|partition| cluster.state("t", partition).leader);
         let mut leaders: Vec<_> = leaders.flatten().collect();
         leaders.sort_unstable();
         assert_eq!(leaders, ids(&[1, 2, 3, 4]));
         let other = TopicName::new("u").unwrap();
-        let other = world.image.topics.by_name(&other).unwrap();
+        let other = cluster.image.topics.by_name(&other).unwrap();
         assert_eq!(other.partition_count(), 1);
     }
 
     #[test]
-    fn a_topic_that_is_being_moved_gets_no_more_replicas_for_that() {
-        let mut world = World::with_brokers(4);
-        world.create("t", &[&[1, 2, 3]], &[]);
+    fn reassignment_does_not_raise_replication_factor_of_new_partitions() {
+        let mut cluster = TestCluster::with_brokers(4);
+        cluster.create_topic("t", &[&[1, 2, 3]], &[]);
         let name = TopicName::new("t").unwrap();
         let away = ReassignRequest {
             reassignments: vec![Reassignment {
@@ -142,19 +142,19 @@ mod tests {
             planned_for: None,
             validate_only: false,
         };
-        let decision = reassign(&world.image, &world.lacking_space, &away).unwrap();
-        world.commit(decision);
-        let decision = add_partitions(&world.image, &name, &asked(2), 7).unwrap();
-        let told = world.commit(decision);
-        let replicas = told.partitions.iter().map(|it| it.replicas.len());
+        let decision = reassign(&cluster.image, &cluster.full_replicas, &away).unwrap();
+        cluster.commit(decision);
+        let decision = add_partitions(&cluster.image, &name, &add_request(2), 7).unwrap();
+        let status = cluster.commit(decision);
+        let replicas = status.partitions.iter().map(|it| it.replicas.len());
         assert_eq!(replicas.collect::<Vec<_>>(), [4, 3]);
-        assert_eq!(told.partitions[0].adding_replicas, ids(&[4]));
+        assert_eq!(status.partitions[0].adding_replicas, ids(&[4]));
     }
 
     #[test]
-    fn what_cannot_be_added_is_refused_with_its_reason() {
-        let mut world = World::with_brokers(2);
-        world.create("t", &[&[1, 2], &[2, 1]], &[]);
+    fn invalid_counts_are_rejected_with_a_reason() {
+        let mut cluster = TestCluster::with_brokers(2);
+        cluster.create_topic("t", &[&[1, 2], &[2, 1]], &[]);
         for (topic, count, error, part) in [
             (
                 "t",
@@ -185,9 +185,9 @@ mod tests {
             ),
         ] {
             let name = TopicName::new(topic).unwrap();
-            let refusal = refused(add_partitions(&world.image, &name, &asked(count), 7));
-            assert_eq!(refusal.error, error, "{count}");
-            assert!(refusal.message.contains(part), "{refusal}");
+            let rejection = expect_error(add_partitions(&cluster.image, &name, &add_request(count), 7));
+            assert_eq!(rejection.error, error, "{count}");
+            assert!(rejection.message.contains(part), "{rejection}");
         }
     }
 }

@@ -8,43 +8,43 @@ use trimaran_types::{KafkaError, TopicName};
 use super::create::check_size;
 use super::topic_status;
 use crate::decide::settings::{
-    Change, Consequences, check_lags, check_of_topic, consequences, touches_lags,
+    Change, Consequences, check_lags, validate_topic_configs, consequences, touches_lags,
 };
-use crate::decide::{Decision, FollowUp, Refusal};
+use crate::decide::{Decision, FollowUp, DecisionError};
 
-/// What becomes of a change of settings.
+/// The result of changing a topic's settings.
 #[derive(Debug, Clone, PartialEq)]
 pub struct AlteredConfigs {
     /// The topic as it will be.
     pub topic: TopicStatus,
-    /// Elections are due where unclean ones are allowed and somebody waits for a leader.
+    /// `ElectLeaderless` if a leaderless partition allows unclean elections.
     pub follow_up: FollowUp,
 }
 
-/// Changes the settings that are named, all or none (KIP-339); the answer is the topic as it will
-/// be. What is so already needs no record.
+/// Atomically changes the listed settings (KIP-339) and returns the resulting topic. Unchanged
+/// values produce no record.
 ///
 /// # Errors
-/// There is no such topic; a setting is unknown, given twice, or has a value that it cannot have.
+/// Fails if the topic does not exist, or if a setting is unknown, duplicated or invalid.
 pub fn alter_topic_configs(
     view: &MetadataImage,
     name: &TopicName,
     request: &AlterTopicConfigsRequest,
-) -> Result<Decision<AlteredConfigs>, Refusal> {
+) -> Result<Decision<AlteredConfigs>, DecisionError> {
     if view.topics.by_name(name).is_none() {
         let message = format!("topic '{name}' does not exist");
-        return Err(Refusal::new(KafkaError::UnknownTopicOrPartition, message));
+        return Err(DecisionError::new(KafkaError::UnknownTopicOrPartition, message));
     }
-    let changes = check_of_topic(&request.configs)?;
+    let changes = validate_topic_configs(&request.configs)?;
     let is_about_lags = touches_lags(&changes);
-    let is_news = |change: &Change| {
+    let is_changed = |change: &Change| {
         let mut set = view.configs.topic(name);
         let known = set.find(|(known, _)| *known == change.name);
         known.map(|(_, value)| value) != change.value.as_deref()
     };
     let records: Vec<MetadataRecord> = changes
         .into_iter()
-        .filter(is_news)
+        .filter(is_changed)
         .map(|change| {
             MetadataRecord::from(Config {
                 resource_type: ConfigResourceType::Topic,
@@ -65,7 +65,7 @@ pub fn alter_topic_configs(
     check_size(name, &records)?;
     let topic = after.topics.by_name(name).ok_or_else(|| {
         let message = format!("topic {name} vanished while it was changed");
-        Refusal::new(KafkaError::UnknownServerError, message)
+        DecisionError::new(KafkaError::UnknownServerError, message)
     })?;
     if request.validate_only {
         records.clear();
@@ -84,7 +84,7 @@ mod tests {
     use trimaran_types::BrokerId;
 
     use super::*;
-    use crate::decide::world::{World, ids, led, refused};
+    use crate::decide::test_cluster::{TestCluster, ids, leader_and_isr, expect_error};
 
     fn request(entries: &[(&str, Option<&str>)]) -> AlterTopicConfigsRequest {
         AlterTopicConfigsRequest {
@@ -100,9 +100,9 @@ mod tests {
     }
 
     #[test]
-    fn what_is_named_changes_and_the_rest_stays() {
-        let mut world = World::with_brokers(3);
-        world.create(
+    fn only_listed_settings_change() {
+        let mut cluster = TestCluster::with_brokers(3);
+        cluster.create_topic(
             "t",
             &[&[1, 2, 3]],
             &[("retention.ms", "1"), ("flush.ms", "5")],
@@ -113,31 +113,31 @@ mod tests {
             ("flush.ms", None),
             ("segment.ms", None),
         ]);
-        let decision = alter_topic_configs(&world.image, &name, &changes).unwrap();
+        let decision = alter_topic_configs(&cluster.image, &name, &changes).unwrap();
         // What was not set needs no record to be unset.
         assert_eq!(decision.records.len(), 2);
         let only_checked = AlterTopicConfigsRequest {
             validate_only: true,
             ..changes.clone()
         };
-        let checked = alter_topic_configs(&world.image, &name, &only_checked).unwrap();
+        let checked = alter_topic_configs(&cluster.image, &name, &only_checked).unwrap();
         assert_eq!(
             (checked.records, &checked.response),
             (vec![], &decision.response)
         );
-        let told = world.commit(decision).topic;
+        let status = cluster.commit(decision).topic;
         assert_eq!(
-            told.configs,
+            status.configs,
             [("retention.ms".to_owned(), "2".to_owned())].into()
         );
-        let again = alter_topic_configs(&world.image, &name, &changes).unwrap();
+        let again = alter_topic_configs(&cluster.image, &name, &changes).unwrap();
         assert_eq!(again.records, vec![]);
     }
 
     #[test]
     fn mistakes_change_nothing() {
-        let mut world = World::with_brokers(1);
-        world.create("t", &[&[1]], &[]);
+        let mut cluster = TestCluster::with_brokers(1);
+        cluster.create_topic("t", &[&[1]], &[]);
         let name = |text| TopicName::new(text).unwrap();
         for (topic, entries, error) in [
             (
@@ -157,65 +157,65 @@ mod tests {
                 KafkaError::InvalidConfig,
             ),
         ] {
-            let refusal = alter_topic_configs(&world.image, &name(topic), &request(entries));
-            assert_eq!(refused(refusal).error, error, "{entries:?}");
+            let rejection = alter_topic_configs(&cluster.image, &name(topic), &request(entries));
+            assert_eq!(expect_error(rejection).error, error, "{entries:?}");
         }
     }
 
     #[test]
-    fn a_record_cannot_be_kept_from_compaction_for_longer_than_it_may_wait_for_it() {
-        let mut world = World::with_brokers(1);
-        world.create("t", &[&[1]], &[("min.compaction.lag.ms", "50")]);
+    fn min_compaction_lag_cannot_exceed_max() {
+        let mut cluster = TestCluster::with_brokers(1);
+        cluster.create_topic("t", &[&[1]], &[("min.compaction.lag.ms", "50")]);
         let name = TopicName::new("t").unwrap();
         let max = |ms| request(&[("max.compaction.lag.ms", Some(ms))]);
-        let refusal = refused(alter_topic_configs(&world.image, &name, &max("49")));
+        let rejection = expect_error(alter_topic_configs(&cluster.image, &name, &max("49")));
         let expected = "topic 't' would have min.compaction.lag.ms 50, which is above its \
                         max.compaction.lag.ms 49";
         assert_eq!(
-            (refusal.error, &*refusal.message),
+            (rejection.error, &*rejection.message),
             (KafkaError::InvalidConfig, expected)
         );
-        let decision = alter_topic_configs(&world.image, &name, &max("50")).unwrap();
-        world.commit(decision);
+        let decision = alter_topic_configs(&cluster.image, &name, &max("50")).unwrap();
+        cluster.commit(decision);
         // The other way round, too.
         let min = request(&[("min.compaction.lag.ms", Some("51"))]);
-        refused(alter_topic_configs(&world.image, &name, &min));
+        expect_error(alter_topic_configs(&cluster.image, &name, &min));
         let neither = request(&[
             ("min.compaction.lag.ms", Some("70")),
             ("max.compaction.lag.ms", None),
         ]);
-        assert!(alter_topic_configs(&world.image, &name, &neither).is_ok());
+        assert!(alter_topic_configs(&cluster.image, &name, &neither).is_ok());
     }
 
     #[test]
-    fn a_lower_minimum_ends_the_eligibility_that_rested_on_the_higher_one() {
-        let mut world = World::with_brokers(2);
-        world.create("t", &[&[1, 2]], &[("min.insync.replicas", "2")]);
-        world.fence(2);
-        assert_eq!(world.state("t", 0).eligible_leader_replicas, ids(&[2]));
+    fn lowering_min_isr_clears_eligible_replicas() {
+        let mut cluster = TestCluster::with_brokers(2);
+        cluster.create_topic("t", &[&[1, 2]], &[("min.insync.replicas", "2")]);
+        cluster.fence(2);
+        assert_eq!(cluster.state("t", 0).eligible_leader_replicas, ids(&[2]));
         let name = TopicName::new("t").unwrap();
         let changes = request(&[("min.insync.replicas", Some("1"))]);
-        let decision = alter_topic_configs(&world.image, &name, &changes).unwrap();
-        world.commit(decision);
-        let state = world.state("t", 0);
+        let decision = alter_topic_configs(&cluster.image, &name, &changes).unwrap();
+        cluster.commit(decision);
+        let state = cluster.state("t", 0);
         assert_eq!(state.eligible_leader_replicas, ids(&[]));
-        assert_eq!(led(state), (Some(1), vec![1]));
+        assert_eq!(leader_and_isr(state), (Some(1), vec![1]));
     }
 
     #[test]
-    fn unclean_election_where_nobody_leads_owes_an_election() {
-        let mut world = World::with_brokers(2);
-        world.create(
+    fn enabling_unclean_election_requests_an_election() {
+        let mut cluster = TestCluster::with_brokers(2);
+        cluster.create_topic(
             "t",
             &[&[1, 2]],
             &[("min.insync.replicas", "1"), ("flush.messages", "100")],
         );
-        world.set_isr("t", 0, &[1]);
-        world.fence(1);
-        // It comes back without what it had not synced.
-        let request_of_one = world.request(1);
-        world.register(&request_of_one);
-        let state = world.state("t", 0);
+        cluster.set_isr("t", 0, &[1]);
+        cluster.fence(1);
+        // The broker restarts and may have lost unsynced records.
+        let request_of_one = cluster.register_request(1);
+        cluster.register(&request_of_one);
+        let state = cluster.state("t", 0);
         assert_eq!(
             (state.leader, &state.eligible_leader_replicas),
             (None, &ids(&[]))
@@ -231,15 +231,15 @@ mod tests {
             (&retention, FollowUp::Nothing),
             (&checked, FollowUp::Nothing),
             (&unclean, FollowUp::ElectLeaderless),
-            // Asked for once more, it is owed once more.
+            // Repeating the request triggers the follow-up again.
             (&unclean, FollowUp::ElectLeaderless),
         ] {
-            let decision = alter_topic_configs(&world.image, &name, request).unwrap();
-            assert_eq!(world.commit(decision).follow_up, expected, "{request:?}");
+            let decision = alter_topic_configs(&cluster.image, &name, request).unwrap();
+            assert_eq!(cluster.commit(decision).follow_up, expected, "{request:?}");
         }
-        world.commit(crate::decide::partitions::elect_leaderless(&world.image));
-        assert_eq!(world.state("t", 0).leader, Some(BrokerId(2)));
-        let decision = alter_topic_configs(&world.image, &name, &unclean).unwrap();
+        cluster.commit(crate::decide::partitions::elect_leaderless(&cluster.image));
+        assert_eq!(cluster.state("t", 0).leader, Some(BrokerId(2)));
+        let decision = alter_topic_configs(&cluster.image, &name, &unclean).unwrap();
         assert_eq!(decision.response.follow_up, FollowUp::Nothing);
     }
 }

@@ -1,4 +1,4 @@
-//! Which brokers hold each partition of a new topic: placed, or as the request says.
+//! Assigns replicas to new partitions, automatically or as the request specifies.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -10,48 +10,48 @@ use trimaran_types::limits::{REPLICATION_FACTOR_MAX, TOPIC_PARTITIONS_MAX};
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex};
 
 use super::placement::{Placer, UsableBroker};
-use crate::decide::Refusal;
+use crate::decide::DecisionError;
 
-/// Partitions of a topic where neither the request nor the cluster says.
+/// The partition count if neither the request nor the cluster sets one.
 const PARTITIONS_DEFAULT: i64 = 1;
-/// Kafka's clients write "use the default" so.
-const ASK_FOR_DEFAULT: i64 = -1;
+/// The value with which Kafka clients request the default.
+const USE_DEFAULT: i64 = -1;
 
 /// The replicas of partition 0, 1, .., each with its preferred leader first.
 pub(super) fn assign(
     view: &MetadataImage,
     request: &CreateTopicRequest,
     seed: u64,
-) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+) -> Result<Vec<Vec<BrokerId>>, DecisionError> {
     match &request.assignments {
         Some(assignments) => {
-            if given(request.partitions)
-                .or(given(request.replication_factor))
+            if non_default(request.partitions)
+                .or(non_default(request.replication_factor))
                 .is_some()
             {
-                return Err(Refusal::new(
+                return Err(DecisionError::new(
                     KafkaError::InvalidRequest,
                     "give either assignments, or a number of partitions and a replication factor",
                 ));
             }
             as_requested(view, assignments)
         }
-        None => placed(view, request, seed),
+        None => assign_automatically(view, request, seed),
     }
 }
 
-fn given(number: Option<i64>) -> Option<i64> {
-    number.filter(|number| *number != ASK_FOR_DEFAULT)
+fn non_default(number: Option<i64>) -> Option<i64> {
+    number.filter(|number| *number != USE_DEFAULT)
 }
 
-fn placed(
+fn assign_automatically(
     view: &MetadataImage,
     request: &CreateTopicRequest,
     seed: u64,
-) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+) -> Result<Vec<Vec<BrokerId>>, DecisionError> {
     // The default is limited by the number of brokers; a requested factor is not.
     let replicas =
-        given(request.replication_factor).unwrap_or_else(|| default_replication_factor(view));
+        non_default(request.replication_factor).unwrap_or_else(|| default_replication_factor(view));
     let replicas = u16::try_from(replicas)
         .ok()
         .filter(|count| (1..=REPLICATION_FACTOR_MAX).contains(count))
@@ -59,14 +59,14 @@ fn placed(
             let expected = format!("expected 1 to {REPLICATION_FACTOR_MAX}");
             invalid_factor(format!("replication factor {replicas}, {expected}"))
         })?;
-    let partitions = given(request.partitions)
+    let partitions = non_default(request.partitions)
         .unwrap_or_else(|| cluster_default(view, "num.partitions", PARTITIONS_DEFAULT));
     let partitions = u32::try_from(partitions)
         .ok()
         .filter(|count| (1..=TOPIC_PARTITIONS_MAX).contains(count))
         .ok_or_else(|| {
             let expected = format!("expected 1 to {TOPIC_PARTITIONS_MAX}");
-            Refusal::new(
+            DecisionError::new(
                 KafkaError::InvalidPartitions,
                 format!("{partitions} partitions, {expected}"),
             )
@@ -80,7 +80,7 @@ pub(super) fn place(
     partitions: u32,
     replicas: usize,
     seed: u64,
-) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+) -> Result<Vec<Vec<BrokerId>>, DecisionError> {
     let mut placer = Placer::new(&usable_brokers(view), seed);
     (0..partitions)
         .map(|_| placer.next(replicas))
@@ -88,7 +88,7 @@ pub(super) fn place(
         .map_err(|error| invalid_factor(format!("{error}{}", cordoned(view))))
 }
 
-/// The brokers that could help, if there are any.
+/// Returns an error suffix that lists the cordoned brokers, if any.
 fn cordoned(view: &MetadataImage) -> String {
     let brokers = view.brokers.iter().map(|broker| broker.broker_id);
     let cordoned = brokers.filter(|broker| view.is_cordoned(*broker));
@@ -102,8 +102,8 @@ fn cordoned(view: &MetadataImage) -> String {
     )
 }
 
-fn invalid_factor(message: String) -> Refusal {
-    Refusal::new(KafkaError::InvalidReplicationFactor, message)
+fn invalid_factor(message: String) -> DecisionError {
+    DecisionError::new(KafkaError::InvalidReplicationFactor, message)
 }
 
 fn cluster_default(view: &MetadataImage, key: &str, built_in: i64) -> i64 {
@@ -112,7 +112,7 @@ fn cluster_default(view: &MetadataImage, key: &str, built_in: i64) -> i64 {
         .unwrap_or(built_in)
 }
 
-/// Everyone registered who is not on the way out; the fenced ones may follow.
+/// Returns the brokers that can host new replicas. Fenced brokers may be followers.
 fn usable_brokers(view: &MetadataImage) -> Vec<UsableBroker> {
     view.brokers
         .iter()
@@ -128,10 +128,10 @@ fn usable_brokers(view: &MetadataImage) -> Vec<UsableBroker> {
 fn as_requested(
     view: &MetadataImage,
     assignments: &BTreeMap<PartitionIndex, Vec<BrokerId>>,
-) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+) -> Result<Vec<Vec<BrokerId>>, DecisionError> {
     let count = assignments.len();
     if count == 0 || u32::try_from(count).is_ok_and(|count| count > TOPIC_PARTITIONS_MAX) {
-        return Err(Refusal::new(
+        return Err(DecisionError::new(
             KafkaError::InvalidPartitions,
             format!("{count} assignments, expected 1 to {TOPIC_PARTITIONS_MAX}"),
         ));
@@ -155,13 +155,14 @@ fn as_requested(
     Ok(assignments.values().cloned().collect())
 }
 
-/// The same for the `new` partitions of a topic whose others have `factor` replicas.
-pub(super) fn as_wished(
+/// Validates explicit assignments for the `new` partitions of a topic with replication factor
+/// `factor`.
+pub(super) fn validate_added_assignments(
     view: &MetadataImage,
     new: Range<u32>,
     factor: usize,
     assignments: &[Vec<BrokerId>],
-) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+) -> Result<Vec<Vec<BrokerId>>, DecisionError> {
     if assignments.len() != new.len() {
         return Err(invalid_assignment(format!(
             "{} assignments for {} new partitions",
@@ -185,17 +186,17 @@ fn check_replicas(
     view: &MetadataImage,
     partition: PartitionIndex,
     replicas: &[BrokerId],
-) -> Result<(), Refusal> {
+) -> Result<(), DecisionError> {
     if replicas.is_empty() || replicas.len() > usize::from(REPLICATION_FACTOR_MAX) {
         let count = replicas.len();
         return Err(invalid_assignment(format!(
             "partition {partition} has {count} replicas, expected 1 to {REPLICATION_FACTOR_MAX}"
         )));
     }
-    for (place, replica) in replicas.iter().enumerate() {
+    for (index, replica) in replicas.iter().enumerate() {
         if replicas
             .iter()
-            .take(place)
+            .take(index)
             .any(|earlier| earlier == replica)
         {
             return Err(invalid_assignment(format!(
@@ -228,6 +229,6 @@ fn check_replicas(
     Ok(())
 }
 
-fn invalid_assignment(message: String) -> Refusal {
-    Refusal::new(KafkaError::InvalidReplicaAssignment, message)
+fn invalid_assignment(message: String) -> DecisionError {
+    DecisionError::new(KafkaError::InvalidReplicaAssignment, message)
 }

@@ -9,24 +9,23 @@ use super::assignment;
 use super::directory_load::DirectoryLoad;
 use super::status::topic_status;
 use crate::decide::budget::RecordBudget;
-use crate::decide::settings::{check_lags, check_of_topic, touches_lags};
-use crate::decide::{Decision, Refusal};
+use crate::decide::settings::{check_lags, validate_topic_configs, touches_lags};
+use crate::decide::{Decision, DecisionError};
 
-/// Creates a topic under an id that the caller drew; the seed decides the placement.
-///
-/// With `validate_only` the answer is what it would have been, and there are no records.
+/// Creates a topic with the caller's `topic_id`; `seed` determines the placement. With
+/// `validate_only`, returns the response without records.
 ///
 /// # Errors
-/// A name that is illegal, taken or would be mistaken for another; numbers, assignments or settings
-/// that cannot be; a topic too large for one entry. Each under Kafka's code.
+/// Fails with Kafka's error code if the name is invalid, exists or collides, if the counts,
+/// assignments or settings are invalid, or if the topic does not fit into one entry.
 pub fn create_topic(
     view: &MetadataImage,
     request: &CreateTopicRequest,
     topic_id: TopicId,
     seed: u64,
-) -> Result<Decision<CreateTopicResponse>, Refusal> {
+) -> Result<Decision<CreateTopicResponse>, DecisionError> {
     let name = check_name(view, &request.name)?;
-    let settings = check_of_topic(&request.configs)?;
+    let settings = validate_topic_configs(&request.configs)?;
     let is_about_lags = touches_lags(&settings);
     let assignments = assignment::assign(view, request, seed)?;
     let mut records = vec![MetadataRecord::from(Topic {
@@ -47,7 +46,7 @@ pub fn create_topic(
         })
     }));
     check_size(&name, &records)?;
-    let impossible = |cause: String| Refusal::new(KafkaError::UnknownServerError, cause);
+    let impossible = |cause: String| DecisionError::new(KafkaError::UnknownServerError, cause);
     let after = view
         .replay_pending(&records)
         .map_err(|cause| impossible(cause.to_string()))?;
@@ -67,16 +66,16 @@ pub fn create_topic(
     Ok(Decision { records, response })
 }
 
-fn check_name(view: &MetadataImage, name: &str) -> Result<TopicName, Refusal> {
+fn check_name(view: &MetadataImage, name: &str) -> Result<TopicName, DecisionError> {
     let name = TopicName::new(name)
-        .map_err(|invalid| Refusal::new(KafkaError::InvalidTopicException, invalid.to_string()))?;
+        .map_err(|invalid| DecisionError::new(KafkaError::InvalidTopicException, invalid.to_string()))?;
     match view.topics.colliding_name(&name) {
         None => Ok(name),
-        Some(existing) if *existing == name => Err(Refusal::new(
+        Some(existing) if *existing == name => Err(DecisionError::new(
             KafkaError::TopicAlreadyExists,
             format!("Topic '{name}' already exists."),
         )),
-        Some(existing) => Err(Refusal::new(
+        Some(existing) => Err(DecisionError::new(
             KafkaError::InvalidTopicException,
             format!(
                 "topic '{name}' collides with the existing topic '{existing}': metrics do not \
@@ -86,13 +85,13 @@ fn check_name(view: &MetadataImage, name: &str) -> Result<TopicName, Refusal> {
     }
 }
 
-/// The ISR is who is in service now; the first of them leads.
+/// Builds a partition record whose ISR is the active replicas, led by the first of them.
 pub(super) fn new_partition(
     load: &mut DirectoryLoad<'_>,
     topic_id: TopicId,
     partition: PartitionIndex,
     replicas: Vec<BrokerId>,
-) -> Result<Partition, Refusal> {
+) -> Result<Partition, DecisionError> {
     let directories: Vec<DirectoryId> = replicas
         .iter()
         .filter_map(|replica| load.take_emptiest(*replica))
@@ -103,7 +102,7 @@ pub(super) fn new_partition(
         .filter(|replica| load.view().brokers.is_active(*replica))
         .collect();
     let Some(leader) = isr.first().copied() else {
-        return Err(Refusal::new(
+        return Err(DecisionError::new(
             KafkaError::InvalidReplicationFactor,
             format!("no broker in service for partition {partition}"),
         ));
@@ -116,12 +115,12 @@ pub(super) fn new_partition(
 }
 
 /// A topic is created, or changed, whole or not at all, so it must fit into one entry (Kafka: POLICY_VIOLATION).
-pub(super) fn check_size(name: &TopicName, records: &[MetadataRecord]) -> Result<(), Refusal> {
-    let mut budget = RecordBudget::of_an_entry();
-    if records.iter().all(|record| budget.take(record)) {
+pub(super) fn check_size(name: &TopicName, records: &[MetadataRecord]) -> Result<(), DecisionError> {
+    let mut budget = RecordBudget::full_entry();
+    if records.iter().all(|record| budget.try_reserve(record)) {
         return Ok(());
     }
-    Err(Refusal::new(
+    Err(DecisionError::new(
         KafkaError::PolicyViolation,
         format!("topic '{name}' has more replicas than one change of the metadata log can hold"),
     ))

@@ -4,7 +4,7 @@ use trimaran_metadata::MetadataImage;
 use trimaran_metadata::record::RemoveTopic;
 use trimaran_types::{KafkaError, TopicId, TopicName};
 
-use crate::decide::{Decision, Refusal};
+use crate::decide::{Decision, DecisionError};
 
 /// Deletes the topic of this name and returns its id. With `expected_id`, a newer topic of the same name
 /// is left alone.
@@ -15,15 +15,15 @@ pub fn delete_topic(
     view: &MetadataImage,
     name: &TopicName,
     expected_id: Option<TopicId>,
-) -> Result<Decision<TopicId>, Refusal> {
+) -> Result<Decision<TopicId>, DecisionError> {
     let topic_id = view.topics.by_name(name).map(|topic| topic.topic_id);
     if let Some(expected) = expected_id.filter(|expected| topic_id != Some(*expected)) {
         let message = format!("no topic has the id {expected}");
-        return Err(Refusal::new(KafkaError::UnknownTopicId, message));
+        return Err(DecisionError::new(KafkaError::UnknownTopicId, message));
     }
     let topic_id = topic_id.ok_or_else(|| {
         let message = format!("topic '{name}' does not exist");
-        Refusal::new(KafkaError::UnknownTopicOrPartition, message)
+        DecisionError::new(KafkaError::UnknownTopicOrPartition, message)
     })?;
     Ok(Decision {
         records: vec![RemoveTopic { topic_id }.into()],

@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{BrokerId, DirectoryId};
 
-/// How many replicas each directory holds, those of the topic in the making included.
+/// The number of replicas in each directory, including those assigned by the current decision.
 pub(in crate::decide) struct DirectoryLoad<'a> {
     view: &'a MetadataImage,
-    /// Of brokers with several directories; counted when they are first asked about.
+    /// The counts for brokers with several directories, computed on first use.
     counts: BTreeMap<BrokerId, Vec<(DirectoryId, usize)>>,
 }
 
@@ -23,7 +23,6 @@ impl<'a> DirectoryLoad<'a> {
         }
     }
 
-    /// What it counts in.
     pub(super) const fn view(&self) -> &'a MetadataImage {
         self.view
     }
@@ -54,8 +53,8 @@ fn count(
         .iter()
         .map(|directory| (*directory, 0))
         .collect();
-    for found in view.partitions_hosted_on(broker) {
-        let recorded = found.state.directory_of(broker);
+    for partition in view.partitions_hosted_on(broker) {
+        let recorded = partition.state.directory_of(broker);
         if let Some((_, replicas)) = counts
             .iter_mut()
             .find(|(directory, _)| Some(*directory) == recorded)

@@ -1,4 +1,4 @@
-//! Decisions about topics: create, change, delete, and how a topic reads to people.
+//! Decisions that create, alter and delete topics, and the topic status that they return.
 
 mod add_partitions;
 mod alter_configs;

@@ -34,8 +34,8 @@ pub(super) struct Placer {
 /// Why replicas cannot be placed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum PlacementError {
-    #[error("replication factor {wanted} is larger than the {usable} usable brokers")]
-    TooFewBrokers { wanted: usize, usable: usize },
+    #[error("replication factor {requested} is larger than the {usable} usable brokers")]
+    TooFewBrokers { requested: usize, usable: usize },
     #[error("no broker is in service")]
     NoneInService,
 }
@@ -90,7 +90,7 @@ impl Placer {
         if replicas > self.broker_count {
             let usable = self.broker_count;
             return Err(PlacementError::TooFewBrokers {
-                wanted: replicas,
+                requested: replicas,
                 usable,
             });
         }
@@ -105,9 +105,9 @@ impl Placer {
             .map(|step| (self.offset + step) % count)
             .collect();
         let mut placed = Vec::with_capacity(replicas);
-        let leader = order.iter().find_map(|place| {
-            let leader = self.racks[*place].unfenced.next(self.epoch)?;
-            Some((*place, leader))
+        let leader = order.iter().find_map(|index| {
+            let leader = self.racks[*index].unfenced.next(self.epoch)?;
+            Some((*index, leader))
         });
         let (leader_rack, leader) = leader.ok_or(PlacementError::NoneInService)?;
         placed.push(leader);
@@ -115,10 +115,10 @@ impl Placer {
         let mut rounds = order.iter().cycle();
         let mut leader_rack = Some(leader_rack);
         while placed.len() < replicas {
-            let Some(place) = rounds.next() else { break };
-            if leader_rack == Some(*place) {
+            let Some(index) = rounds.next() else { break };
+            if leader_rack == Some(*index) {
                 leader_rack = None;
-            } else if let Some(follower) = self.racks[*place].next(self.epoch) {
+            } else if let Some(follower) = self.racks[*index].next(self.epoch) {
                 placed.push(follower);
             }
         }
@@ -167,9 +167,9 @@ impl Ring {
         if self.taken >= count {
             return None;
         }
-        let place = (self.offset + self.taken) % count;
+        let index = (self.offset + self.taken) % count;
         self.taken += 1;
-        self.brokers.get(place).copied()
+        self.brokers.get(index).copied()
     }
 
     fn shuffle(&mut self, random: &mut Random) {

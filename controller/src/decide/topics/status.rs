@@ -14,7 +14,7 @@ pub fn topic_status(view: &MetadataImage, topic: &TopicImage) -> TopicStatus {
     )
 }
 
-/// The same with no partition but this one, and without it where the topic does not have it.
+/// Returns the topic's status with only `partition`, or with no partitions if it does not exist.
 pub fn topic_status_with(
     view: &MetadataImage,
     topic: &TopicImage,

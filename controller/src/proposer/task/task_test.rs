@@ -26,7 +26,7 @@ async fn no_chain_begins_while_an_entry_of_another_is_in_flight() {
 
     leadership.send_replace(Leadership::default());
     task.follow_leadership();
-    assert!(matches!(task.phase, Phase::Away));
+    assert!(matches!(task.phase, Phase::NotLeader));
     leadership.send_replace(leads);
     task.follow_leadership();
     assert!(matches!(task.phase, Phase::Draining { .. }));

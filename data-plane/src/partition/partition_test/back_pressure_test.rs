@@ -5,11 +5,11 @@ use trimaran_types::replica::RequiredAcks;
 use trimaran_types::{KafkaError, Offset};
 
 use super::fixture::{
-    Fixture, LAG_BYTES_MAX, LONG, OWN, PEER, SOON, assignment, batch, fixture, kafka,
+    Fixture, LAG_BYTES_MAX, LONG, LOCAL, PEER, SHORT_TIMEOUT, assignment, batch, fixture, code_and_outcome,
 };
 use crate::partition::{AssignedRole, PartitionError};
 
-/// More than a follower may be behind.
+/// Returns a value that exceeds the lag limit.
 fn large() -> String {
     "x".repeat(usize::try_from(LAG_BYTES_MAX).unwrap())
 }
@@ -17,20 +17,20 @@ fn large() -> String {
 /// A leader with a follower that has everything but one large record.
 async fn lagging() -> Fixture {
     let fixture = fixture();
-    fixture.lead(&[OWN, PEER], 0, 1).await;
+    fixture.lead(&[LOCAL, PEER], 0, 1).await;
     fixture.peer_fetches(0, 0, 0).await;
     let first = fixture.append(&[&large()], RequiredAcks::Leader).await;
     assert_eq!(first.unwrap(), Some(Offset(0)));
     fixture
 }
 
-fn throttled(refusal: &PartitionError) -> bool {
+fn throttled(error: &PartitionError) -> bool {
     let throttled = Some(KafkaError::ThrottlingQuotaExceeded);
-    kafka(refusal) == (throttled, Some("nothing-written"))
+    code_and_outcome(error) == (throttled, Some("nothing-written"))
 }
 
 #[tokio::test]
-async fn they_wait_until_it_has_come_closer_and_keep_their_order() {
+async fn throttled_appends_resume_in_order_when_the_follower_catches_up() {
     let fixture = lagging().await;
     let texts: Vec<String> = (0..5).map(|number| number.to_string()).collect();
     let appends = texts.iter().map(|text| async {
@@ -39,7 +39,7 @@ async fn they_wait_until_it_has_come_closer_and_keep_their_order() {
         appended.await.unwrap().base_offset.unwrap()
     });
     let mut appends = Box::pin(futures_util::future::join_all(appends));
-    // Once this one is answered, the owner has seen those before it.
+    // Once the fetch below completes, the owner has seen the appends.
     assert!(appends.as_mut().now_or_never().is_none());
     let reply = fixture.peer_fetches(0, 0, 0).await;
     assert_eq!(reply.high_watermark, Offset(0));
@@ -52,7 +52,7 @@ async fn they_wait_until_it_has_come_closer_and_keep_their_order() {
     let offsets = appends.await;
     assert_eq!(offsets, (1..=5).map(Offset).collect::<Vec<_>>());
     fixture
-        .until(|status| status.flushed_end == Offset(6))
+        .wait_for_status(|status| status.flushed_end == Offset(6))
         .await;
     fixture.peer_fetches(6, 6, 0).await;
     let read = fixture.read(1, 0).await.unwrap();
@@ -60,14 +60,14 @@ async fn they_wait_until_it_has_come_closer_and_keep_their_order() {
 }
 
 #[tokio::test]
-async fn those_who_wait_for_the_isr_are_not_held() {
+async fn acks_all_appends_are_not_throttled() {
     let fixture = lagging().await;
     let held = fixture.append(&["held"], RequiredAcks::Leader);
     let mut held = Box::pin(held);
     assert!(held.as_mut().now_or_never().is_none());
     let waits = fixture.append(&["waits"], RequiredAcks::All);
     let follow = async {
-        fixture.until(|status| status.log_end == Offset(2)).await;
+        fixture.wait_for_status(|status| status.log_end == Offset(2)).await;
         fixture.peer_fetches(2, 2, 0).await;
     };
     let (waited, ()) = tokio::join!(waits, follow);
@@ -76,23 +76,23 @@ async fn those_who_wait_for_the_isr_are_not_held() {
 }
 
 #[tokio::test]
-async fn they_are_refused_in_time_with_nothing_written() {
+async fn throttled_append_times_out_with_nothing_written() {
     let fixture = lagging().await;
     let held = fixture
         .handle
-        .append(vec![batch(&["a"])], RequiredAcks::Leader, SOON);
-    let refusal = held.await.unwrap_err();
-    assert!(throttled(&refusal), "{refusal:?}");
+        .append(vec![batch(&["a"])], RequiredAcks::Leader, SHORT_TIMEOUT);
+    let error = held.await.unwrap_err();
+    assert!(throttled(&error), "{error:?}");
     assert_eq!(fixture.handle.status().log_end, Offset(1));
 }
 
 #[tokio::test]
-async fn a_follower_that_left_the_isr_holds_nobody() {
+async fn throttle_ends_when_the_follower_leaves_the_isr() {
     let fixture = lagging().await;
     let held = fixture.append(&["a"], RequiredAcks::Leader);
     let leave = async {
         fixture.peer_fetches(0, 0, 0).await;
-        let mut alone = assignment(AssignedRole::Leader, &[OWN], 0, 1);
+        let mut alone = assignment(AssignedRole::Leader, &[LOCAL], 0, 1);
         alone.state.partition_epoch = alone.state.partition_epoch.next();
         assert!(fixture.handle.assign(alone).await);
     };
@@ -101,18 +101,18 @@ async fn a_follower_that_left_the_isr_holds_nobody() {
 }
 
 #[tokio::test]
-async fn with_the_leadership_goes_what_is_held_and_nothing_of_it_is_written() {
+async fn throttled_appends_are_rejected_unwritten_on_leader_change() {
     let fixture = lagging().await;
     let held = fixture.append(&["a"], RequiredAcks::Leader);
     let follow = async {
         fixture.peer_fetches(0, 0, 0).await;
         let follower = AssignedRole::Follower { leader: PEER };
-        let follow = assignment(follower, &[OWN, PEER], 1, 1);
+        let follow = assignment(follower, &[LOCAL, PEER], 1, 1);
         assert!(fixture.handle.assign(follow).await);
     };
     let (appended, ()) = tokio::join!(held, follow);
     let not_leading = Some(trimaran_types::KafkaError::NotLeaderOrFollower);
-    let refusal = appended.unwrap_err();
-    assert_eq!(kafka(&refusal), (not_leading, Some("nothing-written")));
+    let error = appended.unwrap_err();
+    assert_eq!(code_and_outcome(&error), (not_leading, Some("nothing-written")));
     assert_eq!(fixture.handle.status().log_end, Offset(1));
 }

@@ -1,16 +1,16 @@
-//! A follower copies a leader whose log was compacted: one batch an answer, across every gap.
+//! Tests replication from a compacted log, one batch per response.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use trimaran_commit_log::{
     CleanControl, CleanJob, CleanedSegment, Cleaner, CleanerSettings, CompactionSettings, Log,
-    LogConfig, LogContext, OpenAs, RealDisk, ReplaceError, Replaced,
+    LogConfig, LogContext, LogOpenParams, RealDisk, ReplaceError, ReplacedFiles,
 };
 use trimaran_records::{BatchBuilder, TimestampType};
 use trimaran_types::{LeaderEpoch, Offset, Timestamp, TopicId};
 
-use super::fixture::{Fixture, OWN, PEER, assignment, fixture};
+use super::fixture::{Fixture, LOCAL, PEER, assignment, fixture};
 use crate::partition::AssignedRole;
 
 const NOW: Timestamp = Timestamp(1_700_000_000_000);
@@ -18,11 +18,11 @@ const NOW: Timestamp = Timestamp(1_700_000_000_000);
 struct Owned<'a>(&'a mut Log);
 
 impl CleanControl for Owned<'_> {
-    fn go_on_after(&mut self, _bytes: u64) -> Option<std::time::Duration> {
+    fn throttle(&mut self, _bytes: u64) -> Option<std::time::Duration> {
         Some(std::time::Duration::ZERO)
     }
 
-    fn replace(&mut self, cleaned: CleanedSegment) -> Result<Replaced, ReplaceError> {
+    fn replace(&mut self, cleaned: CleanedSegment) -> Result<ReplacedFiles, ReplaceError> {
         self.0.replace_segments(&cleaned)
     }
 }
@@ -51,7 +51,7 @@ fn clean(log: &mut Log) {
     };
     let limit = log.flushed_end();
     let plan = reader.plan_cleaning(limit, &settings, NOW).unwrap();
-    let (config, producer_ends) = (log.config().clone(), log.producer_ends());
+    let (config, producer_ends) = (log.config().clone(), log.producer_positions());
     let job = CleanJob {
         log: &reader,
         config: &config,
@@ -64,22 +64,22 @@ fn clean(log: &mut Log) {
     cleaner.clean(&job, &mut Owned(log)).unwrap();
 }
 
-/// A leader's log: of 200 records few are left, with gaps in front of nearly all of them.
-fn compacted(folder: &std::path::Path) -> Log {
-    let context = LogContext::standalone(Arc::new(RealDisk), folder);
+/// Creates a compacted log in which few of 200 records remain, nearly all after a gap.
+fn compacted(dir: &std::path::Path) -> Log {
+    let context = LogContext::standalone(Arc::new(RealDisk), dir);
     let config = LogConfig {
         segment_bytes: 2048,
         compacted: true,
         tail_bytes_max: 0,
         ..LogConfig::default()
     };
-    let open_as = OpenAs {
+    let open_as = LogOpenParams {
         topic_id: TopicId::from_uuid(uuid::Uuid::from_u128(7)),
         recovery_point: Offset::ZERO,
         log_start: None,
         clean_shutdown: false,
     };
-    let (mut log, _) = Log::open(&context, &folder.join("t-0"), config, open_as).unwrap();
+    let (mut log, _) = Log::open(&context, &dir.join("t-0"), config, open_as).unwrap();
     log.assign_epoch(LeaderEpoch(0), Offset::ZERO).unwrap();
     for number in 0..200 {
         append(
@@ -93,7 +93,7 @@ fn compacted(folder: &std::path::Path) -> Log {
     log
 }
 
-fn all(log: &trimaran_commit_log::LogReader) -> Bytes {
+fn read_all(log: &trimaran_commit_log::LogReader) -> Bytes {
     let (mut bytes, mut from) = (Vec::new(), log.log_start());
     while from < log.log_end() {
         let read = log.read(from, Offset(i64::MAX), 1).unwrap();
@@ -104,9 +104,9 @@ fn all(log: &trimaran_commit_log::LogReader) -> Bytes {
     bytes.into()
 }
 
-/// Fetches from the leader, one batch an answer, until the follower has all of it. Tells how many
-/// answers began behind a gap.
-async fn copy(follower: &Fixture, leader: &Log) -> usize {
+/// Replicates the whole log, one batch per response, and returns how many responses started after a
+/// gap.
+async fn replicate(follower: &Fixture, leader: &Log) -> usize {
     let (reader, end) = (leader.reader(), leader.log_end());
     let mut gaps = 0;
     let mut position = follower.position().await;
@@ -125,44 +125,44 @@ async fn copy(follower: &Fixture, leader: &Log) -> usize {
 }
 
 #[tokio::test]
-async fn a_new_replica_copies_a_cleaned_log_across_its_gaps() {
-    let folder = tempfile::tempdir().unwrap();
-    let leader = compacted(folder.path());
-    // The topic is compacted no more: only what the leader sends tells of gaps.
+async fn new_replica_replicates_a_compacted_log_with_gaps() {
+    let dir = tempfile::tempdir().unwrap();
+    let leader = compacted(dir.path());
+    // The topic is no longer compacted, so only the fetched batches reveal the gaps.
     let follower = fixture();
     let role = AssignedRole::Follower { leader: PEER };
     follower
         .handle
-        .assign(assignment(role, &[PEER, OWN], 0, 1))
+        .assign(assignment(role, &[PEER, LOCAL], 0, 1))
         .await;
-    let gaps = copy(&follower, &leader).await;
+    let gaps = replicate(&follower, &leader).await;
     assert!(gaps > 3, "{gaps}");
-    let copied = all(follower.handle.reader());
-    assert!(copied == all(&leader.reader()), "the same batches");
+    let copied = read_all(follower.handle.reader());
+    assert!(copied == read_all(&leader.reader()), "the same batches");
     assert!(
         follower
-            .folder
+            .temp_dir
             .path()
             .join("flights-0/gaps-allowed")
             .exists()
     );
     let status = follower
-        .until(|status| status.high_watermark == leader.log_end())
+        .wait_for_status(|status| status.high_watermark == leader.log_end())
         .await;
     assert_eq!(status.log_end, leader.log_end());
 }
 
 #[tokio::test]
-async fn a_replica_that_was_down_while_the_leader_cleaned_goes_on() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut leader = compacted(folder.path());
+async fn replica_resumes_after_the_leader_compacts() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut leader = compacted(dir.path());
     let follower = fixture();
     let role = AssignedRole::Follower { leader: PEER };
     follower
         .handle
-        .assign(assignment(role, &[PEER, OWN], 0, 1))
+        .assign(assignment(role, &[PEER, LOCAL], 0, 1))
         .await;
-    copy(&follower, &leader).await;
+    replicate(&follower, &leader).await;
     let was_at = follower.position().await.fetch_offset;
     for number in 200..400 {
         append(&mut leader, ["a", "b"][number / 7 % 2], &number.to_string());
@@ -173,8 +173,8 @@ async fn a_replica_that_was_down_while_the_leader_cleaned_goes_on() {
     let header = trimaran_records::BatchHeader::parse(&next).unwrap();
     assert!(
         header.base_offset > was_at,
-        "the next answer begins behind a gap"
+        "the next response starts after a gap"
     );
-    copy(&follower, &leader).await;
+    replicate(&follower, &leader).await;
     assert_eq!(follower.position().await.fetch_offset, leader.log_end());
 }

@@ -1,41 +1,41 @@
-//! Appends that wait while the leadership ends, or goes on in a later epoch, at the same replica.
+//! Tests pending appends across leader epoch changes.
 
-use trimaran_replication::leader::FetchAnswer;
+use trimaran_replication::leader::FetchDecision;
 use trimaran_types::replica::RequiredAcks;
 use trimaran_types::{KafkaError, Offset};
 
-use super::fixture::{Fixture, OWN, PEER, assignment, fixture, kafka};
-use crate::partition::{AssignedRole, Closing, PartitionRole};
+use super::fixture::{Fixture, LOCAL, PEER, assignment, fixture, code_and_outcome};
+use crate::partition::{AssignedRole, CloseMode, PartitionRole};
 
 #[tokio::test]
-async fn an_append_outlives_an_epoch_that_ends_when_the_same_replica_leads_on() {
+async fn pending_append_survives_reelection_of_the_same_replica() {
     let fixture = fixture();
-    fixture.lead(&[OWN, PEER], 0, 2).await;
+    fixture.lead(&[LOCAL, PEER], 0, 2).await;
     let append = fixture.append(&["a"], RequiredAcks::All);
-    let lead_on = async {
+    let reelect = async {
         fixture
-            .until(|status| status.flushed_end == Offset(1))
+            .wait_for_status(|status| status.flushed_end == Offset(1))
             .await;
         // In the epoch before, the peer had everything but this.
         fixture.peer_fetches(0, 0, 0).await;
-        fixture.lead(&[OWN, PEER], 2, 2).await;
+        fixture.lead(&[LOCAL, PEER], 2, 2).await;
         let late = fixture.peer_fetches(1, 1, 0).await;
         assert_eq!(
-            late.answer,
-            FetchAnswer::Refused(KafkaError::FencedLeaderEpoch)
+            late.decision,
+            FetchDecision::Rejected(KafkaError::FencedLeaderEpoch)
         );
         assert_eq!(fixture.handle.status().high_watermark, Offset(0));
         fixture.peer_fetches(1, 1, 2).await;
     };
-    let (appended, ()) = tokio::join!(append, lead_on);
+    let (appended, ()) = tokio::join!(append, reelect);
     assert_eq!(appended.unwrap(), Some(Offset(0)));
 }
 
 impl Fixture {
     async fn lose_the_leader(&self, epoch: i32) {
-        let idle = assignment(AssignedRole::Idle, &[OWN, PEER], epoch, 2);
+        let idle = assignment(AssignedRole::Idle, &[LOCAL, PEER], epoch, 2);
         assert!(self.handle.assign(idle).await);
-        self.until(|status| status.role == PartitionRole::Idle)
+        self.wait_for_status(|status| status.role == PartitionRole::Idle)
             .await;
     }
 }
@@ -43,23 +43,23 @@ impl Fixture {
 #[tokio::test]
 async fn an_append_outlives_a_time_without_a_leader() {
     let fixture = fixture();
-    fixture.lead(&[OWN, PEER], 0, 2).await;
+    fixture.lead(&[LOCAL, PEER], 0, 2).await;
     let append = fixture.append(&["a"], RequiredAcks::All);
     let lose_and_lead = async {
         fixture
-            .until(|status| status.flushed_end == Offset(1))
+            .wait_for_status(|status| status.flushed_end == Offset(1))
             .await;
         fixture.lose_the_leader(1).await;
-        // Nobody leads: nobody is answered, whatever a follower says.
-        let refused = fixture.peer_fetches(1, 1, 0).await;
-        assert!(matches!(refused.answer, FetchAnswer::Refused(_)));
-        let refusal = fixture.append(&["b"], RequiredAcks::All).await.unwrap_err();
+        // Without a leader, no fetch can acknowledge an append.
+        let rejected = fixture.peer_fetches(1, 1, 0).await;
+        assert!(matches!(rejected.decision, FetchDecision::Rejected(_)));
+        let error = fixture.append(&["b"], RequiredAcks::All).await.unwrap_err();
         let nothing_written = (
             Some(KafkaError::NotLeaderOrFollower),
             Some("nothing-written"),
         );
-        assert_eq!(kafka(&refusal), nothing_written);
-        fixture.lead(&[OWN, PEER], 2, 2).await;
+        assert_eq!(code_and_outcome(&error), nothing_written);
+        fixture.lead(&[LOCAL, PEER], 2, 2).await;
         assert_eq!(fixture.handle.status().high_watermark, Offset(0));
         fixture.peer_fetches(1, 1, 2).await;
     };
@@ -69,37 +69,37 @@ async fn an_append_outlives_a_time_without_a_leader() {
 }
 
 #[tokio::test]
-async fn when_another_replica_leads_at_last_nobody_knows() {
+async fn pending_append_has_unknown_outcome_when_another_replica_leads() {
     let fixture = fixture();
-    fixture.lead(&[OWN, PEER], 0, 2).await;
+    fixture.lead(&[LOCAL, PEER], 0, 2).await;
     let append = fixture.append(&["a"], RequiredAcks::All);
     let lose_and_follow = async {
         fixture
-            .until(|status| status.flushed_end == Offset(1))
+            .wait_for_status(|status| status.flushed_end == Offset(1))
             .await;
         fixture.lose_the_leader(1).await;
         let follower = AssignedRole::Follower { leader: PEER };
-        let follow = assignment(follower, &[OWN, PEER], 2, 2);
+        let follow = assignment(follower, &[LOCAL, PEER], 2, 2);
         assert!(fixture.handle.assign(follow).await);
     };
     let (appended, ()) = tokio::join!(append, lose_and_follow);
     let unknown = (Some(KafkaError::NotLeaderOrFollower), Some("unknown"));
-    assert_eq!(kafka(&appended.unwrap_err()), unknown);
+    assert_eq!(code_and_outcome(&appended.unwrap_err()), unknown);
 }
 
 #[tokio::test]
-async fn an_owner_that_ends_without_a_leader_leaves_nobody_waiting() {
+async fn closing_an_idle_owner_fails_pending_appends() {
     let fixture = fixture();
-    fixture.lead(&[OWN, PEER], 0, 2).await;
+    fixture.lead(&[LOCAL, PEER], 0, 2).await;
     let append = fixture.append(&["a"], RequiredAcks::All);
     let lose_and_close = async {
         fixture
-            .until(|status| status.flushed_end == Offset(1))
+            .wait_for_status(|status| status.flushed_end == Offset(1))
             .await;
         fixture.lose_the_leader(1).await;
-        fixture.handle.close(Closing::Clean).await.unwrap();
+        fixture.handle.close(CloseMode::Clean).await.unwrap();
     };
     let (appended, ()) = tokio::join!(append, lose_and_close);
     let unknown = (Some(KafkaError::NotLeaderOrFollower), Some("unknown"));
-    assert_eq!(kafka(&appended.unwrap_err()), unknown);
+    assert_eq!(code_and_outcome(&appended.unwrap_err()), unknown);
 }

@@ -1,4 +1,4 @@
-//! One owner with a real log in a folder of its own; its peers are played by the test.
+//! A test fixture: one owner with a real log in a temporary directory.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 use trimaran_commit_log::{
-    Disk, Flusher, Log, LogConfig, LogContext, OpenAs, RealDisk, UnsyncedBudget, UnsyncedLimits,
+    Disk, Flusher, Log, LogConfig, LogContext, LogOpenParams, RealDisk, UnsyncedBudget, UnsyncedLimits,
 };
 use trimaran_records::{BatchBuilder, RecordBatch, TimestampType, split};
 use trimaran_replication::follower::FetchPosition;
@@ -23,9 +23,9 @@ use super::super::*;
 use super::gate::Gate;
 use crate::config::ReplicationConfig;
 
-pub(super) const OWN: BrokerId = BrokerId(1);
+pub(super) const LOCAL: BrokerId = BrokerId(1);
 pub(super) const PEER: BrokerId = BrokerId(2);
-pub(super) const SOON: Duration = Duration::from_millis(50);
+pub(super) const SHORT_TIMEOUT: Duration = Duration::from_millis(50);
 /// Small, so that a few appends reach it.
 pub(super) const LAG_BYTES_MAX: u64 = 4_096;
 pub(super) const LONG: Duration = Duration::from_secs(20);
@@ -33,14 +33,14 @@ pub(super) const LONG: Duration = Duration::from_secs(20);
 pub(super) struct Fixture {
     pub(super) handle: PartitionHandle,
     pub(super) context: LogContext,
-    pub(super) folder: tempfile::TempDir,
+    pub(super) temp_dir: tempfile::TempDir,
 }
 
 fn settings(min_isr: usize) -> TopicSettings {
     TopicSettings {
         log: LogConfig::default(),
         min_isr,
-        bounded: Vec::new(),
+        clamped: Vec::new(),
     }
 }
 
@@ -53,22 +53,22 @@ pub(super) fn gated_fixture() -> (Fixture, Gate) {
     gated_fixture_with(UnsyncedLimits::default())
 }
 
-/// The same with bounds on what is in memory alone.
+/// Creates a gated fixture with limits on unsynced data.
 pub(super) fn gated_fixture_with(unsynced: UnsyncedLimits) -> (Fixture, Gate) {
     let gate = Gate::default();
     let disk = Arc::new(RuledDisk::new(gate.clone()));
-    (fixture_bound(disk, 1 << 20, unsynced), gate)
+    (fixture_with_limits(disk, 1 << 20, unsynced), gate)
 }
 
 fn fixture_on(disk: Arc<dyn Disk>, budget_bytes: usize) -> Fixture {
-    fixture_bound(disk, budget_bytes, UnsyncedLimits::default())
+    fixture_with_limits(disk, budget_bytes, UnsyncedLimits::default())
 }
 
-fn fixture_bound(disk: Arc<dyn Disk>, budget_bytes: usize, unsynced: UnsyncedLimits) -> Fixture {
-    let folder = tempfile::tempdir().unwrap();
+fn fixture_with_limits(disk: Arc<dyn Disk>, budget_bytes: usize, unsynced: UnsyncedLimits) -> Fixture {
+    let temp_dir = tempfile::tempdir().unwrap();
     let context = LogContext {
         unsynced: Arc::new(UnsyncedBudget::new(unsynced)),
-        ..LogContext::standalone(disk, folder.path())
+        ..LogContext::standalone(disk, temp_dir.path())
     };
     let id = TopicIdPartition {
         topic_id: TopicId::from_uuid(uuid::Uuid::from_u128(7)),
@@ -78,13 +78,13 @@ fn fixture_bound(disk: Arc<dyn Disk>, budget_bytes: usize, unsynced: UnsyncedLim
         topic: TopicName::new("flights").unwrap(),
         partition: PartitionIndex(0),
     };
-    let open_as = OpenAs {
+    let open_as = LogOpenParams {
         topic_id: id.topic_id,
         recovery_point: Offset::ZERO,
         log_start: None,
         clean_shutdown: false,
     };
-    let dir = folder.path().join("flights-0");
+    let dir = temp_dir.path().join("flights-0");
     let (log, _) = Log::open(&context, &dir, LogConfig::default(), open_as).unwrap();
     let flusher = Arc::new(Flusher::start(Arc::clone(&context.health), 2).unwrap());
     let config = ReplicationConfig {
@@ -99,20 +99,20 @@ fn fixture_bound(disk: Arc<dyn Disk>, budget_bytes: usize, unsynced: UnsyncedLim
         log,
         high_watermark: Offset::ZERO,
         settings: settings(1),
-        dir: Arc::new(DirParts {
+        dir: Arc::new(DirShared {
             directory_id: DirectoryId::from_uuid(uuid::Uuid::from_u128(9)),
             flusher,
             disk_reads: DiskReads::default(),
             log_starts: LogStartWriter::new(context.clone()),
             full_disk_gate: FullDiskGate::default(),
-            retention: RetentionCalls::default(),
+            retention: RetentionTrigger::default(),
         }),
-        broker: Arc::new(BrokerParts::new(OWN, &config)),
+        broker: Arc::new(BrokerShared::new(LOCAL, &config)),
     });
     Fixture {
         handle,
         context,
-        folder,
+        temp_dir,
     }
 }
 
@@ -134,13 +134,13 @@ pub(super) fn assignment(
         role,
         state: CommittedState {
             eligible: Vec::new(),
-            replicas: vec![OWN, PEER],
-            leaving: Vec::new(),
+            replicas: vec![LOCAL, PEER],
+            removing_replicas: Vec::new(),
             isr: isr.to_vec(),
             leader_epoch: LeaderEpoch(epoch),
             partition_epoch: PartitionEpoch(epoch),
         },
-        peers: [(OWN, peer(1)), (PEER, peer(2))].into(),
+        peers: [(LOCAL, peer(1)), (PEER, peer(2))].into(),
         settings: Arc::new(settings(min_isr)),
         is_new: false,
         may_lack_records: false,
@@ -212,7 +212,7 @@ impl Fixture {
             last_fetched_epoch: None,
             log_start: Offset(0),
         };
-        let (reply, answer) = oneshot::channel();
+        let (reply, receiver) = oneshot::channel();
         let request = FollowerRequest {
             fetch,
             waiter: Arc::default(),
@@ -223,28 +223,28 @@ impl Fixture {
                 .send(Event::FollowerFetch(Box::new(request)))
                 .await
         );
-        answer.await.unwrap()
+        receiver.await.unwrap()
     }
 
     pub(super) async fn position(&self) -> FetchPosition {
-        let (reply, answer) = oneshot::channel();
-        assert!(self.handle.send(Event::Where(reply)).await);
-        answer.await.unwrap().position.unwrap()
+        let (reply, receiver) = oneshot::channel();
+        assert!(self.handle.send(Event::GetFetchPosition(reply)).await);
+        receiver.await.unwrap().position.unwrap()
     }
 
     pub(super) async fn fetched(
         &self,
-        asked: FetchPosition,
+        position: FetchPosition,
         result: FetchPartitionResult,
-    ) -> FollowerNext {
-        let (reply, answer) = oneshot::channel();
+    ) -> NextFetch {
+        let (reply, receiver) = oneshot::channel();
         let fetched = Fetched {
-            asked,
+            position,
             result,
             reply,
         };
         assert!(self.handle.send(Event::Fetched(Box::new(fetched))).await);
-        answer.await.unwrap()
+        receiver.await.unwrap()
     }
 
     pub(super) fn result(&self, high_watermark: i64, records: Bytes) -> FetchPartitionResult {
@@ -258,13 +258,13 @@ impl Fixture {
         }
     }
 
-    pub(super) async fn until(
+    pub(super) async fn wait_for_status(
         &self,
-        mut holds: impl FnMut(&PartitionStatus) -> bool,
+        mut condition: impl FnMut(&PartitionStatus) -> bool,
     ) -> PartitionStatus {
         let mut watch = self.handle.watch();
-        let found = tokio::time::timeout(LONG, watch.wait_for(|status| holds(status))).await;
-        *found.expect("in time").unwrap()
+        let status = tokio::time::timeout(LONG, watch.wait_for(|status| condition(status))).await;
+        *status.expect("in time").unwrap()
     }
 }
 
@@ -275,12 +275,12 @@ fn values(bytes: Bytes) -> Vec<String> {
         .collect()
 }
 
-pub(super) fn kafka(refusal: &PartitionError) -> (Option<KafkaError>, Option<&'static str>) {
-    let outcome = match refusal.outcome() {
+pub(super) fn code_and_outcome(error: &PartitionError) -> (Option<KafkaError>, Option<&'static str>) {
+    let outcome = match error.outcome() {
         Outcome::NothingWritten => "nothing-written",
         Outcome::Unknown => "unknown",
     };
-    (Some(refusal.kafka_error()), Some(outcome))
+    (Some(error.kafka_error()), Some(outcome))
 }
 
 impl Fixture {

@@ -1,4 +1,4 @@
-//! What everybody can see of a replica whose disk is full.
+//! Tests a replica whose disk is full.
 
 use std::time::Duration;
 
@@ -6,80 +6,80 @@ use tokio::sync::oneshot;
 use trimaran_types::replica::RequiredAcks;
 use trimaran_types::{LeaderEpoch, Offset};
 
-use super::super::free_space::REFUSED_FOR_MS;
+use super::super::free_space::REJECTION_PERIOD_MS;
 use super::super::*;
-use super::fixture::{OWN, PEER, assignment, batch, gated_fixture};
+use super::fixture::{LOCAL, PEER, assignment, batch, gated_fixture};
 
-/// Lets a refusal be forgotten.
-async fn a_moment_later() {
+/// Advances time until the full-disk gate reopens.
+async fn skip_rejection_period() {
     tokio::time::pause();
-    tokio::time::advance(Duration::from_millis(REFUSED_FOR_MS)).await;
+    tokio::time::advance(Duration::from_millis(REJECTION_PERIOD_MS)).await;
     tokio::time::resume();
 }
 
 #[tokio::test]
 async fn a_full_disk_is_not_tried_with_every_retry() {
     let (fixture, disk) = gated_fixture();
-    fixture.lead(&[OWN], 0, 1).await;
+    fixture.lead(&[LOCAL], 0, 1).await;
     let text = "x".repeat(1_000);
     fixture.append(&["a"], RequiredAcks::Leader).await.unwrap();
-    disk.fill(true);
+    disk.set_full(true);
     tokio::time::pause();
     for _ in 0..20 {
-        let refusal = fixture.append(&[&text], RequiredAcks::Leader).await;
-        assert!(matches!(refusal, Err(PartitionError::NoSpace { .. })));
+        let result = fixture.append(&[&text], RequiredAcks::Leader).await;
+        assert!(matches!(result, Err(PartitionError::NoSpace { .. })));
     }
-    assert_eq!(disk.writes_refused(), 1);
-    disk.fill(false);
+    assert_eq!(disk.failed_writes(), 1);
+    disk.set_full(false);
     // What is much smaller may find free space where that did not.
     let appended = fixture.append(&["b"], RequiredAcks::Leader).await;
     assert_eq!(appended.unwrap(), Some(Offset(1)));
-    let refusal = fixture.append(&[&text], RequiredAcks::Leader).await;
-    assert!(matches!(refusal, Err(PartitionError::NoSpace { .. })));
-    tokio::time::advance(Duration::from_millis(REFUSED_FOR_MS)).await;
+    let result = fixture.append(&[&text], RequiredAcks::Leader).await;
+    assert!(matches!(result, Err(PartitionError::NoSpace { .. })));
+    tokio::time::advance(Duration::from_millis(REJECTION_PERIOD_MS)).await;
     let appended = fixture.append(&[&text], RequiredAcks::Leader).await;
     assert_eq!(appended.unwrap(), Some(Offset(2)));
 }
 
 #[tokio::test]
-async fn a_leader_without_free_space_says_so_until_it_takes_an_append() {
+async fn leader_reports_no_space_until_an_append_succeeds() {
     let (fixture, disk) = gated_fixture();
-    let leads = assignment(AssignedRole::Leader, &[OWN], 0, 1);
+    let leads = assignment(AssignedRole::Leader, &[LOCAL], 0, 1);
     assert!(fixture.handle.assign(leads).await);
     fixture
-        .until(|status| status.role == PartitionRole::Leader)
+        .wait_for_status(|status| status.role == PartitionRole::Leader)
         .await;
     fixture.append(&["a"], RequiredAcks::Leader).await.unwrap();
     assert!(!fixture.handle.status().lacks_space);
-    disk.fill(true);
-    let refusal = fixture.append(&["b"], RequiredAcks::Leader).await;
-    assert!(matches!(refusal, Err(PartitionError::NoSpace { .. })));
+    disk.set_full(true);
+    let result = fixture.append(&["b"], RequiredAcks::Leader).await;
+    assert!(matches!(result, Err(PartitionError::NoSpace { .. })));
     let status = fixture.handle.status();
     assert_eq!(
         (status.role, status.lacks_space),
         (PartitionRole::Leader, true)
     );
-    disk.fill(false);
-    a_moment_later().await;
+    disk.set_full(false);
+    skip_rejection_period().await;
     let appended = fixture.append(&["c"], RequiredAcks::Leader).await;
     assert_eq!(appended.unwrap(), Some(Offset(1)));
     assert!(!fixture.handle.status().lacks_space);
 }
 
 #[tokio::test]
-async fn a_follower_without_free_space_says_so_and_goes_on_when_there_is_some() {
+async fn follower_reports_no_space_and_resumes_when_space_is_freed() {
     let (fixture, disk) = gated_fixture();
     let follows = assignment(AssignedRole::Follower { leader: PEER }, &[PEER], 1, 1);
     assert!(fixture.handle.assign(follows).await);
     for is_full in [true, false] {
-        disk.fill(is_full);
-        a_moment_later().await;
-        let asked = fixture.position().await;
+        disk.set_full(is_full);
+        skip_rejection_period().await;
+        let position = fixture.position().await;
         let copied = batch(&["a"]).stamped(Offset(0), LeaderEpoch(1));
         let result = fixture.result(0, copied.into_bytes());
         let (reply, next) = oneshot::channel();
         let fetched = Fetched {
-            asked,
+            position,
             result,
             reply,
         };
@@ -93,23 +93,23 @@ async fn a_follower_without_free_space_says_so_and_goes_on_when_there_is_some() 
 }
 
 #[tokio::test]
-async fn the_mark_outlives_the_role_and_ends_when_there_is_free_space() {
+async fn no_space_flag_survives_role_change_until_space_is_available() {
     let (fixture, disk) = gated_fixture();
-    let leads = assignment(AssignedRole::Leader, &[OWN], 0, 1);
+    let leads = assignment(AssignedRole::Leader, &[LOCAL], 0, 1);
     assert!(fixture.handle.assign(leads).await);
     fixture
-        .until(|status| status.role == PartitionRole::Leader)
+        .wait_for_status(|status| status.role == PartitionRole::Leader)
         .await;
-    disk.fill(true);
-    let refusal = fixture.append(&["a"], RequiredAcks::Leader).await;
-    assert!(matches!(refusal, Err(PartitionError::NoSpace { .. })));
+    disk.set_full(true);
+    let result = fixture.append(&["a"], RequiredAcks::Leader).await;
+    assert!(matches!(result, Err(PartitionError::NoSpace { .. })));
     let follows = assignment(AssignedRole::Follower { leader: PEER }, &[PEER], 1, 1);
     assert!(fixture.handle.assign(follows).await);
     let status = fixture
-        .until(|status| status.role == PartitionRole::Follower)
+        .wait_for_status(|status| status.role == PartitionRole::Follower)
         .await;
     assert!(status.lacks_space, "nothing was appended since");
-    assert!(fixture.handle.send(Event::SpaceFound).await);
-    let status = fixture.until(|status| !status.lacks_space).await;
+    assert!(fixture.handle.send(Event::SpaceAvailable).await);
+    let status = fixture.wait_for_status(|status| !status.lacks_space).await;
     assert_eq!(status.role, PartitionRole::Follower);
 }

@@ -1,4 +1,4 @@
-//! The real disk, whose syncs or reads wait while a gate is closed and whose files take nothing while it is full.
+//! Fault injection for a real disk: blocks syncs or reads, or simulates a full disk.
 
 use std::io;
 use std::path::Path;
@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
-use trimaran_commit_log::may_wait;
-use trimaran_sim_disk::{Call, Fate, Rule, errno};
+use trimaran_commit_log::check_blocking_allowed;
+use trimaran_sim_disk::{Call, CallAction, Rule, errno};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Held {
+enum BlockedOp {
     Syncs,
     Reads,
 }
@@ -23,21 +23,21 @@ pub(super) struct Gate(Arc<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    closed: Mutex<Option<Held>>,
+    closed: Mutex<Option<BlockedOp>>,
     opened: Condvar,
     panics: AtomicBool,
     is_full: AtomicBool,
-    writes_refused: AtomicUsize,
+    failed_writes: AtomicUsize,
 }
 
 impl Gate {
     pub(super) fn close(&self) {
-        *self.0.closed.lock().unwrap() = Some(Held::Syncs);
+        *self.0.closed.lock().unwrap() = Some(BlockedOp::Syncs);
     }
 
-    /// For reads, of which none finds anything in memory.
+    /// Blocks reads, and treats each as a cache miss.
     pub(super) fn close_for_reads(&self) {
-        *self.0.closed.lock().unwrap() = Some(Held::Reads);
+        *self.0.closed.lock().unwrap() = Some(BlockedOp::Reads);
     }
 
     pub(super) fn open(&self) {
@@ -45,58 +45,58 @@ impl Gate {
         self.0.opened.notify_all();
     }
 
-    /// From now on whoever writes panics.
+    /// Makes all later writes panic.
     pub(super) fn panic_at_writes(&self) {
         self.0.panics.store(true, Ordering::SeqCst);
     }
 
-    /// From now on there is no free space, or space again.
-    pub(super) fn fill(&self, is_full: bool) {
+    /// Sets whether writes fail with `ENOSPC`.
+    pub(super) fn set_full(&self, is_full: bool) {
         self.0.is_full.store(is_full, Ordering::SeqCst);
     }
 
     /// How many writes have found no free space.
-    pub(super) fn writes_refused(&self) -> usize {
-        self.0.writes_refused.load(Ordering::SeqCst)
+    pub(super) fn failed_writes(&self) -> usize {
+        self.0.failed_writes.load(Ordering::SeqCst)
     }
 
-    fn take_bytes(&self) -> io::Result<()> {
+    fn check_space(&self) -> io::Result<()> {
         const ENOSPC: i32 = 28;
         match self.0.is_full.load(Ordering::SeqCst) {
             true => {
-                self.0.writes_refused.fetch_add(1, Ordering::SeqCst);
+                self.0.failed_writes.fetch_add(1, Ordering::SeqCst);
                 Err(errno(ENOSPC))
             }
             false => Ok(()),
         }
     }
 
-    fn pass(&self, held: Held) -> io::Result<()> {
+    fn pass(&self, operation: BlockedOp) -> io::Result<()> {
         let closed = self.0.closed.lock().unwrap();
-        if *closed == Some(held) {
-            may_wait()?;
+        if *closed == Some(operation) {
+            check_blocking_allowed()?;
         }
         // Not for ever, so that a test that fails ends.
         let waited = self
             .0
             .opened
-            .wait_timeout_while(closed, TIMEOUT, |closed| *closed == Some(held));
+            .wait_timeout_while(closed, TIMEOUT, |closed| *closed == Some(operation));
         drop(waited.unwrap());
         Ok(())
     }
 }
 
 impl Rule for Gate {
-    fn on(&self, call: Call<'_>, _: &Path) -> io::Result<Fate> {
+    fn on(&self, call: Call<'_>, _: &Path) -> io::Result<CallAction> {
         match call {
             Call::Write(_) => {
-                assert!(!self.0.panics.load(Ordering::SeqCst), "as the test asked");
-                self.take_bytes()?;
+                assert!(!self.0.panics.load(Ordering::SeqCst), "injected write panic");
+                self.check_space()?;
             }
-            Call::Sync | Call::SyncDir => self.pass(Held::Syncs)?,
-            Call::Read(..) => self.pass(Held::Reads)?,
+            Call::Sync | Call::SyncDir => self.pass(BlockedOp::Syncs)?,
+            Call::Read(..) => self.pass(BlockedOp::Reads)?,
             _ => {}
         }
-        Ok(Fate::Done)
+        Ok(CallAction::Execute)
     }
 }

@@ -1,5 +1,5 @@
-//! Repetitions of idempotent producers: answered with the first copy's offsets, and not before that
-//! copy may be acknowledged.
+//! Tests that a duplicate from an idempotent producer gets the original's offsets, and is not
+//! acknowledged before the original.
 
 use std::time::Duration;
 
@@ -8,11 +8,11 @@ use trimaran_types::replica::RequiredAcks;
 use trimaran_types::{KafkaError, Offset, ProducerEpoch, ProducerId, Timestamp};
 
 use super::super::PartitionError;
-use super::fixture::{Fixture, OWN, PEER, SOON, fixture, gated_fixture, kafka};
+use super::fixture::{Fixture, LOCAL, PEER, SHORT_TIMEOUT, fixture, gated_fixture, code_and_outcome};
 
 const LONG: Duration = Duration::from_secs(20);
 
-fn sent(producer: i64, sequence: i32, count: i32) -> RecordBatch {
+fn producer_batch(producer: i64, sequence: i32, count: i32) -> RecordBatch {
     let mut builder = BatchBuilder::new(TimestampType::CreateTime).producer(BatchProducer {
         id: ProducerId(producer),
         epoch: ProducerEpoch(0),
@@ -40,32 +40,32 @@ impl Fixture {
 }
 
 #[tokio::test]
-async fn a_repetition_waits_for_the_first_copy_to_be_on_every_disk() {
+async fn duplicate_waits_until_the_original_is_replicated() {
     let fixture = fixture();
-    fixture.lead(&[OWN, PEER], 0, 2).await;
+    fixture.lead(&[LOCAL, PEER], 0, 2).await;
     fixture.peer_fetches(0, 0, 0).await;
     // The producer gives up on the first one, which is in the leader's log alone.
-    let refusal = fixture
-        .send(vec![sent(7, 0, 2)], RequiredAcks::All, SOON)
+    let error = fixture
+        .send(vec![producer_batch(7, 0, 2)], RequiredAcks::All, SHORT_TIMEOUT)
         .await
         .unwrap_err();
-    assert_eq!(kafka(&refusal).1, Some("unknown"));
-    let refusal = fixture
-        .send(vec![sent(7, 0, 2)], RequiredAcks::All, SOON)
+    assert_eq!(code_and_outcome(&error).1, Some("unknown"));
+    let error = fixture
+        .send(vec![producer_batch(7, 0, 2)], RequiredAcks::All, SHORT_TIMEOUT)
         .await
         .unwrap_err();
     assert_eq!(
-        kafka(&refusal),
+        code_and_outcome(&error),
         (Some(KafkaError::RequestTimedOut), Some("unknown"))
     );
     assert_eq!(fixture.handle.status().log_end, Offset(2));
 
-    // New records and the repetition wait together, and the latter is answered first.
-    let next = fixture.send(vec![sent(8, 0, 1)], RequiredAcks::All, LONG);
-    let again = fixture.send(vec![sent(7, 0, 2)], RequiredAcks::All, LONG);
+    // New records and the duplicate wait together, and the duplicate completes first.
+    let next = fixture.send(vec![producer_batch(8, 0, 1)], RequiredAcks::All, LONG);
+    let again = fixture.send(vec![producer_batch(7, 0, 2)], RequiredAcks::All, LONG);
     let follow = async {
         fixture
-            .until(|status| status.flushed_end == Offset(3))
+            .wait_for_status(|status| status.flushed_end == Offset(3))
             .await;
         fixture.peer_fetches(2, 2, 0).await;
         fixture.peer_fetches(3, 3, 0).await;
@@ -75,7 +75,7 @@ async fn a_repetition_waits_for_the_first_copy_to_be_on_every_disk() {
     assert_eq!(again.unwrap(), Some(Offset(0)));
     // Below the high watermark there is nothing to wait for.
     let again = fixture
-        .send(vec![sent(7, 0, 2)], RequiredAcks::All, LONG)
+        .send(vec![producer_batch(7, 0, 2)], RequiredAcks::All, LONG)
         .await;
     assert_eq!(again.unwrap(), Some(Offset(0)));
     assert_eq!(fixture.handle.status().log_end, Offset(3));
@@ -83,56 +83,56 @@ async fn a_repetition_waits_for_the_first_copy_to_be_on_every_disk() {
 }
 
 #[tokio::test]
-async fn a_repetition_waits_for_the_first_copys_sync() {
+async fn duplicate_waits_until_the_original_is_synced() {
     let (fixture, gate) = gated_fixture();
-    fixture.lead(&[OWN], 0, 1).await;
+    fixture.lead(&[LOCAL], 0, 1).await;
     gate.close();
     let first = fixture
-        .send(vec![sent(7, 0, 1)], RequiredAcks::All, SOON)
+        .send(vec![producer_batch(7, 0, 1)], RequiredAcks::All, SHORT_TIMEOUT)
         .await;
     let again = fixture
-        .send(vec![sent(7, 0, 1)], RequiredAcks::All, SOON)
+        .send(vec![producer_batch(7, 0, 1)], RequiredAcks::All, SHORT_TIMEOUT)
         .await;
-    for refusal in [first.unwrap_err(), again.unwrap_err()] {
+    for error in [first.unwrap_err(), again.unwrap_err()] {
         assert_eq!(
-            kafka(&refusal),
+            code_and_outcome(&error),
             (Some(KafkaError::RequestTimedOut), Some("unknown"))
         );
     }
     let leader_only = fixture
-        .send(vec![sent(7, 0, 1)], RequiredAcks::Leader, LONG)
+        .send(vec![producer_batch(7, 0, 1)], RequiredAcks::Leader, LONG)
         .await;
     assert_eq!(leader_only.unwrap(), Some(Offset(0)));
     gate.open();
     let again = fixture
-        .send(vec![sent(7, 0, 1)], RequiredAcks::All, LONG)
+        .send(vec![producer_batch(7, 0, 1)], RequiredAcks::All, LONG)
         .await;
     assert_eq!(again.unwrap(), Some(Offset(0)));
     assert_eq!(fixture.handle.status().log_end, Offset(1));
 }
 
 #[tokio::test]
-async fn one_producers_refusal_does_not_touch_its_neighbours() {
+async fn sequence_error_fails_only_its_own_request() {
     let fixture = fixture();
-    fixture.lead(&[OWN], 0, 1).await;
+    fixture.lead(&[LOCAL], 0, 1).await;
     let all = RequiredAcks::All;
     // Sent together, so that they share one write.
     let (a, b, c, d) = tokio::join!(
-        fixture.send(vec![sent(1, 0, 1)], all, LONG),
-        fixture.send(vec![sent(2, 0, 1), sent(1, 5, 1)], all, LONG),
-        fixture.send(vec![sent(2, 4, 2), sent(1, 0, 1)], all, LONG),
-        fixture.send(vec![sent(1, 1, 1)], all, LONG),
+        fixture.send(vec![producer_batch(1, 0, 1)], all, LONG),
+        fixture.send(vec![producer_batch(2, 0, 1), producer_batch(1, 5, 1)], all, LONG),
+        fixture.send(vec![producer_batch(2, 4, 2), producer_batch(1, 0, 1)], all, LONG),
+        fixture.send(vec![producer_batch(1, 1, 1)], all, LONG),
     );
     assert_eq!(a.unwrap(), Some(Offset(0)));
-    let refused = b.unwrap_err();
+    let rejected = b.unwrap_err();
     assert_eq!(
-        kafka(&refused),
+        code_and_outcome(&rejected),
         (
             Some(KafkaError::OutOfOrderSequenceNumber),
             Some("nothing-written")
         )
     );
-    // The last of its batches is a repetition; it is the others that it waits for.
+    // Its last batch is a duplicate, so it waits for the earlier one.
     assert_eq!(c.unwrap(), Some(Offset(1)));
     assert_eq!(d.unwrap(), Some(Offset(3)));
     assert_eq!(
@@ -141,21 +141,22 @@ async fn one_producers_refusal_does_not_touch_its_neighbours() {
     );
 }
 
-/// It needs no free space, and whoever hears that nothing was written may send it as another producer.
+/// A duplicate needs no space. If the broker reported it as unwritten, the client might resend it
+/// under another producer id.
 #[tokio::test]
-async fn a_repetition_is_answered_while_a_full_disk_is_not_tried() {
+async fn duplicate_is_acknowledged_while_the_disk_is_full() {
     let (fixture, disk) = gated_fixture();
-    fixture.lead(&[OWN], 0, 1).await;
-    let first = vec![sent(7, 0, 20)];
+    fixture.lead(&[LOCAL], 0, 1).await;
+    let first = vec![producer_batch(7, 0, 20)];
     let base = fixture
         .send(first.clone(), RequiredAcks::Leader, LONG)
         .await;
     assert_eq!(base.unwrap(), Some(Offset(0)));
-    disk.fill(true);
+    disk.set_full(true);
     tokio::time::pause();
-    let refusal = fixture.append(&["a"], RequiredAcks::Leader).await;
-    assert!(matches!(refusal, Err(PartitionError::NoSpace { .. })));
+    let error = fixture.append(&["a"], RequiredAcks::Leader).await;
+    assert!(matches!(error, Err(PartitionError::NoSpace { .. })));
     let repeated = fixture.send(first, RequiredAcks::Leader, LONG).await;
     assert_eq!(repeated.unwrap(), Some(Offset(0)));
-    assert_eq!(disk.writes_refused(), 1);
+    assert_eq!(disk.failed_writes(), 1);
 }

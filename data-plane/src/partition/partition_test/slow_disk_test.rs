@@ -1,4 +1,4 @@
-//! What happens while a sync takes its time.
+//! Tests behaviour during a slow sync.
 
 use std::sync::Arc;
 
@@ -11,20 +11,20 @@ use trimaran_types::{LeaderEpoch, Offset};
 
 use super::super::*;
 use super::fixture::{
-    Fixture, OWN, PEER, SOON, assignment, batch, gated_fixture, gated_fixture_with,
+    Fixture, LOCAL, PEER, SHORT_TIMEOUT, assignment, batch, gated_fixture, gated_fixture_with,
 };
 use super::gate::Gate;
 
 #[tokio::test]
-async fn a_replica_ends_after_its_flush_so_that_its_directory_may_go() {
-    for how in [Closing::Discard, Closing::Clean] {
+async fn close_waits_for_the_flush_in_flight() {
+    for how in [CloseMode::Discard, CloseMode::Clean] {
         let (fixture, gate) = gated_fixture();
         // Small segments: the flush that follows a roll syncs the directory by its name.
-        let mut small = assignment(AssignedRole::Leader, &[OWN], 0, 1);
+        let mut small = assignment(AssignedRole::Leader, &[LOCAL], 0, 1);
         Arc::make_mut(&mut small.settings).log.segment_bytes = 1024;
         assert!(fixture.handle.assign(small).await);
         fixture
-            .until(|status| status.role == PartitionRole::Leader)
+            .wait_for_status(|status| status.role == PartitionRole::Leader)
             .await;
         gate.close();
         let text = "x".repeat(600);
@@ -35,21 +35,21 @@ async fn a_replica_ends_after_its_flush_so_that_its_directory_may_go() {
         let handle = fixture.handle.clone();
         let closing = handle.close(how);
         tokio::pin!(closing);
-        assert!(timeout(SOON, &mut closing).await.is_err(), "{how:?}");
+        assert!(timeout(SHORT_TIMEOUT, &mut closing).await.is_err(), "{how:?}");
         gate.open();
         assert_eq!(closing.await, Ok(()), "{how:?}");
-        let dir = fixture.folder.path();
+        let dir = fixture.temp_dir.path();
         std::fs::rename(dir.join("flights-0"), dir.join("flights-0.1-delete")).unwrap();
         assert!(fixture.context.health.failure().is_none());
     }
 }
 
 #[tokio::test]
-async fn a_fetcher_hears_of_its_position_when_that_is_synced() {
+async fn fetch_position_is_returned_only_after_the_sync() {
     let (fixture, gate) = gated_fixture();
     let role = AssignedRole::Follower { leader: PEER };
     assert!(fixture.handle.assign(assignment(role, &[PEER], 1, 1)).await);
-    let asked = fixture.position().await;
+    let initial_position = fixture.position().await;
     gate.close();
     let copied = batch(&["a"])
         .stamped(Offset(0), LeaderEpoch(1))
@@ -57,7 +57,7 @@ async fn a_fetcher_hears_of_its_position_when_that_is_synced() {
     let result = fixture.result(0, copied);
     let (reply, _lost) = oneshot::channel();
     let fetched = Fetched {
-        asked,
+        position: initial_position,
         result,
         reply,
     };
@@ -65,7 +65,7 @@ async fn a_fetcher_hears_of_its_position_when_that_is_synced() {
     // Another fetcher takes over.
     let position = fixture.position();
     tokio::pin!(position);
-    assert!(timeout(SOON, &mut position).await.is_err());
+    assert!(timeout(SHORT_TIMEOUT, &mut position).await.is_err());
     gate.open();
     let position = position.await;
     assert_eq!(
@@ -78,9 +78,9 @@ async fn a_fetcher_hears_of_its_position_when_that_is_synced() {
 }
 
 #[tokio::test]
-async fn whoever_asks_for_a_checkpoint_hears_of_its_end() {
+async fn checkpoint_notifies_its_caller_on_completion() {
     let (fixture, gate) = gated_fixture();
-    fixture.lead(&[OWN], 0, 1).await;
+    fixture.lead(&[LOCAL], 0, 1).await;
     fixture.append_one("a").await;
     let (done, ended) = oneshot::channel();
     assert!(fixture.handle.send(Event::Checkpoint(done)).await);
@@ -91,20 +91,20 @@ async fn whoever_asks_for_a_checkpoint_hears_of_its_end() {
     // After the flush in flight, not beside it.
     let (done, mut ended) = oneshot::channel();
     assert!(fixture.handle.send(Event::Checkpoint(done)).await);
-    assert!(timeout(SOON, &mut ended).await.is_err());
+    assert!(timeout(SHORT_TIMEOUT, &mut ended).await.is_err());
     gate.open();
     assert!(ended.await.is_err());
 }
 
-/// A replica that acknowledges in memory, of which hardly anything may be there alone, on a disk that
-/// syncs nothing for now.
+/// Creates a replica that acknowledges without syncing, with a tiny unsynced limit and blocked
+/// syncs.
 async fn in_memory(role: AssignedRole) -> (Fixture, Gate) {
     let limits = UnsyncedLimits {
         bytes_max: 1,
         ..UnsyncedLimits::default()
     };
     let (fixture, gate) = gated_fixture_with(limits);
-    let mut in_memory = assignment(role, &[OWN], 1, 1);
+    let mut in_memory = assignment(role, &[LOCAL], 1, 1);
     Arc::make_mut(&mut in_memory.settings).log.flush_messages = u64::MAX;
     assert!(fixture.handle.assign(in_memory).await);
     gate.close();
@@ -115,7 +115,7 @@ async fn in_memory(role: AssignedRole) -> (Fixture, Gate) {
 async fn appends_wait_for_a_disk_that_is_far_behind() {
     let (fixture, gate) = in_memory(AssignedRole::Leader).await;
     fixture
-        .until(|status| status.role == PartitionRole::Leader)
+        .wait_for_status(|status| status.role == PartitionRole::Leader)
         .await;
     for acks in [RequiredAcks::Leader, RequiredAcks::All] {
         gate.close();
@@ -124,26 +124,26 @@ async fn appends_wait_for_a_disk_that_is_far_behind() {
         assert_eq!(first.unwrap(), Some(end));
         let waiting = fixture.append(&["b"], acks);
         tokio::pin!(waiting);
-        assert!(timeout(SOON, &mut waiting).await.is_err(), "{acks:?}");
+        assert!(timeout(SHORT_TIMEOUT, &mut waiting).await.is_err(), "{acks:?}");
         assert_eq!(fixture.handle.status().log_end, end.next());
         gate.open();
         assert_eq!(waiting.await.unwrap(), Some(end.next()));
         fixture
-            .until(|status| status.flushed_end == status.log_end)
+            .wait_for_status(|status| status.flushed_end == status.log_end)
             .await;
     }
 }
 
 #[tokio::test]
-async fn a_follower_fetches_on_when_its_disk_has_caught_up() {
+async fn follower_resumes_fetching_after_the_flush() {
     let (fixture, gate) = in_memory(AssignedRole::Follower { leader: PEER }).await;
-    let asked = fixture.position().await;
+    let initial_position = fixture.position().await;
     let copied = batch(&["a"])
         .stamped(Offset(0), LeaderEpoch(1))
         .into_bytes();
-    let next = fixture.fetched(asked, fixture.result(0, copied));
+    let next = fixture.fetched(initial_position, fixture.result(0, copied));
     tokio::pin!(next);
-    assert!(timeout(SOON, &mut next).await.is_err());
+    assert!(timeout(SHORT_TIMEOUT, &mut next).await.is_err());
     gate.open();
     assert_eq!(next.await.position.unwrap().fetch_offset, Offset(1));
 }

@@ -1,10 +1,10 @@
-//! Which refusals are for want of free space.
+//! Tests which errors count as lack of space.
 
 use super::*;
 use trimaran_types::{PartitionIndex, TopicName};
 
 #[test]
-fn what_was_refused_for_want_of_free_space_is_known_as_such() {
+fn resource_exhaustion_errors_are_recognised() {
     let partition = TopicPartition {
         topic: TopicName::new("t").unwrap(),
         partition: PartitionIndex(0),

@@ -1,5 +1,4 @@
-//! Where a time lies, asked of brokers with real logs; and what is said when the leadership or the disk is in
-//! doubt.
+//! Tests timestamp searches, including lost leadership and corruption.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +12,7 @@ use trimaran_types::{KafkaError, Offset, Timestamp, TopicIdPartition};
 
 use super::pair::{ONE, Pair, TWO};
 use crate::partition::{PartitionError, PartitionRole};
-use crate::replicas::by_time::RUNNING_MAX;
+use crate::replicas::timestamp_search::RUNNING_MAX;
 
 const LONG: Duration = Duration::from_secs(20);
 
@@ -59,10 +58,10 @@ async fn written(pair: &Pair) -> TopicIdPartition {
 async fn the_leader_finds_the_first_record_and_none_beyond_the_high_watermark() {
     let pair = Pair::start().await;
     let id = written(&pair).await;
-    // Later than all others, and not committed: broker 2 hears nothing more.
-    pair.broker(TWO).fetchers.forget(id);
+    // The latest record stays uncommitted, because broker 2 stops fetching.
+    pair.broker(TWO).fetchers.unfollow(id);
     append(&pair, id, batch_at(&[1_000]), RequiredAcks::Leader).await;
-    for (wanted, found) in [
+    for (query, found) in [
         (at_least(0), Some((0, 10))),
         (at_least(10), Some((0, 10))),
         (at_least(11), Some((1, 20))),
@@ -71,31 +70,31 @@ async fn the_leader_finds_the_first_record_and_none_beyond_the_high_watermark() 
         (TimestampQuery::Max, Some((3, 90))),
         (at_least(91), None),
     ] {
-        let told = pair.broker(ONE).replicas.offsets_by_time(id, wanted).await;
-        let told = told.unwrap();
+        let result = pair.broker(ONE).replicas.offsets_by_time(id, query).await;
+        let result = result.unwrap();
         assert_eq!(
-            (told.log_start, told.high_watermark),
+            (result.log_start, result.high_watermark),
             (Offset(0), Offset(7))
         );
-        let told = told.found.map(|it| (it.offset.0, it.timestamp.0));
-        assert_eq!(told, found, "{wanted}");
+        let result = result.found.map(|it| (it.offset.0, it.timestamp.0));
+        assert_eq!(result, found, "{query}");
     }
 }
 
 #[tokio::test]
-async fn no_time_is_looked_up_where_another_may_lead() {
+async fn timestamp_search_requires_confirmed_leadership() {
     let pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     append(&pair, id, batch_at(&[5]), RequiredAcks::All).await;
     let at = |broker| {
         let replicas = Arc::clone(&pair.broker(broker).replicas);
         async move {
-            let told = replicas.offsets_by_time(id, TimestampQuery::Max).await;
-            told.map(|told| told.found.map(|found| found.offset))
-                .map_err(|refusal| refusal.kafka_error())
+            let result = replicas.offsets_by_time(id, TimestampQuery::Max).await;
+            result.map(|result| result.found.map(|found| found.offset))
+                .map_err(|error| error.kafka_error())
         }
     };
-    // Without a lease, and with controllers that say nothing.
+    // There is no lease, and the controllers do not respond.
     assert_eq!(at(ONE).await, Err(KafkaError::OffsetNotAvailable));
     pair.give_lease();
     assert_eq!(at(ONE).await, Ok(Some(Offset(0))));
@@ -108,17 +107,17 @@ async fn no_time_is_looked_up_where_another_may_lead() {
         .searches
         .permits(replicas.get(id).unwrap().directory_id());
     let taken = permits.acquire_many(all).await.unwrap();
-    let mut asked = Box::pin(at(ONE));
-    assert!(poll!(&mut asked).is_pending());
+    let mut search = Box::pin(at(ONE));
+    assert!(poll!(&mut search).is_pending());
     pair.elect(id, TWO);
     pair.until(ONE, id, |status| status.role == PartitionRole::Follower)
         .await;
     drop(taken);
-    assert_eq!(asked.await, not_leading);
+    assert_eq!(search.await, not_leading);
 }
 
 #[tokio::test]
-async fn a_batch_that_nobody_can_open_is_named() {
+async fn undecodable_batch_is_reported_with_its_offset() {
     let pair = Pair::start().await;
     let id = written(&pair).await;
     let codec = Codec::Gzip { level: 1 };
@@ -126,30 +125,30 @@ async fn a_batch_that_nobody_can_open_is_named() {
     let poison = RecordBatch::assemble(packed.header(), b"this was never gzip").unwrap();
     append(&pair, id, poison, RequiredAcks::All).await;
     let replicas = &pair.broker(ONE).replicas;
-    for wanted in [TimestampQuery::Max, at_least(91)] {
-        let refusal = replicas.offsets_by_time(id, wanted).await.unwrap_err();
-        assert_eq!(refusal.kafka_error(), KafkaError::CorruptMessage);
-        let PartitionError::TimestampsUnreadable { offset, .. } = refusal else {
-            panic!("{refusal:?}");
+    for query in [TimestampQuery::Max, at_least(91)] {
+        let error = replicas.offsets_by_time(id, query).await.unwrap_err();
+        assert_eq!(error.kafka_error(), KafkaError::CorruptMessage);
+        let PartitionError::TimestampsUnreadable { offset, .. } = error else {
+            panic!("{error:?}");
         };
         assert_eq!(offset, Offset(7));
     }
-    let told = replicas.offsets_by_time(id, at_least(90)).await.unwrap();
-    assert_eq!(told.found.unwrap().offset, Offset(3));
+    let result = replicas.offsets_by_time(id, at_least(90)).await.unwrap();
+    assert_eq!(result.found.unwrap().offset, Offset(3));
 }
 
 #[tokio::test]
-async fn a_search_that_meets_damaged_bytes_says_nothing_and_the_replica_is_fetched_anew() {
+async fn search_that_finds_corruption_fails_and_rebuilds_the_replica() {
     let mut pair = Pair::start().await;
     let id = written(&pair).await;
-    // So much behind the first record that no start after a clean stop looks at it.
+    // Append enough that start-up after a clean shutdown does not scan the first record.
     for letter in ["d", "e", "f"] {
         pair.append(ONE, id, &letter.repeat(9_000)).await.unwrap();
     }
     assert!(pair.stop(ONE).await);
     pair.damage(ONE, "flights-0");
     assert_eq!(pair.restart(ONE).await.opened, 1);
-    pair.hear(ONE);
+    pair.forward_reports(ONE);
     pair.until(ONE, id, |status| {
         status.role == PartitionRole::Leader && status.high_watermark == Offset(10)
     })
@@ -157,14 +156,14 @@ async fn a_search_that_meets_damaged_bytes_says_nothing_and_the_replica_is_fetch
     pair.give_lease();
     let replicas = Arc::clone(&pair.broker(ONE).replicas);
     let first = at_least(0);
-    let refusal = replicas.offsets_by_time(id, first).await.unwrap_err();
-    assert_eq!(refusal.kafka_error(), KafkaError::KafkaStorageError);
+    let error = replicas.offsets_by_time(id, first).await.unwrap_err();
+    assert_eq!(error.kafka_error(), KafkaError::KafkaStorageError);
     pair.until_isr(id, &[TWO, ONE]).await;
     pair.until(TWO, id, |status| {
         status.role == PartitionRole::Leader && status.high_watermark == Offset(10)
     })
     .await;
     let replicas = Arc::clone(&pair.broker(TWO).replicas);
-    let told = replicas.offsets_by_time(id, first).await.unwrap();
-    assert_eq!(told.found.unwrap().offset, Offset(0));
+    let result = replicas.offsets_by_time(id, first).await.unwrap();
+    assert_eq!(result.found.unwrap().offset, Offset(0));
 }

@@ -1,5 +1,4 @@
-//! The cleaner over the logs of a broker: one that cannot be cleaned holds no other back, what rots is
-//! told and healed, and nobody waits for its pauses.
+//! Tests the log cleaner with blocked logs, corruption and throttling.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,11 +10,11 @@ use trimaran_types::{BrokerId, Offset, ProducerEpoch, ProducerId, Timestamp, Top
 use super::pair::{ONE, Pair, TWO};
 use crate::config::LogCleanerConfig;
 use crate::log_cleaner::LogCleaner;
-use crate::partition::{Author, Closing, PartitionHandle};
+use crate::partition::{AppendOrigin, CloseMode, PartitionHandle};
 
 const LONG: Duration = Duration::from_secs(20);
 
-/// One thread that looks again at once.
+/// One thread with a short backoff.
 const FAST: LogCleanerConfig = LogCleanerConfig {
     is_enabled: true,
     threads: 1,
@@ -45,8 +44,8 @@ async fn until(what: &str, holds: impl Fn() -> bool) {
     assert!(in_time.is_ok(), "{what}: not in time");
 }
 
-/// What the metrics page says.
-fn shown(cleaner: &LogCleaner, name: &str) -> u64 {
+/// Returns the value of a cleaner metric.
+fn metric(cleaner: &LogCleaner, name: &str) -> u64 {
     let shown = cleaner.stats().observations(0);
     let found = shown.iter().find(|it| it.0 == name);
     found.expect("shown").2
@@ -68,17 +67,17 @@ fn keyed(producer: Option<BatchProducer>, key: &str, value: &str) -> RecordBatch
 
 async fn append(pair: &Pair, id: TopicIdPartition, batch: RecordBatch) {
     let replicas = &pair.broker(ONE).replicas;
-    // Nobody asks a coordinator about the transactions of this test.
-    let author = Author::Coordinator(None);
+    // A coordinator append skips transaction verification.
+    let author = AppendOrigin::Coordinator(None);
     let appended = replicas.append_from(author, id, vec![batch], RequiredAcks::All, LONG);
     appended.await.unwrap();
 }
 
 /// Finishes some segments of superseded records.
 async fn fill(pair: &Pair, id: TopicIdPartition) {
-    let before = handle(pair, ONE, id).reader().finished_segments().len();
+    let before = handle(pair, ONE, id).reader().sealed_segments().len();
     let value = "x".repeat(200);
-    while handle(pair, ONE, id).reader().finished_segments().len() < before + 3 {
+    while handle(pair, ONE, id).reader().sealed_segments().len() < before + 3 {
         append(pair, id, keyed(None, "k", &value)).await;
     }
 }
@@ -103,7 +102,7 @@ async fn compacted(pair: &Pair, name: &str, replicas: &[BrokerId]) -> TopicIdPar
 /// The offsets of the finished part of a log that still have a record.
 fn finished_records(handle: &PartitionHandle) -> usize {
     let reader = handle.reader();
-    let segments = reader.finished_segments();
+    let segments = reader.sealed_segments();
     let end = Offset(segments.last().map_or(0, |last| last.base.0));
     let (mut from, mut records) = (Offset(0), 0);
     while from < end {
@@ -119,12 +118,12 @@ fn finished_records(handle: &PartitionHandle) -> usize {
 }
 
 #[tokio::test]
-async fn a_log_that_an_open_transaction_holds_back_holds_no_other_back() {
+async fn open_transaction_does_not_block_compaction_of_other_logs() {
     let pair = Pair::start().await;
     let other = compacted(&pair, "other", &[ONE]).await;
     fill(&pair, other).await;
     let first = cleaner(&pair, ONE, FAST);
-    until("the first pass", || shown(&first, "log_cleaner_passes") > 0).await;
+    until("the first pass", || metric(&first, "log_cleaner_passes") > 0).await;
     assert!(finished_records(&handle(&pair, ONE, other)) < 3);
     stop(first).await;
     // Dirty again, but less than one that was never cleaned.
@@ -148,14 +147,14 @@ async fn a_log_that_an_open_transaction_holds_back_holds_no_other_back() {
 }
 
 #[tokio::test]
-async fn what_the_cleaner_finds_damaged_is_fetched_anew_and_cleaned() {
+async fn corruption_found_by_the_cleaner_rebuilds_the_replica() {
     let mut pair = Pair::start().await;
     let id = compacted(&pair, "flights", &[ONE, TWO]).await;
     fill(&pair, id).await;
     let end = handle(&pair, ONE, id).status().log_end;
     pair.until(TWO, id, |status| status.high_watermark == end)
         .await;
-    pair.hear(TWO);
+    pair.forward_reports(TWO);
     let path = pair
         .log_dir(TWO, "flights-0")
         .join("00000000000000000000.log");
@@ -164,24 +163,24 @@ async fn what_the_cleaner_finds_damaged_is_fetched_anew_and_cleaned() {
     std::fs::write(&path, bytes).unwrap();
     let cleaner = cleaner(&pair, TWO, FAST);
     let replicas = Arc::clone(&pair.broker(TWO).replicas);
-    until("the replica to be begun anew", || {
-        replicas.replicas_begun_anew() == 1
+    until("the replica to be recreated", || {
+        replicas.recreated_replicas() == 1
     })
     .await;
     pair.until_isr(id, &[ONE, TWO]).await;
     until("the new one to be cleaned", || {
         replicas.get(id).is_some_and(|handle| {
-            handle.reader().finished_segments().len() > 1 && finished_records(&handle) < 3
+            handle.reader().sealed_segments().len() > 1 && finished_records(&handle) < 3
         })
     })
     .await;
-    assert_eq!(cleaner.uncleanable(), 0);
+    assert_eq!(cleaner.uncleanable_count(), 0);
     assert_eq!(replicas.dirs().damaged_logs_kept(), 1);
     stop(cleaner).await;
 }
 
 #[tokio::test]
-async fn nobody_waits_for_a_pause_of_the_cleaner() {
+async fn close_and_stop_interrupt_a_throttled_cleaner() {
     for ends_log in [true, false] {
         let pair = Pair::start().await;
         let id = compacted(&pair, "flights", &[ONE]).await;
@@ -191,7 +190,7 @@ async fn nobody_waits_for_a_pause_of_the_cleaner() {
         let value = "x".repeat(60_000);
         while handle(&pair, ONE, id)
             .reader()
-            .finished_segments()
+            .sealed_segments()
             .is_empty()
         {
             append(&pair, id, keyed(None, "k", &value)).await;
@@ -203,12 +202,12 @@ async fn nobody_waits_for_a_pause_of_the_cleaner() {
         };
         let cleaner = cleaner(&pair, ONE, slow);
         until("a first read", || {
-            shown(&cleaner, "log_cleaner_io_bytes") > 0
+            metric(&cleaner, "log_cleaner_io_bytes") > 0
         })
         .await;
         if ends_log {
             let handle = handle(&pair, ONE, id);
-            let closed = tokio::time::timeout(LONG, handle.close(Closing::Discard)).await;
+            let closed = tokio::time::timeout(LONG, handle.close(CloseMode::Discard)).await;
             closed.expect("closed in time").unwrap();
         }
         stop(cleaner).await;

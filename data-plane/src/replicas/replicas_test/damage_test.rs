@@ -1,5 +1,5 @@
-//! Logs that are damaged or gone: out of service, told, set aside, fetched anew; never served, never
-//! thrown away, never silently empty (promise P-CORRUPT).
+//! Tests that corrupt or missing logs are reported, quarantined and replicated again, and are never
+//! served, deleted or silently emptied (P-CORRUPT).
 
 use std::time::Duration;
 
@@ -28,7 +28,8 @@ async fn written(pair: &Pair, replicas: &[BrokerId]) -> TopicIdPartition {
     id
 }
 
-/// The same, with so much behind the first record that no start after a clean stop looks at it.
+/// Creates a partition long enough that start-up after a clean shutdown does not scan its first
+/// record.
 async fn written_long(pair: &Pair, replicas: &[BrokerId]) -> (TopicIdPartition, Vec<String>) {
     let id = written(pair, replicas).await;
     let mut texts = vec!["a".to_owned(), "b".to_owned(), "c".to_owned()];
@@ -45,10 +46,10 @@ fn held_by(pair: &Pair, at: BrokerId, id: TopicIdPartition) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_condemned_leader_hands_over_and_comes_back_with_every_record() {
+async fn corrupt_leader_steps_down_and_rejoins_with_all_records() {
     let mut pair = Pair::start().await;
     let id = written(&pair, &[ONE, TWO]).await;
-    pair.hear(ONE);
+    pair.forward_reports(ONE);
     let replicas = std::sync::Arc::clone(&pair.broker(ONE).replicas);
     assert!(replicas.set_damaged(id, DamageCause::Corrupt).await);
     assert!(
@@ -60,20 +61,20 @@ async fn a_condemned_leader_hands_over_and_comes_back_with_every_record() {
         .await;
     pair.append(TWO, id, "d").await.unwrap();
     assert_eq!(held_by(&pair, ONE, id), ["a", "b", "c", "d"]);
-    let kept = pair.folders_ending_in(ONE, "-damaged");
+    let kept = pair.dirs_ending_in(ONE, "-damaged");
     assert!(kept.len() == 1 && kept[0].join("00000000000000000000.log").exists());
     pair.until_out_of_service(ONE, &[]).await;
     assert_eq!(
         (
             replicas.dirs().damaged_logs_kept(),
-            replicas.replicas_begun_anew()
+            replicas.recreated_replicas()
         ),
         (1, 1)
     );
 }
 
 #[tokio::test]
-async fn nothing_begins_anew_before_the_controllers_have_taken_the_replica_out() {
+async fn replica_is_recreated_only_after_leaving_the_isr() {
     let mut pair = Pair::start().await;
     let id = written(&pair, &[ONE, TWO]).await;
     let replicas = std::sync::Arc::clone(&pair.broker(TWO).replicas);
@@ -84,16 +85,16 @@ async fn nothing_begins_anew_before_the_controllers_have_taken_the_replica_out()
     // An image that changes something else is no reason to begin.
     pair.set_config(id, "retention.ms", "1000");
     let mut reports = replicas.reports();
-    let told = reports.wait_for(|report| !report.damaged.is_empty()).await;
-    let told = told.unwrap().damaged.clone();
-    assert_eq!(told.len(), 1);
+    let reported = reports.wait_for(|report| !report.damaged.is_empty()).await;
+    let reported = reported.unwrap().damaged.clone();
+    assert_eq!(reported.len(), 1);
     assert_eq!(
-        (told[0].cause, told[0].served_up_to),
+        (reported[0].cause, reported[0].served_up_to),
         (DamageCause::Failed, Some(LeaderEpoch(0)))
     );
     assert!(replicas.get(id).is_none());
-    assert!(pair.folders_ending_in(TWO, "-damaged").is_empty());
-    pair.hear(TWO);
+    assert!(pair.dirs_ending_in(TWO, "-damaged").is_empty());
+    pair.forward_reports(TWO);
     pair.until_out_of_service(TWO, &[]).await;
     pair.until_isr(id, &[ONE, TWO]).await;
     assert_eq!(held_by(&pair, TWO, id), ["a", "b", "c"]);
@@ -101,13 +102,13 @@ async fn nothing_begins_anew_before_the_controllers_have_taken_the_replica_out()
 }
 
 #[tokio::test]
-async fn a_leader_that_remembers_the_old_log_is_never_shown_the_new_one() {
+async fn replica_is_recreated_only_in_a_new_leader_epoch() {
     let pair = Pair::start().await;
     let id = written(&pair, &[ONE, TWO]).await;
     let replicas = std::sync::Arc::clone(&pair.broker(TWO).replicas);
     assert!(replicas.set_damaged(id, DamageCause::Corrupt).await);
-    // Out of the ISR and marked, but the leader goes on in the epoch in which it saw everything
-    // arrive at broker 2: it would ask at once for the empty log to be in the ISR.
+    // The replica leaves the ISR but the leader epoch is unchanged, so the leader would immediately
+    // add an empty log back.
     let mut change = PartitionChange::new(id.topic_id, id.partition, ChangeReason::ReplicaDamaged);
     change.isr = Some(vec![ONE]);
     change.directories = Some(vec![directory(ONE), DirectoryId::LOST]);
@@ -120,18 +121,18 @@ async fn a_leader_that_remembers_the_old_log_is_never_shown_the_new_one() {
         partition: id.partition,
     };
     let state = image.partition(id).unwrap();
-    let early = replicas.ensure(&image, name, id, state).await;
-    assert!(early.is_none() && pair.folders_ending_in(TWO, "-damaged").is_empty());
+    let early = replicas.ensure_open(&image, name, id, state).await;
+    assert!(early.is_none() && pair.dirs_ending_in(TWO, "-damaged").is_empty());
     pair.elect(id, ONE);
     pair.until_isr(id, &[ONE, TWO]).await;
     assert_eq!(held_by(&pair, TWO, id), ["a", "b", "c"]);
 }
 
 #[tokio::test]
-async fn the_last_replica_stays_as_it_is_and_leads_again_once_it_is_in_order() {
+async fn last_replica_is_preserved_and_leads_again_once_intact() {
     let mut pair = Pair::start().await;
     let id = written(&pair, &[ONE]).await;
-    pair.hear(ONE);
+    pair.forward_reports(ONE);
     let replicas = std::sync::Arc::clone(&pair.broker(ONE).replicas);
     assert!(replicas.set_damaged(id, DamageCause::Corrupt).await);
     let mut images = pair.quorum.image.subscribe();
@@ -145,14 +146,14 @@ async fn the_last_replica_stays_as_it_is_and_leads_again_once_it_is_in_order() {
     };
     reason.await;
     assert!(pair.log_dir(ONE, NAME).exists());
-    assert!(pair.folders_ending_in(ONE, "-damaged").is_empty());
+    assert!(pair.dirs_ending_in(ONE, "-damaged").is_empty());
     drop((replicas, images));
     assert!(
         !pair.stop(ONE).await,
         "a damaged log is not marked as clean"
     );
     assert_eq!(pair.restart(ONE).await.opened, 1);
-    pair.hear(ONE);
+    pair.forward_reports(ONE);
     pair.until(ONE, id, |status| status.role == PartitionRole::Leader)
         .await;
     assert_eq!(held_by(&pair, ONE, id), ["a", "b", "c"]);
@@ -168,7 +169,7 @@ async fn vanished(lose: impl FnOnce(&Pair)) {
     assert_eq!((report.opened, report.out_of_service), (0, 1));
     pair.until_out_of_service(ONE, &[NAME]).await;
     assert!(pair.broker(ONE).replicas.get(id).is_none());
-    pair.hear(ONE);
+    pair.forward_reports(ONE);
     pair.until_isr(id, &[TWO, ONE]).await;
     assert_eq!(held_by(&pair, ONE, id), ["a", "b", "c"]);
     // It is as good as any other now.
@@ -177,22 +178,22 @@ async fn vanished(lose: impl FnOnce(&Pair)) {
 }
 
 #[tokio::test]
-async fn a_folder_lost_before_its_first_recovery_point_is_not_a_new_one() {
+async fn directory_lost_before_the_first_recovery_point_is_detected() {
     vanished(|pair| pair.lose(ONE, NAME)).await;
 }
 
 #[tokio::test]
-async fn a_folder_that_lost_its_files_is_not_a_new_one() {
+async fn emptied_partition_directory_is_detected() {
     vanished(|pair| {
-        let folder = pair.log_dir(ONE, NAME);
-        std::fs::remove_dir_all(&folder).unwrap();
-        std::fs::create_dir(&folder).unwrap();
+        let dir = pair.log_dir(ONE, NAME);
+        std::fs::remove_dir_all(&dir).unwrap();
+        std::fs::create_dir(&dir).unwrap();
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_directory_that_lost_everything_but_its_identity_is_not_a_new_one() {
+async fn emptied_log_directory_is_detected() {
     vanished(|pair| {
         let logs = pair.log_dir(ONE, "");
         std::fs::remove_dir_all(&logs).unwrap();
@@ -202,25 +203,25 @@ async fn a_directory_that_lost_everything_but_its_identity_is_not_a_new_one() {
 }
 
 #[tokio::test]
-async fn a_partition_that_was_never_begun_here_begins_without_ado() {
+async fn log_that_never_existed_is_created_normally() {
     let mut pair = Pair::start().await;
     pair.crash(ONE).await;
-    // Its broker was killed between the creation and its own hearing of it.
-    let id = pair.create_unseen("flights", &[ONE, TWO]);
+    // The broker crashed before it learned of the new partition.
+    let id = pair.create_without_waiting("flights", &[ONE, TWO]);
     assert_eq!(pair.restart(ONE).await.out_of_service, 0);
     pair.append(ONE, id, "a").await.unwrap();
     pair.until_out_of_service(ONE, &[]).await;
 }
 
 #[tokio::test]
-async fn a_reader_that_meets_damaged_bytes_gets_none_and_the_replica_is_fetched_anew() {
+async fn read_that_finds_corruption_fails_and_rebuilds_the_replica() {
     let mut pair = Pair::start().await;
     let (id, texts) = written_long(&pair, &[ONE, TWO]).await;
     assert!(pair.stop(ONE).await);
     pair.damage(ONE, NAME);
-    // A clean stop says that all is in order, so nothing is scanned.
+    // After a clean shutdown nothing is scanned.
     assert_eq!(pair.restart(ONE).await.opened, 1);
-    pair.hear(ONE);
+    pair.forward_reports(ONE);
     pair.until(ONE, id, |status| status.role == PartitionRole::Leader)
         .await;
     let query = ReadQuery {
@@ -230,13 +231,13 @@ async fn a_reader_that_meets_damaged_bytes_gets_none_and_the_replica_is_fetched_
         wait_ms: 0,
         isolation: Isolation::ReadUncommitted,
     };
-    let refusal = pair
+    let error = pair
         .broker(ONE)
         .replicas
         .read(id, &query)
         .await
         .unwrap_err();
-    assert_eq!(refusal.kafka_error(), KafkaError::KafkaStorageError);
+    assert_eq!(error.kafka_error(), KafkaError::KafkaStorageError);
     pair.until_isr(id, &[TWO, ONE]).await;
     pair.until(TWO, id, |status| status.role == PartitionRole::Leader)
         .await;
@@ -246,13 +247,13 @@ async fn a_reader_that_meets_damaged_bytes_gets_none_and_the_replica_is_fetched_
 }
 
 #[tokio::test]
-async fn the_last_one_in_sync_goes_on_with_what_is_good_of_it() {
+async fn last_in_sync_replica_keeps_serving_intact_records() {
     let mut pair = Pair::start().await;
     let (id, texts) = written_long(&pair, &[ONE]).await;
     assert!(pair.stop(ONE).await);
     pair.damage(ONE, NAME);
     pair.restart(ONE).await;
-    pair.hear(ONE);
+    pair.forward_reports(ONE);
     pair.until(ONE, id, |status| status.role == PartitionRole::Leader)
         .await;
     let read = |offset| ReadQuery {
@@ -271,7 +272,7 @@ async fn the_last_one_in_sync_goes_on_with_what_is_good_of_it() {
 }
 
 #[tokio::test]
-async fn what_was_given_up_is_checked_whole_if_it_was_not_set_aside_in_time() {
+async fn log_marked_lost_is_fully_verified_after_a_crash() {
     let mut pair = Pair::start().await;
     let (id, texts) = written_long(&pair, &[ONE, TWO]).await;
     assert!(pair.stop(ONE).await);
@@ -287,7 +288,7 @@ async fn what_was_given_up_is_checked_whole_if_it_was_not_set_aside_in_time() {
     let report = std::sync::Arc::clone(&report.unwrap());
     drop(replicas);
     pair.crash(ONE).await;
-    pair.quorum.heard(ONE, &report);
+    pair.quorum.apply_report(ONE, &report);
     let opened = pair.restart(ONE).await;
     assert_eq!((opened.opened, opened.refetched), (1, 1));
     pair.until_isr(id, &[TWO, ONE]).await;
@@ -295,20 +296,20 @@ async fn what_was_given_up_is_checked_whole_if_it_was_not_set_aside_in_time() {
 }
 
 #[tokio::test]
-async fn so_many_damaged_logs_are_kept_and_no_more() {
+async fn quarantined_logs_are_limited() {
     let mut pair = Pair::start().await;
     let id = written(&pair, &[ONE, TWO]).await;
     for number in 0..DAMAGED_LOGS_MAX {
-        let folder = pair.log_dir(TWO, &format!("old-{number}.00-damaged"));
-        std::fs::create_dir(folder).unwrap();
+        let dir = pair.log_dir(TWO, &format!("old-{number}.00-damaged"));
+        std::fs::create_dir(dir).unwrap();
     }
-    pair.hear(TWO);
+    pair.forward_reports(TWO);
     let replicas = std::sync::Arc::clone(&pair.broker(TWO).replicas);
     assert!(replicas.set_damaged(id, DamageCause::Corrupt).await);
     pair.until_isr(id, &[ONE]).await;
     let waits = async {
-        let is_told = |reason: &String| reason.contains("damaged logs are kept already");
-        while !replicas.out_of_service_reasons().iter().any(is_told) {
+        let mentions_limit = |reason: &String| reason.contains("damaged logs are kept already");
+        while !replicas.out_of_service_reasons().iter().any(mentions_limit) {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     };
@@ -324,27 +325,27 @@ async fn so_many_damaged_logs_are_kept_and_no_more() {
     assert_eq!(held_by(&pair, TWO, id), ["a", "b", "c"]);
 }
 
-/// By an earlier release, of which one bad block did it to every log of a directory: no number of them is too
-/// large.
+/// In an earlier release one bad journal block could distrust every log of a directory, so no limit
+/// applies.
 #[tokio::test]
-async fn logs_that_a_damaged_journal_made_doubtful_are_kept_whatever_their_number() {
+async fn distrusted_logs_are_exempt_from_the_quarantine_limit() {
     let mut pair = Pair::start().await;
     let id = written(&pair, &[ONE, TWO]).await;
     pair.crash(TWO).await;
     for number in 0..DAMAGED_LOGS_MAX {
-        let folder = pair.log_dir(TWO, &format!("old-{number}.00-damaged"));
-        std::fs::create_dir(folder).unwrap();
+        let dir = pair.log_dir(TWO, &format!("old-{number}.00-damaged"));
+        std::fs::create_dir(dir).unwrap();
     }
     let distrust = pair.log_dir(TWO, "flush-journal-distrust");
     let sealed = |text: String| format!("{text}#crc32c {}\n", crc32c::crc32c(text.as_bytes()));
     std::fs::write(&distrust, sealed(format!("0\n1\n{NAME}\n"))).unwrap();
     pair.restart(TWO).await;
     pair.until_out_of_service(TWO, &[NAME]).await;
-    pair.hear(TWO);
+    pair.forward_reports(TWO);
     pair.until_out_of_service(TWO, &[]).await;
     pair.until_isr(id, &[ONE, TWO]).await;
     assert_eq!(held_by(&pair, TWO, id), ["a", "b", "c"]);
-    assert_eq!(pair.folders_ending_in(TWO, "-distrusted").len(), 1);
+    assert_eq!(pair.dirs_ending_in(TWO, "-distrusted").len(), 1);
     let kept = pair.broker(TWO).replicas.dirs().damaged_logs_kept();
     assert_eq!(kept, DAMAGED_LOGS_MAX as u64);
     assert!(!distrust.exists());

@@ -1,4 +1,4 @@
-//! Old records go, by a client's wish and by the topic's settings, on every replica.
+//! Tests DeleteRecords and retention across replicas.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,7 +67,7 @@ async fn fill(pair: &Pair, id: TopicIdPartition, batches: usize) {
 }
 
 #[tokio::test]
-async fn deleted_records_are_gone_on_every_replica_before_the_answer() {
+async fn delete_records_completes_after_all_replicas_apply_it() {
     let pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     fill(&pair, id, 4).await;
@@ -80,14 +80,14 @@ async fn deleted_records_are_gone_on_every_replica_before_the_answer() {
     // Again, and less: nothing changes.
     assert_eq!(pair.delete_records(ONE, id, 7).await.unwrap(), Offset(7));
     assert_eq!(pair.delete_records(ONE, id, 2).await.unwrap(), Offset(7));
-    let refusal = pair.read_at(ONE, id, 6).await.unwrap_err();
+    let error = pair.read_at(ONE, id, 6).await.unwrap_err();
     let PartitionError::OffsetOutOfRange {
         log_start,
         high_watermark,
         ..
-    } = refusal
+    } = error
     else {
-        panic!("{refusal:?}");
+        panic!("{error:?}");
     };
     assert_eq!((log_start, high_watermark), (Offset(7), Offset(12)));
     // The whole batch comes, as with Kafka; the interface leaves the first record out.
@@ -112,7 +112,7 @@ async fn deleted_records_do_not_come_back_with_a_follower_that_loses_power() {
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     fill(&pair, id, 4).await;
     assert_eq!(pair.delete_records(ONE, id, 7).await.unwrap(), Offset(7));
-    let checkpoint = pair.folder(TWO, 0).join("logs/log-start-offset-checkpoint");
+    let checkpoint = pair.dir_path(TWO, 0).join("logs/log-start-offset-checkpoint");
     let text = std::fs::read_to_string(checkpoint).unwrap_or_default();
     assert!(text.contains("flights 0 7\n"), "{text:?}");
     pair.crash(TWO).await;
@@ -126,11 +126,11 @@ async fn deleted_records_do_not_come_back_with_a_follower_that_loses_power() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_deleted_is_refused_and_nothing_moves() {
+async fn invalid_deletion_is_rejected_without_effect() {
     let pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     fill(&pair, id, 2).await;
-    let kafka = |refused: Result<Offset, PartitionError>| refused.unwrap_err().kafka_error();
+    let kafka = |result: Result<Offset, PartitionError>| result.unwrap_err().kafka_error();
     assert_eq!(
         kafka(pair.delete_records(ONE, id, 7).await),
         KafkaError::OffsetOutOfRange
@@ -140,38 +140,38 @@ async fn what_cannot_be_deleted_is_refused_and_nothing_moves() {
         KafkaError::NotLeaderOrFollower
     );
     pair.set_config(id, "cleanup.policy", "compact");
-    let refused = async {
+    let result = async {
         loop {
             match pair.delete_records(ONE, id, 0).await {
                 Ok(_) => tokio::time::sleep(Duration::from_millis(2)).await,
-                refused => return kafka(refused),
+                result => return kafka(result),
             }
         }
     };
-    let refused = tokio::time::timeout(LONG, refused).await.unwrap();
-    assert_eq!(refused, KafkaError::PolicyViolation);
+    let result = tokio::time::timeout(LONG, result).await.unwrap();
+    assert_eq!(result, KafkaError::PolicyViolation);
     assert_eq!(pair.read_at(ONE, id, 0).await.unwrap().len(), 6);
 }
 
 #[tokio::test]
-async fn a_follower_that_cannot_follow_is_waited_for_only_so_long() {
+async fn deletion_times_out_on_a_stalled_follower() {
     let pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     fill(&pair, id, 2).await;
     pair.broker(TWO).fetchers.stop();
     let replicas = &pair.broker(ONE).replicas;
-    let refused = replicas
+    let result = replicas
         .delete_records(id, Offset(3), Duration::from_millis(50))
         .await;
     assert_eq!(
-        refused.unwrap_err().kafka_error(),
+        result.unwrap_err().kafka_error(),
         KafkaError::RequestTimedOut
     );
     assert!(
         pair.read_at(ONE, id, 2).await.is_err(),
         "gone at the leader"
     );
-    // Once the controllers have dropped the follower, nobody is waited for.
+    // After the follower leaves the ISR, the deletion does not wait for it.
     pair.shrink_isr(id, &[ONE]);
     assert_eq!(
         replicas.delete_records(id, Offset(4), LONG).await.unwrap(),
@@ -202,7 +202,7 @@ async fn a_new_replica_begins_inside_a_batch_if_the_leader_does() {
 }
 
 #[tokio::test]
-async fn segments_beyond_the_topic_s_bytes_leave_every_replica() {
+async fn retention_bytes_deletes_segments_on_every_replica() {
     let pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     for (name, value) in [
@@ -221,9 +221,9 @@ async fn segments_beyond_the_topic_s_bytes_leave_every_replica() {
     for broker in [ONE, TWO] {
         pair.until(broker, id, |status| status.log_start > Offset(0))
             .await;
-        let folder = pair.log_dir(broker, "flights-0");
+        let dir = pair.log_dir(broker, "flights-0");
         let files = || -> Vec<String> {
-            let entries = std::fs::read_dir(&folder).unwrap();
+            let entries = std::fs::read_dir(&dir).unwrap();
             entries
                 .map(|entry| entry.unwrap().file_name().into_string().unwrap())
                 .collect()
@@ -248,7 +248,7 @@ async fn segments_beyond_the_topic_s_bytes_leave_every_replica() {
     tasks.iter().for_each(|task| task.abort());
 }
 
-/// A topic of many segments on both brokers, whose files are removed so long after they went.
+/// Creates a topic with many segments and the given file deletion delay.
 async fn segments(pair: &Pair, delay_ms: &str) -> TopicIdPartition {
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     pair.set_config(id, "segment.bytes", "1024");
@@ -257,7 +257,8 @@ async fn segments(pair: &Pair, delay_ms: &str) -> TopicIdPartition {
     id
 }
 
-/// Deletes all records while retention would not look for an hour, and waits for the segments to go.
+/// Deletes all records with a one-hour retention interval, and waits until the segments are
+/// removed.
 async fn deleted_at_once(pair: &Pair, id: TopicIdPartition) {
     let every = Duration::from_secs(3_600);
     let tasks = [ONE, TWO].map(|broker| {
@@ -269,9 +270,9 @@ async fn deleted_at_once(pair: &Pair, id: TopicIdPartition) {
         Offset(180)
     );
     for broker in [ONE, TWO] {
-        let folder = pair.log_dir(broker, "flights-0");
+        let dir = pair.log_dir(broker, "flights-0");
         let old = || {
-            let files = std::fs::read_dir(&folder).unwrap();
+            let files = std::fs::read_dir(&dir).unwrap();
             let names = files.map(|file| file.unwrap().file_name().into_string().unwrap());
             names
                 .filter(|name| name.contains(".log") && !name.starts_with("00000000000000000180"))
@@ -305,6 +306,6 @@ async fn no_file_waits_for_its_removal_on_a_full_disk() {
         pair.restart(broker).await;
     }
     let id = segments(&pair, "3600000").await;
-    disk.refuse_opens("reserved-space", ENOSPC);
+    disk.fail_opens("reserved-space", ENOSPC);
     deleted_at_once(&pair, id).await;
 }

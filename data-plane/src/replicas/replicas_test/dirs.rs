@@ -20,7 +20,7 @@ async fn a_failed_directory_takes_only_its_own_replicas_out() {
     let second = pair.create_in("second", 1).await;
     pair.append(ONE, first, "a").await.unwrap();
     pair.append(ONE, second, "b").await.unwrap();
-    assert!(pair.folder(ONE, 1).join("logs/second-0").exists());
+    assert!(pair.dir_path(ONE, 1).join("logs/second-0").exists());
     let replicas = &pair.broker(ONE).replicas;
     let mut failed = replicas.failed_dirs();
     let bad = replicas.dirs().get(directory(ONE, 1)).unwrap().dir();
@@ -29,10 +29,10 @@ async fn a_failed_directory_takes_only_its_own_replicas_out() {
     let reported = failed.wait_for(|failed| *failed == [directory(ONE, 1)]);
     drop(tokio::time::timeout(LONG, reported).await.unwrap().unwrap());
     let is_news = replicas.failed_dirs().has_changed();
-    assert!(is_news.unwrap(), "for who asks later, too");
+    assert!(is_news.unwrap(), "a later subscriber also sees the failure");
     pair.until_out_of_service(ONE, &["second-0"]).await;
-    let refusal = pair.append(ONE, second, "c").await.unwrap_err();
-    assert_eq!(refusal.kafka_error(), KafkaError::KafkaStorageError);
+    let error = pair.append(ONE, second, "c").await.unwrap_err();
+    assert_eq!(error.kafka_error(), KafkaError::KafkaStorageError);
     // The other directory goes on, and its checkpoints with it.
     pair.append(ONE, first, "c").await.unwrap();
     assert!(!replicas.dirs().have_all_failed());
@@ -52,25 +52,25 @@ async fn a_failed_directory_takes_only_its_own_replicas_out() {
 }
 
 #[tokio::test]
-async fn a_replica_that_cannot_be_made_is_listed_until_nobody_asks_for_it() {
+async fn unopened_replica_is_listed_until_its_topic_is_deleted() {
     let pair = Pair::start_with_dirs(1).await;
     let replicas = &pair.broker(ONE).replicas;
     let bad = replicas.dirs().get(directory(ONE, 1)).unwrap().dir();
     let error = io::Error::from_raw_os_error(5);
     bad.context().health.fail("sync", bad.logs_dir(), &error);
-    let id = pair.create_unseen_in("later", 1);
+    let id = pair.create_without_waiting_in("later", 1);
     pair.until_out_of_service(ONE, &["later-0"]).await;
     let reasons = replicas.out_of_service_reasons();
     assert!(reasons[0].starts_with("later-0: "), "{reasons:?}");
     assert!(reasons[0].contains("out of service"), "{reasons:?}");
-    let not_made: Vec<usize> = replicas.dir_statuses().iter().map(|d| d.not_made).collect();
+    let not_made: Vec<usize> = replicas.dir_statuses().iter().map(|d| d.unopened).collect();
     assert_eq!(not_made, [0, 1]);
     pair.delete(id);
     pair.until_out_of_service(ONE, &[]).await;
 }
 
 #[test]
-fn a_directory_without_free_space_says_what_it_refuses() {
+fn full_directory_reports_a_warning() {
     let mut dir = DataDirStatus {
         path: "/data".into(),
         replicas: 7,
@@ -109,7 +109,7 @@ async fn the_replicas_of_a_lost_directory_are_fetched_into_another() {
     assert!(pair.stop(ONE).await);
     pair.extra_dirs = 1;
     let replicas = Replicas::new(pair.context(ONE), pair.data_dirs(ONE));
-    let refused = replicas
+    let open_error = replicas
         .open_all(
             &pair.image(),
             &BTreeSet::new(),
@@ -118,17 +118,17 @@ async fn the_replicas_of_a_lost_directory_are_fetched_into_another() {
         )
         .await
         .unwrap_err();
-    let OpenAllError::Twice {
+    let OpenAllError::DuplicateLog {
         partition,
         first,
         second,
-    } = &refused
+    } = &open_error
     else {
-        panic!("{refused}");
+        panic!("{open_error}");
     };
     assert_eq!(partition.to_string(), "second-0");
-    assert!(first.starts_with(pair.folder(ONE, 0)), "{refused}");
-    assert!(second.starts_with(pair.folder(ONE, 1)), "{refused}");
+    assert!(first.starts_with(pair.dir_path(ONE, 0)), "{open_error}");
+    assert!(second.starts_with(pair.dir_path(ONE, 1)), "{open_error}");
 }
 
 #[tokio::test]
@@ -139,8 +139,8 @@ async fn a_log_in_a_directory_that_it_does_not_belong_in_is_set_aside_not_served
     assert!(pair.stop(ONE).await);
     pair.set_isr(id, TWO, &[TWO]);
     let (from, to) = (
-        pair.folder(ONE, 1).join("logs/second-0"),
-        pair.folder(ONE, 0).join("logs/second-0"),
+        pair.dir_path(ONE, 1).join("logs/second-0"),
+        pair.dir_path(ONE, 0).join("logs/second-0"),
     );
     std::fs::rename(from, to).unwrap();
     let report = pair.restart(ONE).await;

@@ -1,5 +1,5 @@
-//! Logs of topics that went while their broker was away: deleted where a committed record says so,
-//! kept where nothing does (P-TOMBSTONE); and folders that name another topic by damage.
+//! Tests that start-up deletes a log only if its removal was committed (P-TOMBSTONE), and handles
+//! corrupt topic ids.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ async fn comes_back_whole(pair: &Pair, bad: TopicIdPartition) {
 
 async fn until_removed(pair: &Pair) {
     pair.broker(ONE).replicas.remove_deleted();
-    while !pair.folders_ending_in(ONE, "-delete").is_empty() {
+    while !pair.dirs_ending_in(ONE, "-delete").is_empty() {
         tokio::task::yield_now().await;
     }
 }
@@ -44,7 +44,7 @@ async fn a_topic_that_went_while_the_broker_was_down_is_deleted_at_its_start() {
     pair.removed = BTreeSet::from([gone.topic_id]);
     pair.crash(ONE).await;
     pair.delete(gone);
-    let again = pair.create_unseen("gone", &[ONE, TWO]);
+    let again = pair.create_without_waiting("gone", &[ONE, TWO]);
     let report = pair.restart(ONE).await;
     assert_eq!((report.opened, report.ended, report.strays), (1, 1, 0));
     assert_eq!(pair.stray_directories(ONE), 0);
@@ -57,7 +57,7 @@ async fn a_topic_that_went_while_the_broker_was_down_is_deleted_at_its_start() {
 }
 
 #[tokio::test]
-async fn one_whose_removal_nobody_has_seen_is_kept_although_the_image_lacks_it() {
+async fn log_without_a_replayed_removal_is_kept_as_a_stray() {
     let mut pair = Pair::start().await;
     let removed = pair.create("removed", &[ONE, TWO], &[ONE, TWO]).await;
     let unknown = pair.create("unknown", &[ONE, TWO], &[ONE, TWO]).await;
@@ -75,12 +75,12 @@ async fn one_whose_removal_nobody_has_seen_is_kept_although_the_image_lacks_it()
 }
 
 #[tokio::test]
-async fn what_the_image_still_has_is_never_taken_for_ended() {
+async fn topic_in_the_image_is_never_deleted() {
     let mut pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     pair.append(ONE, id, "a").await.unwrap();
     assert!(pair.stop(ONE).await);
-    // A removal that its guard refused was replayed.
+    // The replayed removal was rejected by its guard.
     pair.removed = BTreeSet::from([id.topic_id]);
     let report = pair.restart(ONE).await;
     assert_eq!((report.opened, report.ended, report.strays), (1, 0, 0));
@@ -89,7 +89,7 @@ async fn what_the_image_still_has_is_never_taken_for_ended() {
 }
 
 #[tokio::test]
-async fn a_damaged_note_of_the_topic_takes_only_its_replica_out() {
+async fn corrupt_topic_id_takes_only_its_replica_offline() {
     let damages: [&[u8]; 3] = [
         b"version: 0\ntopic_id: \xff\n",
         b"nonsense",
@@ -108,10 +108,10 @@ async fn a_damaged_note_of_the_topic_takes_only_its_replica_out() {
         );
         pair.until_out_of_service(ONE, &["bad-0"]).await;
         assert!(pair.broker(ONE).replicas.failed_dirs().borrow().is_empty());
-        // It holds what nobody else may hold: no empty log takes its place.
+        // It may have the only copy of some records, so it is not replaced.
         assert!(pair.broker(ONE).replicas.get(bad).is_none());
         comes_back_whole(&pair, bad).await;
-        assert_eq!(pair.folders_ending_in(ONE, "-damaged").len(), 1);
+        assert_eq!(pair.dirs_ending_in(ONE, "-damaged").len(), 1);
     }
 }
 

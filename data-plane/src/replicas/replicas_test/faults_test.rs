@@ -1,5 +1,4 @@
-//! Errors of the system that are no failure of a disk: they take no more out of service than they
-//! concern, and for no longer than they last.
+//! Tests that system errors and hangs affect only the replicas concerned, and only while they last.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,12 +7,12 @@ use tokio::task::JoinHandle;
 use trimaran_sim_disk::RuledDisk;
 use trimaran_types::heartbeat::DamageCause;
 use trimaran_types::replica::{
-    FetchPartition, FetchPartitionResult, FetchQuestion, Isolation, ReadQuery,
+    FetchPartition, FetchPartitionResult, IncrementalFetchRequest, Isolation, ReadQuery,
 };
 use trimaran_types::{LeaderEpoch, Offset, TopicIdPartition, TopicPartition};
 
 use super::super::FollowerSession;
-use super::super::checkpoints::AtRest;
+use super::super::checkpoints::IdleLogs;
 use super::bad_disk::{BadDisk, EIO, EMFILE, ENOSPC};
 use super::pair::{ONE, Pair, TWO, directory, read_all};
 use crate::partition::{PartitionRole, PartitionStatus};
@@ -24,8 +23,7 @@ const LONG: Duration = Duration::from_secs(20);
 /// Less than a follower may lag.
 const SHORT: Duration = Duration::from_secs(5);
 
-/// Two brokers with a topic of three records, of which the first was deleted; the next start of a
-/// broker finds itself on the disk that is given.
+/// Creates a topic with three records, the first deleted. Brokers use `disk` from their next start.
 async fn written(disk: &BadDisk) -> (Pair, TopicIdPartition) {
     let mut pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
@@ -44,13 +42,13 @@ fn has_failed(pair: &Pair) -> bool {
 }
 
 #[tokio::test]
-async fn a_log_that_finds_no_descriptor_at_the_start_is_opened_later_as_it_was() {
+async fn log_hit_by_emfile_at_startup_opens_intact_later() {
     let disk = BadDisk::default();
     let (mut pair, id) = written(&disk).await;
     pair.set_isr(id, TWO, &[TWO, ONE]);
-    for refused in [LOG, NAME] {
+    for failing_path in [LOG, NAME] {
         assert!(pair.stop(ONE).await);
-        disk.refuse_opens(refused, EMFILE);
+        disk.fail_opens(failing_path, EMFILE);
         let report = pair.restart(ONE).await;
         assert_eq!((report.opened, report.out_of_service), (0, 1));
         assert!(!has_failed(&pair));
@@ -59,7 +57,7 @@ async fn a_log_that_finds_no_descriptor_at_the_start_is_opened_later_as_it_was()
         assert!(replicas.dir_statuses()[0].lacks_space());
         assert_eq!(replicas.damaged_replicas(), 0);
         drop(replicas);
-        // Nobody has looked at its end, so a stop now says nothing of it.
+        // The log was not recovered, so the shutdown is not clean.
         assert!(!pair.stop(ONE).await);
         pair.restart(ONE).await;
         disk.repair();
@@ -73,7 +71,7 @@ async fn a_log_that_finds_no_descriptor_at_the_start_is_opened_later_as_it_was()
         );
         let read = handle.reader().read(Offset(1), Offset(3), 1 << 20);
         assert!(!read.unwrap().is_empty());
-        assert_eq!(pair.folders_ending_in(ONE, "-damaged").len(), 0);
+        assert_eq!(pair.dirs_ending_in(ONE, "-damaged").len(), 0);
     }
 }
 
@@ -109,7 +107,7 @@ async fn a_follower_whose_sync_hangs_holds_up_no_other_partition() {
 }
 
 #[tokio::test]
-async fn a_leader_that_reads_old_records_for_a_follower_serves_everybody_else() {
+async fn slow_read_for_a_follower_does_not_block_other_partitions() {
     let disk = BadDisk::default();
     let mut pair = Pair::start().await;
     let old = pair.create("old", &[ONE, TWO], &[ONE]).await;
@@ -156,7 +154,7 @@ async fn a_file_that_the_device_cannot_read_takes_one_replica_out_and_no_directo
     pair.set_config(other, "min.insync.replicas", "1");
     pair.append(ONE, other, "x").await.unwrap();
     pair.crash(ONE).await;
-    disk.refuse_reads(LOG, EIO);
+    disk.fail_reads(LOG, EIO);
     let report = pair.restart(ONE).await;
     assert_eq!((report.opened, report.out_of_service), (1, 1));
     assert!(!has_failed(&pair));
@@ -164,22 +162,22 @@ async fn a_file_that_the_device_cannot_read_takes_one_replica_out_and_no_directo
     pair.until(ONE, other, |status| status.role == PartitionRole::Leader)
         .await;
     pair.append(ONE, other, "y").await.unwrap();
-    // The controllers are told, and it is fetched anew.
+    // The replica is reported and replicated again.
     disk.repair();
-    pair.hear(ONE);
+    pair.forward_reports(ONE);
     pair.until_isr(id, &[TWO, ONE]).await;
-    assert_eq!(pair.folders_ending_in(ONE, "-damaged").len(), 1);
+    assert_eq!(pair.dirs_ending_in(ONE, "-damaged").len(), 1);
 }
 
 #[tokio::test]
-async fn a_reader_that_meets_a_file_that_cannot_be_read_has_the_replica_fetched_anew() {
+async fn read_error_rebuilds_the_replica() {
     let disk = BadDisk::default();
     let (mut pair, id) = written(&disk).await;
     assert!(pair.stop(ONE).await);
     pair.restart(ONE).await;
     pair.until(ONE, id, |status| status.role == PartitionRole::Leader)
         .await;
-    disk.refuse_reads(LOG, EIO);
+    disk.fail_reads(LOG, EIO);
     let replicas = Arc::clone(&pair.broker(ONE).replicas);
     let query = ReadQuery {
         offset: Offset(1),
@@ -192,13 +190,13 @@ async fn a_reader_that_meets_a_file_that_cannot_be_read_has_the_replica_fetched_
     pair.until_out_of_service(ONE, &[NAME]).await;
     disk.repair();
     drop(replicas);
-    pair.hear(ONE);
+    pair.forward_reports(ONE);
     pair.until_isr(id, &[TWO, ONE]).await;
     assert!(!has_failed(&pair));
 }
 
 #[tokio::test]
-async fn a_log_that_was_lost_with_the_notes_is_lost_at_the_next_start_too() {
+async fn log_lost_with_its_checkpoint_stays_lost_across_restarts() {
     let mut pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     let kept = pair.create("kept", &[ONE, TWO], &[ONE, TWO]).await;
@@ -209,7 +207,7 @@ async fn a_log_that_was_lost_with_the_notes_is_lost_at_the_next_start_too() {
     let notes = pair.log_dir(ONE, "recovery-point-offset-checkpoint");
     std::fs::remove_file(notes).unwrap();
     for _ in 0..3 {
-        // The controllers hear nothing yet.
+        // The loss is not reported to the controllers yet.
         let report = pair.restart(ONE).await;
         assert_eq!((report.opened, report.out_of_service), (1, 1));
         assert!(pair.broker(ONE).replicas.get(id).is_none());
@@ -217,9 +215,9 @@ async fn a_log_that_was_lost_with_the_notes_is_lost_at_the_next_start_too() {
     }
     let report = pair.restart(ONE).await;
     assert_eq!((report.opened, report.out_of_service), (1, 1));
-    pair.hear(ONE);
+    pair.forward_reports(ONE);
     pair.until_isr(id, &[TWO, ONE]).await;
-    // Begun anew, it is as good as any other.
+    // The recreated log opens normally.
     pair.crash(ONE).await;
     assert_eq!(pair.restart(ONE).await.opened, 2);
 }
@@ -233,7 +231,7 @@ async fn a_directory_that_hangs_holds_up_the_checkpoints_of_no_other() {
     pair.restart(ONE).await;
     let first = pair.create_in("first", 0).await;
     let second = pair.create_in("second", 1).await;
-    disk.hang_syncs(&pair.folder(ONE, 0).join("logs/flushed-ends"));
+    disk.hang_syncs(&pair.dir_path(ONE, 0).join("logs/flushed-ends"));
     let replicas = Arc::clone(&pair.broker(ONE).replicas);
     let syncing = tokio::spawn(Arc::clone(&replicas).sync_flushed_ends());
     let is_dirty = |number: usize| {
@@ -256,7 +254,7 @@ async fn a_directory_that_hangs_holds_up_the_checkpoints_of_no_other() {
 }
 
 #[tokio::test]
-async fn a_directory_that_hangs_holds_up_the_folders_of_no_other() {
+async fn hung_directory_does_not_block_log_creation_in_others() {
     let disk = BadDisk::default();
     let mut pair = Pair::start_with_dirs(1).await;
     assert!(pair.stop(TWO).await);
@@ -265,9 +263,9 @@ async fn a_directory_that_hangs_holds_up_the_folders_of_no_other() {
     let hanging = pair.create_in("hanging", 0).await;
     let mut id = pair.create_in("again", 1).await;
     let points = "logs/recovery-point-offset-checkpoint.tmp";
-    disk.hang_syncs(&pair.folder(TWO, 0).join(points));
+    disk.hang_syncs(&pair.dir_path(TWO, 0).join(points));
     pair.delete(hanging);
-    let new = pair.create_unseen_in("new", 0);
+    let new = pair.create_without_waiting_in("new", 0);
     for _ in 0..3 {
         pair.delete(id);
         id = pair.create_in("again", 1).await;
@@ -287,13 +285,13 @@ async fn a_replica_that_comes_and_goes_is_not_opened_where_its_old_log_is_being_
     pair.restart(TWO).await;
     let id = pair.create_in("flights", 0).await;
     let points = "logs/recovery-point-offset-checkpoint.tmp";
-    disk.hang_syncs(&pair.folder(TWO, 0).join(points));
+    disk.hang_syncs(&pair.dir_path(TWO, 0).join(points));
     for (number, replicas) in [&[ONE][..], &[ONE, TWO], &[ONE], &[ONE, TWO]]
         .into_iter()
         .enumerate()
     {
         pair.host_on(id, replicas);
-        // Who has this one has heard of the move.
+        // A broker that has this later topic has also applied the reassignment.
         pair.create_in(&format!("later-{number}"), 1).await;
     }
     assert!(pair.broker(TWO).replicas.get(id).is_none());
@@ -308,7 +306,7 @@ async fn a_replica_that_comes_and_goes_is_not_opened_where_its_old_log_is_being_
 }
 
 #[tokio::test]
-async fn a_follower_with_nothing_but_a_sync_that_hangs_takes_up_others() {
+async fn follower_with_a_hung_sync_fetches_new_partitions() {
     let disk = BadDisk::default();
     let mut pair = Pair::start().await;
     assert!(pair.stop(TWO).await);
@@ -329,7 +327,7 @@ async fn a_follower_with_nothing_but_a_sync_that_hangs_takes_up_others() {
     appended.unwrap();
 }
 
-/// Has broker 1 write a checkpoint of its replica, which hangs: the owner answers nobody until the disk is repaired.
+/// Starts a checkpoint on broker 1 that blocks the owner until the disk is repaired.
 async fn hang_checkpoint(
     pair: &Pair,
     disk: &BadDisk,
@@ -337,19 +335,19 @@ async fn hang_checkpoint(
 ) -> JoinHandle<()> {
     disk.hang_syncs(&pair.log_dir(ONE, name).join("leader-epoch-checkpoint.tmp"));
     let replicas = Arc::clone(&pair.broker(ONE).replicas);
-    let asking = Arc::clone(&replicas);
+    let task_replicas = Arc::clone(&replicas);
     let checkpoint = tokio::spawn(async move {
-        let mut at_rest = AtRest::default();
-        let asked = asking.ask_for_recovery_points(directory(ONE, 0), &mut at_rest);
-        asked.await;
+        let mut at_rest = IdleLogs::default();
+        let pending = task_replicas.advance_recovery_points(directory(ONE, 0), &mut at_rest);
+        pending.await;
     });
     let moment = Duration::from_millis(100);
-    let answers = || replicas.end_of_epoch(id, LeaderEpoch(0));
-    while tokio::time::timeout(moment, answers()).await.is_ok() {}
+    let probe = || replicas.end_of_epoch(id, LeaderEpoch(0));
+    while tokio::time::timeout(moment, probe()).await.is_ok() {}
     checkpoint
 }
 
-/// Its owner answers nobody meanwhile, and the follower asks for both on one stream.
+/// Both partitions share one fetch stream while one owner is blocked.
 #[tokio::test]
 async fn a_leader_whose_checkpoint_hangs_holds_up_no_other_partition() {
     let (leaders, followers) = (BadDisk::default(), BadDisk::default());
@@ -370,7 +368,7 @@ async fn a_leader_whose_checkpoint_hangs_holds_up_no_other_partition() {
         pair.until(TWO, slow, |status| status.log_end == Offset(2))
             .await;
         let checkpoint = hang_checkpoint(&pair, &leaders, (slow, "slow-0")).await;
-        // The follower has something to say to the owner that does not hear.
+        // The follower now sends a new position to the blocked owner.
         followers.repair();
         for text in ["b", "c", "d"] {
             let appended = pair.append(ONE, quick, text);
@@ -384,9 +382,9 @@ async fn a_leader_whose_checkpoint_hangs_holds_up_no_other_partition() {
     assert_eq!(appended.unwrap().base_offset, Some(Offset(1)));
 }
 
-/// The test plays the follower, whose question the owner answers late: there is nothing. Then there is.
+/// The owner's reply to the fetch is late and empty, and a record is appended afterwards.
 #[tokio::test]
-async fn a_follower_hears_of_records_that_came_after_a_late_answer() {
+async fn follower_gets_records_appended_after_an_overdue_reply() {
     let disk = BadDisk::default();
     let mut pair = Pair::start().await;
     assert!(pair.stop(ONE).await);
@@ -399,36 +397,36 @@ async fn a_follower_hears_of_records_that_came_after_a_late_answer() {
     let replicas = Arc::clone(&pair.broker(ONE).replicas);
     let checkpoint = hang_checkpoint(&pair, &disk, (id, NAME)).await;
     let mut session = FollowerSession::default();
-    let mut question = FetchQuestion {
+    let mut request = IncrementalFetchRequest {
         replica_id: TWO,
         broker_epoch: pair.image().brokers.get(TWO).unwrap().broker_epoch,
         wait_ms: 0,
         bytes_max: 1 << 20,
-        first: None,
+        first_partition: None,
         changed: vec![FetchPartition {
             partition: id,
             current_leader_epoch: LeaderEpoch(0),
             fetch_offset: Offset(1),
-            // Not what broker 2 has asked last, which would be answered without the owner.
+            // Differs from broker 2's last fetch, which would bypass the owner.
             flushed_end: Offset(0),
             last_fetched_epoch: Some(LeaderEpoch(0)),
             log_start: Offset(0),
         }],
-        gone: Vec::new(),
+        removed: Vec::new(),
     };
-    let asked = replicas.follower_fetch(&mut session, question.clone());
+    let pending = replicas.follower_fetch(&mut session, request.clone());
     let has_records = |it: &FetchPartitionResult| !it.records.is_empty();
-    assert!(!asked.await.partitions.iter().any(has_records));
+    assert!(!pending.await.partitions.iter().any(has_records));
     disk.repair();
     checkpoint.await.unwrap();
 
-    question.changed.clear();
-    question.wait_ms = 1_000;
+    request.changed.clear();
+    request.wait_ms = 1_000;
     let follow = async {
         pair.until(ONE, id, |status| status.flushed_end == Offset(2))
             .await;
-        let answer = replicas.follower_fetch(&mut session, question).await;
-        assert!(answer.partitions.iter().any(has_records), "{answer:?}");
+        let response = replicas.follower_fetch(&mut session, request).await;
+        assert!(response.partitions.iter().any(has_records), "{response:?}");
     };
     tokio::select! {
         appended = pair.append(ONE, id, "b") => panic!("in sync without the follower: {appended:?}"),
@@ -436,9 +434,9 @@ async fn a_follower_hears_of_records_that_came_after_a_late_answer() {
     }
 }
 
-/// Each try leaves a folder, which is no damaged log.
+/// Each failed attempt leaves a directory, which must not be quarantined.
 #[tokio::test]
-async fn a_damaged_log_is_set_aside_once_however_often_its_place_cannot_be_filled() {
+async fn corrupt_log_is_quarantined_once_despite_failed_recreation() {
     let disk = BadDisk::default();
     let (mut pair, id) = written(&disk).await;
     assert!(pair.stop(ONE).await);
@@ -447,10 +445,10 @@ async fn a_damaged_log_is_set_aside_once_however_often_its_place_cannot_be_fille
         .await;
     let replicas = Arc::clone(&pair.broker(ONE).replicas);
     assert!(replicas.set_damaged(id, DamageCause::Corrupt).await);
-    disk.refuse_opens(LOG, ENOSPC);
-    pair.hear(ONE);
-    let is_refused = |reason: &String| reason.contains("cannot open the log");
-    while !replicas.out_of_service_reasons().iter().any(is_refused) {
+    disk.fail_opens(LOG, ENOSPC);
+    pair.forward_reports(ONE);
+    let is_open_failure = |reason: &String| reason.contains("cannot open the log");
+    while !replicas.out_of_service_reasons().iter().any(is_open_failure) {
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
     let image = pair.image();
@@ -460,10 +458,10 @@ async fn a_damaged_log_is_set_aside_once_however_often_its_place_cannot_be_fille
     };
     for _ in 0..3 {
         let state = image.partition(id).unwrap();
-        let made = replicas.ensure(&image, name.clone(), id, state).await;
+        let made = replicas.ensure_open(&image, name.clone(), id, state).await;
         assert!(made.is_none());
     }
-    assert_eq!(pair.folders_ending_in(ONE, "-damaged").len(), 1);
+    assert_eq!(pair.dirs_ending_in(ONE, "-damaged").len(), 1);
     disk.repair();
     pair.until_isr(id, &[TWO, ONE]).await;
 }

@@ -1,11 +1,10 @@
-//! Followers' fetches and clients' appends across changes of epochs and registrations: a question of an
-//! earlier one is refused, never answered with records, and its position not counted.
+//! Tests that fetches with a stale leader or broker epoch are rejected and their positions ignored.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::task::JoinHandle;
-use trimaran_replication::leader::{FetchAnswer, Outcome};
+use trimaran_replication::leader::{FetchDecision, Outcome};
 use trimaran_types::heartbeat::DamageCause;
 use trimaran_types::replica::{
     FetchPartition, FetchPartitionResult, ReplicaFetchRequest, RequiredAcks,
@@ -18,11 +17,11 @@ use crate::replicas::fetch::checked_result;
 
 const LONG: Duration = Duration::from_secs(20);
 
-/// The partition led by broker 1, and nobody who fetches but the test.
+/// Creates a partition led by broker 1, and stops broker 2's fetchers.
 async fn led_by_one() -> (Pair, TopicIdPartition) {
     let pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
-    // No append is taken before every replica has asked once.
+    // A new partition delays appends until every replica has fetched.
     until_parked(&pair, id).await;
     pair.broker(TWO).fetchers.stop();
     (pair, id)
@@ -39,8 +38,8 @@ fn registered(pair: &Pair) -> BrokerEpoch {
     pair.image().brokers.get(TWO).unwrap().broker_epoch
 }
 
-/// Broker 2, as the test plays it, asks broker 1 in leader epoch `epoch` for what comes from `end` on.
-fn ask(
+/// Sends a fetch from broker 2 to broker 1, in leader epoch `epoch` from offset `end`.
+fn spawn_fetch(
     pair: &Pair,
     partition: TopicIdPartition,
     broker_epoch: BrokerEpoch,
@@ -64,10 +63,10 @@ fn ask(
     tokio::spawn(async move { leader.fetch_once(request).await.partitions })
 }
 
-/// The one refusal of an answer.
-async fn refusal(answer: JoinHandle<Vec<FetchPartitionResult>>) -> KafkaError {
-    match &answer.await.unwrap()[..] {
-        [result] if result.records.is_empty() => result.error.expect("a refusal"),
+/// Returns the error of the response's only partition.
+async fn expect_error(response: JoinHandle<Vec<FetchPartitionResult>>) -> KafkaError {
+    match &response.await.unwrap()[..] {
+        [result] if result.records.is_empty() => result.error.expect("an error"),
         other => panic!("{other:?}"),
     }
 }
@@ -79,49 +78,49 @@ fn leads_in(epoch: i32) -> impl Fn(&PartitionStatus) -> bool {
 }
 
 #[tokio::test]
-async fn a_fetch_that_waits_is_refused_when_a_new_epoch_begins() {
+async fn parked_fetch_is_fenced_by_a_new_epoch() {
     let (pair, id) = led_by_one().await;
     let broker_epoch = registered(&pair);
-    let ask = |asked| ask(&pair, id, broker_epoch, asked);
-    let waiting = ask((0, 0, 60_000));
+    let spawn_fetch = |params| spawn_fetch(&pair, id, broker_epoch, params);
+    let waiting = spawn_fetch((0, 0, 60_000));
     // Parked: there is nothing to read.
     until_parked(&pair, id).await;
     pair.elect(id, ONE);
-    assert_eq!(refusal(waiting).await, KafkaError::FencedLeaderEpoch);
-    // Nor is a later question of the old epoch answered, when there is something to read.
+    assert_eq!(expect_error(waiting).await, KafkaError::FencedLeaderEpoch);
+    // Later fetches with the old epoch are rejected even when there are records.
     let handle = pair.broker(ONE).replicas.get(id).unwrap();
     let append = pair.append(ONE, id, "a");
     let follow = async {
         pair.until(ONE, id, |status| status.flushed_end == Offset(1))
             .await;
-        assert_eq!(refusal(ask((0, 0, 0))).await, KafkaError::FencedLeaderEpoch);
-        // The old log's end, told late: not taken for this one's.
-        assert_eq!(refusal(ask((0, 1, 0))).await, KafkaError::FencedLeaderEpoch);
+        assert_eq!(expect_error(spawn_fetch((0, 0, 0))).await, KafkaError::FencedLeaderEpoch);
+        // A stale position is not recorded.
+        assert_eq!(expect_error(spawn_fetch((0, 1, 0))).await, KafkaError::FencedLeaderEpoch);
         assert_eq!(handle.status().high_watermark, Offset(0));
-        assert!(!ask((1, 0, 0)).await.unwrap()[0].records.is_empty());
-        ask((1, 1, 0)).await.unwrap();
+        assert!(!spawn_fetch((1, 0, 0)).await.unwrap()[0].records.is_empty());
+        spawn_fetch((1, 1, 0)).await.unwrap();
     };
     let (appended, ()) = tokio::join!(append, follow);
     assert_eq!(appended.unwrap().leader_epoch, LeaderEpoch(1));
 }
 
 #[tokio::test]
-async fn a_fetch_of_an_earlier_registration_is_refused_while_it_waits_and_after() {
+async fn fetch_with_a_stale_broker_epoch_is_rejected() {
     let (mut pair, id) = led_by_one().await;
     let old = registered(&pair);
-    let waiting = ask(&pair, id, old, (0, 0, 60_000));
+    let waiting = spawn_fetch(&pair, id, old, (0, 0, 60_000));
     until_parked(&pair, id).await;
     pair.crash(TWO).await;
     pair.restart(TWO).await;
     pair.broker(TWO).fetchers.stop();
-    assert_eq!(refusal(waiting).await, KafkaError::StaleBrokerEpoch);
-    let late = ask(&pair, id, old, (0, 0, 0));
-    assert_eq!(refusal(late).await, KafkaError::StaleBrokerEpoch);
+    assert_eq!(expect_error(waiting).await, KafkaError::StaleBrokerEpoch);
+    let late = spawn_fetch(&pair, id, old, (0, 0, 0));
+    assert_eq!(expect_error(late).await, KafkaError::StaleBrokerEpoch);
     // The new registration is served.
-    let answer = ask(&pair, id, registered(&pair), (0, 0, 0)).await.unwrap();
+    let response = spawn_fetch(&pair, id, registered(&pair), (0, 0, 0)).await.unwrap();
     assert!(
-        answer.iter().all(|result| result.error.is_none()),
-        "{answer:?}"
+        response.iter().all(|result| result.error.is_none()),
+        "{response:?}"
     );
 }
 
@@ -132,13 +131,13 @@ async fn records_that_were_read_while_the_leadership_ended_are_not_sent() {
     let follow = async {
         pair.until(ONE, id, |status| status.flushed_end == Offset(1))
             .await;
-        ask(&pair, id, registered(&pair), (0, 1, 0)).await.unwrap();
+        spawn_fetch(&pair, id, registered(&pair), (0, 1, 0)).await.unwrap();
     };
     let (appended, ()) = tokio::join!(append, follow);
     appended.unwrap();
     let handle = pair.broker(ONE).replicas.get(id).unwrap();
     let reply = FetchReply {
-        answer: FetchAnswer::Read {
+        decision: FetchDecision::Read {
             from: Offset(0),
             before: Offset(1),
         },
@@ -147,29 +146,29 @@ async fn records_that_were_read_while_the_leadership_ended_are_not_sent() {
         purge_count: 0,
     };
     let sent = async |epoch| {
-        let answered = (handle.clone(), LeaderEpoch(epoch), reply);
-        let (result, _) = checked_result(answered, Some(1 << 20), true).await.unwrap();
+        let fetch_reply = (handle.clone(), LeaderEpoch(epoch), reply);
+        let (result, _) = checked_result(fetch_reply, Some(1 << 20), true).await.unwrap();
         (result.error, result.records.is_empty())
     };
     assert_eq!(sent(0).await, (None, false));
     pair.elect(id, ONE);
     pair.until(ONE, id, leads_in(1)).await;
-    let refused = (Some(KafkaError::NotLeaderOrFollower), true);
-    assert_eq!(sent(0).await, refused, "of the epoch before");
+    let rejected = (Some(KafkaError::NotLeaderOrFollower), true);
+    assert_eq!(sent(0).await, rejected, "of the epoch before");
     pair.elect(id, TWO);
     pair.until(ONE, id, |status| status.role == PartitionRole::Follower)
         .await;
-    assert_eq!(sent(1).await, refused, "of a leader that follows now");
+    assert_eq!(sent(1).await, rejected, "of a leader that follows now");
 }
 
 /// Appends carry no epoch: a broker takes them in the epoch that it leads in, or not at all.
 #[tokio::test]
-async fn an_append_is_answered_by_who_leads_or_refused() {
+async fn only_the_current_leader_accepts_appends() {
     let (pair, id) = led_by_one().await;
     let replicas = &pair.broker(ONE).replicas;
     let append = |acks| async move {
         let appended = replicas.append(id, vec![batch("a")], acks, LONG).await;
-        appended.map_err(|refusal| (refusal.kafka_error(), refusal.outcome()))
+        appended.map_err(|error| (error.kafka_error(), error.outcome()))
     };
     // It waits for a follower that does not come, and the leadership moves away.
     let depose = async {

@@ -1,5 +1,5 @@
-//! Who may say where a log ends without asking the controllers (ADR 0015, 0016). They answer no such
-//! question here, so an answer is one under the lease.
+//! Tests offset queries under a lease (ADR 0015, 0016). The controllers never confirm leadership
+//! here.
 
 use std::sync::Arc;
 
@@ -22,14 +22,14 @@ async fn written() -> (Pair, TopicIdPartition) {
 
 async fn end(pair: &Pair, at: BrokerId, id: TopicIdPartition) -> Result<Offset, KafkaError> {
     let offsets = pair.broker(at).replicas.offsets(id).await;
-    let error = |refusal: PartitionError| refusal.kafka_error();
+    let error = |failure: PartitionError| failure.kafka_error();
     offsets.map(|offsets| offsets.high_watermark).map_err(error)
 }
 
 const NOT_LEADING: Result<Offset, KafkaError> = Err(KafkaError::NotLeaderOrFollower);
 
 #[tokio::test]
-async fn only_the_leader_of_the_image_answers_and_only_under_a_lease() {
+async fn offsets_require_leadership_and_a_lease() {
     let (pair, id) = written().await;
     assert_eq!(
         end(&pair, ONE, id).await,
@@ -44,7 +44,8 @@ async fn only_the_leader_of_the_image_answers_and_only_under_a_lease() {
     assert_eq!(end(&pair, ONE, id).await, NOT_LEADING);
 }
 
-/// The end of its reassignment takes it out of the ISR, and others commit without it before it hears of that.
+/// Completing the reassignment removes it from the ISR, and others may commit before it learns of
+/// that.
 #[tokio::test]
 async fn a_leader_that_is_being_moved_away_relies_on_no_lease() {
     let (pair, id) = written().await;
@@ -61,10 +62,10 @@ async fn a_leader_that_is_being_moved_away_relies_on_no_lease() {
     );
 }
 
-/// Its broker lives and has a lease, and the metadata shows it as the leader: still it says nothing,
-/// because others may lead as soon as the controllers have heard of it.
+/// Despite its lease, the replica must stop serving, because another may be elected as soon as the
+/// corruption is reported.
 #[tokio::test]
-async fn a_condemned_leader_says_nothing_before_the_controllers_hear_of_it() {
+async fn corrupt_leader_stops_serving_offsets_before_it_is_reported() {
     let (pair, id) = written().await;
     pair.give_lease();
     let replicas = Arc::clone(&pair.broker(ONE).replicas);
@@ -73,9 +74,9 @@ async fn a_condemned_leader_says_nothing_before_the_controllers_hear_of_it() {
     let taking_out = Arc::clone(&replicas);
     let taken_out =
         tokio::spawn(async move { taking_out.set_damaged(id, DamageCause::Corrupt).await });
-    let told = reports.wait_for(|report| !report.damaged.is_empty());
-    drop(told.await.unwrap());
-    // Not even whoever found the replica before it was taken out of service.
+    let reported = reports.wait_for(|report| !report.damaged.is_empty());
+    drop(reported.await.unwrap());
+    // A handle obtained earlier fails too.
     assert!(kept.offsets().is_err());
     assert_eq!(end(&pair, ONE, id).await, NOT_LEADING);
     assert_eq!(pair.image().partition(id).unwrap().leader, Some(ONE));
@@ -83,13 +84,13 @@ async fn a_condemned_leader_says_nothing_before_the_controllers_hear_of_it() {
 }
 
 #[tokio::test]
-async fn the_empty_log_in_its_place_never_says_where_the_log_ends() {
+async fn recreated_empty_log_never_reports_a_lower_end() {
     let (mut pair, id) = written().await;
     pair.give_lease();
-    pair.hear(ONE);
+    pair.forward_reports(ONE);
     let replicas = Arc::clone(&pair.broker(ONE).replicas);
     assert!(replicas.set_damaged(id, DamageCause::Corrupt).await);
-    // However soon it is asked: never less than what was shown.
+    // The reported end offset must never go back.
     while pair.image().partition(id).unwrap().isr != [TWO, ONE] {
         assert_eq!(end(&pair, ONE, id).await, NOT_LEADING);
         tokio::task::yield_now().await;
@@ -111,13 +112,13 @@ async fn the_empty_log_in_its_place_never_says_where_the_log_ends() {
     }
 }
 
-/// A follower that is taken out of service costs its leader an epoch and nothing else: the leader answers on.
+/// A corrupt follower only costs the leader a new epoch.
 #[tokio::test]
-async fn a_leader_answers_on_when_a_follower_is_condemned() {
+async fn leader_keeps_serving_offsets_when_a_follower_is_corrupt() {
     let (mut pair, id) = written().await;
     pair.set_config(id, "min.insync.replicas", "1");
     pair.give_lease();
-    pair.hear(TWO);
+    pair.forward_reports(TWO);
     let replicas = Arc::clone(&pair.broker(TWO).replicas);
     assert!(replicas.set_damaged(id, DamageCause::Corrupt).await);
     pair.until(ONE, id, |status| {

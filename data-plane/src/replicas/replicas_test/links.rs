@@ -1,4 +1,4 @@
-//! [`Links`]: how the brokers of a pair reach each other and the controllers, by calls in one process.
+//! [`Links`]: an in-process network between the test brokers and the controllers.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt as _};
 use parking_lot::Mutex;
-use trimaran_replication::leader::{IsrAnswer, IsrProposal};
-use trimaran_types::replica::{FetchQuestion, ReplicaFetchResponse};
+use trimaran_replication::leader::{IsrResponse, IsrProposal};
+use trimaran_types::replica::{IncrementalFetchRequest, ReplicaFetchResponse};
 use trimaran_types::{BrokerEpoch, BrokerId, MetadataOffset, TopicIdPartition, TopicPartition};
 
 use super::quorum::Quorum;
-use crate::network::{FetchStream, FollowerView, Leadership, Network, NoAnswer};
+use crate::network::{FetchStream, FollowerView, Leadership, Network, RpcError};
 use crate::replicas::{FollowerSession, Replicas};
 
-/// What happens before a fetch is answered.
+/// Runs before each fetch is served.
 pub(super) type Hook = Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// The fetches of all followers.
@@ -25,7 +25,7 @@ pub(super) struct Fetches {
     pub(super) count: AtomicUsize,
     /// On how many streams.
     pub(super) streams: AtomicUsize,
-    pub(super) before_answer: OnceLock<Hook>,
+    pub(super) before_response: OnceLock<Hook>,
 }
 
 impl std::fmt::Debug for Fetches {
@@ -34,7 +34,7 @@ impl std::fmt::Debug for Fetches {
     }
 }
 
-/// Who listens where.
+/// Maps addresses to brokers.
 #[derive(Debug)]
 pub(super) struct Links {
     quorum: Arc<Quorum>,
@@ -63,7 +63,7 @@ impl Network for Links {
         &'a self,
         _leader: BrokerId,
         address: &'a str,
-    ) -> BoxFuture<'a, Result<Box<dyn FetchStream>, NoAnswer>> {
+    ) -> BoxFuture<'a, Result<Box<dyn FetchStream>, RpcError>> {
         self.fetches.streams.fetch_add(1, Ordering::Relaxed);
         let brokers = self.brokers.lock();
         let stream = brokers.get(address).map(|leader| -> Box<dyn FetchStream> {
@@ -73,22 +73,22 @@ impl Network for Links {
                 fetches: Arc::clone(&self.fetches),
             })
         });
-        let nobody = || NoAnswer(format!("nobody listens at {address}"));
-        std::future::ready(stream.ok_or_else(nobody)).boxed()
+        let unreachable = || RpcError(format!("nobody listens at {address}"));
+        std::future::ready(stream.ok_or_else(unreachable)).boxed()
     }
 
     fn alter_isr<'a>(
         &'a self,
         _broker_epoch: BrokerEpoch,
         proposals: &'a BTreeMap<TopicIdPartition, IsrProposal>,
-    ) -> BoxFuture<'a, Result<Vec<(TopicIdPartition, IsrAnswer)>, NoAnswer>> {
+    ) -> BoxFuture<'a, Result<Vec<(TopicIdPartition, IsrResponse)>, RpcError>> {
         let decided = proposals
             .iter()
             .map(|(id, proposal)| (*id, self.quorum.alter(*id, proposal)));
         std::future::ready(Ok(decided.collect())).boxed()
     }
 
-    /// These controllers say nothing.
+    /// These controllers never confirm leadership.
     fn leadership<'a>(
         &'a self,
         _partition: &'a TopicPartition,
@@ -109,7 +109,7 @@ impl Network for Links {
     }
 }
 
-/// A follower's way to its leader: fetches are counted, and end when the leader's broker does.
+/// A fetch stream that counts requests and fails once the leader's broker stops.
 #[derive(Debug)]
 struct Link {
     leader: Weak<Replicas>,
@@ -118,24 +118,24 @@ struct Link {
 }
 
 impl FetchStream for Link {
-    fn ask<'a>(
+    fn fetch<'a>(
         &'a mut self,
-        question: &'a FetchQuestion,
-        hurry: BoxFuture<'a, ()>,
-    ) -> BoxFuture<'a, Result<ReplicaFetchResponse, NoAnswer>> {
+        request: &'a IncrementalFetchRequest,
+        interrupt: BoxFuture<'a, ()>,
+    ) -> BoxFuture<'a, Result<ReplicaFetchResponse, RpcError>> {
         self.fetches.count.fetch_add(1, Ordering::Relaxed);
         async move {
-            if let Some(before_answer) = self.fetches.before_answer.get() {
-                before_answer().await;
+            if let Some(before_response) = self.fetches.before_response.get() {
+                before_response().await;
             }
-            let ended = || NoAnswer("the broker has ended".to_owned());
+            let ended = || RpcError("the broker has ended".to_owned());
             let leader = self.leader.upgrade().ok_or_else(ended)?;
-            let in_a_hurry = self.session.hurry();
-            let fetching = leader.follower_fetch(&mut self.session, question.clone());
+            let interrupt_handle = self.session.interrupt_handle();
+            let fetching = leader.follower_fetch(&mut self.session, request.clone());
             tokio::pin!(fetching);
             tokio::select! {
-                answer = &mut fetching => return Ok(answer),
-                () = hurry => in_a_hurry.now(),
+                response = &mut fetching => return Ok(response),
+                () = interrupt => interrupt_handle.trigger(),
             }
             Ok(fetching.await)
         }

@@ -1,4 +1,4 @@
-//! What happens to some partitions, or to many at once, while others are written.
+//! Tests that creating or changing partitions does not stall writes to others.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -8,16 +8,16 @@ use futures_util::future::FutureExt as _;
 use trimaran_sim_disk::RuledDisk;
 use trimaran_types::Offset;
 
-use super::super::checkpoints::AtRest;
+use super::super::checkpoints::IdleLogs;
 use super::bad_disk::BadDisk;
-use super::pair::{ONE, Pair, TWO, created, directory};
+use super::pair::{ONE, Pair, TWO, create_topic, directory};
 use crate::partition::{PartitionRole, PartitionStatus};
 
-/// Enough to outlast any follower that begins anew with each of them.
+/// Enough to expose a follower that restarts its fetch for each new partition.
 const CREATED_MAX: usize = 40;
 
 #[tokio::test]
-async fn they_hold_up_no_fetch_of_the_others() {
+async fn new_partitions_do_not_block_existing_fetches() {
     let pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     pair.append(ONE, id, "before").await.unwrap();
@@ -25,7 +25,7 @@ async fn they_hold_up_no_fetch_of_the_others() {
     let quorum = Arc::clone(&pair.quorum);
     let follower = Arc::downgrade(&pair.broker(TWO).replicas);
     let created_so_far = Arc::clone(&count);
-    // No fetch is answered before the follower has one more partition to fetch.
+    // Add a partition to the follower before each fetch is served.
     let create_one = move || {
         let (quorum, follower) = (Arc::clone(&quorum), follower.clone());
         let number = created_so_far.fetch_add(1, Ordering::Relaxed);
@@ -34,7 +34,7 @@ async fn they_hold_up_no_fetch_of_the_others() {
                 return;
             }
             let both = [ONE, TWO];
-            let id = created(&quorum, &format!("new-{number}"), (&both, &both), 0);
+            let id = create_topic(&quorum, &format!("new-{number}"), (&both, &both), 0);
             let follows = || {
                 let handle = follower.upgrade()?.get(id)?;
                 handle.status().leader_epoch
@@ -45,7 +45,7 @@ async fn they_hold_up_no_fetch_of_the_others() {
         }
         .boxed()
     };
-    assert!(pair.fetches.before_answer.set(Box::new(create_one)).is_ok());
+    assert!(pair.fetches.before_response.set(Box::new(create_one)).is_ok());
     let appended = pair.append(ONE, id, "meanwhile").await.unwrap();
     assert_eq!(appended.base_offset, Some(Offset(1)));
     let created = count.load(Ordering::Relaxed);
@@ -53,25 +53,25 @@ async fn they_hold_up_no_fetch_of_the_others() {
 }
 
 #[tokio::test]
-async fn they_wait_for_no_long_poll_and_need_no_other_stream() {
+async fn new_partitions_interrupt_the_long_poll_on_the_same_stream() {
     const CREATED: u32 = 20;
     let pair = Pair::start().await;
     let both = [ONE, TWO];
     let id = pair.create("flights", &both, &both).await;
     pair.append(ONE, id, "before").await.unwrap();
     let streams = || pair.fetches.streams.load(Ordering::Relaxed);
-    let (before, began) = (streams(), Instant::now());
+    let (before, started) = (streams(), Instant::now());
     for number in 0..CREATED {
         let id = pair.create(&format!("new-{number}"), &both, &both).await;
         pair.append(ONE, id, "a").await.unwrap();
     }
     assert_eq!(streams(), before);
     let polls = pair.context(TWO).replication.fetch_wait_max * CREATED;
-    assert!(began.elapsed() < polls / 2, "{:?}", began.elapsed());
+    assert!(started.elapsed() < polls / 2, "{:?}", started.elapsed());
 }
 
 #[tokio::test]
-async fn a_folder_that_takes_long_holds_up_no_leadership() {
+async fn slow_log_creation_does_not_delay_leader_changes() {
     let disk = BadDisk::default();
     let mut pair = Pair::start().await;
     assert!(pair.stop(TWO).await);
@@ -80,7 +80,7 @@ async fn a_folder_that_takes_long_holds_up_no_leadership() {
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     pair.append(ONE, id, "before").await.unwrap();
     disk.hang_lists(&pair.log_dir(TWO, "slow-0"));
-    let slow = pair.create_unseen("slow", &[ONE, TWO]);
+    let slow = pair.create_without_waiting("slow", &[ONE, TWO]);
     pair.until(ONE, slow, |status| status.role == PartitionRole::Leader)
         .await;
     for (leader, text) in [(TWO, "a"), (ONE, "b"), (TWO, "c")] {
@@ -89,10 +89,10 @@ async fn a_folder_that_takes_long_holds_up_no_leadership() {
             .await;
         pair.append(leader, id, text).await.unwrap();
     }
-    // What is no more wanted when it is there at last goes again.
+    // A replica that is removed during its creation is deleted afterwards.
     assert!(pair.broker(TWO).replicas.get(slow).is_none());
     pair.delete(slow);
-    let again = pair.create_unseen("slow", &[ONE, TWO]);
+    let again = pair.create_without_waiting("slow", &[ONE, TWO]);
     disk.repair();
     pair.until(TWO, again, |status| status.role == PartitionRole::Follower)
         .await;
@@ -114,27 +114,27 @@ async fn a_checkpoint_that_waits_for_the_disk_holds_up_no_request() {
     disk.hang_syncs(&pair.log_dir(ONE, "flights-0").join(epochs));
     let replicas = Arc::clone(&pair.broker(ONE).replicas);
     let checkpoint = tokio::spawn(async move {
-        let mut at_rest = AtRest::default();
+        let mut at_rest = IdleLogs::default();
         replicas
-            .ask_for_recovery_points(directory(ONE, 0), &mut at_rest)
+            .advance_recovery_points(directory(ONE, 0), &mut at_rest)
             .await;
     });
-    let began = Instant::now();
+    let started = Instant::now();
     for _ in 0..20 {
         pair.append(ONE, id, "b").await.unwrap();
     }
-    assert!(began.elapsed() < Duration::from_secs(5));
+    assert!(started.elapsed() < Duration::from_secs(5));
     assert!(!checkpoint.is_finished());
     disk.repair();
     checkpoint.await.unwrap();
 }
 
 #[tokio::test]
-async fn each_of_many_hears_of_its_new_leader() {
+async fn bulk_election_reaches_every_partition() {
     let pair = Pair::start().await;
     let names = (0..250).map(|number| format!("many-{number}"));
     let ids: Vec<_> = names
-        .map(|name| pair.create_unseen(&name, &[ONE, TWO]))
+        .map(|name| pair.create_without_waiting(&name, &[ONE, TWO]))
         .collect();
     for (leader, follower) in [(ONE, TWO), (TWO, ONE)] {
         pair.elect_in(&ids, leader);

@@ -1,4 +1,4 @@
-//! Two brokers and their controllers, as far as the data plane needs them.
+//! A test fixture of two brokers and simulated controllers.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -50,12 +50,12 @@ pub(super) struct Broker {
 pub(super) struct Pair {
     pub(super) quorum: Arc<Quorum>,
     links: Arc<Links>,
-    folders: [tempfile::TempDir; 2],
+    temp_dirs: [tempfile::TempDir; 2],
     brokers: [Option<Broker>; 2],
     lag_time_max: Duration,
     /// Log directories of each broker beside the first.
     pub(super) extra_dirs: usize,
-    /// What the brokers that start find their log directories on.
+    /// The disk for brokers that start from now on.
     pub(super) disk: Arc<dyn Disk>,
     /// Topics whose removal the brokers that start have replayed.
     pub(super) removed: BTreeSet<TopicId>,
@@ -63,7 +63,7 @@ pub(super) struct Pair {
     lease: watch::Sender<Option<Lease>>,
 }
 
-fn place(id: BrokerId) -> usize {
+fn broker_index(id: BrokerId) -> usize {
     usize::try_from(id.0).unwrap() - 1
 }
 
@@ -97,7 +97,7 @@ impl Pair {
         let links = Arc::new(Links::new(Arc::clone(&quorum)));
         let mut pair = Self {
             quorum,
-            folders: [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()],
+            temp_dirs: [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()],
             brokers: [None, None],
             lag_time_max,
             extra_dirs,
@@ -112,7 +112,7 @@ impl Pair {
         pair
     }
 
-    /// Both brokers' heartbeats were answered just now, and not for a long time again.
+    /// Grants both brokers a long lease.
     pub(super) fn give_lease(&self) {
         let given = SessionLease {
             session_ms: 600_000,
@@ -128,7 +128,7 @@ impl Pair {
         self.fetches.count.load(Ordering::Relaxed)
     }
 
-    /// Starts a broker on its folder, under a new registration.
+    /// Starts a broker on its directories, with a new registration.
     pub(super) async fn restart(&mut self, id: BrokerId) -> OpenReport {
         let context = self.context(id);
         let replicas = Replicas::new(context.clone(), self.data_dirs(id));
@@ -151,7 +151,7 @@ impl Pair {
             tokio::spawn(Arc::clone(&replicas).watch_directories()),
             tokio::spawn(Arc::clone(&replicas).watch_replicas()),
         ];
-        self.brokers[place(id)] = Some(Broker {
+        self.brokers[broker_index(id)] = Some(Broker {
             replicas,
             fetchers,
             tasks,
@@ -159,15 +159,15 @@ impl Pair {
         report
     }
 
-    /// From now on the controllers hear what the broker reports of its replicas.
-    pub(super) fn hear(&mut self, id: BrokerId) {
+    /// Forwards the broker's replica reports to the controllers from now on.
+    pub(super) fn forward_reports(&mut self, id: BrokerId) {
         let quorum = Arc::clone(&self.quorum);
-        let broker = self.brokers[place(id)].as_mut().expect("running");
+        let broker = self.brokers[broker_index(id)].as_mut().expect("running");
         let mut reports = broker.replicas.reports();
         broker.tasks.push(tokio::spawn(async move {
             loop {
                 let report = Arc::clone(&reports.borrow_and_update());
-                quorum.heard(id, &report);
+                quorum.apply_report(id, &report);
                 if reports.changed().await.is_err() {
                     return;
                 }
@@ -178,16 +178,16 @@ impl Pair {
     pub(super) fn data_dirs(&self, id: BrokerId) -> DataDirs {
         let cluster_id = ClusterId::from_uuid(Uuid::from_u128(1));
         let open = |number: usize| {
-            let (disk, folder) = (Arc::clone(&self.disk), self.folder(id, number));
-            LogDir::open(disk, &folder, cluster_id, id, directory(id, number)).unwrap()
+            let (disk, dir_path) = (Arc::clone(&self.disk), self.dir_path(id, number));
+            LogDir::open(disk, &dir_path, cluster_id, id, directory(id, number)).unwrap()
         };
         let dirs = (0..=self.extra_dirs).map(open).collect();
         DataDirs::new(dirs, Vec::new()).unwrap()
     }
 
     /// Where a log directory of a broker is.
-    pub(super) fn folder(&self, id: BrokerId, number: usize) -> PathBuf {
-        let first = self.folders[place(id)].path();
+    pub(super) fn dir_path(&self, id: BrokerId, number: usize) -> PathBuf {
+        let first = self.temp_dirs[broker_index(id)].path();
         match number {
             0 => first.to_owned(),
             number => first.join(format!("extra-{number}")),
@@ -245,12 +245,12 @@ impl Pair {
     }
 
     pub(super) fn broker(&self, id: BrokerId) -> &Broker {
-        self.brokers[place(id)].as_ref().expect("running")
+        self.brokers[broker_index(id)].as_ref().expect("running")
     }
 
-    /// Stops in order; tells whether the directory was marked.
+    /// Shuts the broker down, and returns whether the shutdown was clean.
     pub(super) async fn stop(&mut self, id: BrokerId) -> bool {
-        let broker = self.brokers[place(id)].take().expect("running");
+        let broker = self.brokers[broker_index(id)].take().expect("running");
         broker.fetchers.stop();
         for task in broker.tasks {
             task.abort();
@@ -264,7 +264,7 @@ impl Pair {
 
     /// Ends a broker as a kill would: nothing is closed and nothing is marked.
     pub(super) async fn crash(&mut self, id: BrokerId) {
-        let broker = self.brokers[place(id)].take().expect("running");
+        let broker = self.brokers[broker_index(id)].take().expect("running");
         broker.fetchers.stop();
         for task in broker.tasks {
             task.abort();
@@ -300,12 +300,12 @@ impl Pair {
     }
 
     /// Creates a topic without waiting.
-    pub(super) fn create_unseen(&self, name: &str, replicas: &[BrokerId]) -> TopicIdPartition {
+    pub(super) fn create_without_waiting(&self, name: &str, replicas: &[BrokerId]) -> TopicIdPartition {
         self.create_records(name, replicas, replicas, 0)
     }
 
-    /// The same, in the brokers' log directories of this number.
-    pub(super) fn create_unseen_in(&self, name: &str, number: usize) -> TopicIdPartition {
+    /// Creates a topic in the log directories with index `number`, without waiting.
+    pub(super) fn create_without_waiting_in(&self, name: &str, number: usize) -> TopicIdPartition {
         self.create_records(name, &[ONE, TWO], &[ONE, TWO], number)
     }
 
@@ -316,7 +316,7 @@ impl Pair {
         isr: &[BrokerId],
         number: usize,
     ) -> TopicIdPartition {
-        created(&self.quorum, name, (replicas, isr), number)
+        create_topic(&self.quorum, name, (replicas, isr), number)
     }
 
     pub(super) fn delete(&self, id: TopicIdPartition) {
@@ -329,7 +329,7 @@ impl Pair {
         self.elect_in(&[id], leader);
     }
 
-    /// Another leader for all of them, by one entry.
+    /// Elects `leader` for all of `ids` in one metadata entry.
     pub(super) fn elect_in(&self, ids: &[TopicIdPartition], leader: BrokerId) {
         let change = |id: &TopicIdPartition| {
             let reason = ChangeReason::Elected;
@@ -375,7 +375,7 @@ impl Pair {
         image.partition(id).unwrap().partition_epoch
     }
 
-    /// Loses a log's directory, as a careless hand would.
+    /// Deletes a log's directory.
     pub(super) fn lose(&self, id: BrokerId, name: &str) {
         std::fs::remove_dir_all(self.log_dir(id, name)).unwrap();
     }
@@ -389,7 +389,7 @@ impl Pair {
     }
 
     pub(super) fn log_dir(&self, id: BrokerId, name: &str) -> std::path::PathBuf {
-        self.folders[place(id)].path().join("logs").join(name)
+        self.temp_dirs[broker_index(id)].path().join("logs").join(name)
     }
 
     /// Waits until exactly these replicas of the broker are out of service.
@@ -428,8 +428,8 @@ impl Pair {
                 .append(id, vec![batch(text)], RequiredAcks::All, LONG)
                 .await;
             // A test knows of an election before the broker does.
-            let is_early = result.as_ref().is_err_and(|refusal| {
-                refusal.kafka_error() == trimaran_types::KafkaError::NotLeaderOrFollower
+            let is_early = result.as_ref().is_err_and(|error| {
+                error.kafka_error() == trimaran_types::KafkaError::NotLeaderOrFollower
             }) && self.quorum.image.borrow().partition(id).is_some();
             if !is_early || tokio::time::Instant::now() > deadline {
                 return result;
@@ -471,11 +471,11 @@ impl Pair {
     }
 
     pub(super) fn stray_directories(&self, id: BrokerId) -> usize {
-        self.folders_ending_in(id, "-stray").len()
+        self.dirs_ending_in(id, "-stray").len()
     }
 
-    pub(super) fn folders_ending_in(&self, id: BrokerId, end: &str) -> Vec<std::path::PathBuf> {
-        let logs = self.folders[place(id)].path().join("logs");
+    pub(super) fn dirs_ending_in(&self, id: BrokerId, end: &str) -> Vec<std::path::PathBuf> {
+        let logs = self.temp_dirs[broker_index(id)].path().join("logs");
         let paths = std::fs::read_dir(logs)
             .unwrap()
             .map(|entry| entry.unwrap().path());
@@ -486,7 +486,7 @@ impl Pair {
 }
 
 /// Creates a topic of one partition, in the brokers' log directories of this number.
-pub(super) fn created(
+pub(super) fn create_topic(
     quorum: &Quorum,
     name: &str,
     (replicas, isr): (&[BrokerId], &[BrokerId]),
@@ -524,7 +524,7 @@ pub(super) fn created(
     }
 }
 
-/// Waits until nobody else has the replicas: the directory's lock ends with the last owner.
+/// Waits until the last reference to `replicas` is dropped, which releases the directory locks.
 async fn released(replicas: Arc<Replicas>) {
     let last = Arc::downgrade(&replicas);
     drop(replicas);

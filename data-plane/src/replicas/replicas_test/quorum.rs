@@ -1,4 +1,4 @@
-//! The controllers, as one: an image that changes under a lock, and ISR changes.
+//! Simulated controllers that maintain a metadata image and decide ISR changes.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use trimaran_metadata::record::PartitionChange;
 use trimaran_metadata::{ChangeReason, MetadataImage, MetadataRecord};
-use trimaran_replication::leader::{IsrAnswer, IsrProposal};
+use trimaran_replication::leader::{IsrResponse, IsrProposal};
 use trimaran_types::{BrokerId, DirectoryId, KafkaError, LeaderEpoch, TopicIdPartition};
 use uuid::Uuid;
 
@@ -32,10 +32,10 @@ impl Quorum {
         Uuid::from_u128(*last)
     }
 
-    /// Reports of damaged replicas, as the controllers decide on them.
-    pub(super) fn heard(&self, from: BrokerId, report: &DamageReport) {
+    /// Applies a broker's report of corrupt and restored replicas.
+    pub(super) fn apply_report(&self, from: BrokerId, report: &DamageReport) {
         for replica in &report.damaged {
-            self.give_up(from, replica.partition, replica.served_up_to);
+            self.mark_lost(from, replica.partition, replica.served_up_to);
         }
         for partition in &report.restored {
             let image = Arc::clone(&self.image.borrow());
@@ -50,7 +50,7 @@ impl Quorum {
         }
     }
 
-    fn give_up(&self, from: BrokerId, id: TopicIdPartition, served: Option<LeaderEpoch>) {
+    fn mark_lost(&self, from: BrokerId, id: TopicIdPartition, served: Option<LeaderEpoch>) {
         let image = Arc::clone(&self.image.borrow());
         let Some(state) = image.partition(id) else {
             return;
@@ -70,13 +70,13 @@ impl Quorum {
         change.directories = Some(state.replicas.iter().map(lost).collect());
         change.last_known_eligible = isr.is_empty().then(|| vec![from]);
         change.isr = Some(isr);
-        let is_believed = served.is_some_and(|epoch| epoch >= state.leader_epoch);
-        change.leader = (leader != state.leader || is_believed).then_some(leader);
+        let needs_new_epoch = served.is_some_and(|epoch| epoch >= state.leader_epoch);
+        change.leader = (leader != state.leader || needs_new_epoch).then_some(leader);
         self.change(&[MetadataRecord::PartitionChange(change)]);
     }
 
-    /// An ISR change, as the controllers decide it; what is stale is refused.
-    pub(super) fn alter(&self, id: TopicIdPartition, proposal: &IsrProposal) -> IsrAnswer {
+    /// Commits an ISR proposal, or rejects it if it is stale.
+    pub(super) fn alter(&self, id: TopicIdPartition, proposal: &IsrProposal) -> IsrResponse {
         let image = Arc::clone(&self.image.borrow());
         let state = image.partition(id).filter(|state| {
             state.leader.is_some()
@@ -84,16 +84,16 @@ impl Quorum {
                 && state.partition_epoch == proposal.partition_epoch
         });
         let Some(state) = state else {
-            return IsrAnswer::Failed(KafkaError::InvalidUpdateVersion);
+            return IsrResponse::Failed(KafkaError::InvalidUpdateVersion);
         };
         let reason = ChangeReason::IsrExpanded;
         let mut change = PartitionChange::new(id.topic_id, id.partition, reason);
-        // Whoever enters is in the directory that its broker has.
+        // A replica that joins gets its broker's directory again.
         change.directories = Some(state.replicas.iter().copied().map(directory).collect());
         let members = proposal.members.iter().map(|member| member.broker);
         change.isr = Some(members.collect());
         self.change(&[MetadataRecord::PartitionChange(change)]);
-        IsrAnswer::Committed
+        IsrResponse::Committed
     }
 }
 

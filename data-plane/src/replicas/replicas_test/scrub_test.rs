@@ -1,4 +1,4 @@
-//! The scrub finds what rots in a replica that serves, and never accuses one that is well.
+//! Tests that the scrub finds corruption in live replicas, without false positives.
 
 use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use super::pair::{ONE, Pair, TWO, read_all};
 use crate::config::LogScrubConfig;
 use crate::log_scrub::LogScrub;
 use crate::partition::PartitionRole;
-use crate::replicas::Suspected;
+use crate::replicas::CorruptionOutcome;
 
 const NAME: &str = "flights-0";
 
@@ -37,7 +37,7 @@ async fn with_finished_segments(
     let mut texts = Vec::new();
     let has_some = |at: &BrokerId| {
         let handle = pair.broker(*at).replicas.get(id).unwrap();
-        handle.reader().finished_segments().len() > 2
+        handle.reader().sealed_segments().len() > 2
     };
     while !replicas.iter().all(has_some) {
         let text = format!("{}-{}", texts.len(), "x".repeat(200));
@@ -76,7 +76,7 @@ async fn some_more_rounds(scrub: &LogScrub) {
 async fn found_and_healed(at: BrokerId) {
     let mut pair = Pair::start().await;
     let (id, texts) = with_finished_segments(&pair, &[ONE, TWO], &[ONE, TWO]).await;
-    pair.hear(at);
+    pair.forward_reports(at);
     let scrub = scrub(&pair, at);
     some_more_rounds(&scrub).await;
     assert_eq!(scrub.stats().damaged_logs(), 0);
@@ -93,7 +93,7 @@ async fn found_and_healed(at: BrokerId) {
     assert_eq!(
         (
             replicas.dirs().damaged_logs_kept(),
-            replicas.replicas_begun_anew()
+            replicas.recreated_replicas()
         ),
         (1, 1)
     );
@@ -112,43 +112,43 @@ async fn a_flipped_bit_in_a_leader_is_found_and_healed() {
 }
 
 #[tokio::test]
-async fn the_last_in_sync_serves_on_until_another_one_is() {
+async fn corrupt_last_in_sync_replica_serves_until_another_catches_up() {
     let mut pair = Pair::start().await;
     let (id, texts) = with_finished_segments(&pair, &[ONE, TWO], &[ONE, TWO]).await;
-    pair.hear(ONE);
+    pair.forward_reports(ONE);
     pair.crash(TWO).await;
     pair.shrink_isr(id, &[ONE]);
     pair.append(ONE, id, "alone").await.unwrap();
     rot(&pair, ONE);
     let scrub = scrub(&pair, ONE);
     until("damage", || scrub.stats().damaged_logs() > 0).await;
-    let kept = || {
+    let last_in_sync_count = || {
         let shown = scrub.stats().observations();
         let found = shown.iter().find(|it| it.0.ends_with("last_in_sync"));
         found.map(|it| it.2)
     };
-    until("it to be kept", || kept() == Some(1)).await;
+    until("it to be kept", || last_in_sync_count() == Some(1)).await;
     pair.append(ONE, id, "more").await.unwrap();
-    until("a second look at it", || kept() == Some(1)).await;
+    until("a second look at it", || last_in_sync_count() == Some(1)).await;
     let handle = pair.broker(ONE).replicas.get(id).unwrap();
     assert_eq!(handle.status().role, PartitionRole::Leader);
-    assert_eq!(scrub.stats().damaged_logs(), 1, "told once");
+    assert_eq!(scrub.stats().damaged_logs(), 1, "reported once");
     // Another one is in sync, as far as the metadata says.
     pair.shrink_isr(id, &[ONE, TWO]);
-    until("it to be taken out of service", || kept() == Some(0)).await;
-    // It is out of service for a moment only: then its log is set aside, and it begins anew.
+    until("it to be taken out of service", || last_in_sync_count() == Some(0)).await;
+    // It is offline only briefly, before it is quarantined and recreated.
     let replicas = Arc::clone(&pair.broker(ONE).replicas);
-    until("it to begin anew", || replicas.replicas_begun_anew() == 1).await;
-    assert_eq!(pair.folders_ending_in(ONE, "-damaged").len(), 1);
+    until("it to be recreated", || replicas.recreated_replicas() == 1).await;
+    assert_eq!(pair.dirs_ending_in(ONE, "-damaged").len(), 1);
     assert!(texts.len() > 3);
     scrub.stop();
 }
 
 #[tokio::test]
-async fn who_has_read_the_files_of_a_successor_accuses_nobody() {
+async fn corruption_report_from_a_stale_handle_is_ignored() {
     let mut pair = Pair::start().await;
     let (id, texts) = with_finished_segments(&pair, &[ONE, TWO], &[ONE, TWO]).await;
-    pair.hear(TWO);
+    pair.forward_reports(TWO);
     let replicas = Arc::clone(&pair.broker(TWO).replicas);
     let before = replicas.get(id).unwrap();
     assert!(
@@ -159,17 +159,17 @@ async fn who_has_read_the_files_of_a_successor_accuses_nobody() {
     pair.until(TWO, id, |status| status.role == PartitionRole::Follower)
         .await;
     pair.until_isr(id, &[ONE, TWO]).await;
-    // Whatever the old one finds from now on, it finds in the new one's files.
-    assert_eq!(replicas.suspect(&before), Suspected::Gone);
+    // The stale handle would now read its successor's files.
+    assert_eq!(replicas.report_suspect(&before), CorruptionOutcome::AlreadyOffline);
     let now = replicas.get(id).unwrap();
     assert!(!before.is_same(&now));
     pair.append(ONE, id, "more").await.unwrap();
     let status = now.status();
     assert_eq!(status.role, PartitionRole::Follower);
     assert_eq!(read_all(&now).len(), texts.len() + 1);
-    assert_eq!(replicas.replicas_begun_anew(), 1);
+    assert_eq!(replicas.recreated_replicas(), 1);
     // One that is in service is taken out of service.
-    assert_eq!(replicas.suspect(&now), Suspected::TakenOut);
+    assert_eq!(replicas.report_suspect(&now), CorruptionOutcome::TakenOffline);
     until("it to be taken out of service", || {
         replicas.get(id).is_none_or(|handle| !handle.is_same(&now))
     })

@@ -1,9 +1,9 @@
-//! Joining and leaving the ISR, event by event.
+//! Tests ISR expansion and shrinking.
 
 use super::*;
 
 #[test]
-fn a_laggard_leaves_the_isr_only_when_the_controllers_say_so() {
+fn isr_shrink_takes_effect_only_through_the_metadata_log() {
     let mut leader = start_with(&[1, 2, 3], SYNCED, 0);
     let shrink = || IsrChange::Shrink(ids(&[3]));
     run(
@@ -17,29 +17,29 @@ fn a_laggard_leaves_the_isr_only_when_the_controllers_say_so() {
             (LAG_MS + 1, Event::Tick, vec![]),
         ],
     );
-    // It was level until the append.
+    // Broker 3 was caught up until the append.
     assert_eq!(leader.next_deadline(at(LAG_MS)), Some(at(LAG_MS + 2)));
     let now = LAG_MS + 2;
     run(
         &mut leader,
         vec![
-            // Broker 2 is silent for as long, but lacks nothing.
+            // Broker 2 has not fetched for as long, but has all records.
             (
                 now,
                 Event::Tick,
                 vec![propose(7, &[(1, Some(100)), (2, Some(200))], shrink())],
             ),
-            // Mutant "high watermark advances before the shrink is committed" dies here.
+            // This row fails if the high watermark advances before the shrink is committed.
             (now + 1, Event::Tick, vec![]),
-            (now + 1, Event::Answer(6, IsrAnswer::Committed), vec![]),
-            // Committed, but under which minimum is the metadata log's to tell.
-            (now + 2, Event::Answer(7, IsrAnswer::Committed), vec![]),
+            (now + 1, Event::IsrResult(6, IsrResponse::Committed), vec![]),
+            // The shrink is committed, but only the metadata log shows which minimum ISR applies.
+            (now + 2, Event::IsrResult(7, IsrResponse::Committed), vec![]),
             (
                 now + 3,
                 Event::State(committed(&[1, 2], 8)),
                 vec![advance(1), ack(0)],
             ),
-            (now + 3, Event::Answer(7, IsrAnswer::Committed), vec![]),
+            (now + 3, Event::IsrResult(7, IsrResponse::Committed), vec![]),
         ],
     );
     assert_eq!(leader.isr(), ids(&[1, 2]));
@@ -48,21 +48,21 @@ fn a_laggard_leaves_the_isr_only_when_the_controllers_say_so() {
 }
 
 #[test]
-fn a_reassignment_ends_when_those_who_go_have_heard_who_leads() {
+fn reassignment_completes_after_removed_replicas_have_fetched() {
     let leaving = |isr: &[u32], partition_epoch| CommittedState {
-        leaving: ids(&[1, 2]),
+        removing_replicas: ids(&[1, 2]),
         ..committed(isr, partition_epoch)
     };
     let end = |base| {
         let members = [(1, Some(100)), (2, Some(200)), (3, Some(300))];
-        propose(base, &members, IsrChange::EndMove)
+        propose(base, &members, IsrChange::CompleteReassignment)
     };
     let mut leader = start_with(&[1, 2], SYNCED, 0);
     run(
         &mut leader,
         vec![
             (0, Event::State(leaving(&[1, 2], 8)), vec![]),
-            // Who joins would be the last one.
+            // Adding broker 3 would complete the reassignment, but broker 2 has not fetched yet.
             (1, Event::Fetch(3, 0, 0), vec![]),
             (2, Event::State(leaving(&[1, 2, 3], 9)), vec![]),
             (3, Event::Fetch(2, 0, 0), vec![end(9)]),
@@ -73,7 +73,7 @@ fn a_reassignment_ends_when_those_who_go_have_heard_who_leads() {
 }
 
 #[test]
-fn the_first_append_after_an_idle_time_costs_nobody_its_place() {
+fn first_append_after_idle_period_does_not_shrink_the_isr() {
     let mut leader = start_with(
         &[1, 2],
         LeaderSettings {
@@ -90,23 +90,23 @@ fn the_first_append_after_an_idle_time_costs_nobody_its_place() {
             (1, Event::Fetch(3, 0, 0), vec![expansion(Some(200))]),
             (
                 2,
-                Event::Answer(7, IsrAnswer::Failed(KafkaError::IneligibleReplica)),
+                Event::IsrResult(7, IsrResponse::Failed(KafkaError::IneligibleReplica)),
                 vec![],
             ),
-            // Broker 2's fetches repeat themselves and are not told of.
+            // Broker 2's identical idle fetches do not reach the state machine.
             (later, Event::Append(0, None), vec![ack(0)]),
             (later, Event::Tick, vec![]),
             (later + 1, Event::Append(1, None), vec![ack(1)]),
             (later + LAG_MS, Event::Tick, vec![]),
         ],
     );
-    let lapse = later + LAG_MS + 1;
-    assert_eq!(leader.next_deadline(at(later)), Some(at(lapse)));
-    // One that died meanwhile lapses from the append on.
+    let lag_deadline = later + LAG_MS + 1;
+    assert_eq!(leader.next_deadline(at(later)), Some(at(lag_deadline)));
+    // If the follower has died, its lag time runs from the first append.
     run(
         &mut leader,
         vec![(
-            lapse,
+            lag_deadline,
             Event::Tick,
             vec![propose(7, &[(1, Some(100))], IsrChange::Shrink(ids(&[2])))],
         )],
@@ -114,7 +114,7 @@ fn the_first_append_after_an_idle_time_costs_nobody_its_place() {
 }
 
 #[test]
-fn another_durability_costs_nobody_its_place_on_an_idle_partition() {
+fn durability_change_on_idle_partition_does_not_shrink_the_isr() {
     let written = LeaderSettings {
         durability: Durability::Written,
         ..SYNCED
@@ -126,7 +126,7 @@ fn another_durability_costs_nobody_its_place_on_an_idle_partition() {
         vec![
             (1, Event::Append(0, Some(60_000)), vec![]),
             (2, Event::Fetch(2, 1, 0), vec![advance(1), ack(0)]),
-            // From here on its fetches repeat themselves and are not told of.
+            // From here on, its identical idle fetches do not reach the state machine.
             (later, Event::Settings(SYNCED), vec![]),
             (later, Event::Tick, vec![]),
             (later + 1, Event::Flushed(1), vec![]),
@@ -137,7 +137,7 @@ fn another_durability_costs_nobody_its_place_on_an_idle_partition() {
     );
 }
 
-/// Broker 3 joins, and the second is known under this epoch.
+/// Returns the proposal to add broker 3, with `second` as broker 2's broker epoch.
 fn expansion(second: Option<u64>) -> Action {
     propose(
         7,
@@ -147,7 +147,7 @@ fn expansion(second: Option<u64>) -> Action {
 }
 
 #[test]
-fn a_busy_follower_that_is_always_a_little_behind_stays() {
+fn follower_always_one_fetch_behind_stays_in_the_isr() {
     let mut leader = start_with(
         &[1, 2],
         LeaderSettings {
@@ -159,7 +159,7 @@ fn a_busy_follower_that_is_always_a_little_behind_stays() {
     for step in 1..40_i64 {
         let now = u64::try_from(step).unwrap() * 1_000;
         apply(&mut leader, now, Event::Append(step - 1, None));
-        // It has what the leader had at its previous fetch, never what the leader has now.
+        // The follower has only reached the leader's log end offset as of its previous fetch.
         let actions = apply(&mut leader, now, Event::Fetch(2, step - 1, step - 1));
         assert_eq!(actions, vec![], "{step}");
         assert_eq!(apply(&mut leader, now, Event::Tick), vec![], "{step}");
@@ -167,10 +167,10 @@ fn a_busy_follower_that_is_always_a_little_behind_stays() {
 }
 
 #[test]
-fn one_that_joins_far_behind_the_log_end_has_the_lag_limit_from_then_on() {
-    for answered_first in [false, true] {
+fn lag_timer_restarts_when_a_follower_joins_the_isr() {
+    for response_first in [false, true] {
         let mut leader = start_with(&[1], SYNCED, 0);
-        // Producers that wait for nobody: the log grows, the high watermark stands (KIP-966).
+        // With `acks=1` the log grows while the high watermark stays put (KIP-966).
         for offset in 0..40 {
             apply(&mut leader, 1, Event::Append(offset, None));
         }
@@ -181,28 +181,28 @@ fn one_that_joins_far_behind_the_log_end_has_the_lag_limit_from_then_on() {
             IsrChange::Expand(BrokerId(2)),
         );
         assert_eq!(apply(&mut leader, now, Event::Fetch(2, 0, 0)), vec![join]);
-        if answered_first {
-            apply(&mut leader, now, Event::Answer(7, IsrAnswer::Committed));
+        if response_first {
+            apply(&mut leader, now, Event::IsrResult(7, IsrResponse::Committed));
         }
         apply(&mut leader, now, Event::State(committed(&[1, 2], 8)));
         assert_eq!(leader.isr(), ids(&[1, 2]));
         assert_eq!(leader.next_deadline(at(now)), Some(at(now + LAG_MS + 1)));
         apply(&mut leader, now + 1, Event::Fetch(2, 1, 1));
         assert_eq!(apply(&mut leader, now + LAG_MS, Event::Tick), vec![]);
-        let put_out = propose(8, &[(1, Some(100))], IsrChange::Shrink(ids(&[2])));
+        let shrink = propose(8, &[(1, Some(100))], IsrChange::Shrink(ids(&[2])));
         let later = now + LAG_MS + 1;
-        assert_eq!(apply(&mut leader, later, Event::Tick), vec![put_out]);
+        assert_eq!(apply(&mut leader, later, Event::Tick), vec![shrink]);
     }
 }
 
 #[test]
-fn a_follower_joins_when_it_has_all_that_is_committed_and_is_counted_from_then_on() {
+fn follower_joins_at_the_high_watermark_and_counts_once_proposed() {
     let mut leader = start_with(&[1, 2], SYNCED, 10);
     run(
         &mut leader,
         vec![
             (1, Event::Fetch(2, 10, 10), vec![advance(10)]),
-            // Below the start of the epoch, then in memory only: not yet.
+            // Broker 3 cannot join below the epoch's start offset, or with unflushed records.
             (2, Event::Fetch(3, 4, 4), vec![]),
             (3, Event::Fetch(3, 10, 9), vec![]),
             (4, Event::Append(10, Some(60_000)), vec![]),
@@ -220,7 +220,7 @@ fn a_follower_joins_when_it_has_all_that_is_committed_and_is_counted_from_then_o
 #[test]
 fn only_an_active_broker_of_the_registered_epoch_joins() {
     let mut leader = start_with(&[1, 2], SYNCED, 0);
-    let with = |epoch: u64, active: bool| {
+    let peers_with = |epoch: u64, active: bool| {
         let mut peers = peers();
         peers.insert(
             BrokerId(3),
@@ -235,37 +235,37 @@ fn only_an_active_broker_of_the_registered_epoch_joins() {
         &mut leader,
         vec![
             // Fenced (KIP-841).
-            (1, Event::Peers(with(300, false)), vec![]),
+            (1, Event::Peers(peers_with(300, false)), vec![]),
             (2, Event::Fetch(3, 0, 0), vec![]),
             // Fetches under a registration that the metadata does not show yet (KIP-903).
-            (3, Event::Peers(with(299, true)), vec![]),
+            (3, Event::Peers(peers_with(299, true)), vec![]),
             (4, Event::Fetch(3, 0, 0), vec![]),
             (5, Event::Peers(peers()), vec![]),
             (6, Event::Fetch(3, 0, 0), vec![expansion(None)]),
         ],
     );
-    // A fetch of the earlier registration is refused, and one of a stranger.
+    // Fetches with a stale broker epoch or from a non-replica are rejected.
     let stale = FollowerFetch {
         broker_epoch: BrokerEpoch(299),
         ..fetch(3, 0, 0)
     };
-    let stranger = FollowerFetch {
+    let non_replica = FollowerFetch {
         replica: BrokerId(9),
         ..fetch(3, 0, 0)
     };
     for (fetch, error) in [
         (stale, KafkaError::StaleBrokerEpoch),
-        (stranger, KafkaError::NotLeaderOrFollower),
+        (non_replica, KafkaError::NotLeaderOrFollower),
     ] {
         let mut actions = Vec::new();
-        let answer = leader.fetched(at(7), &fetch, |_| None, &mut actions);
-        assert_eq!((answer, actions), (FetchAnswer::Refused(error), vec![]));
+        let decision = leader.on_fetch(at(7), &fetch, |_| None, &mut actions);
+        assert_eq!((decision, actions), (FetchDecision::Rejected(error), vec![]));
     }
 }
 
 #[test]
-fn answers_decide_what_becomes_of_a_proposal() {
-    let failed = |error| Event::Answer(7, IsrAnswer::Failed(error));
+fn failed_proposal_is_reverted_kept_or_resent_by_error_code() {
+    let failed = |error| Event::IsrResult(7, IsrResponse::Failed(error));
     let pending = || {
         let mut leader = start_with(&[1, 2], SYNCED, 0);
         run(
@@ -274,7 +274,7 @@ fn answers_decide_what_becomes_of_a_proposal() {
         );
         leader
     };
-    // Refused for good: back to what is committed, and a pause before the next try.
+    // A definitive rejection reverts to the committed ISR and delays the next proposal.
     let mut leader = pending();
     run(
         &mut leader,
@@ -284,7 +284,7 @@ fn answers_decide_what_becomes_of_a_proposal() {
             (102, Event::Fetch(3, 0, 0), vec![expansion(None)]),
         ],
     );
-    // Not this leader's to decide: it waits for the metadata log.
+    // After these errors the leader waits for the metadata log.
     for error in [
         KafkaError::FencedLeaderEpoch,
         KafkaError::InvalidUpdateVersion,
@@ -303,7 +303,7 @@ fn answers_decide_what_becomes_of_a_proposal() {
         );
         assert_eq!(leader.isr_state, IsrState::Committed, "{error}");
     }
-    // Anything else leaves it unknown: the same is sent again.
+    // Any other error leaves the outcome unknown, so the proposal is resent.
     let mut leader = pending();
     run(
         &mut leader,
@@ -313,11 +313,11 @@ fn answers_decide_what_becomes_of_a_proposal() {
 
 #[test]
 fn an_isr_counts_only_under_the_settings_that_it_was_committed_under() {
-    let one = LeaderSettings {
+    let min_isr_one = LeaderSettings {
         min_isr: 1,
         ..SYNCED
     };
-    let mut leader = start_with(&[1, 2], one, 0);
+    let mut leader = start_with(&[1, 2], min_isr_one, 0);
     let shrink = propose(7, &[(1, Some(100))], IsrChange::Shrink(ids(&[2])));
     run(
         &mut leader,
@@ -326,8 +326,9 @@ fn an_isr_counts_only_under_the_settings_that_it_was_committed_under() {
             (1, Event::Append(0, Some(60_000)), vec![]),
             (2, Event::Flushed(1), vec![]),
             (LAG_MS + 2, Event::Tick, vec![shrink]),
-            // The minimum was raised before; with this ISR broker 2 is eligible, and lacks it.
-            (LAG_MS + 3, Event::Answer(7, IsrAnswer::Committed), vec![]),
+            // The minimum ISR was raised before the shrink, so broker 2 remains an eligible leader
+            // although it lacks the record.
+            (LAG_MS + 3, Event::IsrResult(7, IsrResponse::Committed), vec![]),
             (LAG_MS + 4, Event::Settings(SYNCED), vec![]),
             (LAG_MS + 4, Event::State(committed(&[1], 8)), vec![]),
         ],
@@ -336,36 +337,36 @@ fn an_isr_counts_only_under_the_settings_that_it_was_committed_under() {
 }
 
 #[test]
-fn one_whose_way_in_may_still_be_committed_counts_until_it_surely_is_not() {
-    let keep = || {
+fn unresolved_expansion_counts_until_the_partition_epoch_changes() {
+    let bump_epoch = || {
         let without = BrokerId(3);
         propose(
             7,
             &[(1, Some(100)), (2, Some(200))],
-            IsrChange::Keep { without },
+            IsrChange::BumpEpoch { excluded: without },
         )
     };
-    let ineligible = || Event::Answer(7, IsrAnswer::Failed(KafkaError::IneligibleReplica));
-    for let_in in [false, true] {
+    let ineligible = || Event::IsrResult(7, IsrResponse::Failed(KafkaError::IneligibleReplica));
+    for was_added in [false, true] {
         let mut leader = start_with(&[1, 2], SYNCED, 0);
-        let mut gone = peers();
-        gone.get_mut(&BrokerId(3)).unwrap().active = false;
+        let mut fenced_peers = peers();
+        fenced_peers.get_mut(&BrokerId(3)).unwrap().active = false;
         run(
             &mut leader,
             vec![
                 (0, Event::Fetch(2, 0, 0), vec![]),
                 (0, Event::Fetch(3, 0, 0), vec![expansion(Some(200))]),
-                (1, Event::Answer(7, IsrAnswer::Unanswered), vec![]),
-                (2, Event::Peers(gone), vec![]),
-                (3, ineligible(), vec![keep()]),
+                (1, Event::IsrResult(7, IsrResponse::NoResponse), vec![]),
+                (2, Event::Peers(fenced_peers), vec![]),
+                (3, ineligible(), vec![bump_epoch()]),
                 (4, Event::Append(0, Some(60_000)), vec![]),
                 (5, Event::Flushed(1), vec![]),
                 (6, Event::Fetch(2, 1, 1), vec![]),
-                (7, ineligible(), vec![keep()]),
-                (8, Event::Answer(7, IsrAnswer::Committed), vec![]),
+                (7, ineligible(), vec![bump_epoch()]),
+                (8, Event::IsrResult(7, IsrResponse::Committed), vec![]),
             ],
         );
-        if let_in {
+        if was_added {
             run(
                 &mut leader,
                 vec![
@@ -400,7 +401,7 @@ fn an_older_state_is_ignored_and_a_newer_one_ends_a_proposal() {
 }
 
 #[test]
-fn a_reregistered_follower_must_tell_anew_where_it_stands() {
+fn reregistration_resets_follower_progress() {
     let mut leader = start_with(&[1, 2], SYNCED, 0);
     let mut reregistered = peers();
     reregistered.insert(
@@ -416,7 +417,8 @@ fn a_reregistered_follower_must_tell_anew_where_it_stands() {
             (1, Event::Append(0, Some(1_000)), vec![]),
             (2, Event::Fetch(2, 1, 1), vec![]),
             (3, Event::Peers(reregistered), vec![]),
-            // What its earlier run said does not count: its disk may be another.
+            // Progress from its previous registration does not count, because its disk may have
+            // been replaced.
             (4, Event::Flushed(1), vec![]),
         ],
     );
@@ -424,7 +426,7 @@ fn a_reregistered_follower_must_tell_anew_where_it_stands() {
 
 #[test]
 fn a_joining_follower_holds_the_high_watermark_for_a_while() {
-    // Else a busy leader that is alone in sync would run ahead of it for ever.
+    // Otherwise the follower could never catch up with a busy leader that is the only ISR member.
     let mut leader = start_with(
         &[1],
         LeaderSettings {
@@ -446,7 +448,7 @@ fn a_joining_follower_holds_the_high_watermark_for_a_while() {
             (1, Event::Fetch(2, 0, 0), vec![expansion()]),
             (
                 2,
-                Event::Answer(7, IsrAnswer::Failed(KafkaError::IneligibleReplica)),
+                Event::IsrResult(7, IsrResponse::Failed(KafkaError::IneligibleReplica)),
                 vec![],
             ),
             (3, Event::Append(0, Some(60_000)), vec![]),
@@ -462,7 +464,7 @@ fn a_joining_follower_holds_the_high_watermark_for_a_while() {
 }
 
 #[test]
-fn nobody_waits_for_a_member_that_the_controllers_took_out() {
+fn removed_isr_member_does_not_block_the_high_watermark() {
     let mut leader = start_with(&[1, 2, 3], SYNCED, 0);
     run(
         &mut leader,
@@ -472,7 +474,8 @@ fn nobody_waits_for_a_member_that_the_controllers_took_out() {
             (1, Event::Append(0, Some(60_000)), vec![]),
             (2, Event::Flushed(1), vec![]),
             (3, Event::Fetch(2, 1, 1), vec![]),
-            // Broker 3 has died. That it is fenced is committed after all its partitions.
+            // Broker 3 has died. Its fencing is committed only after the changes to all its
+            // partitions.
             (
                 4,
                 Event::State(committed(&[1, 2], 8)),

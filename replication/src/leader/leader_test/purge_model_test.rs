@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::follower::{Action as FollowerAction, Follower, LeaderAnswer};
-use crate::simulation_test::dice::Dice;
+use crate::follower::{Action as FollowerAction, Follower, LeaderResponse};
+use crate::simulation_test::dice::SimRng;
 
 #[derive(Debug, Clone, Copy)]
 struct Record {
@@ -43,7 +43,7 @@ fn broker(index: usize) -> u32 {
 
 fn lead(index: usize, log_end: i64) -> Leader {
     let start = LeaderStart {
-        own: BrokerId(broker(index)),
+        local_id: BrokerId(broker(index)),
         committed: committed(&[broker(index)], 7),
         settings: SYNCED,
         peers: peers(),
@@ -104,15 +104,15 @@ impl Model {
         let end_of = |epoch| Some((epoch, leader_end));
         let response = self
             .leader
-            .fetched(at(0), &request, end_of, &mut Vec::new());
+            .on_fetch(at(0), &request, end_of, &mut Vec::new());
         // The controllers admit nobody, so every follower stays outside the ISR.
-        let rejected = IsrAnswer::Failed(KafkaError::IneligibleReplica);
-        apply(&mut self.leader, 0, Event::Answer(7, rejected));
-        if let FetchAnswer::Diverging { epoch, end: to } = response {
+        let rejected = IsrResponse::Failed(KafkaError::IneligibleReplica);
+        apply(&mut self.leader, 0, Event::IsrResult(7, rejected));
+        if let FetchDecision::Diverging { epoch, end: to } = response {
             let mut follower = Follower::start(EPOCH, positions(end), last_epoch, Offset::ZERO);
             let position = follower.next_fetch().unwrap();
-            let response = LeaderAnswer::Diverging { epoch, end: to };
-            let actions = follower.fetched(&position, &response, |_| None);
+            let response = LeaderResponse::Diverging { epoch, end: to };
+            let actions = follower.on_fetch_response(&position, &response, |_| None);
             assert_eq!(actions, [FollowerAction::CopyAgain]);
             self.replicas[index].records.clear();
             self.replicas[index].end = 0;
@@ -149,7 +149,7 @@ impl Model {
 
 /// Whether every complete replica agreed with the history at every step.
 fn stays_consistent(seed: u64, reports_purges: bool) -> bool {
-    let mut dice = Dice::new(seed);
+    let mut dice = SimRng::new(seed);
     let mut model = Model {
         replicas: Default::default(),
         history: Vec::new(),

@@ -9,11 +9,11 @@ fn must_copy_again(leader: &mut Leader, replica: u32, log_end: i64) -> bool {
         ..fetch(replica, log_end, log_end)
     };
     let end = leader.positions().log_end;
-    match leader.fetched(at(0), &fetch, |epoch| Some((epoch, end)), &mut Vec::new()) {
-        FetchAnswer::Read { .. } => false,
+    match leader.on_fetch(at(0), &fetch, |epoch| Some((epoch, end)), &mut Vec::new()) {
+        FetchDecision::Read { .. } => false,
         response => {
             let (epoch, end) = (crate::COPY_AGAIN_EPOCH, Offset::ZERO);
-            assert_eq!(response, FetchAnswer::Diverging { epoch, end });
+            assert_eq!(response, FetchDecision::Diverging { epoch, end });
             true
         }
     }

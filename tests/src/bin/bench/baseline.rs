@@ -1,7 +1,7 @@
-//! [`Baseline`]: an axum handler that parses the same body and answers as much, and does nothing else.
+//! [`Baseline`]: an axum handler that only parses a produce request and returns a response of the usual size.
 //!
-//! It stands for what HTTP and JSON cost alone on this machine at this moment. A cluster cannot be
-//! faster; how near it comes is the figure.
+//! It measures the cost of HTTP and JSON alone, which gives an upper bound on the cluster's
+//! throughput.
 
 use std::net::Ipv4Addr;
 
@@ -17,7 +17,7 @@ use serde_json::value::RawValue;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-/// The handler, listening.
+/// The running baseline server.
 #[derive(Debug)]
 pub(crate) struct Baseline {
     pub(crate) address: String,
@@ -36,9 +36,9 @@ struct Record<'a> {
     value: &'a RawValue,
 }
 
-/// The shape of a v2 answer.
+/// The body of a v2 produce response.
 #[derive(Serialize)]
-struct Answer {
+struct ProduceResponse {
     offsets: Vec<Entry>,
     key_schema_id: Option<u64>,
     value_schema_id: Option<u64>,
@@ -63,7 +63,7 @@ impl Baseline {
                 trimaran_types::limits::REQUEST_BODY_BYTES_MAX,
             ));
         let task = tokio::spawn(async move {
-            // It ends when the task is dropped.
+            // The server runs until the task is aborted.
             let _ = axum::serve(listener, router).await;
         });
         Ok(Self { address, task })
@@ -86,21 +86,21 @@ async fn parse(body: Bytes) -> impl IntoResponse {
     };
     let entry = |(offset, record): (usize, Record<'_>)| Entry {
         partition: 0,
-        // The length is used, so that nothing of the parse can be left out.
+        // Use the length so that the parsing cannot be optimised away.
         offset: offset + record.value.get().len(),
         error_code: None,
         error: None,
     };
     let offsets = body.records.into_iter().enumerate().map(entry).collect();
-    let answer = Answer {
+    let response = ProduceResponse {
         offsets,
         key_schema_id: None,
         value_schema_id: None,
     };
-    let answer = serde_json::to_vec(&answer).unwrap_or_default();
+    let response = serde_json::to_vec(&response).unwrap_or_default();
     (
         StatusCode::OK,
         [(header::CONTENT_TYPE, "application/vnd.kafka.v2+json")],
-        answer,
+        response,
     )
 }

@@ -1,4 +1,5 @@
-//! Clusters with more brokers on the same machine: what each of them adds to the cost of a record and of a topic.
+//! Measures how the cost of producing and of creating topics grows with the number of brokers on
+//! one machine.
 
 use std::sync::Arc;
 
@@ -14,14 +15,14 @@ use super::report::Report;
 use super::statistics::median;
 
 const PART: &str = "brokers";
-/// Topics that are asked for at a time.
-const AT_A_TIME: u32 = 16;
+/// Number of concurrent topic creation requests.
+const CREATE_CONCURRENCY: u32 = 16;
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
     for brokers in options.broker_counts() {
         let spec = ClusterSpec::new(3, *brokers).storage(Storage::Disk);
         let cluster = Cluster::start(&spec).await?;
-        let figures = one(options, &cluster).await;
+        let figures = measure_cluster(options, &cluster).await;
         for (what, value, unit) in figures.with_context(|| cluster.report())? {
             report.add(PART, format!("{brokers} brokers: {what}"), value, unit);
         }
@@ -31,7 +32,7 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
 
 type Figure = (&'static str, f64, &'static str);
 
-async fn one(options: &Options, cluster: &Cluster) -> Result<[Figure; 4]> {
+async fn measure_cluster(options: &Options, cluster: &Cluster) -> Result<[Figure; 4]> {
     let (mut rates, mut costs) = (Vec::new(), Vec::new());
     for _ in 0..options.rounds() {
         let written = kafka::write(options, cluster, "1").await?;
@@ -40,8 +41,8 @@ async fn one(options: &Options, cluster: &Cluster) -> Result<[Figure; 4]> {
         kafka::delete(cluster).await?;
     }
     let count = options.created_topics();
-    let singly = created(cluster, "singly", count, 1).await?;
-    let together = created(cluster, "together", 8 * count, AT_A_TIME).await?;
+    let singly = topic_creation_rate(cluster, "singly", count, 1).await?;
+    let together = topic_creation_rate(cluster, "together", 8 * count, CREATE_CONCURRENCY).await?;
     Ok([
         (
             "batches of 128 KiB, acks=all, synced",
@@ -54,14 +55,15 @@ async fn one(options: &Options, cluster: &Cluster) -> Result<[Figure; 4]> {
     ])
 }
 
-/// Creates topics of one partition with three replicas, so many at a time; tells how many a second.
-async fn created(cluster: &Cluster, prefix: &str, count: u32, at_a_time: u32) -> Result<f64> {
+/// Creates `count` topics with one partition and three replicas, and returns the topics created per
+/// second.
+async fn topic_creation_rate(cluster: &Cluster, prefix: &str, count: u32, concurrency: u32) -> Result<f64> {
     let (_, admin) = cluster.clients()?;
     let cluster_id = admin.cluster_id().await?;
     let numbers = Arc::new(Mutex::new(0..count));
     let began = Instant::now();
     let mut callers = JoinSet::new();
-    for _ in 0..at_a_time {
+    for _ in 0..concurrency {
         let (_, admin) = cluster.clients()?;
         let (numbers, prefix) = (Arc::clone(&numbers), prefix.to_owned());
         let cluster_id = cluster_id.clone();
@@ -72,8 +74,8 @@ async fn created(cluster: &Cluster, prefix: &str, count: u32, at_a_time: u32) ->
                     return anyhow::Ok(());
                 };
                 let name = format!("{prefix}-{number}");
-                let answer = admin.try_create(&cluster_id, &name, 1, 3, &[]).await?;
-                ensure!(answer.status == 201, "{answer}");
+                let response = admin.try_create(&cluster_id, &name, 1, 3, &[]).await?;
+                ensure!(response.status == 201, "{response}");
             }
         });
     }

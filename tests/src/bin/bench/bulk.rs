@@ -1,4 +1,4 @@
-//! A fixed amount of records, so that slow machines have a figure, too.
+//! Produces a fixed number of records, so that slow machines also yield a result.
 
 use std::sync::Arc;
 
@@ -14,10 +14,11 @@ const ROW: Row = Row {
     acks: "all",
     connections: 12,
 };
-/// Of the values in one request.
+/// Total size of the record values in one request.
 const REQUEST_BYTES: f64 = 500.0 * 1_024.0;
 
-/// Writes `requests` times 500 records of 1 KiB over each of twelve connections; tells how many bytes that was.
+/// Sends `requests` requests of 500 records of 1 KiB on each of twelve connections, and returns the
+/// bytes written.
 pub(super) async fn write(
     servers: &[String],
     topic: &str,
@@ -25,10 +26,10 @@ pub(super) async fn write(
     requests: u32,
 ) -> Result<f64> {
     let mut writers = JoinSet::new();
-    for (place, server) in (0..ROW.connections).zip(servers.iter().cycle()) {
-        let partition = place % partitions.max(1);
+    for (index, server) in (0..ROW.connections).zip(servers.iter().cycle()) {
+        let partition = index % partitions.max(1);
         let path = format!("/topics/{topic}/partitions/{partition}");
-        let (server, bytes): (_, Arc<[u8]>) = (server.clone(), request(ROW, &path, place).into());
+        let (server, bytes): (_, Arc<[u8]>) = (server.clone(), request(ROW, &path, index).into());
         writers.spawn(async move {
             let mut connection = Connection::open(&server).await?;
             for _ in 0..requests {

@@ -1,4 +1,4 @@
-//! A new replica copies a partition, against a plain copy of the same files on the same disk.
+//! Compares a new replica's catch-up time with a plain copy of the same files on the same disk.
 
 use std::fs::File;
 use std::path::Path;
@@ -15,7 +15,7 @@ use super::statistics::median;
 
 const PART: &str = "catch-up";
 const TOPIC: &str = "copied";
-/// Of each connection, before it is looked how much there is.
+/// Requests per connection between checks of the log size.
 const REQUESTS: u32 = 10;
 const TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -36,7 +36,7 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
     Ok(())
 }
 
-/// The bytes, and the seconds that each copy and each new replica took.
+/// Returns the log size in bytes and the duration in seconds of each file copy and each catch-up.
 async fn rounds(options: &Options, cluster: &Cluster) -> Result<(f64, Vec<f64>, Vec<f64>)> {
     let (_, admin) = cluster.clients()?;
     admin.create_topic(TOPIC, 1, 2, &[]).await?;
@@ -44,7 +44,7 @@ async fn rounds(options: &Options, cluster: &Cluster) -> Result<(f64, Vec<f64>, 
     let old: Vec<u32> = partition.replicas.iter().map(|it| it.0).collect();
     let new = (1..=3).find(|broker| !old.contains(broker));
     let new = new.context("a third broker")?;
-    let source = cluster.replica_folder(NodeName::Broker(old[0]), TOPIC, 0)?;
+    let source = cluster.replica_dir(NodeName::Broker(old[0]), TOPIC, 0)?;
     while bytes_in(&source)? < options.copied_bytes() {
         bulk::write(&cluster.broker_addresses(), TOPIC, 1, REQUESTS).await?;
     }
@@ -65,7 +65,7 @@ async fn rounds(options: &Options, cluster: &Cluster) -> Result<(f64, Vec<f64>, 
         admin.reassign(TOPIC, 0, &old).await?;
         let name = NodeName::Broker(new);
         trimaran_tests::until("the replica to be deleted", TIMEOUT, async || {
-            let folder = cluster.replica_folder(name, TOPIC, 0);
+            let folder = cluster.replica_dir(name, TOPIC, 0);
             Ok(folder.is_err().then_some(()))
         })
         .await?;
@@ -78,7 +78,7 @@ async fn rounds(options: &Options, cluster: &Cluster) -> Result<(f64, Vec<f64>, 
     ))
 }
 
-/// Bytes of the segments that hold data.
+/// Returns the total size of the segment files.
 fn bytes_in(folder: &Path) -> Result<u64> {
     let mut bytes = 0;
     for entry in std::fs::read_dir(folder)? {

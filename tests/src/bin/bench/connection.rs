@@ -1,13 +1,13 @@
-//! [`Connection`]: the cheapest HTTP client that can be, so that the server is what is measured.
+//! [`Connection`]: a minimal HTTP client, so that the benchmark measures the server.
 //!
-//! One request at a time over one kept connection, sent as bytes made before. It reads only what our
-//! servers answer: a head with a length, and a body.
+//! It sends pre-encoded requests one at a time on a keep-alive connection, and only parses
+//! responses with a content length.
 
 use anyhow::{Context as _, Result, ensure};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-/// A kept connection.
+/// A keep-alive HTTP connection.
 #[derive(Debug)]
 pub(crate) struct Connection {
     stream: TcpStream,
@@ -26,7 +26,7 @@ impl Connection {
         })
     }
 
-    /// Sends `request` and reads the answer to its end.
+    /// Sends `request` and reads the whole response.
     pub(crate) async fn exchange(&mut self, request: &[u8]) -> Result<()> {
         self.stream.write_all(request).await?;
         self.buffer.clear();
@@ -39,7 +39,7 @@ impl Connection {
         };
         while self.buffer.len() < head_end + length {
             let count = self.stream.read_buf(&mut self.buffer).await?;
-            ensure!(count > 0, "the connection was closed within an answer");
+            ensure!(count > 0, "the connection was closed during a response");
         }
         let succeeded = self.buffer.starts_with(b"HTTP/1.1 20")
             && find(&self.buffer, b"\"error_code\":5").is_none();
@@ -61,13 +61,13 @@ fn content_length(head: &[u8]) -> Result<usize> {
         .lines()
         .find_map(|line| line.strip_prefix("content-length:"));
     Ok(line
-        .with_context(|| format!("an answer without a length: {head}"))?
+        .with_context(|| format!("response has no content length: {head}"))?
         .trim()
         .parse()?)
 }
 
-fn find(bytes: &[u8], wanted: &[u8]) -> Option<usize> {
+fn find(bytes: &[u8], needle: &[u8]) -> Option<usize> {
     bytes
-        .windows(wanted.len())
-        .position(|window| window == wanted)
+        .windows(needle.len())
+        .position(|window| window == needle)
 }

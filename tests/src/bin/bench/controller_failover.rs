@@ -1,4 +1,5 @@
-//! SIGKILL to the active controller: how long no change is taken, and what a producer notices.
+//! Kills the active controller and measures the pause in metadata changes and in produce
+//! acknowledgements.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -73,7 +74,7 @@ async fn one_kill(
     Ok((change_gap, record_gap))
 }
 
-/// Creates and deletes one small topic after the other, and keeps when each was done.
+/// Creates and deletes small topics in a loop, and records the time of each creation.
 struct Creator {
     created: Arc<Mutex<Vec<Instant>>>,
     stop: watch::Sender<bool>,
@@ -112,7 +113,7 @@ impl Creator {
     }
 
     async fn finish(self) -> Result<Duration> {
-        // When it has ended by itself, the join tells why.
+        // If the task has already ended, joining it reports the cause.
         let _ = self.stop.send(true);
         let times = self.times();
         self.task.await.context("the creator panicked")?;
@@ -133,10 +134,10 @@ async fn create(
             return;
         }
         let topic = format!("created-{round}-{number}");
-        let answer = admin.try_create(&cluster_id, &topic, 1, 1, &[]).await;
-        if answer.is_ok_and(|answer| answer.status == 201) {
+        let response = admin.try_create(&cluster_id, &topic, 1, 1, &[]).await;
+        if response.is_ok_and(|response| response.status == 201) {
             created.lock().push(Instant::now());
-            // Whether this one is gone does not matter to the figure.
+            // A failed deletion does not affect the measurement.
             let _ = admin.try_delete(&cluster_id, &topic).await;
         }
     }

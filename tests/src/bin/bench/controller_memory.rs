@@ -1,5 +1,5 @@
-//! Memory of controllers that know a hundred thousand partitions. Their brokers are three names that send
-//! heartbeats: no machine is needed that could hold as many logs.
+//! Measures controller memory with 100,000 partitions. Three fake brokers only send heartbeats, so
+//! no logs are created.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use super::resources::resident_mib;
 use super::statistics::largest;
 
 const PART: &str = "controller-memory";
-const PARTITIONS_A_TOPIC: u32 = 1_000;
+const PARTITIONS_PER_TOPIC: u32 = 1_000;
 const HEARTBEAT: Duration = Duration::from_millis(250);
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
@@ -24,7 +24,7 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
     let cluster = Cluster::start(&spec).await?;
     let figures = fill(options, &cluster).await;
     let (empty, full) = figures.with_context(|| cluster.report())?;
-    let partitions = options.known_topics() * PARTITIONS_A_TOPIC;
+    let partitions = options.known_topics() * PARTITIONS_PER_TOPIC;
     let what = "largest controller without topics".to_owned();
     report.add(PART, what, empty, "MiB");
     let what = format!("the same with {partitions} partitions, RF 3");
@@ -33,22 +33,22 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
 }
 
 async fn fill(options: &Options, cluster: &Cluster) -> Result<(f64, f64)> {
-    let controller = Caller::find(cluster).await?;
+    let controller = ControllerClient::find(cluster).await?;
     let mut brokers = JoinSet::new();
     for id in 1..=3 {
-        let broker = Broker::join(controller.clone(), id).await?;
-        brokers.spawn(broker.live());
+        let broker = FakeBroker::join(controller.clone(), id).await?;
+        brokers.spawn(broker.run());
     }
     let empty = memory(cluster)?;
     for number in 0..options.known_topics() {
         let topic = json!({
-            "name": format!("known-{number}"), "partitions": PARTITIONS_A_TOPIC,
+            "name": format!("known-{number}"), "partitions": PARTITIONS_PER_TOPIC,
             "replication_factor": 3,
         });
         controller.post("/v1/topics", &topic).await?;
     }
     // The followers apply the last entries, and snapshots are written.
-    sleep(options.row_length()).await;
+    sleep(options.row_duration()).await;
     if let Some(ended) = brokers.try_join_next() {
         ended.context("a broker panicked")??;
     }
@@ -62,21 +62,21 @@ fn memory(cluster: &Cluster) -> Result<f64> {
     Ok(largest(&sizes?))
 }
 
-/// Calls one controller, which passes on what the active one has to do.
+/// A client of one controller, which forwards requests to the active controller.
 #[derive(Debug, Clone)]
-struct Caller {
+struct ControllerClient {
     http: reqwest::Client,
     address: String,
     cluster_id: String,
 }
 
-impl Caller {
+impl ControllerClient {
     async fn find(cluster: &Cluster) -> Result<Self> {
         let address = cluster.controller_addresses().swap_remove(0);
         let http = cluster.http().clone();
-        let answer = http.get(format!("http://{address}/v1/cluster")).send();
-        let known: Value = serde_json::from_slice(&answer.await?.bytes().await?)?;
-        let cluster_id = known["cluster_id"].as_str().context("no cluster id")?;
+        let response = http.get(format!("http://{address}/v1/cluster")).send();
+        let description: Value = serde_json::from_slice(&response.await?.bytes().await?)?;
+        let cluster_id = description["cluster_id"].as_str().context("no cluster id")?;
         Ok(Self {
             cluster_id: cluster_id.to_owned(),
             http,
@@ -86,29 +86,29 @@ impl Caller {
 
     async fn post(&self, path: &str, body: &Value) -> Result<Value> {
         let url = format!("http://{}{path}", self.address);
-        let named = self
+        let request = self
             .http
             .post(url)
             .header("trimaran-cluster-id", &self.cluster_id);
-        let answer = named.json(body).send().await?;
-        let (status, text) = (answer.status(), answer.text().await?);
-        ensure!(status.is_success(), "{path} was answered {status}: {text}");
+        let response = request.json(body).send().await?;
+        let (status, text) = (response.status(), response.text().await?);
+        ensure!(status.is_success(), "{path} returned {status}: {text}");
         Ok(serde_json::from_str(&text)?)
     }
 }
 
-/// A broker as the controllers see it: it listens, and says that it lives.
-struct Broker {
-    controller: Caller,
+/// A fake broker that accepts connections and sends heartbeats.
+struct FakeBroker {
+    controller: ControllerClient,
     listener: TcpListener,
     heartbeat: Value,
 }
 
-impl Broker {
-    async fn join(controller: Caller, id: u32) -> Result<Self> {
+impl FakeBroker {
+    async fn join(controller: ControllerClient, id: u32) -> Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?.to_string();
-        // Any ids will do, as long as they differ.
+        // The ids only need to be distinct.
         let own = |first: char| format!("{first}{}{id}AA", "A".repeat(18));
         let registration = json!({
             "cluster_id": controller.cluster_id, "broker_id": id, "incarnation_id": own('x'),
@@ -118,7 +118,7 @@ impl Broker {
         let registered = controller.post("/v1/brokers", &registration).await?;
         let heartbeat = json!({
             "broker_id": id, "broker_epoch": registered["broker_epoch"],
-            // Beyond the end: it has always applied everything.
+            // Report an offset past the log end, so that the broker always counts as caught up.
             "metadata_end": u32::MAX, "want_fence": false, "want_shutdown": false,
         });
         let broker = Self {
@@ -126,26 +126,26 @@ impl Broker {
             listener,
             heartbeat,
         };
-        broker.beat().await?;
+        broker.send_heartbeat().await?;
         Ok(broker)
     }
 
-    async fn beat(&self) -> Result<()> {
+    async fn send_heartbeat(&self) -> Result<()> {
         let path = "/v1/brokers/heartbeat";
-        let answer = self.controller.post(path, &self.heartbeat).await?;
+        let response = self.controller.post(path, &self.heartbeat).await?;
         ensure!(
-            answer["is_fenced"] == false,
-            "a broker was fenced: {answer}"
+            response["is_fenced"] == false,
+            "a broker was fenced: {response}"
         );
         Ok(())
     }
 
-    async fn live(self) -> Result<()> {
+    async fn run(self) -> Result<()> {
         loop {
             tokio::select! {
-                // A probe only wants to see that somebody is there.
+                // A liveness probe only checks that the connection is accepted.
                 probe = self.listener.accept() => drop(probe),
-                () = sleep(HEARTBEAT) => self.beat().await?,
+                () = sleep(HEARTBEAT) => self.send_heartbeat().await?,
             }
         }
     }

@@ -1,5 +1,5 @@
-//! SIGKILL, SIGSTOP and SIGTERM to the leader of a partition, as a producer at another broker sees it, in clusters
-//! with few and with many partitions.
+//! Measures the produce gap after a partition leader receives SIGKILL, SIGSTOP or SIGTERM, in
+//! clusters with few and many partitions. The producer uses another broker.
 
 use std::time::{Duration, SystemTime};
 
@@ -17,34 +17,34 @@ use super::steps::Steps;
 
 const PART: &str = "failover";
 const TOPIC: &str = "failover";
-/// Thousands of replicas open again before the next one is killed.
+/// Allows time for thousands of replicas to reopen before the next kill.
 const TIMEOUT: Duration = Duration::from_secs(300);
-/// Partitions of each of the topics that only make the cluster large.
-const PARTITIONS_A_TOPIC: u32 = 1_000;
+/// Partition count of each filler topic.
+const PARTITIONS_PER_TOPIC: u32 = 1_000;
 
-/// Steady writing before and after the kill.
+/// Duration of steady producing before and after the fault.
 const STEADY: Duration = Duration::from_millis(300);
 
-/// What happens to a leader.
+/// The fault injected into a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
     /// SIGKILL: its connections break.
     Killed,
-    /// SIGSTOP: only the end of its session gives it away, which is made 1.5 s for this.
-    Silent,
-    /// SIGTERM: it hands its partitions over and ends.
+    /// SIGSTOP: detected only by session expiry. The session timeout is set to 1.5 s.
+    Paused,
+    /// SIGTERM: the leader performs a controlled shutdown.
     Stopped,
 }
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
     for partitions in options.failover_sizes() {
-        for fault in [Fault::Killed, Fault::Silent, Fault::Stopped] {
+        for fault in [Fault::Killed, Fault::Paused, Fault::Stopped] {
             let (gaps, steps) = gaps(options, partitions, fault).await?;
             let (count, fault) = (
                 gaps.len(),
                 match fault {
                     Fault::Killed => "kill -9",
-                    Fault::Silent => "SIGSTOP (sessions of 1.5 s)",
+                    Fault::Paused => "SIGSTOP (sessions of 1.5 s)",
                     Fault::Stopped => "SIGTERM",
                 },
             );
@@ -53,7 +53,7 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
             );
             report.add(PART, what, median(&gaps), "ms");
             report.add(PART, "the same, longest".to_owned(), largest(&gaps), "ms");
-            steps.tell(PART, report);
+            steps.add_to_report(PART, report);
         }
     }
     Ok(())
@@ -63,22 +63,22 @@ async fn gaps(options: &Options, partitions: u32, fault: Fault) -> Result<(Vec<f
     let spec = ClusterSpec::three_and_three().storage(Storage::Disk);
     let (spec, count) = match fault {
         Fault::Killed | Fault::Stopped => (spec, options.kills()),
-        Fault::Silent => (spec.short_sessions(), options.pauses()),
+        Fault::Paused => (spec.short_sessions(), options.pauses()),
     };
     let mut cluster = Cluster::start(&spec).await?;
     let gaps = async {
         let (_, admin) = cluster.clients()?;
         add_partitions(&admin, partitions.saturating_sub(1)).await?;
-        gaps_in(&mut cluster, fault, count).await
+        measure_gaps(&mut cluster, fault, count).await
     };
     let gaps: Result<_> = gaps.await;
     gaps.with_context(|| cluster.report())
 }
 
-/// So many partitions of three replicas that nobody uses.
+/// Adds `left` unused partitions with three replicas each.
 pub(super) async fn add_partitions(admin: &Admin, mut left: u32) -> Result<()> {
     while left > 0 {
-        let more = left.min(PARTITIONS_A_TOPIC);
+        let more = left.min(PARTITIONS_PER_TOPIC);
         let topic = format!("others-{left}");
         admin.create_topic(&topic, more, 3, &[]).await?;
         left -= more;
@@ -86,8 +86,9 @@ pub(super) async fn add_partitions(admin: &Admin, mut left: u32) -> Result<()> {
     Ok(())
 }
 
-/// The gap after each of so many faults of the leader of a new partition, in milliseconds.
-pub(super) async fn gaps_in(
+/// Injects `count` faults into the leader of a new partition, and returns each produce gap in
+/// milliseconds.
+pub(super) async fn measure_gaps(
     cluster: &mut Cluster,
     fault: Fault,
     count: usize,
@@ -96,17 +97,17 @@ pub(super) async fn gaps_in(
     admin.create_topic(TOPIC, 1, 3, &[]).await?;
     let (mut gaps, mut steps) = (Vec::new(), Steps::default());
     for _ in 0..count {
-        gaps.push(ms(one(cluster, &admin, (fault, &mut steps)).await?));
+        gaps.push(ms(measure_gap(cluster, &admin, (fault, &mut steps)).await?));
     }
     Ok((gaps, steps))
 }
 
-async fn one(
+async fn measure_gap(
     cluster: &mut Cluster,
     admin: &Admin,
     (fault, steps): (Fault, &mut Steps),
 ) -> Result<Duration> {
-    wait_until_whole(admin).await?;
+    wait_until_healthy(admin).await?;
     let partition = admin.partition(TOPIC, 0).await?;
     let leader = partition.leader.context("no leader")?;
     let name = NodeName::Broker(leader.0);
@@ -118,7 +119,7 @@ async fn one(
     let (began, at) = (probe.now(), SystemTime::now());
     match fault {
         Fault::Killed => cluster.kill(name)?,
-        Fault::Silent => cluster.node_mut(name)?.pause()?,
+        Fault::Paused => cluster.node_mut(name)?.pause()?,
         Fault::Stopped => {
             cluster.node_mut(name)?.terminate(TIMEOUT).await?;
         }
@@ -126,21 +127,21 @@ async fn one(
     probe.wait_for_ack_after(began).await?;
     sleep(STEADY).await;
     let gap = probe.finish().await?;
-    steps.note(cluster, at);
+    steps.record_from_logs(cluster, at);
     match fault {
         Fault::Killed | Fault::Stopped => cluster.restart(name).await?,
-        Fault::Silent => cluster.node_mut(name)?.resume()?,
+        Fault::Paused => cluster.node_mut(name)?.resume()?,
     }
     Ok(gap.length())
 }
 
-/// Every broker is in service, and every replica in sync.
-pub(super) async fn wait_until_whole(admin: &Admin) -> Result<()> {
+/// Waits until every broker is active and every replica is in sync.
+pub(super) async fn wait_until_healthy(admin: &Admin) -> Result<()> {
     trimaran_tests::until("all replicas to be in sync", TIMEOUT, async || {
         let brokers = admin.brokers().await?;
-        let is_whole =
+        let is_healthy =
             |it: &BrokerStatus| it.state == BrokerState::Active && it.in_sync == it.replicas;
-        ensure!(brokers.iter().all(is_whole), "{brokers:?}");
+        ensure!(brokers.iter().all(is_healthy), "{brokers:?}");
         Ok(Some(()))
     })
     .await

@@ -1,5 +1,5 @@
-//! Batches over Kafka's protocol: written by many callers and read back, against plain writes and reads of the
-//! same bytes.
+//! Compares producing and fetching batches over the Kafka protocol with plain file I/O of the same
+//! bytes.
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};
@@ -31,19 +31,19 @@ const PART: &str = "kafka";
 const TOPIC: &str = "batches";
 const PARTITIONS: u32 = 12;
 const REPLICAS: u32 = 3;
-/// Requests of a partition that are under way at once.
+/// Concurrent requests per partition.
 const IN_FLIGHT: u32 = 2;
 /// Records of 1 KiB in a batch: Kafka's perf tests are run with 128 KiB.
 const RECORDS: usize = 127;
 const FETCH_BYTES: i32 = 1024 * 1024;
-/// Versions that name topics, as older clients do.
+/// API versions that identify topics by name, as older clients do.
 const PRODUCE_VERSION: i16 = 9;
 const FETCH_VERSION: i16 = 12;
 
-/// What an acknowledgement stands for, and the topic's `flush.messages` that makes it so.
+/// Each durability mode and the `flush.messages` value that selects it.
 const DURABILITIES: [(&str, &str); 2] = [("synced", "1"), ("in memory", "9223372036854775807")];
 
-/// What one round gave.
+/// The measurements, with one entry per round.
 #[derive(Default)]
 struct Rounds {
     written: Vec<f64>,
@@ -60,7 +60,7 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
     for (name, flush_messages) in DURABILITIES {
         let mut rounds = Rounds::default();
         for _ in 0..options.rounds() {
-            let round = one(options, &cluster, flush_messages, &mut rounds).await;
+            let round = run_round(options, &cluster, flush_messages, &mut rounds).await;
             round.with_context(|| cluster.report())?;
         }
         let figures = [
@@ -80,22 +80,22 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
     Ok(())
 }
 
-/// What was written to a new topic, and what it took.
-pub(super) struct Written {
+/// Statistics of producing to a new topic.
+pub(super) struct WriteStats {
     batch: Bytes,
     latencies: Histogram<u64>,
-    took: Duration,
+    elapsed: Duration,
     /// Processor seconds of all nodes.
     cpu: f64,
 }
 
-impl Written {
+impl WriteStats {
     fn bytes(&self) -> f64 {
         size(self.latencies.len() * self.batch.len() as u64)
     }
 
     pub(super) fn mb_per_second(&self) -> f64 {
-        self.bytes() / 1e6 / self.took.as_secs_f64()
+        self.bytes() / 1e6 / self.elapsed.as_secs_f64()
     }
 
     pub(super) fn cpu_seconds_per_gb(&self) -> f64 {
@@ -108,12 +108,12 @@ pub(super) async fn write(
     options: &Options,
     cluster: &Cluster,
     flush_messages: &str,
-) -> Result<Written> {
+) -> Result<WriteStats> {
     let (_, admin) = cluster.clients()?;
     let configs = [
         ("flush.messages", flush_messages),
         ("file.delete.delay.ms", "0"),
-        // The records are of a fixed day long ago.
+        // The records have a fixed timestamp far in the past.
         ("retention.ms", "-1"),
     ];
     admin
@@ -122,12 +122,12 @@ pub(super) async fn write(
     let (servers, batch) = (cluster.bootstrap_servers(), batch()?);
     load(&servers, &batch, options.warm_up()).await?;
     let (began, before) = (Instant::now(), cpu_seconds(cluster)?);
-    let latencies = load(&servers, &batch, options.row_length()).await?;
-    let (took, cpu) = (began.elapsed(), cpu_seconds(cluster)? - before);
-    Ok(Written {
+    let latencies = load(&servers, &batch, options.row_duration()).await?;
+    let (elapsed, cpu) = (began.elapsed(), cpu_seconds(cluster)? - before);
+    Ok(WriteStats {
         batch,
         latencies,
-        took,
+        elapsed,
         cpu,
     })
 }
@@ -137,12 +137,12 @@ pub(super) async fn delete(cluster: &Cluster) -> Result<()> {
     let deleted = admin.try_delete(&admin.cluster_id().await?, TOPIC).await?;
     ensure!(
         deleted.status == 204,
-        "deleting {TOPIC} was answered {deleted}"
+        "deleting {TOPIC} returned {deleted}"
     );
     Ok(())
 }
 
-async fn one(
+async fn run_round(
     options: &Options,
     cluster: &Cluster,
     flush_messages: &str,
@@ -164,7 +164,7 @@ async fn one(
     let latencies = &written.latencies;
     let quantile = |quantile| ms(Duration::from_micros(latencies.value_at_quantile(quantile)));
     rounds.written.push(written.mb_per_second());
-    let share = 100.0 * plain.write.as_secs_f64() / written.took.as_secs_f64();
+    let share = 100.0 * plain.write.as_secs_f64() / written.elapsed.as_secs_f64();
     rounds.of_plain_writes.push(share);
     rounds.p50.push(quantile(0.5));
     rounds.p99.push(quantile(0.99));
@@ -179,7 +179,7 @@ fn size(bytes: u64) -> f64 {
     u32::try_from(bytes / 1_000).map_or(f64::MAX, f64::from) * 1e3
 }
 
-/// Records of noise: no compression anywhere makes them less.
+/// Builds a batch of random, incompressible records.
 fn batch() -> Result<Bytes> {
     let mut builder = BatchBuilder::new(TimestampType::CreateTime);
     for _ in 0..RECORDS {
@@ -194,7 +194,7 @@ fn topic_name() -> TopicName {
     TopicName(StrBytes::from_static_str(TOPIC))
 }
 
-/// Writes to all partitions for so long; tells how long each request took, in microseconds.
+/// Produces to all partitions for `length`, and returns the request latencies in microseconds.
 async fn load(servers: &str, batch: &Bytes, length: Duration) -> Result<Histogram<u64>> {
     let mut callers = JoinSet::new();
     let end = Instant::now() + length;
@@ -215,9 +215,9 @@ async fn load(servers: &str, batch: &Bytes, length: Duration) -> Result<Histogra
             let mut latencies = histogram()?;
             while Instant::now() < end {
                 let sent = Instant::now();
-                let told = leader.ask(PRODUCE_VERSION, &request).await?;
-                let mut partitions = told.responses.iter().flat_map(|it| &it.partition_responses);
-                ensure!(partitions.all(|it| it.error_code == 0), "{told:?}");
+                let response = leader.call(PRODUCE_VERSION, &request).await?;
+                let mut partitions = response.responses.iter().flat_map(|it| &it.partition_responses);
+                ensure!(partitions.all(|it| it.error_code == 0), "{response:?}");
                 latencies.saturating_record(u64::try_from(sent.elapsed().as_micros())?);
             }
             anyhow::Ok(latencies)
@@ -230,7 +230,7 @@ async fn load(servers: &str, batch: &Bytes, length: Duration) -> Result<Histogra
     Ok(latencies)
 }
 
-/// Reads every partition from its start to its end, all at once; tells how many bytes of batches came.
+/// Fetches all partitions concurrently from start to end, and returns the bytes fetched.
 async fn read_all(servers: &str) -> Result<u64> {
     let mut readers = JoinSet::new();
     for number in 0..PARTITIONS {
@@ -258,9 +258,9 @@ async fn read(mut leader: KafkaConnection, number: i32) -> Result<u64> {
         let request = FetchRequest::default()
             .with_max_bytes(FETCH_BYTES)
             .with_topics(vec![topic]);
-        let told = leader.ask(FETCH_VERSION, &request).await?;
-        let mut partitions = told.responses.into_iter().flat_map(|it| it.partitions);
-        let found = partitions.next().context("no partition in the answer")?;
+        let response = leader.call(FETCH_VERSION, &request).await?;
+        let mut partitions = response.responses.into_iter().flat_map(|it| it.partitions);
+        let found = partitions.next().context("no partition in the response")?;
         ensure!(found.error_code == 0, "error {}", found.error_code);
         let records = found.records.unwrap_or_default();
         if records.is_empty() {
@@ -274,15 +274,15 @@ async fn read(mut leader: KafkaConnection, number: i32) -> Result<u64> {
     }
 }
 
-/// How long plain files took for the same bytes.
-struct Plain {
+/// The time to write and read the same bytes in plain files.
+struct FileBaseline {
     write: Duration,
     read: Duration,
 }
 
-/// Writes `count` times the batch for each replica, as many files at a time as there are replicas of all
-/// partitions, and reads one copy of it.
-fn plain(folder: &Path, batch: &Bytes, count: u64, is_synced: bool) -> Result<Plain> {
+/// Writes `count` batches per replica to plain files, with one thread per partition replica, then
+/// reads one copy back.
+fn plain(folder: &Path, batch: &Bytes, count: u64, is_synced: bool) -> Result<FileBaseline> {
     let each = count.div_ceil(PARTITIONS.into());
     let file = |number: u32| folder.join(number.to_string());
     let copies: Vec<PathBuf> = (0..PARTITIONS * REPLICAS).map(file).collect();
@@ -304,13 +304,13 @@ fn plain(folder: &Path, batch: &Bytes, count: u64, is_synced: bool) -> Result<Pl
         Ok(())
     };
     let firsts = copies[..PARTITIONS as usize].to_vec();
-    Ok(Plain {
-        write: side_by_side(copies, batch, write)?,
-        read: side_by_side(firsts, batch, read)?,
+    Ok(FileBaseline {
+        write: time_in_parallel(copies, batch, write)?,
+        read: time_in_parallel(firsts, batch, read)?,
     })
 }
 
-fn side_by_side(
+fn time_in_parallel(
     files: Vec<PathBuf>,
     batch: &Bytes,
     work: impl Fn(PathBuf, Arc<[u8]>) -> Result<()> + Sync,

@@ -1,16 +1,16 @@
-//! On what machine the figures were taken.
+//! Describes the machine that runs the benchmark.
 
 use std::collections::BTreeMap;
 
-/// Facts that a reader needs before comparing figures.
+/// Returns the machine details needed to compare results.
 pub(crate) fn describe() -> BTreeMap<String, String> {
     let cores = std::thread::available_parallelism().map_or(0, std::num::NonZero::get);
     let facts = [
         ("cores", cores.to_string()),
-        ("processor", line_of("/proc/cpuinfo", "model name")),
-        ("memory", line_of("/proc/meminfo", "MemTotal")),
-        ("kernel", whole("/proc/sys/kernel/osrelease")),
-        ("load before", whole("/proc/loadavg")),
+        ("processor", field_value("/proc/cpuinfo", "model name")),
+        ("memory", field_value("/proc/meminfo", "MemTotal")),
+        ("kernel", read_trimmed("/proc/sys/kernel/osrelease")),
+        ("load before", read_trimmed("/proc/loadavg")),
     ];
     facts
         .into_iter()
@@ -18,16 +18,16 @@ pub(crate) fn describe() -> BTreeMap<String, String> {
         .collect()
 }
 
-fn whole(path: &str) -> String {
+fn read_trimmed(path: &str) -> String {
     std::fs::read_to_string(path)
         .unwrap_or_default()
         .trim()
         .to_owned()
 }
 
-/// What stands behind the colon of the first line that begins with `name`.
-fn line_of(path: &str, name: &str) -> String {
-    let text = whole(path);
+/// Returns the text after the colon in the first line that starts with `name`.
+fn field_value(path: &str, name: &str) -> String {
+    let text = read_trimmed(path);
     let line = text.lines().find(|line| line.starts_with(name));
     let value = line.and_then(|line| line.split_once(':'));
     value

@@ -1,7 +1,7 @@
-//! What `make bench` runs: six real processes on this machine, and the figures of one run.
+//! The benchmark that `make bench` runs against a cluster of six local processes.
 //!
-//! `--help` tells what can be asked for. Absolute times differ between machines and moments: ratios to
-//! the baseline of the same run are what to compare.
+//! See `--help` for the options. Absolute times vary between machines and runs, so compare ratios
+//! to the baseline of the same run.
 
 mod baseline;
 mod brokers;
@@ -49,40 +49,40 @@ fn main() -> ExitCode {
 
 async fn run(options: &Options) -> Result<()> {
     let mut report = Report::new(machine::describe());
-    if options.wants(Part::Start) {
+    if options.is_selected(Part::Start) {
         start::measure(options, &mut report).await?;
     }
-    if options.wants(Part::Idle) {
+    if options.is_selected(Part::Idle) {
         idle::measure(options, &mut report).await?;
     }
-    if options.wants(Part::Failover) {
+    if options.is_selected(Part::Failover) {
         failover::measure(options, &mut report).await?;
     }
-    if options.wants(Part::ControllerFailover) {
+    if options.is_selected(Part::ControllerFailover) {
         controller_failover::measure(options, &mut report).await?;
     }
-    if options.wants(Part::Produce) {
+    if options.is_selected(Part::Produce) {
         produce::measure(options, &mut report).await?;
     }
-    if options.wants(Part::Kafka) {
+    if options.is_selected(Part::Kafka) {
         kafka::measure(options, &mut report).await?;
     }
-    if options.wants(Part::Brokers) {
+    if options.is_selected(Part::Brokers) {
         brokers::measure(options, &mut report).await?;
     }
-    if options.wants(Part::Sustained) {
+    if options.is_selected(Part::Sustained) {
         sustained::measure(options, &mut report).await?;
     }
-    if options.wants(Part::Groups) {
+    if options.is_selected(Part::Groups) {
         groups::measure(options, &mut report).await?;
     }
-    if options.wants(Part::Many) {
+    if options.is_selected(Part::Many) {
         many::measure(options, &mut report).await?;
     }
-    if options.wants(Part::CatchUp) {
+    if options.is_selected(Part::CatchUp) {
         catch_up::measure(options, &mut report).await?;
     }
-    if options.wants(Part::ControllerMemory) {
+    if options.is_selected(Part::ControllerMemory) {
         controller_memory::measure(options, &mut report).await?;
     }
     report.write(&options.json)?;

@@ -1,4 +1,4 @@
-//! One broker with ten thousand partitions: what ADR 0010 sets limits for.
+//! Checks one broker with 10,000 partitions against the limits in ADR 0010.
 
 use std::time::Duration;
 
@@ -13,12 +13,12 @@ use super::resources::{cpu_seconds, open_files, resident_mib};
 
 const PART: &str = "many";
 const BROKER: NodeName = NodeName::Broker(1);
-const PARTITIONS_A_TOPIC: u32 = 1_000;
+const PARTITIONS_PER_TOPIC: u32 = 1_000;
 
-/// A new broker opens thousands of folders, on whatever disk this is.
+/// Allows time for the broker to open thousands of directories on a slow disk.
 const TIMEOUT: Duration = Duration::from_secs(300);
-/// The broker looks once a minute at what was not appended to since it looked last: after the second
-/// look nothing that lies idle is open.
+/// Once a minute the broker closes logs with no appends since its previous check, so all idle files
+/// are closed after two checks.
 const FILES_CLOSE_AFTER: Duration = Duration::from_secs(130);
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
@@ -27,21 +27,21 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
     let mut cluster = Cluster::start(&spec).await?;
     let figures = all_figures(&mut cluster, options, topics).await;
     let figures = figures.with_context(|| cluster.report())?;
-    let partitions = topics * PARTITIONS_A_TOPIC;
-    let mut beyond = Vec::new();
+    let partitions = topics * PARTITIONS_PER_TOPIC;
+    let mut exceeded = Vec::new();
     for (what, value, unit, limit) in figures {
-        let named = match limit {
+        let label = match limit {
             Some(limit) => {
                 format!("{what}, {partitions} partitions; the limit for 10000 is {limit}")
             }
             None => format!("{what}, {partitions} partitions"),
         };
-        report.add(PART, named, value, unit);
+        report.add(PART, label, value, unit);
         if limit.is_some_and(|limit| value > f64::from(limit)) {
-            beyond.push(what);
+            exceeded.push(what);
         }
     }
-    anyhow::ensure!(beyond.is_empty(), "beyond the limit: {}", beyond.join(", "));
+    anyhow::ensure!(exceeded.is_empty(), "beyond the limit: {}", exceeded.join(", "));
     Ok(())
 }
 
@@ -53,7 +53,7 @@ async fn all_figures(cluster: &mut Cluster, options: &Options, topics: u32) -> R
     for number in 0..topics {
         let topic = topic(number);
         admin
-            .create_topic(&topic, PARTITIONS_A_TOPIC, 1, &[])
+            .create_topic(&topic, PARTITIONS_PER_TOPIC, 1, &[])
             .await?;
     }
     every_topic_is_served(&rest, topics).await?;
@@ -63,17 +63,17 @@ async fn all_figures(cluster: &mut Cluster, options: &Options, topics: u32) -> R
 
     sleep(FILES_CLOSE_AFTER).await;
     let (idle_began, before) = (Instant::now(), cpu_seconds(cluster)?);
-    sleep(options.row_length().max(Duration::from_secs(5))).await;
+    sleep(options.row_duration().max(Duration::from_secs(5))).await;
     let idle = (cpu_seconds(cluster)? - before) / idle_began.elapsed().as_secs_f64();
     let (memory, files) = (resident_mib(cluster, BROKER)?, open_files(cluster, BROKER)?);
 
     let began = Instant::now();
     cluster.node_mut(BROKER)?.terminate(TIMEOUT).await?;
     let stopped = began.elapsed().as_secs_f64();
-    let opened = restarted(cluster, &rest, topics).await?;
+    let opened = time_restart(cluster, &rest, topics).await?;
     write_everywhere(&rest, topics).await?;
     cluster.kill(BROKER)?;
-    let recovered = restarted(cluster, &rest, topics).await?;
+    let recovered = time_restart(cluster, &rest, topics).await?;
     Ok(vec![
         ("created, and every topic written to", created, "s", None),
         ("clean stop", stopped, "s", None),
@@ -95,7 +95,7 @@ fn topic(number: u32) -> String {
     format!("many-{number}")
 }
 
-async fn restarted(cluster: &mut Cluster, rest: &Rest, topics: u32) -> Result<f64> {
+async fn time_restart(cluster: &mut Cluster, rest: &Rest, topics: u32) -> Result<f64> {
     let began = Instant::now();
     cluster.node_mut(BROKER)?.start()?;
     cluster.wait_until_node_ready(BROKER, TIMEOUT).await?;
@@ -103,10 +103,10 @@ async fn restarted(cluster: &mut Cluster, rest: &Rest, topics: u32) -> Result<f6
     Ok(began.elapsed().as_secs_f64())
 }
 
-/// The last partition of each topic takes a record.
+/// Produces one record to the last partition of each topic.
 async fn every_topic_is_served(rest: &Rest, topics: u32) -> Result<()> {
     for number in 0..topics {
-        write_one(rest, &topic(number), PARTITIONS_A_TOPIC - 1).await?;
+        write_one(rest, &topic(number), PARTITIONS_PER_TOPIC - 1).await?;
     }
     Ok(())
 }
@@ -114,7 +114,7 @@ async fn every_topic_is_served(rest: &Rest, topics: u32) -> Result<()> {
 async fn write_everywhere(rest: &Rest, topics: u32) -> Result<()> {
     for number in 0..topics {
         let topic = topic(number);
-        for partition in 0..PARTITIONS_A_TOPIC {
+        for partition in 0..PARTITIONS_PER_TOPIC {
             write_one(rest, &topic, partition).await?;
         }
     }

@@ -1,4 +1,4 @@
-//! [`Options`]: what was asked for on the command line.
+//! [`Options`]: the benchmark's command-line options.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,18 +7,18 @@ use clap::{Parser, ValueEnum};
 
 use super::row::Row;
 
-/// A part of the benchmark. They run in this order.
+/// A part of the benchmark. The parts run in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Part {
     /// From six processes' start to the first acknowledged record.
     Start,
-    /// Memory and processor time of a cluster that does nothing, without partitions and with ten thousand.
+    /// Memory and CPU usage of an idle cluster, with no partitions and with 10,000.
     Idle,
-    /// Leaders of partitions killed and paused, with few and many partitions, as a producer sees it.
+    /// Produce gaps when a partition leader is killed or paused, with few and many partitions.
     Failover,
-    /// Active controllers killed, as a producer and an administrator see it.
+    /// Produce and admin gaps when the active controller is killed.
     ControllerFailover,
-    /// Produce over HTTP: rates, latencies, what the servers pay.
+    /// HTTP produce throughput, latency and server CPU cost.
     Produce,
     /// Batches over Kafka's protocol, against plain writes and reads of the same bytes.
     Kafka,
@@ -32,7 +32,7 @@ pub(crate) enum Part {
     Many,
     /// A new replica, against a plain copy of the same bytes.
     CatchUp,
-    /// Controllers that know a hundred thousand partitions.
+    /// Controller memory with 100,000 partitions.
     ControllerMemory,
 }
 
@@ -43,25 +43,25 @@ pub(crate) enum Part {
 #[derive(Debug, Parser)]
 #[command(name = "bench")]
 pub(crate) struct Options {
-    /// Few and short rounds
+    /// Run fewer and shorter rounds
     #[arg(long)]
     quick: bool,
-    /// Only this part
+    /// Run only this part
     #[arg(long, value_name = "PART")]
     only: Option<Part>,
     /// Only this row of produce, as RECORDS/ACKS/CONNECTIONS
     #[arg(long, value_name = "ROW", value_parser = Row::named, long_help = row_help())]
     row: Option<Row>,
-    /// Failover of a cluster with so many partitions only
+    /// Run the failover part with this partition count only
     #[arg(long, value_name = "COUNT")]
     partitions: Option<u32>,
-    /// A setting of every broker of produce and sustained; may be repeated
+    /// Broker setting for the produce and sustained parts; may be repeated
     #[arg(long = "broker", value_name = "KEY=VALUE", value_parser = setting)]
     pub(crate) broker_settings: Vec<(String, String)>,
     /// How long each half of sustained takes, in seconds
     #[arg(long, value_name = "SECONDS")]
     sustained: Option<u64>,
-    /// Where the figures go for programs
+    /// Output file for the results as JSON
     #[arg(long, value_name = "FILE", default_value_os_t = default_json())]
     pub(crate) json: PathBuf,
 }
@@ -83,13 +83,13 @@ fn setting(text: &str) -> Result<(String, String), String> {
 }
 
 impl Options {
-    pub(crate) fn wants(&self, part: Part) -> bool {
+    pub(crate) fn is_selected(&self, part: Part) -> bool {
         self.only.is_none_or(|only| only == part)
     }
 
-    /// Whether the row is wanted: all are, unless one was named.
-    pub(crate) fn wants_row(&self, row: Row) -> bool {
-        self.row.is_none_or(|wanted| wanted == row)
+    /// Returns whether to run `row`. All rows run unless `--row` is given.
+    pub(crate) fn is_row_selected(&self, row: Row) -> bool {
+        self.row.is_none_or(|selected| selected == row)
     }
 
     /// Cold starts.
@@ -97,12 +97,12 @@ impl Options {
         if self.quick { 2 } else { 7 }
     }
 
-    /// Processes killed in each part that kills.
+    /// Number of kills in each failover benchmark.
     pub(crate) const fn kills(&self) -> usize {
         if self.quick { 3 } else { 20 }
     }
 
-    /// Leaders paused in the failover part; each takes a session.
+    /// Number of leader pauses in the failover part. Each lasts a session timeout.
     pub(crate) const fn pauses(&self) -> usize {
         if self.quick { 1 } else { 7 }
     }
@@ -121,7 +121,7 @@ impl Options {
         if self.quick { &[3, 4] } else { &[3, 4, 6] }
     }
 
-    /// Topics that are created one by one; eight times as many are, 16 at a time.
+    /// Number of topics created sequentially. The concurrent run creates eight times as many.
     pub(crate) const fn created_topics(&self) -> u32 {
         if self.quick { 10 } else { 100 }
     }
@@ -135,7 +135,7 @@ impl Options {
         }
     }
 
-    /// Topics of a thousand partitions that controllers know.
+    /// Number of 1,000-partition topics in the controller memory benchmark.
     pub(crate) const fn known_topics(&self) -> u32 {
         if self.quick { 2 } else { 100 }
     }
@@ -144,7 +144,7 @@ impl Options {
     pub(crate) const fn idle_partitions(&self) -> (u32, Duration) {
         match self.quick {
             true => (100, Duration::from_secs(1)),
-            // Brokers look at each new log once, a minute after their start.
+            // Brokers check each new log once, a minute after startup.
             false => (10_000, Duration::from_secs(70)),
         }
     }
@@ -170,7 +170,7 @@ impl Options {
     }
 
     /// How long one row of the produce table is measured.
-    pub(crate) const fn row_length(&self) -> Duration {
+    pub(crate) const fn row_duration(&self) -> Duration {
         Duration::from_millis(if self.quick { 1_000 } else { 5_000 })
     }
 
@@ -180,12 +180,12 @@ impl Options {
         Duration::from_secs(self.sustained.unwrap_or(default))
     }
 
-    /// How long before that it runs unmeasured.
+    /// Unmeasured warm-up time before each measurement.
     pub(crate) const fn warm_up(&self) -> Duration {
         Duration::from_millis(if self.quick { 300 } else { 1_500 })
     }
 
-    /// Times that each row is measured; the median counts.
+    /// Number of rounds per measurement. The median is reported.
     pub(crate) const fn rounds(&self) -> usize {
         if self.quick { 1 } else { 3 }
     }
@@ -201,17 +201,17 @@ mod tests {
     }
 
     #[test]
-    fn what_is_asked_for_is_run_and_everything_without_a_word() {
+    fn options_select_parts_and_default_to_all() {
         let all = parse(&[]).unwrap();
         let parts = Part::value_variants();
-        assert!(parts.iter().all(|part| all.wants(*part)) && !all.quick);
-        assert!(Row::all().into_iter().all(|row| all.wants_row(row)));
+        assert!(parts.iter().all(|part| all.is_selected(*part)) && !all.quick);
+        assert!(Row::all().into_iter().all(|row| all.is_row_selected(row)));
         let some = parse(&["--only", "controller-failover", "--row", "500/all/64"]).unwrap();
-        let wanted: Vec<_> = parts.iter().filter(|part| some.wants(**part)).collect();
-        assert_eq!(wanted, [&Part::ControllerFailover]);
+        let selected: Vec<_> = parts.iter().filter(|part| some.is_selected(**part)).collect();
+        assert_eq!(selected, [&Part::ControllerFailover]);
         let rows: Vec<_> = Row::all()
             .into_iter()
-            .filter(|row| some.wants_row(*row))
+            .filter(|row| some.is_row_selected(*row))
             .collect();
         assert_eq!(
             rows.iter().map(Row::to_string).collect::<Vec<_>>(),
@@ -220,15 +220,15 @@ mod tests {
         let long = parse(&["--quick", "--sustained", "1800"]).unwrap();
         assert_eq!(long.sustained_length(), Duration::from_secs(1_800));
         let set = parse(&["--broker", "a.b=1", "--broker", "c=x=y"]).unwrap();
-        let told = [("a.b", "1"), ("c", "x=y")];
+        let expected = [("a.b", "1"), ("c", "x=y")];
         assert_eq!(
             set.broker_settings,
-            told.map(|(key, value)| (key.into(), value.into()))
+            expected.map(|(key, value)| (key.into(), value.into()))
         );
     }
 
     #[test]
-    fn a_mistake_is_told_with_what_is_known() {
+    fn invalid_arguments_list_the_valid_values() {
         for (arguments, part) in [
             (&["--row", "2/all/64"][..], "1/leader/1, 1/all/1"),
             (&["--row", "2/all/64"], "no row is called '2/all/64'"),

@@ -1,4 +1,4 @@
-//! [`Probe`]: one small record after the other through brokers that stay alive, to see gaps.
+//! [`Probe`]: produces small records through the surviving brokers to detect gaps in availability.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -54,9 +54,9 @@ impl Probe {
         .await
     }
 
-    /// Stops it: the longest stretch without an acknowledgement.
+    /// Stops the probe and returns the longest interval without an acknowledgement.
     pub(crate) async fn finish(self) -> Result<Gap> {
-        // When it has ended by itself, the join tells why.
+        // If the task has already ended, joining it reports the cause.
         let _ = self.stop.send(true);
         self.task.await.context("the probe panicked")??;
         longest_gap(&self.recorder.history().attempts, None).context("the probe wrote nothing")

@@ -1,4 +1,4 @@
-//! HTTP produce, closed loop: requests and records a second, latency, and what the servers pay.
+//! Closed-loop HTTP produce benchmark: throughput, latency and server CPU cost.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,14 +19,14 @@ use super::row::Row;
 use super::statistics::median;
 
 const PART: &str = "produce";
-/// Where the baseline is told to write.
+/// Placeholder topic for requests to the baseline.
 const NO_TOPIC: &str = "none";
 const PARTITIONS: usize = 6;
 
 /// Bytes of each record's value.
 const VALUE_BYTES: usize = 1_024;
 
-/// What one round of a row gave.
+/// The results of one round.
 struct Round {
     requests_per_second: f64,
     p50_ms: f64,
@@ -53,7 +53,7 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
         "CPU s/GB"
     );
     for row in Row::all() {
-        if options.wants_row(row) {
+        if options.is_row_selected(row) {
             one_row(options, report, &cluster, row)
                 .await
                 .with_context(|| format!("row {row}\n{}", cluster.report()))?;
@@ -72,7 +72,7 @@ async fn one_row(
     let (mut rates, mut ratios, mut p50s, mut p99s, mut costs) =
         (Vec::new(), Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for number in 0..options.rounds() {
-        // In turns, so that a slow moment of the machine meets both.
+        // Alternate the baseline and the cluster, so that machine noise affects both.
         let address = std::slice::from_ref(&baseline.address);
         let parse_only = load(options, address, NO_TOPIC, row).await?;
         let (round, cpu) = cluster_round(options, cluster, row, number).await?;
@@ -108,8 +108,8 @@ async fn one_row(
     Ok(())
 }
 
-/// One round against the cluster, and the processor time of all six for each second of it. The
-/// round's topic is deleted after it: a disk need only have room for one round.
+/// Runs one round and also returns the CPU seconds that all six nodes used per second. The topic is
+/// deleted afterwards to bound disk usage.
 async fn cluster_round(
     options: &Options,
     cluster: &Cluster,
@@ -136,7 +136,7 @@ async fn cluster_round(
     let deleted = admin.try_delete(&admin.cluster_id().await?, &topic).await?;
     anyhow::ensure!(
         deleted.status == 204,
-        "deleting {topic} was answered {deleted}"
+        "deleting {topic} returned {deleted}"
     );
     Ok((round, cpu))
 }
@@ -150,7 +150,7 @@ fn value_bytes(row: Row) -> f64 {
     record_count(row) * u32::try_from(VALUE_BYTES).map_or(0.0, f64::from)
 }
 
-/// All connections of a row at work, spread over `servers` and partitions.
+/// Runs all connections of a row, spread over `servers` and partitions.
 async fn load(options: &Options, servers: &[String], topic: &str, row: Row) -> Result<Round> {
     let requests: Arc<[Vec<u8>]> = (0..PARTITIONS)
         .map(|partition| {
@@ -159,13 +159,13 @@ async fn load(options: &Options, servers: &[String], topic: &str, row: Row) -> R
         })
         .collect();
     let start = Instant::now() + options.warm_up();
-    let end = start + options.row_length();
+    let end = start + options.row_duration();
     let mut connections = JoinSet::new();
-    for (place, server) in (0..row.connections).zip(servers.iter().cycle()) {
+    for (index, server) in (0..row.connections).zip(servers.iter().cycle()) {
         connections.spawn(one_connection(
             server.clone(),
             requests.clone(),
-            place,
+            index,
             start,
             end,
         ));
@@ -177,7 +177,7 @@ async fn load(options: &Options, servers: &[String], topic: &str, row: Row) -> R
     let micros = |quantile| Duration::from_micros(latencies.value_at_quantile(quantile));
     let requests = u32::try_from(latencies.len()).map_or(f64::MAX, f64::from);
     Ok(Round {
-        requests_per_second: requests / options.row_length().as_secs_f64(),
+        requests_per_second: requests / options.row_duration().as_secs_f64(),
         p50_ms: super::statistics::ms(micros(0.5)),
         p99_ms: super::statistics::ms(micros(0.99)),
     })
@@ -186,13 +186,13 @@ async fn load(options: &Options, servers: &[String], topic: &str, row: Row) -> R
 async fn one_connection(
     server: String,
     requests: Arc<[Vec<u8>]>,
-    place: usize,
+    index: usize,
     start: Instant,
     end: Instant,
 ) -> Result<Histogram<u64>> {
     let mut connection = Connection::open(&server).await?;
     let mut latencies = histogram()?;
-    for request in requests.iter().cycle().skip(place) {
+    for request in requests.iter().cycle().skip(index) {
         let sent = Instant::now();
         if sent >= end {
             break;
@@ -207,7 +207,7 @@ async fn one_connection(
     Ok(latencies)
 }
 
-/// Microseconds up to a minute, three digits exact.
+/// Returns a histogram of microseconds up to one minute, with three significant digits.
 pub(super) fn histogram() -> Result<Histogram<u64>> {
     Ok(Histogram::new_with_bounds(1, 60_000_000, 3)?)
 }

@@ -1,4 +1,4 @@
-//! [`Report`]: figures for people as they come, and for programs at the end.
+//! [`Report`]: prints results as they arrive and writes them as JSON at the end.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -33,13 +33,13 @@ impl Report {
         }
     }
 
-    /// Keeps a figure and prints it.
+    /// Records a result and prints it.
     pub(crate) fn add(&mut self, part: &'static str, what: String, value: f64, unit: &'static str) {
         println!("{part:<20} {what:<72} {value:>10.2} {unit}");
         self.keep(part, what, value, unit);
     }
 
-    /// Keeps a figure that its part prints in a table of its own.
+    /// Records a result without printing it, for parts that print their own table.
     pub(crate) fn keep(
         &mut self,
         part: &'static str,

@@ -43,7 +43,7 @@ pub(crate) fn cpu_seconds(cluster: &Cluster) -> Result<f64> {
             continue;
         };
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
-        // The program's name may hold spaces, so count from behind its closing bracket.
+        // The program name may contain spaces, so count fields from its closing parenthesis.
         let (_, fields) = stat.rsplit_once(')').context("no name in stat")?;
         let mut fields = fields.split_whitespace().skip(11);
         for _ in 0..2 {

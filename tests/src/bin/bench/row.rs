@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// How a row produces.
+/// The parameters of one produce benchmark row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Row {
     /// Records in a request.
@@ -29,7 +29,7 @@ impl Row {
         rows
     }
 
-    /// The names of all, for people.
+    /// Returns the names of all rows as a comma-separated list.
     pub(crate) fn names() -> String {
         let names: Vec<String> = Self::all().iter().map(Self::to_string).collect();
         names.join(", ")

@@ -14,8 +14,8 @@ use super::statistics::{largest, median, ms};
 const PART: &str = "start";
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Pause between two looks; short, since it is part of what is measured.
-const LOOK_PAUSE: Duration = Duration::from_millis(2);
+/// The poll interval is short because it adds to the measured time.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
     let (mut ready, mut acked) = (Vec::new(), Vec::new());
@@ -60,13 +60,13 @@ async fn one_start(cluster: &mut Cluster) -> Result<(Duration, Duration)> {
     Ok((all_ready, began.elapsed()))
 }
 
-async fn until(mut look: impl AsyncFnMut() -> Result<()>) -> Result<()> {
+async fn until(mut poll: impl AsyncFnMut() -> Result<()>) -> Result<()> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        match look().await {
+        match poll().await {
             Ok(()) => return Ok(()),
             Err(error) if Instant::now() >= deadline => return Err(error),
-            Err(_) => sleep(LOOK_PAUSE).await,
+            Err(_) => sleep(POLL_INTERVAL).await,
         }
     }
 }

@@ -7,7 +7,7 @@ pub(crate) fn ms(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1_000.0
 }
 
-/// The middle one; of an even number the lower of the two. 0 of none.
+/// Returns the lower median, or 0 if `values` is empty.
 pub(crate) fn median(values: &[f64]) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
@@ -17,7 +17,7 @@ pub(crate) fn median(values: &[f64]) -> f64 {
         .unwrap_or(0.0)
 }
 
-/// The largest; 0 of none.
+/// Returns the maximum, or 0 if `values` is empty.
 pub(crate) fn largest(values: &[f64]) -> f64 {
     values.iter().copied().fold(0.0, f64::max)
 }

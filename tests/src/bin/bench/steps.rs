@@ -1,4 +1,4 @@
-//! [`Steps`]: where the time of a failover goes, by what the nodes write to their logs.
+//! [`Steps`]: breaks a failover down into phases, using the timestamps in the node logs.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -10,40 +10,40 @@ use super::statistics::{median, ms};
 const DAY_US: u64 = 24 * 60 * 60 * 1_000_000;
 
 /// What is looked for in the logs, in the order in which it happens.
-const SIGNS: [(&str, &str); 3] = [
+const LOG_MARKERS: [(&str, &str); 3] = [
     ("process has ended", "until a controller has seen it"),
     ("fenced a broker", "until that is committed"),
     ("leading partition=failover-0", "until another broker leads"),
 ];
 
-/// When each step was first seen, of every kill.
+/// The time to reach each phase, per kill.
 #[derive(Debug, Default)]
 pub(super) struct Steps {
-    times: [Vec<f64>; SIGNS.len()],
+    times: [Vec<f64>; LOG_MARKERS.len()],
 }
 
 impl Steps {
-    /// Takes in what the nodes have written since `killed`.
-    pub(super) fn note(&mut self, cluster: &Cluster, killed: SystemTime) {
+    /// Records the phases that the nodes logged after `killed`.
+    pub(super) fn record_from_logs(&mut self, cluster: &Cluster, killed: SystemTime) {
         let since = killed.duration_since(UNIX_EPOCH).unwrap_or_default();
         let since = u64::try_from(since.as_micros()).unwrap_or(0) % DAY_US;
         let names: Vec<NodeName> = cluster.names();
         let logs = names.into_iter().filter_map(|name| cluster.node(name).ok());
         let logs: Vec<String> = logs.map(|node| node.log()).collect();
-        for ((sign, _), times) in SIGNS.iter().zip(&mut self.times) {
+        for ((sign, _), times) in LOG_MARKERS.iter().zip(&mut self.times) {
             let lines = logs.iter().flat_map(|log| log.lines().rev().take(10_000));
             let seen = lines.filter(|line| line.contains(sign));
             let seen = seen.filter_map(time_of_day);
             let after = seen.map(|at| (at + DAY_US - since) % DAY_US);
-            // What happened before is nearly a day away.
+            // Lines from before the kill wrap around to almost a full day, so skip them.
             if let Some(first) = after.filter(|after| *after < DAY_US / 2).min() {
                 times.push(ms(Duration::from_micros(first)));
             }
         }
     }
 
-    pub(super) fn tell(&self, part: &'static str, report: &mut Report) {
-        for ((_, what), times) in SIGNS.iter().zip(&self.times) {
+    pub(super) fn add_to_report(&self, part: &'static str, report: &mut Report) {
+        for ((_, what), times) in LOG_MARKERS.iter().zip(&self.times) {
             if !times.is_empty() {
                 report.add(part, format!("  of which {what}, p50"), median(times), "ms");
             }

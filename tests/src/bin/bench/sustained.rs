@@ -1,5 +1,5 @@
-//! Single records for minutes: what seconds do not show. Disks fill their caches, halves of journals are
-//! left, segments are finished; whoever waits meanwhile is in these figures.
+//! Produces single records for minutes, to expose stalls that short runs miss: full disk caches,
+//! journal switches and segment rolls.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use trimaran_tests::cluster::{Cluster, ClusterSpec, Storage};
 
 use super::baseline::Baseline;
 use super::connection::Connection;
-use super::failover::{Fault, gaps_in};
+use super::failover::{Fault, measure_gaps};
 use super::options::Options;
 use super::produce::{histogram, request};
 use super::report::Report;
@@ -39,11 +39,11 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// The load ends by itself, whatever becomes of the kills.
 const KILLS_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// What an acknowledgement stands for, and the topic's `flush.messages` that makes it so.
+/// Each durability mode and the `flush.messages` value that selects it.
 const DURABILITIES: [(&str, &str); 2] = [("synced", "1"), ("in memory", "9223372036854775807")];
 
-/// What all callers of one load have seen.
-struct Seen {
+/// Combined statistics of all clients in one run.
+struct LoadStats {
     latencies: Histogram<u64>,
     failed: u64,
     first_failure: Option<String>,
@@ -54,11 +54,11 @@ struct Seen {
 /// What one load has cost the cluster.
 struct Cost {
     cpu_seconds: f64,
-    /// Every broker leads some partitions, so without these none was fenced.
+    /// Every broker leads some partitions, so zero means that no broker was fenced.
     leader_changes: f64,
 }
 
-/// A time without an answer to anybody.
+/// An interval in which no client received a response.
 #[derive(Default, Clone, Copy)]
 struct Pause {
     length: Duration,
@@ -66,13 +66,13 @@ struct Pause {
     end: Duration,
 }
 
-impl Seen {
-    fn answered(&self) -> f64 {
+impl LoadStats {
+    fn response_count(&self) -> f64 {
         u32::try_from(self.latencies.len()).map_or(f64::MAX, f64::from)
     }
 
     fn per_second(&self) -> f64 {
-        self.answered() / self.took.as_secs_f64()
+        self.response_count() / self.took.as_secs_f64()
     }
 
     fn quantile_ms(&self, quantile: f64) -> f64 {
@@ -108,8 +108,8 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
     let baseline = Baseline::start().await?;
     for (name, flush_messages) in DURABILITIES {
         let servers = std::slice::from_ref(&baseline.address);
-        let parse_only = load(servers, "none", options.row_length()).await?;
-        let figures = one(options, &cluster, flush_messages)
+        let parse_only = load(servers, "none", options.row_duration()).await?;
+        let figures = run_load(options, &cluster, flush_messages)
             .await
             .with_context(|| cluster.report())?;
         print_and_keep(report, name, &parse_only, figures);
@@ -125,13 +125,14 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
     Ok(())
 }
 
-/// What one more producer waits after each kill, in milliseconds, while all callers write synced records.
+/// Returns a separate producer's gap after each kill, in milliseconds, while all clients write
+/// synced records.
 async fn kills_under_load(options: &Options, cluster: &mut Cluster) -> Result<Vec<f64>> {
     let (servers, topic) = (cluster.broker_addresses(), "sustained-kills");
     let (_, admin) = cluster.clients()?;
     admin.create_topic(topic, PARTITIONS, 3, &RETENTION).await?;
     tokio::select! {
-        gaps = gaps_in(cluster, Fault::Killed, options.kills()) => Ok(gaps?.0),
+        gaps = measure_gaps(cluster, Fault::Killed, options.kills()) => Ok(gaps?.0),
         ended = load(&servers, topic, KILLS_TIMEOUT) => {
             ended?;
             anyhow::bail!("the kills took longer than {} s", KILLS_TIMEOUT.as_secs())
@@ -139,27 +140,27 @@ async fn kills_under_load(options: &Options, cluster: &mut Cluster) -> Result<Ve
     }
 }
 
-fn print_and_keep(report: &mut Report, name: &str, parse_only: &Seen, (seen, cost): (Seen, Cost)) {
-    let failed = u32::try_from(seen.failed).map_or(f64::MAX, f64::from);
+fn print_and_keep(report: &mut Report, name: &str, parse_only: &LoadStats, (stats, cost): (LoadStats, Cost)) {
+    let failed = u32::try_from(stats.failed).map_or(f64::MAX, f64::from);
     let figures = [
-        ("requests", seen.per_second(), "/s"),
+        ("requests", stats.per_second(), "/s"),
         (
             "of what parsing alone does",
-            100.0 * seen.per_second() / parse_only.per_second(),
+            100.0 * stats.per_second() / parse_only.per_second(),
             "%",
         ),
-        ("p50", seen.quantile_ms(0.5), "ms"),
-        ("p99", seen.quantile_ms(0.99), "ms"),
+        ("p50", stats.quantile_ms(0.5), "ms"),
+        ("p99", stats.quantile_ms(0.99), "ms"),
         (
             "longest time without an answer",
-            ms(seen.longest_pause.length),
+            ms(stats.longest_pause.length),
             "ms",
         ),
         ("failed requests", failed, ""),
         ("leader changes", cost.leader_changes, ""),
         (
             "processor time of all six, a record",
-            cost.cpu_seconds / seen.answered() * 1e6,
+            cost.cpu_seconds / stats.response_count() * 1e6,
             "us",
         ),
     ];
@@ -179,15 +180,15 @@ fn print_and_keep(report: &mut Report, name: &str, parse_only: &Seen, (seen, cos
     println!(
         "{:>12} the longest pause ended after {:.1} s",
         "",
-        seen.longest_pause.end.as_secs_f64()
+        stats.longest_pause.end.as_secs_f64()
     );
-    if let Some(failure) = seen.first_failure {
+    if let Some(failure) = stats.first_failure {
         println!("{:>12} the first failure: {failure}", "");
     }
 }
 
 /// One load on a topic of its own.
-async fn one(options: &Options, cluster: &Cluster, flush_messages: &str) -> Result<(Seen, Cost)> {
+async fn run_load(options: &Options, cluster: &Cluster, flush_messages: &str) -> Result<(LoadStats, Cost)> {
     let servers = cluster.broker_addresses();
     let admin = Admin::new(Rest::new(cluster.http().clone(), servers.clone(), 1)?);
     let topic = format!("sustained-{}", flush_messages.len());
@@ -201,7 +202,7 @@ async fn one(options: &Options, cluster: &Cluster, flush_messages: &str) -> Resu
     admin.create_topic(&topic, PARTITIONS, 3, &configs).await?;
     load(&servers, &topic, options.warm_up()).await?;
     let before = cpu_seconds(cluster)?;
-    let seen = load(&servers, &topic, options.sustained_length()).await?;
+    let stats = load(&servers, &topic, options.sustained_length()).await?;
     let cpu_seconds = cpu_seconds(cluster)? - before;
     // Epochs begin at 0.
     let partitions = admin.topic(&topic).await?.partitions;
@@ -213,12 +214,12 @@ async fn one(options: &Options, cluster: &Cluster, flush_messages: &str) -> Resu
     let deleted = admin.try_delete(&admin.cluster_id().await?, &topic).await?;
     anyhow::ensure!(
         deleted.status == 204,
-        "deleting {topic} was answered {deleted}"
+        "deleting {topic} returned {deleted}"
     );
-    Ok((seen, cost))
+    Ok((stats, cost))
 }
 
-/// When somebody was answered last, and the longest time until somebody was again.
+/// Tracks the time of the last response and the longest pause.
 #[derive(Default)]
 struct Pauses {
     last: Duration,
@@ -226,7 +227,7 @@ struct Pauses {
 }
 
 impl Pauses {
-    fn answered(&mut self, now: Duration) {
+    fn record_response(&mut self, now: Duration) {
         let length = now.saturating_sub(self.last);
         self.last = self.last.max(now);
         if length > self.longest.length {
@@ -235,23 +236,23 @@ impl Pauses {
     }
 }
 
-async fn load(servers: &[String], topic: &str, length: Duration) -> Result<Seen> {
+async fn load(servers: &[String], topic: &str, length: Duration) -> Result<LoadStats> {
     let began = Instant::now();
     let pauses = Arc::new(Mutex::new(Pauses::default()));
     let path = format!("/topics/{topic}");
     let requests: Arc<[Vec<u8>]> = (0..8).map(|number| request(ROW, &path, number)).collect();
     let mut callers = JoinSet::new();
-    for (place, server) in (0..ROW.connections).zip(servers.iter().cycle()) {
+    for (index, server) in (0..ROW.connections).zip(servers.iter().cycle()) {
         let (server, requests) = (server.clone(), Arc::clone(&requests));
         callers.spawn(caller(
             server,
             requests,
-            place,
+            index,
             (began, length),
             Arc::clone(&pauses),
         ));
     }
-    let mut seen = Seen {
+    let mut stats = LoadStats {
         latencies: histogram()?,
         failed: 0,
         first_failure: None,
@@ -260,17 +261,17 @@ async fn load(servers: &[String], topic: &str, length: Duration) -> Result<Seen>
     };
     while let Some(ended) = callers.join_next().await {
         let (latencies, failures) = ended.context("a caller panicked")??;
-        seen.latencies.add(latencies)?;
-        seen.failed += failures.count;
-        seen.first_failure = seen.first_failure.or(failures.first);
+        stats.latencies.add(latencies)?;
+        stats.failed += failures.count;
+        stats.first_failure = stats.first_failure.or(failures.first);
     }
-    // The last requests may end later than they were asked to begin.
-    seen.took = began.elapsed();
+    // The last requests may finish after `length` has elapsed.
+    stats.took = began.elapsed();
     let mut pauses = pauses.lock();
-    pauses.answered(seen.took);
-    seen.longest_pause = pauses.longest;
+    pauses.record_response(stats.took);
+    stats.longest_pause = pauses.longest;
     drop(pauses);
-    Ok(seen)
+    Ok(stats)
 }
 
 #[derive(Default)]
@@ -279,17 +280,17 @@ struct Failures {
     first: Option<String>,
 }
 
-/// One request after the other for `length`; goes on after a failure, over a new connection.
+/// Sends requests in sequence for `length`, reconnecting after a failure.
 async fn caller(
     server: String,
     requests: Arc<[Vec<u8>]>,
-    place: usize,
+    index: usize,
     (began, length): (Instant, Duration),
     pauses: Arc<Mutex<Pauses>>,
 ) -> Result<(Histogram<u64>, Failures)> {
     let mut connection = None;
     let (mut latencies, mut failures) = (histogram()?, Failures::default());
-    for request in requests.iter().cycle().skip(place) {
+    for request in requests.iter().cycle().skip(index) {
         let sent = Instant::now();
         if sent - began >= length {
             break;
@@ -297,7 +298,7 @@ async fn caller(
         match exchange(&mut connection, &server, request).await {
             Ok(()) => {
                 let now = Instant::now();
-                pauses.lock().answered(now - began);
+                pauses.lock().record_response(now - began);
                 latencies.saturating_record(micros(now - sent));
             }
             Err(failure) => {
@@ -311,10 +312,10 @@ async fn caller(
     Ok((latencies, failures))
 }
 
-async fn exchange(kept: &mut Option<Connection>, server: &str, request: &[u8]) -> Result<()> {
-    let connection = match kept {
+async fn exchange(cached: &mut Option<Connection>, server: &str, request: &[u8]) -> Result<()> {
+    let connection = match cached {
         Some(connection) => connection,
-        None => kept.insert(Connection::open(server).await?),
+        None => cached.insert(Connection::open(server).await?),
     };
     connection.exchange(request).await
 }

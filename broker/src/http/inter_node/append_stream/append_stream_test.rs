@@ -1,4 +1,4 @@
-//! Streams of appends: through a listener of its own, and over bytes in memory.
+//! Tests of append streams, over a real listener and over an in-memory pipe.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,9 +10,9 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::replica::RequiredAcks;
-use trimaran_api::replica::append_stream::{AnswerFrame, AppendFrame};
+use trimaran_api::replica::append_stream::{AppendResponseFrame, AppendFrame};
 use trimaran_api::rest::WriteOutcome;
-use trimaran_api::{headers, outcome_of, paths};
+use trimaran_api::{headers, write_outcome, paths};
 use trimaran_data_plane::partition::not_serving;
 use trimaran_listener::{Limits, bind};
 use trimaran_records::{BatchBuilder, RecordBatch, TimestampType};
@@ -29,18 +29,18 @@ fn batch(value: &str) -> RecordBatch {
     builder.build().unwrap()
 }
 
-/// A broker that leads, and the router of another one that forwards to it.
-async fn pair() -> (TestBroker, PartitionRouter, CancellationToken) {
+/// Starts a leader broker, and returns it with the router of another broker that forwards to it.
+async fn leader_and_forwarder() -> (TestBroker, PartitionRouter, CancellationToken) {
     let leader = TestBroker::serving();
     let listener = bind("127.0.0.1:0", false).await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let stop = CancellationToken::new();
     let serving =
-        trimaran_listener::serve(listener, leader.nodes(), Limits::default(), stop.clone());
+        trimaran_listener::serve(listener, leader.inter_node_routes(), Limits::default(), stop.clone());
     tokio::spawn(serving);
     let image = with_address(&image("t", &[Some(1), Some(1)]), BrokerId(1), &address);
     let (sender, images) = watch::channel(Arc::new(image));
-    // It must outlive the router, which else takes it that the broker stops.
+    // The sender must outlive the router, which otherwise assumes that the broker is shutting down.
     tokio::spawn(async move { sender.closed().await });
     let http = reqwest::Client::builder().no_proxy().build().unwrap();
     let router = PartitionRouter::new(
@@ -53,91 +53,91 @@ async fn pair() -> (TestBroker, PartitionRouter, CancellationToken) {
 }
 
 #[tokio::test]
-async fn appends_that_share_a_stream_each_get_their_own_offset() {
-    let (_leader, router, _stop) = pair().await;
+async fn concurrent_appends_on_one_stream_get_distinct_offsets() {
+    let (_leader, router, _stop) = leader_and_forwarder().await;
     let deadline = Instant::now() + Duration::from_secs(60);
     let appends = (0..200_u32).map(|number| {
         let (router, batch) = (&router, batch(&number.to_string()));
         async move {
-            let place = partition(1, number % 2);
-            let appended = router.append(place, vec![batch], RequiredAcks::All, deadline);
-            (place, appended.await.unwrap().base_offset.unwrap().0)
+            let partition_id = partition(1, number % 2);
+            let appended = router.append(partition_id, vec![batch], RequiredAcks::All, deadline);
+            (partition_id, appended.await.unwrap().base_offset.unwrap().0)
         }
     });
-    let mut places = join_all(appends).await;
-    places.sort_unstable();
+    let mut offsets = join_all(appends).await;
+    offsets.sort_unstable();
     let expected: Vec<_> = (0..2)
         .flat_map(|number| (0..100_i64).map(move |offset| (partition(1, number), offset)))
         .collect();
-    assert_eq!(places, expected);
+    assert_eq!(offsets, expected);
 }
 
 #[tokio::test]
-async fn a_refusal_tells_the_leader_s_word_on_the_records() {
-    let (leader, router, _stop) = pair().await;
-    let refused = partition(1, 0);
+async fn forwarded_error_keeps_the_leaders_code_and_write_outcome() {
+    let (leader, router, _stop) = leader_and_forwarder().await;
+    let partition_id = partition(1, 0);
     leader
         .partitions
-        .refuse(refused, not_serving("t-0", KafkaError::NotEnoughReplicas));
+        .fail_appends(partition_id, not_serving("t-0", KafkaError::NotEnoughReplicas));
     let deadline = Instant::now() + Duration::from_secs(60);
-    let appended = router.append(refused, vec![batch("a")], RequiredAcks::All, deadline);
-    let refusal = appended.await.unwrap_err();
-    assert_eq!(refusal.kafka_error(), KafkaError::NotEnoughReplicas);
-    assert_eq!(refusal.outcome(), WriteOutcome::NothingWritten);
+    let appended = router.append(partition_id, vec![batch("a")], RequiredAcks::All, deadline);
+    let error = appended.await.unwrap_err();
+    assert_eq!(error.kafka_error(), KafkaError::NotEnoughReplicas);
+    assert_eq!(error.outcome(), WriteOutcome::NothingWritten);
 }
 
 #[tokio::test]
-async fn a_stream_is_for_this_cluster_and_must_be_asked_for() {
+async fn stream_requires_the_cluster_id_and_an_upgrade_header() {
     let broker = TestBroker::serving();
-    let ask = |cluster: String| {
+    let open_stream = |cluster: String| {
         let request = axum::http::Request::get(paths::APPEND_STREAM)
             .header(headers::CLUSTER_ID, cluster)
             .body(axum::body::Body::empty())
             .unwrap();
-        broker.ask_as_node(request)
+        broker.request_as_node(request)
     };
     let foreign =
-        ask(trimaran_types::ClusterId::from_uuid(crate::routing::fake::uuid(1)).to_string());
+        open_stream(trimaran_types::ClusterId::from_uuid(crate::routing::fake::uuid(1)).to_string());
     assert_eq!(
         foreign.await.json()["kafka_error"],
         "INCONSISTENT_CLUSTER_ID"
     );
-    let plain = ask(cluster_id().to_string()).await;
+    let plain = open_stream(cluster_id().to_string()).await;
     assert_eq!(plain.status, 426);
     assert_eq!(plain.json()["details"]["outcome"], "nothing-written");
 }
 
 #[tokio::test]
-async fn damaged_batches_are_refused_and_what_is_no_frame_ends_the_stream() {
+async fn corrupt_batch_is_rejected_and_an_invalid_frame_ends_the_stream() {
     let partitions = FakePartitions::default();
     let (mut caller, stream) = tokio::io::duplex(64 * 1024);
-    let mut damaged = BytesMut::from(&batch("a").into_bytes()[..]);
-    *damaged.last_mut().unwrap() ^= 1;
+    let mut corrupt = BytesMut::from(&batch("a").into_bytes()[..]);
+    *corrupt.last_mut().unwrap() ^= 1;
     let mut wire = BytesMut::new();
     let frame = AppendFrame {
         id: 5,
         partition: partition(1, 0),
         acks: RequiredAcks::Leader,
         timeout_ms: 1_000,
-        batches: Bytes::from(damaged),
+        batches: Bytes::from(corrupt),
     };
-    frame.put(&mut wire).unwrap();
-    let asking = async {
+    frame.encode(&mut wire).unwrap();
+    let client = async {
         caller.write_all(&wire).await.unwrap();
         let mut input = BytesMut::new();
-        let answer = loop {
-            if let Some(answer) = AnswerFrame::take(&mut input).unwrap() {
-                break answer;
+        let response = loop {
+            if let Some(response) = AppendResponseFrame::decode(&mut input).unwrap() {
+                break response;
             }
             assert!(caller.read_buf(&mut input).await.unwrap() > 0);
         };
         caller.write_all(&[0xff; 8]).await.unwrap();
-        answer
+        response
     };
-    let (cause, answer) = tokio::join!(super::serve(stream, &partitions), asking);
-    assert_eq!(answer.id, 5);
-    let refusal = answer.answer.unwrap_err();
-    assert_eq!(refusal.body.kafka_error, Some(KafkaError::CorruptMessage));
-    assert_eq!(outcome_of(&refusal), WriteOutcome::NothingWritten);
+    let (cause, response) = tokio::join!(super::serve(stream, &partitions), client);
+    assert_eq!(response.id, 5);
+    let error = response.result.unwrap_err();
+    assert_eq!(error.body.kafka_error, Some(KafkaError::CorruptMessage));
+    assert_eq!(write_outcome(&error), WriteOutcome::NothingWritten);
     assert!(cause.contains("the limit is"), "{cause}");
 }

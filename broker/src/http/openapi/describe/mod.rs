@@ -1,5 +1,5 @@
-//! What each route says of itself. A new route gets a few lines in the file of its API, or a file of its own and a
-//! line here.
+//! The OpenAPI descriptions of all routes. Describe a new route in the file of its API, or add a
+//! new file and list it in `operations`.
 
 mod this_broker;
 mod v1_messages;
@@ -16,10 +16,10 @@ mod views;
 
 use serde_json::{Value, json};
 
-use super::operation::{Family, Operation};
+use super::operation::{ApiGroup, Operation};
 use crate::http::content_type::V2 as V2_JSON;
 
-/// Every operation of the client listener, in the order of the document.
+/// Returns all operations of the client listener, in document order.
 pub(super) fn operations() -> Vec<Operation> {
     [
         v2::operations(),
@@ -33,7 +33,7 @@ pub(super) fn operations() -> Vec<Operation> {
         v3_settings::operations(),
         v3_partitions::operations(),
         v3_partitions::elections(),
-        v3_partitions::moves(),
+        v3_partitions::reassignments(),
         views::operations(),
         views::changes(),
         this_broker::operations(),
@@ -46,33 +46,33 @@ pub(super) fn operations() -> Vec<Operation> {
 const JSON: &str = "application/json";
 
 /// The v2 API.
-static V2: Family = Family {
+static V2: ApiGroup = ApiGroup {
     name: "v2",
-    about: "The REST Proxy API v2 of the field, with reads that need no consumer.",
+    description: "The Kafka REST Proxy API v2, extended with reads that need no consumer.",
     media: &[V2_JSON],
-    refusal_media: &[V2_JSON],
-    refusals: &[406, 500, 503],
+    error_media: &[V2_JSON],
+    error_statuses: &[406, 500, 503],
 };
 
 /// The v3 API.
-static V3: Family = Family {
+static V3: ApiGroup = ApiGroup {
     name: "v3",
-    about: "The REST API v3 of the field. Every path works below `/kafka/v3`, too.",
+    description: "The Kafka REST API v3. Every path is also served under `/kafka/v3`.",
     media: &[JSON],
-    refusal_media: &[JSON],
-    refusals: &[406, 500, 503],
+    error_media: &[JSON],
+    error_statuses: &[406, 500, 503],
 };
 
-/// The values of `kafka-rest-compat`.
-fn compat() -> Value {
+/// Returns the schema of the `kafka-rest-compat` header.
+fn compat_schema() -> Value {
     json!({ "enum": ["confluent", "redpanda", "karapace", "strimzi"] })
 }
 
-/// What `kafka-rest-compat` does.
-const COMPAT: &str = "The REST proxy whose answers the client expects. They differ in what `offsets` of a commit \
-                      mean, in defaults of consumers, and in a few status codes.";
+/// The description of the `kafka-rest-compat` header.
+const COMPAT_DESCRIPTION: &str = "The REST proxy whose behaviour the client expects. The proxies differ in the meaning of \
+     `offsets` in a commit, in consumer defaults, and in a few status codes.";
 
-/// A number from 0 to `maximum`, for a query.
-fn number(maximum: u64) -> Value {
+/// Returns the schema of an integer parameter from 0 to `maximum`.
+fn integer_schema(maximum: u64) -> Value {
     json!({ "type": "integer", "minimum": 0, "maximum": maximum })
 }

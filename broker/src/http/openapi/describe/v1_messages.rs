@@ -1,4 +1,4 @@
-//! The reads of the v1 API that clients still ask for.
+//! Describes the v1 API reads that clients still use.
 
 use axum::http::Method;
 use serde_json::json;
@@ -6,7 +6,7 @@ use trimaran_api::headers::REST_COMPAT;
 use trimaran_api::rest::MessageV1;
 use trimaran_types::limits::{READ_BYTES_MAX, REQUEST_RECORDS_MAX};
 
-use super::{COMPAT, Operation, V2, compat, number};
+use super::{COMPAT_DESCRIPTION, Operation, V2, compat_schema, integer_schema};
 use crate::http::content_type::EmbeddedFormat::{Binary, Json, Text};
 
 const MESSAGES: &[&str] = &[
@@ -21,28 +21,29 @@ pub(super) fn operations() -> Vec<Operation> {
     let count = json!({
         "type": "integer", "minimum": 1, "maximum": REQUEST_RECORDS_MAX, "default": 1
     });
-    let read = Operation::new(&V2, Method::GET, path, "Read messages, as v1 did");
+    let read = Operation::new(&V2, Method::GET, path, "Read messages (v1 API)");
     vec![
-        read.about("For clients of v1. It does not wait: what is not there yet is left out.")
+        read.text("For v1 clients. Returns the available messages without waiting for more.")
             .query("offset", offset, "The first offset to read. Required.")
-            .query("count", count, "How many messages at most.")
-            .answers_as::<Vec<MessageV1>>(200, MESSAGES)
-            .refuses(&[422, 429]),
-        of_consumer(),
+            .query("count", count, "The maximum number of messages.")
+            .response_as::<Vec<MessageV1>>(200, MESSAGES)
+            .errors(&[422, 429]),
+        consumer_read(),
     ]
 }
 
-fn of_consumer() -> Operation {
+fn consumer_read() -> Operation {
     let path = "/consumers/{group}/instances/{instance}/topics/{topic}";
-    let summary = "The next messages of a consumer, as v1 did";
+    let summary = "Read the next messages of a consumer (v1 API)";
     Operation::new(&V2, Method::GET, path, summary)
-        .about("For clients of v1. The first request subscribes the consumer to the topic.")
+        .text("For v1 clients. The first request subscribes the consumer to the topic.")
         .query(
             "max_bytes",
-            number(READ_BYTES_MAX as u64),
-            "Bytes of messages; the first always comes.",
+            integer_schema(READ_BYTES_MAX as u64),
+            "The maximum size of the messages in bytes. The first message is returned regardless \
+             of its size.",
         )
-        .header(REST_COMPAT, compat(), COMPAT)
-        .answers_as::<Vec<MessageV1>>(200, MESSAGES)
-        .refuses(&[409, 422, 429])
+        .header(REST_COMPAT, compat_schema(), COMPAT_DESCRIPTION)
+        .response_as::<Vec<MessageV1>>(200, MESSAGES)
+        .errors(&[409, 422, 429])
 }

@@ -1,4 +1,4 @@
-//! Consumers of the v2 API.
+//! Describes the consumer routes of the v2 API.
 
 use axum::http::Method;
 use serde_json::json;
@@ -10,31 +10,31 @@ use trimaran_api::rest::{
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 
 use super::v2_records::RECORDS;
-use super::{COMPAT, Operation, V2, compat, number};
+use super::{COMPAT_DESCRIPTION, Operation, V2, compat_schema, integer_schema};
 use crate::http::content_type::V2 as V2_JSON;
 use crate::http::record_stream::StreamFormat;
 
-/// The media types of streams.
+/// The media types of record streams.
 const STREAMS: &[&str] = &[
     StreamFormat::Lines.content_type(),
     StreamFormat::Events.content_type(),
 ];
 
-/// What `read` is for.
-const READ: &str = "The client's number of this read. Whoever lost an answer asks again under the same \
-                    number, and gets the same records again.";
+/// The description of the `read` parameter.
+const READ_DESCRIPTION: &str = "A number that the client assigns to this read. A client that lost the response can repeat \
+     the request with the same number to get the same records.";
 
 pub(super) fn operations() -> Vec<Operation> {
     let mut all = vec![create()];
-    all.extend(ends_and_topics());
+    all.extend(membership_operations());
     all.push(records());
     all.extend(offsets());
     all
 }
 
-fn of_consumer(method: Method, below: &str, summary: &'static str) -> Operation {
-    let path = format!("/consumers/{{group}}/instances/{{instance}}{below}");
-    Operation::new(&V2, method, path, summary).refuses(&[404])
+fn consumer_operation(method: Method, subpath: &str, summary: &'static str) -> Operation {
+    let path = format!("/consumers/{{group}}/instances/{{instance}}{subpath}");
+    Operation::new(&V2, method, path, summary).errors(&[404])
 }
 
 fn create() -> Operation {
@@ -45,116 +45,119 @@ fn create() -> Operation {
         "/consumers/{group}",
         "Create a consumer in a group",
     )
-    .about(
-        "It can be used at every broker, also when brokers come and go, until it is deleted or nobody \
-         uses it for `consumer.instance.timeout.ms`.",
+    .text(
+        "The consumer can be used through any broker, even while brokers start and stop, until \
+         it is deleted or has been idle for `consumer.instance.timeout.ms`.",
     )
-    .header(REST_COMPAT, compat(), COMPAT)
-    .takes_as::<CreateConsumerBody>(V2_JSON, example)
-    .takes_nothing()
-    .answers::<CreatedConsumer>(200)
-    .refuses(&[409, 422])
+    .header(REST_COMPAT, compat_schema(), COMPAT_DESCRIPTION)
+    .body_as::<CreateConsumerBody>(V2_JSON, example)
+    .optional_body()
+    .response::<CreatedConsumer>(200)
+    .errors(&[409, 422])
 }
 
-fn ends_and_topics() -> Vec<Operation> {
+fn membership_operations() -> Vec<Operation> {
     let partitions = json!({ "partitions": [{ "topic": "flights", "partition": 0 }] });
     vec![
-        of_consumer(Method::DELETE, "", "Delete a consumer").answers_nothing(204),
-        of_consumer(
+        consumer_operation(Method::DELETE, "", "Delete a consumer").empty_response(204),
+        consumer_operation(
             Method::POST,
             "/subscription",
             "Subscribe a consumer to topics",
         )
-        .about("Answered when the group has given it its partitions.")
-        .takes_as::<SubscriptionBody>(V2_JSON, json!({ "topics": ["flights"] }))
-        .answers_nothing(204)
-        .refuses(&[409, 422]),
-        of_consumer(
+        .text("Responds once the group has assigned the consumer its partitions.")
+        .body_as::<SubscriptionBody>(V2_JSON, json!({ "topics": ["flights"] }))
+        .empty_response(204)
+        .errors(&[409, 422]),
+        consumer_operation(
             Method::GET,
             "/subscription",
-            "What a consumer is subscribed to",
+            "The subscription of a consumer",
         )
-        .header(REST_COMPAT, compat(), COMPAT)
-        .answers::<SubscriptionV2>(200),
-        of_consumer(Method::DELETE, "/subscription", "Unsubscribe a consumer").answers_nothing(204),
-        of_consumer(
+        .header(REST_COMPAT, compat_schema(), COMPAT_DESCRIPTION)
+        .response::<SubscriptionV2>(200),
+        consumer_operation(Method::DELETE, "/subscription", "Unsubscribe a consumer").empty_response(204),
+        consumer_operation(
             Method::POST,
             "/assignments",
-            "Assign partitions to a consumer, whatever its group does",
+            "Assign partitions to a consumer manually, bypassing group assignment",
         )
-        .takes_as::<ConsumerPartitions>(V2_JSON, partitions)
-        .answers_nothing(204)
-        .refuses(&[409]),
-        of_consumer(
+        .body_as::<ConsumerPartitions>(V2_JSON, partitions)
+        .empty_response(204)
+        .errors(&[409]),
+        consumer_operation(
             Method::GET,
             "/assignments",
             "The partitions that are assigned to a consumer",
         )
-        .answers::<ConsumerPartitions>(200),
+        .response::<ConsumerPartitions>(200),
     ]
 }
 
 fn records() -> Operation {
-    let mut wait = number(LONG_POLL_MS_MAX);
+    let mut wait = integer_schema(LONG_POLL_MS_MAX);
     wait["default"] = 1_000.into();
-    let bytes = number(READ_BYTES_MAX as u64);
-    of_consumer(Method::GET, "/records", "The next records of a consumer")
-        .about(
-            "Asking for more commits what came before, unless `auto.commit.enable` is false. `Accept` may \
-             ask for a stream that goes on until the consumer ends: one record a line \
-             (`application/x-ndjson`; an empty line is a sign of life), or the events `record`, `ping` and `error` (`text/event-stream`). \
-             The last item of a stream says why it ends. What a stream has sent is committed by \
-             `POST …/offsets` alone; the next reader gets the rest again.",
+    let bytes = integer_schema(READ_BYTES_MAX as u64);
+    consumer_operation(Method::GET, "/records", "The next records of a consumer")
+        .text(
+            "Each request commits the records of the previous one, unless `auto.commit.enable` \
+             is false. `Accept` may request a stream that continues until the consumer is \
+             closed: one record per line (`application/x-ndjson`; an empty line is a \
+             keep-alive), or the events `record`, `ping` and `error` (`text/event-stream`). The \
+             last item of a stream is the reason why it ended. Streamed records are committed \
+             only by `POST …/offsets`; uncommitted records are delivered again to the next \
+             reader.",
         )
-        .query("timeout", wait, "Milliseconds to wait for a first record.")
+        .query("timeout", wait, "How long to wait for the first record, in milliseconds.")
         .query(
             "max_bytes",
             bytes,
-            "Bytes of records; the first always comes.",
+            "The maximum size of the records in bytes. The first record is returned regardless \
+             of its size.",
         )
-        .query("read", number(u64::MAX), READ)
-        .header(REST_COMPAT, compat(), COMPAT)
-        .answers_as::<Vec<FetchedRecord>>(200, RECORDS)
-        .answers_as::<FetchedRecord>(200, STREAMS)
-        .refuses(&[409, 422, 429])
+        .query("read", integer_schema(u64::MAX), READ_DESCRIPTION)
+        .header(REST_COMPAT, compat_schema(), COMPAT_DESCRIPTION)
+        .response_as::<Vec<FetchedRecord>>(200, RECORDS)
+        .response_as::<FetchedRecord>(200, STREAMS)
+        .errors(&[409, 422, 429])
 }
 
 fn offsets() -> Vec<Operation> {
     let offset = json!({ "topic": "flights", "partition": 0, "offset": 20 });
     let partitions = json!({ "partitions": [{ "topic": "flights", "partition": 0 }] });
     vec![
-        of_consumer(Method::POST, "/offsets", "Commit offsets")
-            .about(
+        consumer_operation(Method::POST, "/offsets", "Commit offsets")
+            .text(
                 "Without a body, commits all records that were delivered, and returns 409 if a \
                  rebalance or a failover prevents that. `offsets` names the last processed records, \
                  `partitions` the next ones to read.",
             )
-            .header(REST_COMPAT, compat(), COMPAT)
-            .takes_as::<CommitBody>(V2_JSON, json!({ "offsets": [offset] }))
-            .takes_nothing()
-            .answers::<Vec<ConsumerPartitions>>(200)
-            .answers_nothing(204)
-            .refuses(&[409, 422]),
-        of_consumer(Method::GET, "/offsets", "The offsets that are committed")
-            .about("All of the group, or those of the partitions in the body.")
-            .query("topic", json!({ "type": "string" }), "Only this topic's …")
-            .query("partition", number(i32::MAX as u64), "… partition.")
-            .answers::<CommittedOffsets>(200),
-        of_consumer(Method::POST, "/positions", "Seek to offsets")
-            .takes_as::<SeekBody>(V2_JSON, json!({ "offsets": [offset] }))
-            .answers_nothing(204)
-            .refuses(&[409]),
-        of_consumer(
+            .header(REST_COMPAT, compat_schema(), COMPAT_DESCRIPTION)
+            .body_as::<CommitBody>(V2_JSON, json!({ "offsets": [offset] }))
+            .optional_body()
+            .response::<Vec<ConsumerPartitions>>(200)
+            .empty_response(204)
+            .errors(&[409, 422]),
+        consumer_operation(Method::GET, "/offsets", "The committed offsets")
+            .text("Returns all offsets of the group, or those of the partitions in the body.")
+            .query("topic", json!({ "type": "string" }), "With `partition`, selects a single partition: its topic.")
+            .query("partition", integer_schema(i32::MAX as u64), "With `topic`, selects a single partition: its index.")
+            .response::<CommittedOffsets>(200),
+        consumer_operation(Method::POST, "/positions", "Seek to offsets")
+            .body_as::<SeekBody>(V2_JSON, json!({ "offsets": [offset] }))
+            .empty_response(204)
+            .errors(&[409]),
+        consumer_operation(
             Method::POST,
             "/positions/beginning",
-            "Seek to the first records",
+            "Seek to the beginning",
         )
-        .takes_as::<ConsumerPartitions>(V2_JSON, partitions.clone())
-        .answers_nothing(204)
-        .refuses(&[409]),
-        of_consumer(Method::POST, "/positions/end", "Seek to the end")
-            .takes_as::<ConsumerPartitions>(V2_JSON, partitions)
-            .answers_nothing(204)
-            .refuses(&[409]),
+        .body_as::<ConsumerPartitions>(V2_JSON, partitions.clone())
+        .empty_response(204)
+        .errors(&[409]),
+        consumer_operation(Method::POST, "/positions/end", "Seek to the end")
+            .body_as::<ConsumerPartitions>(V2_JSON, partitions)
+            .empty_response(204)
+            .errors(&[409]),
     ]
 }

@@ -1,4 +1,4 @@
-//! Records of the v2 API: to write them, and to read them from an offset on.
+//! Describes the v2 routes for producing records and for reading them from an offset.
 
 use axum::http::Method;
 use serde_json::{Value, json};
@@ -6,8 +6,8 @@ use trimaran_api::headers::{IDEMPOTENCY_KEY, KAFKA_ACKS, REST_COMPAT};
 use trimaran_api::rest::{FetchedRecord, ProduceResponseV2};
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 
-use super::v2::{TIME, time};
-use super::{COMPAT, Operation, V2, compat, number};
+use super::v2::{TIMESTAMP_DESCRIPTION, timestamp_schema};
+use super::{COMPAT_DESCRIPTION, Operation, V2, compat_schema, integer_schema};
 use crate::http::content_type::EmbeddedFormat::{Binary, Json, Text};
 use crate::http::openapi::produce_bodies::{Base64, ProduceBody};
 
@@ -32,77 +32,77 @@ pub(super) fn operations() -> Vec<Operation> {
 fn produce(path: &str, summary: &'static str) -> Operation {
     let body = |key: &str, value: Value| json!({ "records": [{ "key": key, "value": value }] });
     Operation::new(&V2, Method::POST, path, summary)
-        .about(
-            "The media type of the body says how keys and values are encoded: as JSON, as base64, \
-             or as text. Each record has an entry in the answer, in the order of the request.",
+        .text(
+            "The media type of the body determines how keys and values are encoded: as JSON, as \
+             base64, or as text. The response has one entry per record, in request order.",
         )
-        .header(KAFKA_ACKS, acks(), ACKS)
-        .header(IDEMPOTENCY_KEY, key(), KEY)
-        .header(REST_COMPAT, compat(), COMPAT)
-        .takes_as::<ProduceBody<Value>>(Json.content_type(), body("LH400", json!({ "delay": 12 })))
-        .takes_as::<ProduceBody<Base64>>(Binary.content_type(), body("TEg0MDA=", "MTI=".into()))
-        .takes_as::<ProduceBody<String>>(Text.content_type(), body("LH400", "late".into()))
-        .answers::<ProduceResponseV2>(200)
+        .header(KAFKA_ACKS, acks_schema(), ACKS_DESCRIPTION)
+        .header(IDEMPOTENCY_KEY, idempotency_key_schema(), IDEMPOTENCY_KEY_DESCRIPTION)
+        .header(REST_COMPAT, compat_schema(), COMPAT_DESCRIPTION)
+        .body_as::<ProduceBody<Value>>(Json.content_type(), body("LH400", json!({ "delay": 12 })))
+        .body_as::<ProduceBody<Base64>>(Binary.content_type(), body("TEg0MDA=", "MTI=".into()))
+        .body_as::<ProduceBody<String>>(Text.content_type(), body("LH400", "late".into()))
+        .response::<ProduceResponseV2>(200)
 }
 
 fn read() -> Operation {
     let path = "/topics/{topic}/partitions/{partition}/records";
     let offset = json!({ "anyOf": [
-        number(i64::MAX as u64),
+        integer_schema(i64::MAX as u64),
         { "enum": ["earliest", "latest"] },
     ] });
-    let mut wait = number(LONG_POLL_MS_MAX);
+    let mut wait = integer_schema(LONG_POLL_MS_MAX);
     wait["default"] = 1_000.into();
-    let mut bytes = number(READ_BYTES_MAX as u64);
+    let mut bytes = integer_schema(READ_BYTES_MAX as u64);
     bytes["default"] = (1024 * 1024).into();
     Operation::new(
         &V2,
         Method::GET,
         path,
-        "Read records from an offset or a time on",
+        "Read records starting at an offset or a timestamp",
     )
-    .about(
-        "`Accept` says how keys and values are encoded: as JSON, as base64 (the default), or as text. \
-         Continue at the last record's offset plus 1, or at the header `Kafka-Next-Offset`, which lies \
-         behind everything that was looked at.",
+    .text(
+        "`Accept` determines how keys and values are encoded: as JSON, as base64 (the default), \
+         or as text. Continue at the last record's offset plus 1, or at the offset in the \
+         `Kafka-Next-Offset` header, which follows all records that were scanned.",
     )
-    .query("offset", offset, "Where to begin; or `timestamp` says it.")
-    .query("timestamp", time(), TIME)
-    .query("timeout", wait, "Milliseconds to wait for a first record.")
+    .query("offset", offset, "The offset to start at. Use either this or `timestamp`.")
+    .query("timestamp", timestamp_schema(), TIMESTAMP_DESCRIPTION)
+    .query("timeout", wait, "How long to wait for the first record, in milliseconds.")
     .query(
         "max_bytes",
         bytes,
-        "Bytes of records; the first always comes.",
+        "The maximum size of the records in bytes. The first record is returned regardless of \
+         its size.",
     )
-    .query("isolation_level", isolation_level(), ISOLATION)
-    .answers_as::<Vec<FetchedRecord>>(200, RECORDS)
-    .refuses(&[422, 429])
+    .query("isolation_level", isolation_level_schema(), ISOLATION_DESCRIPTION)
+    .response_as::<Vec<FetchedRecord>>(200, RECORDS)
+    .errors(&[422, 429])
 }
 
-/// What `isolation_level` says.
-pub(super) const ISOLATION: &str = "Whether records of transactions are left out that were aborted, and \
-                                    all behind one that has not ended.";
+/// The description of the `isolation_level_schema` parameter.
+pub(super) const ISOLATION_DESCRIPTION: &str = "`read_committed` omits the records of aborted transactions and stops at the first open \
+     transaction.";
 
-/// The values of `isolation_level`.
-pub(super) fn isolation_level() -> Value {
+/// Returns the schema of the `isolation_level_schema` parameter.
+pub(super) fn isolation_level_schema() -> Value {
     json!({ "enum": ["read_uncommitted", "read_committed"], "default": "read_uncommitted" })
 }
 
-/// What `kafka-acks` says.
-pub(super) const ACKS: &str = "Who has to have the records before the answer: all in-sync \
-                               replicas, the leader, or nobody.";
+/// The description of the `kafka-acks` header.
+pub(super) const ACKS_DESCRIPTION: &str = "Which replicas must have the records before the broker responds: all in-sync replicas, only \
+     the leader, or none.";
 
-/// What `idempotency-key` does.
-pub(super) const KEY: &str = "A name of this request, such as a UUID: the same request under the same \
-                              name is stored once, however often it is sent, and answered with the \
-                              first offsets.";
+/// The description of the `idempotency-key` header.
+pub(super) const IDEMPOTENCY_KEY_DESCRIPTION: &str = "A unique id for this request, such as a UUID. Repeating the same request with the same key \
+     stores the records only once and returns the original offsets.";
 
-/// The values of `idempotency-key`.
-pub(super) fn key() -> Value {
+/// Returns the schema of the `idempotency-key` header.
+pub(super) fn idempotency_key_schema() -> Value {
     json!({ "type": "string", "minLength": 1, "maxLength": 255 })
 }
 
-/// The values of `kafka-acks`.
-pub(super) fn acks() -> Value {
+/// Returns the schema of the `kafka-acks` header.
+pub(super) fn acks_schema() -> Value {
     json!({ "enum": ["all", "leader", "none", "-1", "1", "0"], "default": "all" })
 }

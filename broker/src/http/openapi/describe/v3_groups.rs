@@ -1,4 +1,4 @@
-//! Consumer groups of the v3 API.
+//! Describes the consumer group routes of the v3 API.
 
 use axum::http::Method;
 use serde_json::json;
@@ -7,62 +7,63 @@ use trimaran_api::rest::{
     ResourceList, SetGroupOffsetsBody,
 };
 
-use super::{Operation, V3, number};
+use super::{Operation, V3, integer_schema};
 
 pub(super) fn operations() -> Vec<Operation> {
-    let at = |method, below: &str, summary| {
-        let path = format!("/v3/clusters/{{cluster}}/consumer-groups{below}");
+    let operation = |method, subpath: &str, summary| {
+        let path = format!("/v3/clusters/{{cluster}}/consumer-groups{subpath}");
         Operation::new(&V3, method, path, summary)
     };
-    let get = |below: &str, summary| at(Method::GET, below, summary).refuses(&[404]);
+    let get = |subpath: &str, summary| operation(Method::GET, subpath, summary).errors(&[404]);
     let offset = json!({ "topic_name": "t", "partition_id": 0, "next_offset": 21 });
     vec![
-        at(Method::GET, "", "Consumer groups").answers::<ResourceList<GroupData>>(200),
-        get("/{group}", "A consumer group").answers::<GroupData>(200),
-        at(Method::DELETE, "/{group}", "Delete a group without members")
-            .answers_nothing(204)
-            .refuses(&[409]),
+        operation(Method::GET, "", "Consumer groups").response::<ResourceList<GroupData>>(200),
+        get("/{group}", "A consumer group").response::<GroupData>(200),
+        operation(Method::DELETE, "/{group}", "Delete a group without members")
+            .empty_response(204)
+            .errors(&[409]),
         get("/{group}/consumers", "The members of a group")
-            .answers::<ResourceList<GroupMemberData>>(200),
-        get("/{group}/consumers/{consumer}", "A member of a group").answers::<GroupMemberData>(200),
+            .response::<ResourceList<GroupMemberData>>(200),
+        get("/{group}/consumers/{consumer}", "A member of a group").response::<GroupMemberData>(200),
         get(
             "/{group}/consumers/{consumer}/assignments",
-            "What a member reads",
+            "The partitions assigned to a member",
         )
-        .answers::<ResourceList<MemberAssignmentData>>(200),
+        .response::<ResourceList<MemberAssignmentData>>(200),
         get(
             "/{group}/consumers/{consumer}/assignments/{topic}/partitions/{partition}",
-            "A partition that a member reads",
+            "A partition assigned to a member",
         )
-        .answers::<MemberAssignmentData>(200),
-        get("/{group}/lag-summary", "How far a group is behind").answers::<LagSummaryData>(200),
-        get("/{group}/lags", "How far a group is behind, by partition")
-            .about("In records, and in seconds: the age of the next record to read.")
-            .answers::<ResourceList<LagData>>(200),
+        .response::<MemberAssignmentData>(200),
+        get("/{group}/lag-summary", "The lag summary of a group").response::<LagSummaryData>(200),
+        get("/{group}/lags", "The lag of a group, by partition")
+            .text("Lag is given in records and in seconds; the latter is the age of the next \
+                 record to read.")
+            .response::<ResourceList<LagData>>(200),
         get(
             "/{group}/lags/{topic}/partitions/{partition}",
-            "How far a group is behind in a partition",
+            "The lag of a group in one partition",
         )
-        .answers::<LagData>(200),
+        .response::<LagData>(200),
         get("/{group}/offsets", "The offsets that a group has committed")
-            .answers::<ResourceList<GroupOffsetData>>(200),
-        at(Method::PUT, "/{group}/offsets", "Set offsets of a group")
-            .about(
-                "`next_offset` is the next record to read. Refused while the group has members; a \
-                 group that does not exist begins with these offsets.",
+            .response::<ResourceList<GroupOffsetData>>(200),
+        operation(Method::PUT, "/{group}/offsets", "Set offsets of a group")
+            .text(
+                "`next_offset` is the next record to read. The request is rejected while the \
+                 group has members. A group that does not exist is created with these offsets.",
             )
-            .takes::<SetGroupOffsetsBody>(json!({ "data": [offset] }))
-            .answers_nothing(204)
-            .refuses(&[409]),
-        at(
+            .body::<SetGroupOffsetsBody>(json!({ "data": [offset] }))
+            .empty_response(204)
+            .errors(&[409]),
+        operation(
             Method::DELETE,
             "/{group}/offsets",
-            "Forget offsets of a group",
+            "Delete offsets of a group",
         )
-        .about("All of them, or that of one partition.")
+        .text("Deletes all offsets, or only the offset of one partition.")
         .query("topic_name", json!({ "type": "string" }), "The topic.")
-        .query("partition_id", number(i32::MAX as u64), "The partition.")
-        .answers_nothing(204)
-        .refuses(&[409]),
+        .query("partition_id", integer_schema(i32::MAX as u64), "The partition.")
+        .empty_response(204)
+        .errors(&[409]),
     ]
 }

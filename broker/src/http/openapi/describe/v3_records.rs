@@ -1,4 +1,4 @@
-//! Records of the v3 API: a stream of them, and a few at once.
+//! Describes the produce routes of the v3 API: streaming and batch.
 
 use axum::http::Method;
 use schemars::JsonSchema;
@@ -7,44 +7,45 @@ use trimaran_api::ErrorBody;
 use trimaran_api::headers::{IDEMPOTENCY_KEY, KAFKA_ACKS};
 use trimaran_api::rest::{BatchResults, ProducedRecord};
 
-use super::v2_records::{ACKS, KEY, acks, key};
+use super::v2_records::{ACKS_DESCRIPTION, IDEMPOTENCY_KEY_DESCRIPTION, acks_schema, idempotency_key_schema};
 use super::{Operation, V3};
 use crate::http::openapi::produce_bodies::{Batch, StreamedRecord};
 
 pub(super) fn operations() -> Vec<Operation> {
-    let post = |below, summary| {
-        let path = format!("/v3/clusters/{{cluster}}/topics/{{topic}}/{below}");
+    let post = |subpath, summary| {
+        let path = format!("/v3/clusters/{{cluster}}/topics/{{topic}}/{subpath}");
         Operation::new(&V3, Method::POST, path, summary)
-            .header(KAFKA_ACKS, acks(), ACKS)
-            .header(IDEMPOTENCY_KEY, key(), KEY)
+            .header(KAFKA_ACKS, acks_schema(), ACKS_DESCRIPTION)
+            .header(IDEMPOTENCY_KEY, idempotency_key_schema(), IDEMPOTENCY_KEY_DESCRIPTION)
     };
     vec![
         post("records", "Write a stream of records")
-            .about(
-                "The body is one JSON object a record, one after the other, for as long as you \
-                 like. Each is answered with an object of its own while the stream goes on; its \
-                 `error_code` is 200, or says what is wrong with the record. With an \
-                 `Idempotency-Key` the answer comes when the body has ended.",
+            .text(
+                "The body is a sequence of JSON objects of any length, one per record. Each \
+                 record gets its own response object while the stream continues; its \
+                 `error_code` is 200 or identifies what is wrong with the record. With an \
+                 `Idempotency-Key`, the response is sent only after the body has ended.",
             )
-            .takes::<StreamedRecord>(json!({
+            .body::<StreamedRecord>(json!({
                 "key": { "type": "STRING", "data": "LH400" },
                 "value": { "type": "JSON", "data": { "delay": 12 } },
             }))
-            .answers::<Receipt>(200),
+            .response::<Receipt>(200),
         post("records:batch", "Write several records")
-            .about("Each entry is written or refused by itself, and answered under its id.")
-            .takes::<Batch>(json!({
+            .text("Each entry is written or rejected independently, and its result is reported \
+                 under its id.")
+            .body::<Batch>(json!({
                 "entries": [{ "id": "1", "value": { "type": "STRING", "data": "late" } }],
             }))
-            .answers::<BatchResults>(207),
+            .response::<BatchResults>(207),
     ]
 }
 
-/// What one record of a stream is answered with.
+/// The response to one record of a stream.
 #[derive(JsonSchema)]
 #[schemars(untagged)]
-#[expect(dead_code, reason = "only a schema is made of it")]
+#[expect(dead_code, reason = "only used to generate a schema")]
 enum Receipt {
     Written(ProducedRecord),
-    Refused(ErrorBody),
+    Rejected(ErrorBody),
 }

@@ -1,4 +1,4 @@
-//! Settings of topics, brokers and the cluster of the v3 API.
+//! Describes the v3 routes for topic, broker and cluster-wide settings.
 
 use axum::http::Method;
 use serde_json::json;
@@ -10,112 +10,113 @@ use trimaran_api::rest::{
 use super::{Operation, V3};
 
 pub(super) fn operations() -> Vec<Operation> {
-    let at = |method, below: &str, summary| {
-        let path = format!("/v3/clusters/{{cluster}}/{below}");
+    let operation = |method, subpath: &str, summary| {
+        let path = format!("/v3/clusters/{{cluster}}/{subpath}");
         Operation::new(&V3, method, path, summary)
     };
-    let get = |below: &str, summary| at(Method::GET, below, summary);
+    let get = |subpath: &str, summary| operation(Method::GET, subpath, summary);
     vec![
         get("topics/{topic}/configs", "The settings of a topic")
-            .answers::<ResourceList<TopicConfigData>>(200),
+            .response::<ResourceList<TopicConfigData>>(200),
         get("topics/{topic}/configs/{name}", "A setting of a topic")
-            .answers::<TopicConfigData>(200),
-        at(
+            .response::<TopicConfigData>(200),
+        operation(
             Method::PUT,
             "topics/{topic}/configs/{name}",
             "Set a setting of a topic",
         )
-        .takes::<SetConfigBody>(json!({ "value": "86400000" }))
-        .answers_nothing(204),
-        at(
+        .body::<SetConfigBody>(json!({ "value": "86400000" }))
+        .empty_response(204),
+        operation(
             Method::DELETE,
             "topics/{topic}/configs/{name}",
             "Reset a setting of a topic to its default",
         )
-        .answers_nothing(204)
-        .refuses(&[400]),
-        at(
+        .empty_response(204)
+        .errors(&[400]),
+        operation(
             Method::POST,
             "topics/{topic}/configs:alter",
-            "Change several settings of a topic, all or none",
+            "Change several settings of a topic atomically",
         )
-        .takes::<AlterConfigsBody>(json!({ "data": [
+        .body::<AlterConfigsBody>(json!({ "data": [
             { "name": "retention.ms", "value": "86400000" },
             { "name": "cleanup.policy", "operation": "DELETE" },
         ] }))
-        .answers_nothing(204),
+        .empty_response(204),
         get("topics/-/configs", "The settings of every topic")
-            .answers::<ResourceList<TopicConfigData>>(200),
-        at(
+            .response::<ResourceList<TopicConfigData>>(200),
+        operation(
             Method::POST,
             "topics/-/configs:alter",
-            "Change settings of several topics, of each all or none",
+            "Change settings of several topics, atomically per topic",
         )
-        .about("207 names the topics of which nothing was changed; the others are changed.")
-        .takes::<AlterTopicsConfigsBody>(json!({ "data": [
+        .text("A 207 response lists the topics that were left unchanged; all other topics were \
+             changed.")
+        .body::<AlterTopicsConfigsBody>(json!({ "data": [
             { "topic_name": "t", "configs": [{ "name": "retention.ms", "value": "86400000" }] },
         ] }))
-        .answers_nothing(204)
-        .answers::<TopicConfigFailures>(207),
+        .empty_response(204)
+        .response::<TopicConfigFailures>(207),
     ]
     .into_iter()
-    .chain(of_brokers())
+    .chain(broker_operations())
     .collect()
 }
 
-/// What brokers are told while they run: one of them, and all.
-fn of_brokers() -> Vec<Operation> {
-    let at = |method, below: &str, summary| {
-        let path = format!("/v3/clusters/{{cluster}}/{below}");
+/// Returns the operations for dynamic broker settings, both per broker and cluster-wide.
+fn broker_operations() -> Vec<Operation> {
+    let operation = |method, subpath: &str, summary| {
+        let path = format!("/v3/clusters/{{cluster}}/{subpath}");
         Operation::new(&V3, method, path, summary)
     };
-    let get = |below: &str, summary| at(Method::GET, below, summary);
-    let set = |below: &str, summary| {
-        let set = at(Method::PUT, below, summary);
-        set.takes::<SetConfigBody>(json!({ "value": "86400000" }))
-            .answers_nothing(204)
+    let get = |subpath: &str, summary| operation(Method::GET, subpath, summary);
+    let set = |subpath: &str, summary| {
+        let set = operation(Method::PUT, subpath, summary);
+        set.body::<SetConfigBody>(json!({ "value": "86400000" }))
+            .empty_response(204)
     };
-    let unset = |below: &str, summary| {
-        let unset = at(Method::DELETE, below, summary);
-        unset.answers_nothing(204).refuses(&[400])
+    let unset = |subpath: &str, summary| {
+        let unset = operation(Method::DELETE, subpath, summary);
+        unset.empty_response(204).errors(&[400])
     };
-    let alter = |below: &str, summary| {
+    let alter = |subpath: &str, summary| {
         let changes = json!({ "data": [{ "name": "log.retention.ms", "value": "86400000" }] });
-        let alter = at(Method::POST, below, summary);
+        let alter = operation(Method::POST, subpath, summary);
         alter
-            .takes::<AlterConfigsBody>(changes)
-            .answers_nothing(204)
+            .body::<AlterConfigsBody>(changes)
+            .empty_response(204)
     };
-    let (of_one, one_of_one) = (
+    let (broker_configs, broker_config) = (
         "brokers/{broker}/configs",
         "brokers/{broker}/configs/{name}",
     );
-    let (of_all, one_of_all) = ("broker-configs", "broker-configs/{name}");
+    let (cluster_configs, cluster_config) = ("broker-configs", "broker-configs/{name}");
     vec![
-        get(of_one, "The settings of a broker").answers::<ResourceList<BrokerConfigData>>(200),
+        get(broker_configs, "The settings of a broker").response::<ResourceList<BrokerConfigData>>(200),
         get("brokers/-/configs", "The settings of every broker")
-            .answers::<ResourceList<BrokerConfigData>>(200),
-        get(one_of_one, "A setting of a broker").answers::<BrokerConfigData>(200),
-        set(one_of_one, "Set a setting of a broker"),
+            .response::<ResourceList<BrokerConfigData>>(200),
+        get(broker_config, "A setting of a broker").response::<BrokerConfigData>(200),
+        set(broker_config, "Set a setting of a broker"),
         unset(
-            one_of_one,
-            "Reset a setting of a broker to that of all brokers",
+            broker_config,
+            "Reset a setting of a broker to the cluster-wide value",
         ),
         alter(
             "brokers/{broker}/configs:alter",
-            "Change several settings of a broker, all or none",
+            "Change several settings of a broker atomically",
         ),
-        get(of_all, "The settings that are made for every broker")
-            .answers::<ResourceList<BrokerConfigData>>(200),
-        get(one_of_all, "A setting that is made for every broker").answers::<BrokerConfigData>(200),
-        set(one_of_all, "Set a setting for every broker"),
+        get(cluster_configs, "The cluster-wide broker settings")
+            .response::<ResourceList<BrokerConfigData>>(200),
+        get(cluster_config, "A cluster-wide broker setting").response::<BrokerConfigData>(200),
+        set(cluster_config, "Set a cluster-wide broker setting"),
         unset(
-            one_of_all,
-            "Reset a setting for every broker to its default",
+            cluster_config,
+            "Reset a cluster-wide broker setting to its default",
         ),
         alter(
             "broker-configs:alter",
-            "Change several settings for every broker, all or none",
+            "Change several cluster-wide broker settings atomically",
         ),
     ]
 }

@@ -1,4 +1,4 @@
-//! Topics of the v3 API.
+//! Describes the topic routes of the v3 API.
 
 use axum::http::Method;
 use serde_json::json;
@@ -12,25 +12,26 @@ const TOPIC: &str = "/v3/clusters/{cluster}/topics/{topic}";
 pub(super) fn operations() -> Vec<Operation> {
     vec![
         Operation::new(&V3, Method::GET, TOPICS, "The topics")
-            .answers::<ResourceList<TopicData>>(200),
+            .response::<ResourceList<TopicData>>(200),
         Operation::new(&V3, Method::POST, TOPICS, "Create a topic")
-            .about("201 once the topic can be used. With `validate_only`, 200, and none is made.")
-            .takes::<CreateTopicBody>(json!({
+            .text("Returns 201 once the topic is usable. With `validate_only`, returns 200 and \
+                 creates nothing.")
+            .body::<CreateTopicBody>(json!({
                 "topic_name": "flights",
                 "partitions_count": 3,
                 "configs": [{ "name": "retention.ms", "value": "86400000" }],
             }))
-            .answers::<TopicData>(201)
-            .answers::<TopicData>(200),
-        Operation::new(&V3, Method::GET, TOPIC, "A topic").answers::<TopicData>(200),
+            .response::<TopicData>(201)
+            .response::<TopicData>(200),
+        Operation::new(&V3, Method::GET, TOPIC, "A topic").response::<TopicData>(200),
         Operation::new(&V3, Method::PATCH, TOPIC, "Add partitions to a topic")
-            .about(
-                "Partitions can be added and not taken away. Most keys belong to another partition \
-                 afterwards.",
+            .text(
+                "Partitions can be added but not removed. Afterwards, most keys map to a \
+                 different partition.",
             )
-            .takes::<PartitionsCountBody>(json!({ "partitions_count": 6 }))
-            .answers::<TopicData>(200),
+            .body::<PartitionsCountBody>(json!({ "partitions_count": 6 }))
+            .response::<TopicData>(200),
         Operation::new(&V3, Method::DELETE, TOPIC, "Delete a topic with its data")
-            .answers_nothing(204),
+            .empty_response(204),
     ]
 }

@@ -1,4 +1,4 @@
-//! What the controllers know, to be read through any broker.
+//! Describes the controllers' views and the cluster-level changes, which any broker proxies.
 
 use axum::http::Method;
 use serde_json::{Value, json};
@@ -11,87 +11,89 @@ use trimaran_api::controller::{
 use trimaran_api::{headers, paths};
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 
-use super::{Family, JSON, Operation, number};
+use super::{ApiGroup, JSON, Operation, integer_schema};
 
-static VIEWS: Family = Family {
+static VIEWS: ApiGroup = ApiGroup {
     name: "cluster",
-    about: "What the controllers know of the cluster, with reasons, and the changes of it as a whole.",
+    description: "The controllers' view of the cluster, including the reasons for its state, and \
+         cluster-level changes.",
     media: &[JSON, headers::MSGPACK],
-    refusal_media: &[JSON],
-    refusals: &[500, 503],
+    error_media: &[JSON],
+    error_statuses: &[500, 503],
 };
 
 pub(super) fn operations() -> Vec<Operation> {
     let get = |path, summary| Operation::new(&VIEWS, Method::GET, path, summary);
     vec![
-        get(paths::CLUSTER, "Who answers here").answers_as::<ClusterStatus>(200, &[JSON]),
-        get(paths::QUORUM, "The controllers, and how far each has come")
-            .answers::<QuorumStatus>(200),
+        get(paths::CLUSTER, "The identity of this node and its cluster").response_as::<ClusterStatus>(200, &[JSON]),
+        get(paths::QUORUM, "The controllers and their replication progress")
+            .response::<QuorumStatus>(200),
         get(
             paths::BROKERS,
-            "The brokers, and why each is in service or not",
+            "The brokers, and why each is or is not in service",
         )
-        .answers::<BrokersResponse>(200),
+        .response::<BrokersResponse>(200),
         get(
             paths::FEATURES,
-            "The metadata.version of the cluster, and what each node knows",
+            "The metadata.version of the cluster and the versions that each node supports",
         )
-        .answers::<FeaturesStatus>(200),
+        .response::<FeaturesStatus>(200),
         get(
             paths::REBALANCE,
-            "How partitions would best be shared out over the brokers",
+            "A plan for balancing partitions across the brokers",
         )
-        .about("A plan: nothing is changed. `plan` can be sent as the body of many moves.")
+        .text("Only computes a plan and changes nothing. `plan` can be sent as the body of a bulk \
+             reassignment.")
         .query(
             "without",
-            number(u64::from(u32::MAX)),
-            "A broker that is to hold nothing.",
+            integer_schema(u64::from(u32::MAX)),
+            "A broker that should hold no replicas.",
         )
-        .answers::<RebalancePlan>(200)
-        .refuses(&[409]),
+        .response::<RebalancePlan>(200)
+        .errors(&[409]),
         get(
             paths::TOPICS,
             "The topics, with the state of each partition",
         )
-        .answers::<TopicsResponse>(200),
-        get(paths::TOPIC, "A topic, with the state of each partition").answers::<TopicStatus>(200),
+        .response::<TopicsResponse>(200),
+        get(paths::TOPIC, "A topic, with the state of each partition").response::<TopicStatus>(200),
         get(
             paths::METADATA_LOG,
-            "Changes of the metadata, in their order",
+            "The entries of the metadata log, in order",
         )
         .query(
             "from",
-            number(u64::MAX),
-            "The first index wanted; default: the oldest that is kept.",
+            integer_schema(u64::MAX),
+            "The first index to return. Defaults to the oldest retained entry.",
         )
         .query(
             "max_bytes",
-            number(READ_BYTES_MAX as u64),
-            "Bytes at most; one entry always comes whole.",
+            integer_schema(READ_BYTES_MAX as u64),
+            "The maximum size in bytes. The first entry is returned regardless of its size.",
         )
         .query(
             "wait_ms",
-            number(LONG_POLL_MS_MAX),
-            "Milliseconds to wait for an entry.",
+            integer_schema(LONG_POLL_MS_MAX),
+            "How long to wait for an entry, in milliseconds.",
         )
-        .answers::<MetadataLogPage>(200),
+        .response::<MetadataLogPage>(200),
         get(
             paths::METADATA_SNAPSHOT,
-            "All metadata, as the records that make it",
+            "All metadata, as a snapshot of records",
         )
         .query(
             "at",
-            number(u64::MAX),
-            "As it was after this index of the log; default: now.",
+            integer_schema(u64::MAX),
+            "Returns the metadata as of this log index. Defaults to the current state.",
         )
-        .answers::<Value>(200)
-        .refuses(&[404]),
-        get(paths::METADATA_TREE, "All metadata, as a tree").answers::<Value>(200),
-        get(paths::METADATA_GET, "A part of the metadata").answers::<Value>(200),
+        .response::<Value>(200)
+        .errors(&[404]),
+        get(paths::METADATA_TREE, "All metadata, as a tree").response::<Value>(200),
+        get(paths::METADATA_GET, "A subtree of the metadata").response::<Value>(200),
     ]
 }
 
-/// Changes of the cluster itself.
+/// Returns the operations for cluster-level changes.
 pub(super) fn changes() -> Vec<Operation> {
     let post = |path, summary| Operation::new(&VIEWS, Method::POST, path, summary);
     vec![
@@ -99,33 +101,34 @@ pub(super) fn changes() -> Vec<Operation> {
             paths::FEATURES,
             "Switch the cluster to another metadata.version",
         )
-        .about("Without one, to the newest that every node knows.")
-        .takes::<UpdateFeaturesRequest>(json!({ "validate_only": true }))
-        .answers_as::<UpdateFeaturesResponse>(200, &[JSON])
-        .refuses(&[409]),
+        .text("If no version is given, switches to the newest one that every node supports.")
+        .body::<UpdateFeaturesRequest>(json!({ "validate_only": true }))
+        .response_as::<UpdateFeaturesResponse>(200, &[JSON])
+        .errors(&[409]),
         post(
             paths::QUORUM_TRANSFER,
             "Transfer the leadership of the quorum",
         )
-        .about("Without one, whichever has most of the log.")
-        .takes::<TransferLeadershipRequest>(json!({ "to": 2 }))
-        .answers_as::<QuorumChange>(200, &[JSON]),
+        .text("If no target is given, transfers to the controller with the most up-to-date log.")
+        .body::<TransferLeadershipRequest>(json!({ "to": 2 }))
+        .response_as::<QuorumChange>(200, &[JSON]),
         post(paths::QUORUM_ADD, "Add a controller to the quorum")
-            .about("It has to run, and copies the metadata log first.")
-            .takes::<AddControllerRequest>(
+            .text("The controller must be running. It replicates the metadata log before it \
+                 becomes a voter.")
+            .body::<AddControllerRequest>(
                 json!({ "controller_id": 4, "address": "controller-4:9093" }),
             )
-            .answers_as::<QuorumChange>(200, &[JSON]),
+            .response_as::<QuorumChange>(200, &[JSON]),
         post(paths::QUORUM_REMOVE, "Remove a controller from the quorum")
-            .takes::<RemoveControllerRequest>(json!({ "controller_id": 4 }))
-            .answers_as::<QuorumChange>(200, &[JSON]),
+            .body::<RemoveControllerRequest>(json!({ "controller_id": 4 }))
+            .response_as::<QuorumChange>(200, &[JSON]),
         post(
             paths::BROKER_REMOVE,
-            "Unregister a broker that will not come back",
+            "Unregister a broker permanently",
         )
-        .about("It is stopped, and holds no replicas.")
-        .takes::<RemoveBrokerRequest>(json!({ "broker_id": 4 }))
-        .answers_as::<RemoveBrokerResponse>(200, &[JSON])
-        .refuses(&[409]),
+        .text("The broker must be stopped and hold no replicas.")
+        .body::<RemoveBrokerRequest>(json!({ "broker_id": 4 }))
+        .response_as::<RemoveBrokerResponse>(200, &[JSON])
+        .errors(&[409]),
     ]
 }

@@ -1,53 +1,53 @@
-//! `…/assignments`: partitions that a consumer reads whoever else does.
+//! `…/assignments`: manual partition assignment, which is independent of the group's other members.
 
 use axum::response::Response;
 use trimaran_api::ApiError;
 use trimaran_api::rest::{ConsumerPartitions, TopicPartitionV2};
 use trimaran_types::TopicPartition;
 
-use super::request::{ConsumerPath, OptionalBody, done, json, partition_id};
-use super::starts;
-use crate::http::app::ForClients;
-use crate::http::coordinated::GroupRefusal;
+use super::request::{ConsumerPath, OptionalBody, no_content, json, partition_id};
+use super::start_offsets;
+use crate::http::app::ClientService;
+use crate::http::group_forwarding::GroupHttpError;
 
-/// Assigns partitions by hand.
+/// Assigns partitions to a consumer manually.
 pub(in crate::http) async fn assign(
-    ForClients(service): ForClients,
+    ClientService(service): ClientService,
     ConsumerPath { coordinator, name }: ConsumerPath,
     OptionalBody(body): OptionalBody<ConsumerPartitions>,
-) -> Result<Response, GroupRefusal> {
+) -> Result<Response, GroupHttpError> {
     let image = service.image();
     let ids: Result<_, ApiError> = body
         .partitions
         .into_iter()
-        .map(|it| partition_id(&image, &named(it)))
+        .map(|entry| partition_id(&image, &to_topic_partition(entry)))
         .collect();
     let ids = ids?;
-    let assigned = name.clone();
+    let consumer_name = name.clone();
     coordinator
-        .call(move |shard| shard.assign(&assigned, ids))
+        .call(move |shard| shard.assign(&consumer_name, ids))
         .await?;
-    starts::find(&service, &coordinator, &name).await?;
-    Ok(done())
+    start_offsets::initialise_positions(&service, &coordinator, &name).await?;
+    Ok(no_content())
 }
 
-/// The partitions that a consumer reads now, assigned by hand or by its group.
+/// Returns the consumer's current partitions, whether assigned manually or by its group.
 pub(in crate::http) async fn assignments(
     ConsumerPath { coordinator, name }: ConsumerPath,
-) -> Result<Response, GroupRefusal> {
+) -> Result<Response, GroupHttpError> {
     let partitions = coordinator
         .call(move |shard| shard.assignment(&name))
         .await?;
-    let told = partitions.into_iter().map(|it| TopicPartitionV2 {
-        topic: it.topic,
-        partition: it.partition,
+    let entries = partitions.into_iter().map(|entry| TopicPartitionV2 {
+        topic: entry.topic,
+        partition: entry.partition,
     });
     Ok(json(&ConsumerPartitions {
-        partitions: told.collect(),
+        partitions: entries.collect(),
     })?)
 }
 
-pub(super) fn named(partition: TopicPartitionV2) -> TopicPartition {
+pub(super) fn to_topic_partition(partition: TopicPartitionV2) -> TopicPartition {
     TopicPartition {
         topic: partition.topic,
         partition: partition.partition,

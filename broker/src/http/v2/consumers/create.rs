@@ -1,4 +1,4 @@
-//! `POST /consumers/{group}`, and the end of a consumer.
+//! Creates consumer instances (`POST /consumers/{group}`) and deletes them.
 
 use std::collections::BTreeMap;
 
@@ -10,18 +10,18 @@ use trimaran_api::ApiError;
 use trimaran_api::replica::Isolation;
 use trimaran_api::rest::{CreateConsumerBody, CreatedConsumer};
 
-use super::request::{self, ConsumerPath, RawBody, done, json, parse};
+use super::request::{self, ConsumerPath, RawBody, no_content, json, parse};
 use crate::groups::{ConsumerSettings, OffsetReset, RecordFormat};
 use crate::http::RestCompat;
-use crate::http::app::ForClients;
-use crate::http::coordinated::{Coordinated, GroupRefusal};
-use crate::http::path_names::PathParts;
+use crate::http::app::ClientService;
+use crate::http::group_forwarding::{LocalCoordinator, GroupHttpError};
+use crate::http::path_params::PathParams;
 
-/// Most bytes that a read may be told to wait for, as in Confluent's proxy.
+/// Upper limit of `fetch.min.bytes`, as in Confluent's REST Proxy.
 const FETCH_BYTES_MAX: i64 = 10_000_000;
-/// Longest path of a consumer: the head of a request has to hold it, and what stands below it.
+/// Maximum length of a consumer's path. The path and its subresources must fit into a request head.
 const PATH_BYTES_MAX: usize = 32 * 1024;
-/// Least and most time without a request.
+/// The allowed range of a consumer's idle timeout, in milliseconds.
 const INSTANCE_TIMEOUT_MS: std::ops::RangeInclusive<i64> = 1_000..=86_400_000;
 /// The largest body that may carry extra settings. Parsing them takes many times the body's size in memory.
 const EXTRA_SETTINGS_BODY_BYTES_MAX: usize = 128 * 1024;
@@ -35,35 +35,35 @@ struct BodyWithExtraSettings {
     extra: BTreeMap<String, IgnoredAny>,
 }
 
-/// Makes a consumer; it reads nothing yet.
+/// Creates a consumer without a subscription.
 pub(in crate::http) async fn create(
-    ForClients(service): ForClients,
-    Coordinated(coordinator): Coordinated,
-    path: PathParts,
+    ClientService(service): ClientService,
+    LocalCoordinator(coordinator): LocalCoordinator,
+    path: PathParams,
     headers: HeaderMap,
     RawBody(body): RawBody,
-) -> Result<Response, GroupRefusal> {
-    let expected = RestCompat::of(&headers)?.expected();
+) -> Result<Response, GroupHttpError> {
+    let expected = RestCompat::from_headers(&headers)?.behaviour();
     let body = if expected.accepts_extra_consumer_settings {
         parse_with_extra_settings(&body)?
     } else {
         parse(&body)?
     };
     let timeout = service.groups().config().instance_timeout;
-    let settings = settings(
+    let settings = parse_settings(
         &body,
         i64::try_from(timeout.as_millis()).unwrap_or(i64::MAX),
         expected.offset_reset,
     )?;
-    let drawn = || format!("rest-consumer-{}", uuid::Uuid::new_v4());
-    let instance = body.id.or(body.name).unwrap_or_else(drawn);
-    let name = request::name(path.at(0), &instance)?;
-    let below = own_path(path.at(0), &instance)?;
+    let generate_name = || format!("rest-consumer-{}", uuid::Uuid::new_v4());
+    let instance = body.id.or(body.name).unwrap_or_else(generate_name);
+    let name = request::consumer_name(path.at(0), &instance)?;
+    let consumer_path = instance_path(path.at(0), &instance)?;
     coordinator
         .call(move |shard| shard.create_consumer(&name, settings))
         .await?;
     Ok(json(&CreatedConsumer {
-        base_uri: service.url(&below),
+        base_uri: service.url(&consumer_path),
         instance_id: instance,
     })?)
 }
@@ -82,17 +82,18 @@ fn parse_with_extra_settings(body: &[u8]) -> Result<CreateConsumerBody, ApiError
     }
 }
 
-/// Where clients find a consumer. One that none could reach is not made.
-fn own_path(group: &str, instance: &str) -> Result<String, ApiError> {
-    if [group, instance].iter().any(|it| matches!(*it, "." | "..")) {
+/// Returns the path of a consumer. Rejects names whose path no client could request.
+fn instance_path(group: &str, instance: &str) -> Result<String, ApiError> {
+    if [group, instance].iter().any(|segment| matches!(*segment, "." | "..")) {
         let message =
-            "a consumer named '.' or '..' cannot be reached: clients leave these out of a path";
+            "a consumer or group cannot be named '.' or '..', because clients remove these \
+             segments from a path";
         return Err(ApiError::new(422, message));
     }
     let path = format!(
         "/consumers/{}/instances/{}",
-        in_path(group),
-        in_path(instance)
+        encode_path_segment(group),
+        encode_path_segment(instance)
     );
     if path.len() > PATH_BYTES_MAX {
         let message = format!(
@@ -104,18 +105,18 @@ fn own_path(group: &str, instance: &str) -> Result<String, ApiError> {
     Ok(path)
 }
 
-/// Ends a consumer; others get its partitions.
+/// Deletes a consumer. Its partitions are reassigned to the other members.
 pub(in crate::http) async fn delete(
     ConsumerPath { coordinator, name }: ConsumerPath,
-) -> Result<Response, GroupRefusal> {
+) -> Result<Response, GroupHttpError> {
     coordinator
         .call(move |shard| shard.delete_consumer(&name))
         .await?;
-    Ok(done())
+    Ok(no_content())
 }
 
-/// A name as a part of a path: names may have every character.
-pub(in crate::http) fn in_path(name: &str) -> String {
+/// Percent-encodes a name, which may contain any characters, as a path segment.
+pub(in crate::http) fn encode_path_segment(name: &str) -> String {
     let mut text = String::with_capacity(name.len());
     for byte in name.bytes() {
         if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b'~') {
@@ -127,15 +128,15 @@ pub(in crate::http) fn in_path(name: &str) -> String {
     text
 }
 
-/// 42204: a setting that cannot be, in the words of Confluent's proxy.
-fn invalid(name: &str, value: &str, expected: &str) -> ApiError {
-    let shown: String = value.chars().take(64).collect();
+/// Creates error 42204 for an invalid setting, worded like Confluent's REST Proxy.
+fn invalid_setting(name: &str, value: &str, expected: &str) -> ApiError {
+    let truncated: String = value.chars().take(64).collect();
     let message =
-        format!("Invalid consumer configuration: {name} = '{shown}', expected {expected}");
+        format!("Invalid consumer configuration: {name} = '{truncated}', expected {expected}");
     ApiError::new(42204, message)
 }
 
-fn settings(
+fn parse_settings(
     body: &CreateConsumerBody,
     instance_timeout_ms: i64,
     reset: OffsetReset,
@@ -145,21 +146,21 @@ fn settings(
         "json" => RecordFormat::Json,
         "text" => RecordFormat::Text,
         schema @ ("avro" | "jsonschema" | "protobuf") => {
-            let message = format!("format '{schema}' needs a schema registry; there is none");
+            let message = format!("format '{schema}' needs a schema registry, which is not supported");
             return Err(ApiError::new(422, message));
         }
-        other => return Err(invalid("format", other, "binary, json or text").with_code(422)),
+        other => return Err(invalid_setting("format", other, "binary, json or text").with_code(422)),
     };
     let reset = match body.offset_reset.as_deref() {
         None => reset,
         Some("earliest" | "smallest") => OffsetReset::Earliest,
         Some("latest" | "largest") => OffsetReset::Latest,
-        Some(other) => return Err(invalid("auto.offset.reset", other, "earliest or latest")),
+        Some(other) => return Err(invalid_setting("auto.offset.reset", other, "earliest or latest")),
     };
     let auto_commit = match body.auto_commit.as_deref().unwrap_or("true").trim() {
         flag if flag.eq_ignore_ascii_case("true") => true,
         flag if flag.eq_ignore_ascii_case("false") => false,
-        other => return Err(invalid("auto.commit.enable", other, "true or false")),
+        other => return Err(invalid_setting("auto.commit.enable", other, "true or false")),
     };
     let fetch_min_bytes = match body.fetch_min_bytes {
         None => None,
@@ -167,15 +168,15 @@ fn settings(
         Some(bytes @ 0..=FETCH_BYTES_MAX) => Some(bytes.unsigned_abs()),
         Some(bytes) => {
             let expected = format!("-1 or a number from 0 to {FETCH_BYTES_MAX}");
-            let mut refusal = invalid("fetch.min.bytes", &bytes.to_string(), &expected);
-            refusal.body.error_code = 40001;
-            return Err(refusal);
+            let mut error = invalid_setting("fetch.min.bytes", &bytes.to_string(), &expected);
+            error.body.error_code = 40001;
+            return Err(error);
         }
     };
     let request_timeout_ms = match body.request_timeout_ms {
         Some(ms) if ms < 0 => {
             let name = "consumer.request.timeout.ms";
-            return Err(invalid(name, &ms.to_string(), "a number from 0 up"));
+            return Err(invalid_setting(name, &ms.to_string(), "a non-negative number"));
         }
         ms => ms.map(i64::unsigned_abs),
     };
@@ -183,14 +184,14 @@ fn settings(
         None => Isolation::default(),
         Some(level) => level.parse().map_err(|_| {
             let expected = "read_committed or read_uncommitted";
-            invalid("isolation.level", level, expected)
+            invalid_setting("isolation.level", level, expected)
         })?,
     };
     let instance_timeout_ms = body.instance_timeout_ms.unwrap_or(instance_timeout_ms);
     if !INSTANCE_TIMEOUT_MS.contains(&instance_timeout_ms) {
         let name = "consumer.instance.timeout.ms";
         let expected = "a number from 1000 to 86400000";
-        return Err(invalid(name, &instance_timeout_ms.to_string(), expected));
+        return Err(invalid_setting(name, &instance_timeout_ms.to_string(), expected));
     }
     Ok(ConsumerSettings {
         format,
@@ -207,8 +208,8 @@ fn settings(
 mod tests {
     use super::*;
 
-    fn of(json: &str) -> Result<ConsumerSettings, ApiError> {
-        settings(
+    fn settings_from_json(json: &str) -> Result<ConsumerSettings, ApiError> {
+        parse_settings(
             &serde_json::from_str(json).unwrap(),
             300_000,
             OffsetReset::Latest,
@@ -216,8 +217,8 @@ mod tests {
     }
 
     #[test]
-    fn defaults_are_those_of_the_field() {
-        let settings = of("{}").unwrap();
+    fn defaults_match_the_rest_proxy() {
+        let settings = settings_from_json("{}").unwrap();
         assert_eq!(settings.format, RecordFormat::Binary);
         assert_eq!(settings.reset, OffsetReset::Latest);
         assert!(settings.auto_commit);
@@ -225,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_is_refused_with_the_code_of_the_field() {
+    fn invalid_settings_get_rest_proxy_error_codes() {
         for (json, status, code) in [
             (r#"{"format":"avro"}"#, 422, 422),
             (r#"{"format":"xml"}"#, 422, 422),
@@ -237,15 +238,15 @@ mod tests {
             (r#"{"consumer.request.timeout.ms":-1}"#, 422, 42204),
             (r#"{"consumer.instance.timeout.ms":0}"#, 422, 42204),
         ] {
-            let refusal = of(json).unwrap_err();
-            let told = (refusal.status.as_u16(), refusal.body.error_code);
-            assert_eq!(told, (status, code), "{json}");
+            let error = settings_from_json(json).unwrap_err();
+            let actual = (error.status.as_u16(), error.body.error_code);
+            assert_eq!(actual, (status, code), "{json}");
         }
     }
 
     #[test]
-    fn names_in_every_script_fit_into_a_path() {
-        assert_eq!(in_path("a-b.c_d~1"), "a-b.c_d~1");
-        assert_eq!(in_path("é/ %"), "%C3%A9%2F%20%25");
+    fn names_are_percent_encoded_in_paths() {
+        assert_eq!(encode_path_segment("a-b.c_d~1"), "a-b.c_d~1");
+        assert_eq!(encode_path_segment("é/ %"), "%C3%A9%2F%20%25");
     }
 }

@@ -1,19 +1,19 @@
-//! `/consumers/{group}/…`: consumers that share topics, kept by the broker that coordinates their
-//! group.
+//! `/consumers/{group}/…`: consumer instances that share topics as a group. They are hosted by the
+//! broker that coordinates the group.
 
 mod assignments;
 mod create;
-mod follow;
+mod streaming;
 mod offsets;
 mod positions;
 mod read;
 mod records;
 mod request;
-mod starts;
+mod start_offsets;
 mod subscription;
 
 pub(in crate::http) use assignments::{assign, assignments};
-pub(in crate::http) use create::{create, delete, in_path};
+pub(in crate::http) use create::{create, delete, encode_path_segment};
 pub(in crate::http) use offsets::{commit, committed};
 pub(in crate::http) use positions::{seek, seek_to_beginning, seek_to_end};
 pub(in crate::http) use records::{records, records_of_topic};

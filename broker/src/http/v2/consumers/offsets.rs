@@ -1,4 +1,4 @@
-//! `…/offsets`: how far the group has come.
+//! `…/offsets`: commits and returns the offsets of a consumer's group.
 
 use axum::http::HeaderMap;
 use axum::response::Response;
@@ -8,15 +8,15 @@ use trimaran_api::ApiError;
 use trimaran_api::rest::{CommitBody, CommittedOffsets, ConsumerOffset, ConsumerPartitions};
 use trimaran_types::{Offset, TopicPartition};
 
-use super::assignments::named;
-use super::request::{ConsumerPath, OptionalBody, RawBody, done, json, parse};
+use super::assignments::to_topic_partition;
+use super::request::{ConsumerPath, OptionalBody, RawBody, no_content, json, parse};
 use crate::groups::PositionToCommit;
 use crate::http::RestCompat;
-use crate::http::coordinated::GroupRefusal;
-use crate::http::path_names::{partition_index, topic_name};
+use crate::http::group_forwarding::GroupHttpError;
+use crate::http::path_params::{partition_index, topic_name};
 use crate::http::query::QueryArgs;
 
-/// What is told of a partition without a committed offset.
+/// The offset that is reported for a partition without a committed offset.
 const NOTHING_COMMITTED: Offset = Offset(-1);
 
 /// The fields that a commit of everything may have.
@@ -34,80 +34,82 @@ pub(in crate::http) async fn commit(
     ConsumerPath { coordinator, name }: ConsumerPath,
     headers: HeaderMap,
     RawBody(body): RawBody,
-) -> Result<Response, GroupRefusal> {
-    let expected = RestCompat::of(&headers)?.expected();
+) -> Result<Response, GroupHttpError> {
+    let behaviour = RestCompat::from_headers(&headers)?.behaviour();
     let CommitBody {
         offsets,
         partitions,
     } = parse(&body)?;
-    let offsets = offsets.filter(|it| !(it.is_empty() && expected.empty_commit_means_all));
+    let offsets = offsets.filter(|position| !(position.is_empty() && behaviour.empty_commit_means_all));
     let is_redpanda_form = offsets.is_none() && partitions.is_some();
     if offsets.is_none() && partitions.is_none() {
         // A misspelled field must not turn a commit of specific offsets into a commit of everything.
         parse::<CommitAllBody>(&body)?;
         coordinator
-            .call(move |shard| shard.commit_read(&name))
+            .call(move |shard| shard.commit_delivered(&name))
             .await?;
     } else {
         // Confluent's `offsets` name the last processed record, Redpanda's `partitions` the next one.
-        let mut to_commit = positions(partitions.unwrap_or_default(), 0)?;
-        to_commit.extend(positions(
+        let mut to_commit = to_commit_positions(partitions.unwrap_or_default(), 0)?;
+        to_commit.extend(to_commit_positions(
             offsets.unwrap_or_default(),
-            expected.commit_step,
+            behaviour.commit_offset_delta,
         )?);
         coordinator
             .call(move |shard| shard.commit_positions(&name, &to_commit))
             .await?;
     }
-    if is_redpanda_form || expected.commit_is_silent {
-        return Ok(done());
+    if is_redpanda_form || behaviour.commit_returns_no_content {
+        return Ok(no_content());
     }
-    // The list of what failed.
+    // The response is the list of failed commits, which is always empty.
     Ok(json::<[(); 0]>(&[])?)
 }
 
-fn positions(offsets: Vec<ConsumerOffset>, step: i64) -> Result<Vec<PositionToCommit>, ApiError> {
-    let position = |sent: ConsumerOffset| {
-        // -1 is the record before the first one: so clients that name the last one dealt with go back to 0.
-        let next = sent.offset.plus(step);
+fn to_commit_positions(offsets: Vec<ConsumerOffset>, offset_delta: i64) -> Result<Vec<PositionToCommit>, ApiError> {
+    let position = |entry: ConsumerOffset| {
+        // Allow -1, the record before the first, so that clients that commit the last processed
+        // offset can rewind to 0.
+        let next = entry.offset.plus(offset_delta);
         if next.0 < 0 {
-            let message = format!("there is no offset {}", sent.offset);
+            let message = format!("invalid offset {}", entry.offset);
             return Err(ApiError::new(40002, message));
         }
         Ok(PositionToCommit {
             partition: TopicPartition {
-                topic: sent.topic,
-                partition: sent.partition,
+                topic: entry.topic,
+                partition: entry.partition,
             },
-            next,
-            metadata: sent.metadata,
+            next_offset: next,
+            metadata: entry.metadata,
         })
     };
     offsets.into_iter().map(position).collect()
 }
 
-/// What is committed of the partitions in the body or in the query; of all where none is named.
+/// Returns the committed offsets of the partitions in the body or the query, or all of them if none
+/// is named.
 pub(in crate::http) async fn committed(
     ConsumerPath { coordinator, name }: ConsumerPath,
     query: QueryArgs,
     OptionalBody(body): OptionalBody<ConsumerPartitions>,
-) -> Result<Response, GroupRefusal> {
-    let mut wanted: Vec<TopicPartition> = body.partitions.into_iter().map(named).collect();
+) -> Result<Response, GroupHttpError> {
+    let mut requested: Vec<TopicPartition> = body.partitions.into_iter().map(to_topic_partition).collect();
     if let (Some(topic), Some(partition)) = (query.text("topic"), query.text("partition")) {
-        wanted.push(TopicPartition {
+        requested.push(TopicPartition {
             topic: topic_name(topic)?,
             partition: partition_index(partition)?,
         });
     }
-    let wanted = (!wanted.is_empty()).then_some(wanted);
-    let known = coordinator
-        .call(move |shard| shard.committed_positions(&name, wanted))
+    let requested = (!requested.is_empty()).then_some(requested);
+    let committed_positions = coordinator
+        .call(move |shard| shard.committed_positions(&name, requested))
         .await?;
-    let offsets = known.into_iter().map(|it| ConsumerOffset {
-        topic: it.partition.topic,
-        partition: it.partition.partition,
-        offset: it.next.unwrap_or(NOTHING_COMMITTED),
-        metadata: it.metadata,
+    let offsets = committed_positions.into_iter().map(|position| ConsumerOffset {
+        topic: position.partition.topic,
+        partition: position.partition.partition,
+        offset: position.next_offset.unwrap_or(NOTHING_COMMITTED),
+        metadata: position.metadata,
     });
     Ok(json(&CommittedOffsets {
         offsets: offsets.collect(),

@@ -1,4 +1,4 @@
-//! `…/positions`: where a consumer reads on. Nothing is committed.
+//! `…/positions`: moves a consumer's read position, without committing anything.
 
 use axum::response::Response;
 use trimaran_api::replica::{Isolation, TimestampQuery};
@@ -6,90 +6,90 @@ use trimaran_api::rest::{ConsumerPartitions, ConsumerTime, SeekBody};
 use trimaran_api::{ApiError, time_text};
 use trimaran_types::{Offset, TopicPartition};
 
-use super::assignments::named;
-use super::request::{ConsumerPath, OptionalBody, done, partition_id};
-use super::starts;
+use super::assignments::to_topic_partition;
+use super::request::{ConsumerPath, OptionalBody, no_content, partition_id};
+use super::start_offsets;
 use crate::groups::OffsetReset;
 use crate::http::Service;
-use crate::http::app::ForClients;
-use crate::http::coordinated::GroupRefusal;
+use crate::http::app::ClientService;
+use crate::http::group_forwarding::GroupHttpError;
 
-/// Seeks to offsets and times.
+/// Seeks to the offsets and timestamps in the body.
 pub(in crate::http) async fn seek(
-    ForClients(service): ForClients,
+    ClientService(service): ClientService,
     consumer: ConsumerPath,
     OptionalBody(body): OptionalBody<SeekBody>,
-) -> Result<Response, GroupRefusal> {
+) -> Result<Response, GroupHttpError> {
     let mut positions = Vec::new();
-    for sent in body.offsets {
-        if sent.offset.0 < 0 {
-            let message = format!("there is no offset {}", sent.offset);
+    for entry in body.offsets {
+        if entry.offset.0 < 0 {
+            let message = format!("invalid offset {}", entry.offset);
             return Err(ApiError::new(40002, message).into());
         }
         let partition = TopicPartition {
-            topic: sent.topic,
-            partition: sent.partition,
+            topic: entry.topic,
+            partition: entry.partition,
         };
-        positions.push((partition, sent.offset));
+        positions.push((partition, entry.offset));
     }
     if !body.timestamps.is_empty() {
-        let isolation = isolation_of(&consumer).await?;
-        for sent in body.timestamps {
-            positions.push(by_time(&service, isolation, sent).await?);
+        let isolation = isolation_level(&consumer).await?;
+        for entry in body.timestamps {
+            positions.push(position_for_timestamp(&service, isolation, entry).await?);
         }
     }
-    go_to(consumer, positions).await
+    apply_positions(consumer, positions).await
 }
 
-/// Which records of transactions a consumer reads.
-async fn isolation_of(consumer: &ConsumerPath) -> Result<Isolation, GroupRefusal> {
+/// Returns the consumer's isolation level.
+async fn isolation_level(consumer: &ConsumerPath) -> Result<Isolation, GroupHttpError> {
     let name = consumer.name.clone();
-    let asked = consumer
+    let settings = consumer
         .coordinator
         .call(move |shard| shard.settings(&name));
-    Ok(asked.await?.isolation)
+    Ok(settings.await?.isolation)
 }
 
-async fn by_time(
+async fn position_for_timestamp(
     service: &Service,
     isolation: Isolation,
-    sent: ConsumerTime,
+    entry: ConsumerTime,
 ) -> Result<(TopicPartition, Offset), ApiError> {
-    let at = time_text::parse(&sent.timestamp).map_err(|error| {
-        let shown: String = sent.timestamp.chars().take(64).collect();
+    let timestamp = time_text::parse(&entry.timestamp).map_err(|error| {
+        let truncated: String = entry.timestamp.chars().take(64).collect();
         ApiError::new(
             40002,
-            format!("the timestamp '{shown}' is not usable: {error}"),
+            format!("invalid timestamp '{truncated}': {error}"),
         )
     })?;
     let partition = TopicPartition {
-        topic: sent.topic,
-        partition: sent.partition,
+        topic: entry.topic,
+        partition: entry.partition,
     };
     let id = partition_id(&service.image(), &partition)?;
-    let wanted = Some(TimestampQuery::AtLeast(at));
-    let told = service.router().offsets(id, wanted).await?;
-    // Behind the last record where none is so late, as in Kafka.
-    let end = told.end_for(isolation);
-    let offset = told.found.map_or(end, |found| found.offset.min(end));
+    let query = Some(TimestampQuery::AtLeast(timestamp));
+    let leader_offsets = service.router().offsets(id, query).await?;
+    // If no record is that late, seek to the end, as in Kafka.
+    let end = leader_offsets.end_for(isolation);
+    let offset = leader_offsets.found.map_or(end, |matched| matched.offset.min(end));
     Ok((partition, offset))
 }
 
-/// Seeks to the first records kept.
+/// Seeks to the log start offsets.
 pub(in crate::http) async fn seek_to_beginning(
-    ForClients(service): ForClients,
+    ClientService(service): ClientService,
     consumer: ConsumerPath,
     OptionalBody(body): OptionalBody<ConsumerPartitions>,
-) -> Result<Response, GroupRefusal> {
+) -> Result<Response, GroupHttpError> {
     seek_to(&service, consumer, body, OffsetReset::Earliest).await
 }
 
-/// Seeks behind the last records.
+/// Seeks to the end offsets.
 pub(in crate::http) async fn seek_to_end(
-    ForClients(service): ForClients,
+    ClientService(service): ClientService,
     consumer: ConsumerPath,
     OptionalBody(body): OptionalBody<ConsumerPartitions>,
-) -> Result<Response, GroupRefusal> {
+) -> Result<Response, GroupHttpError> {
     seek_to(&service, consumer, body, OffsetReset::Latest).await
 }
 
@@ -97,17 +97,17 @@ async fn seek_to(
     service: &Service,
     consumer: ConsumerPath,
     body: ConsumerPartitions,
-    end: OffsetReset,
-) -> Result<Response, GroupRefusal> {
+    reset: OffsetReset,
+) -> Result<Response, GroupHttpError> {
     let image = service.image();
-    let partitions: Vec<TopicPartition> = body.partitions.into_iter().map(named).collect();
+    let partitions: Vec<TopicPartition> = body.partitions.into_iter().map(to_topic_partition).collect();
     let ids: Result<Vec<_>, ApiError> = partitions
         .iter()
         .map(|partition| partition_id(&image, partition))
         .collect();
     let mut positions = Vec::new();
-    let isolation = isolation_of(&consumer).await?;
-    for (id, offset) in starts::at(service, end, isolation, ids?).await {
+    let isolation = isolation_level(&consumer).await?;
+    for (id, offset) in start_offsets::query_reset_offsets(service, reset, isolation, ids?).await {
         let topic = image
             .topics
             .get(id.topic_id)
@@ -120,15 +120,15 @@ async fn seek_to(
             positions.push((partition, offset?));
         }
     }
-    go_to(consumer, positions).await
+    apply_positions(consumer, positions).await
 }
 
-async fn go_to(
+async fn apply_positions(
     ConsumerPath { coordinator, name }: ConsumerPath,
     positions: Vec<(TopicPartition, Offset)>,
-) -> Result<Response, GroupRefusal> {
+) -> Result<Response, GroupHttpError> {
     coordinator
         .call(move |shard| shard.seek(&name, &positions))
         .await?;
-    Ok(done())
+    Ok(no_content())
 }

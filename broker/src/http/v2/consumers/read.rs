@@ -1,7 +1,8 @@
-//! [`Reading`]: gathers a consumer's next records from the leaders of its partitions.
+//! [`ConsumerPoll`]: collects a consumer's next records from the leaders of its partitions.
 //!
-//! First everything that is there is taken, partition after partition; when that is nothing, all
-//! partitions are waited for together. The consumer moves on over what is given out and nothing else.
+//! A poll first reads the available records, partition by partition. If there are not enough, it
+//! waits on all partitions concurrently. The consumer's position never advances past a visible
+//! record that was not delivered.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,126 +16,127 @@ use trimaran_data_plane::byte_budget::ByteShare;
 use trimaran_types::limits::READ_BYTES_MAX;
 use trimaran_types::{KafkaError, Offset, TopicIdPartition};
 
-use super::starts;
+use super::start_offsets;
 use crate::groups::{
-    ConsumerName, CoordinationError, CoordinatorHandle, Moved, ReadPlan, ReadPosition, ReaderId,
+    ConsumerName, CoordinationError, CoordinatorHandle, PositionAdvance, ReadPlan, ReadPosition, ReaderId,
 };
 use crate::http::Service;
-use crate::http::answer_body::reserve_answer;
+use crate::http::response_body::reserve_response;
 use crate::http::app::App;
 use crate::http::content_type::EmbeddedFormat;
-use crate::http::coordinated::GroupRefusal;
-use crate::http::v2::records::{Bounds, Page, Reader, join};
+use crate::http::group_forwarding::GroupHttpError;
+use crate::http::v2::records::{ReadLimits, RecordPage, PartitionReader, append_json_array};
 
-/// Partitions that are read at a time while there may be records in each.
-const AT_ONCE: usize = 8;
-/// What is read of a partition at least.
+/// Maximum number of concurrent partition reads while collecting the available records.
+const READ_CONCURRENCY: usize = 8;
+/// Minimum size of a read from one partition, in bytes.
 const PARTITION_BYTES_MIN: usize = 256 * 1024;
-/// Pause before partitions that cannot be read now are tried again.
-const PAUSE: Duration = Duration::from_millis(100);
+/// Backoff before partitions that cannot be read at the moment are retried.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// How long a partition that does not respond, for example on a hung disk, may delay the records of the others.
 const STALL_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long after its deadline a request that has no records yet still waits for such a partition.
 const DEADLINE_GRACE: Duration = Duration::from_secs(5);
 
-/// One request for records.
-pub(super) struct Reading<'a> {
+/// One poll for a consumer's records.
+pub(super) struct ConsumerPoll<'a> {
     pub(super) app: &'a App,
     pub(super) service: &'a Service,
     pub(super) coordinator: &'a CoordinatorHandle,
     pub(super) name: ConsumerName,
     pub(super) reader: ReaderId,
     pub(super) format: EmbeddedFormat,
-    /// Whether its client wants them in v1's form.
+    /// Whether to encode records in the v1 format.
     pub(super) is_v1: bool,
-    /// Which records of transactions it wants.
+    /// The consumer's isolation level.
     pub(super) isolation: Isolation,
-    /// Soft bound of the answer.
+    /// Soft limit on the size of the response, in bytes.
     pub(super) bytes_max: usize,
-    /// What is waited for until the deadline.
+    /// The poll waits for this many bytes, until the deadline.
     pub(super) bytes_min: u64,
     pub(super) deadline: Instant,
 }
 
-/// What was read so far.
+/// The records that a poll has collected so far.
 #[derive(Default)]
-struct Gathered {
-    /// Arrays, each of one partition, in the order in which they were read.
+struct CollectedRecords {
+    /// One JSON array per partition read, in read order.
     pages: Vec<(TopicIdPartition, Vec<u8>)>,
-    moved: BTreeMap<TopicIdPartition, Moved>,
+    advance: BTreeMap<TopicIdPartition, PositionAdvance>,
     bytes: usize,
-    /// Why a partition gives nothing, where asking again does not help.
-    refusal: Option<ApiError>,
+    /// The first non-retriable error of a partition read.
+    error: Option<ApiError>,
 }
 
-/// A partition that was read.
-type Answered = (TopicIdPartition, Offset, Result<Page, ApiError>);
+/// The result of reading one partition: its id, the start offset and the page.
+type PartitionRead = (TopicIdPartition, Offset, Result<RecordPage, ApiError>);
 
-impl Reading<'_> {
-    /// An array of records, with its share of the memory for answers; empty when none came in time.
+impl ConsumerPoll<'_> {
+    /// Returns a JSON array of records and its share of the response budget. The array is empty if
+    /// no record arrived before the deadline.
     pub(super) async fn next_records(
         &self,
         mut plan: ReadPlan,
-    ) -> Result<(Vec<u8>, ByteShare), GroupRefusal> {
-        let turn = std::sync::Arc::clone(&plan.turn);
-        let free = turn.try_lock();
-        let is_first = free.is_ok();
-        let _turn = match free {
-            Ok(turn) => turn,
-            Err(_) => match tokio::time::timeout_at(self.deadline, turn.lock()).await {
-                Ok(turn) => turn,
-                Err(_) => return Ok((b"[]".to_vec(), self.app.answer_budget.share())),
+    ) -> Result<(Vec<u8>, ByteShare), GroupHttpError> {
+        let poll_lock = std::sync::Arc::clone(&plan.poll_lock);
+        let uncontended = poll_lock.try_lock();
+        let is_plan_current = uncontended.is_ok();
+        let _guard = match uncontended {
+            Ok(guard) => guard,
+            Err(_) => match tokio::time::timeout_at(self.deadline, poll_lock.lock()).await {
+                Ok(guard) => guard,
+                Err(_) => return Ok((b"[]".to_vec(), self.app.response_budget.share())),
             },
         };
-        if !is_first {
+        if !is_plan_current {
             // The request that held the turn may have moved the positions.
-            plan = self.plan().await?;
+            plan = self.next_plan().await?;
         }
         loop {
             if plan
                 .positions
                 .iter()
-                .any(|position| position.next.is_none())
+                .any(|position| position.next_offset.is_none())
             {
-                starts::find(self.service, self.coordinator, &self.name).await?;
-                plan = self.plan().await?;
+                start_offsets::initialise_positions(self.service, self.coordinator, &self.name).await?;
+                plan = self.next_plan().await?;
             }
-            let gathered = self.gather(&mut plan).await;
-            let is_late = Instant::now() >= self.deadline;
-            let refusal = gathered.refusal.clone();
-            let (json, share) = self.give_out(gathered).await?;
+            let collected = self.collect_records(&mut plan).await;
+            let is_expired = Instant::now() >= self.deadline;
+            let error = collected.error.clone();
+            let (json, share) = self.deliver(collected).await?;
             if json.len() > b"[]".len() {
                 return Ok((json, share));
             }
-            if is_late && refusal.is_none() {
+            if is_expired && error.is_none() {
                 let name = self.name.clone();
-                let seen = self
+                let keep_alive = self
                     .coordinator
-                    .call(move |shard| shard.is_waited_for(&name));
-                seen.await?;
+                    .call(move |shard| shard.keep_alive(&name));
+                keep_alive.await?;
                 return Ok((json, share));
             }
-            if let Some(refusal) = refusal {
-                self.recover(refusal).await?;
+            if let Some(error) = error {
+                self.reset_out_of_range(error).await?;
             }
-            plan = self.plan().await?;
+            plan = self.next_plan().await?;
         }
     }
 
-    /// What it may read next.
-    pub(super) async fn plan(&self) -> Result<ReadPlan, GroupRefusal> {
+    /// Requests the plan for the next read from the coordinator.
+    pub(super) async fn next_plan(&self) -> Result<ReadPlan, GroupHttpError> {
         let (name, reader) = (self.name.clone(), self.reader.clone());
         Ok(self
             .coordinator
-            .call(move |shard| shard.plan_on(&name, &reader))
+            .call(move |shard| shard.continue_read(&name, &reader))
             .await?)
     }
 
-    /// Reads until there is enough, there is no time left, or another plan is due.
-    async fn gather(&self, plan: &mut ReadPlan) -> Gathered {
-        let mut gathered = Gathered::default();
+    /// Reads until there is enough data, the deadline passes, or the plan changes.
+    async fn collect_records(&self, plan: &mut ReadPlan) -> CollectedRecords {
+        let mut collected = CollectedRecords::default();
         let image = self.service.image();
-        // One without a leader would only be waited for, and the others with it.
+        // Skip partitions without a leader, because waiting for one would delay all the others.
         let has_leader = |position: &&ReadPosition| {
             image
                 .partition(position.id)
@@ -142,88 +144,89 @@ impl Reading<'_> {
         };
         let readable = plan.positions.iter().filter(has_leader);
         let mut positions: Vec<(ReadPosition, Offset)> = readable
-            .filter_map(|position| Some((position.clone(), position.next?)))
+            .filter_map(|position| Some((position.clone(), position.next_offset?)))
             .collect();
-        // Each partition comes first now and then.
+        // Start at a random partition, so that none is starved.
         let first = rand::random_range(0..positions.len().max(1));
         positions.rotate_left(first);
-        self.take_present(&positions, &mut gathered).await;
-        while !gathered.is_enough(self) && Instant::now() < self.deadline {
+        self.read_available(&positions, &mut collected).await;
+        while !collected.is_enough(self) && Instant::now() < self.deadline {
             for (position, next) in &mut positions {
-                if let Some(moved) = gathered.moved.get(&position.id) {
-                    *next = moved.next;
+                if let Some(advance) = collected.advance.get(&position.id) {
+                    *next = advance.next_offset;
                 }
             }
             let changed = plan.changes.changed();
             tokio::select! {
-                () = self.take_next(&positions, &mut gathered) => {}
+                () = self.wait_for_records(&positions, &mut collected) => {}
                 _ = changed => break,
             }
         }
-        gathered
+        collected
     }
 
     /// Takes the records that are already there, until there are enough or the remaining reads stall.
-    async fn take_present(&self, positions: &[(ReadPosition, Offset)], gathered: &mut Gathered) {
-        let reads = self.pages(positions, Duration::ZERO);
-        let mut reads = stream::iter(reads).buffer_unordered(AT_ONCE);
+    async fn read_available(&self, positions: &[(ReadPosition, Offset)], collected: &mut CollectedRecords) {
+        let reads = self.partition_reads(positions, Duration::ZERO);
+        let mut reads = stream::iter(reads).buffer_unordered(READ_CONCURRENCY);
         loop {
-            // Until the deadline, `take_next` takes over stalled reads. After it, this is their only chance.
+            // Until the deadline, `wait_for_records` takes over stalled reads. After it, this is their only chance.
             let mut give_up_at = Instant::now() + STALL_TIMEOUT;
-            if gathered.bytes == 0 && give_up_at >= self.deadline {
+            if collected.bytes == 0 && give_up_at >= self.deadline {
                 give_up_at = give_up_at.max(self.deadline + DEADLINE_GRACE);
             }
-            let Ok(Some(answered)) = tokio::time::timeout_at(give_up_at, reads.next()).await else {
+            let Ok(Some(partition_read)) = tokio::time::timeout_at(give_up_at, reads.next()).await else {
                 return;
             };
-            gathered.take(answered, self.bytes_max);
-            if gathered.bytes >= self.bytes_max {
+            collected.add_page(partition_read, self.bytes_max);
+            if collected.bytes >= self.bytes_max {
                 return;
             }
         }
     }
 
-    /// Waits for the next record of any partition, and takes what has come together with it.
-    async fn take_next(&self, positions: &[(ReadPosition, Offset)], gathered: &mut Gathered) {
+    /// Waits for the next record in any partition, and also collects all other reads that have
+    /// completed by then.
+    async fn wait_for_records(&self, positions: &[(ReadPosition, Offset)], collected: &mut CollectedRecords) {
         let wait = self.deadline.saturating_duration_since(Instant::now());
-        let mut reads: FuturesUnordered<_> = self.pages(positions, wait).into_iter().collect();
-        let before = gathered.moved.clone();
+        let mut reads: FuturesUnordered<_> = self.partition_reads(positions, wait).into_iter().collect();
+        let before = collected.advance.clone();
         let give_up_at = self.deadline + DEADLINE_GRACE;
-        while let Ok(Some(answered)) = tokio::time::timeout_at(give_up_at, reads.next()).await {
-            gathered.take(answered, self.bytes_max);
-            if gathered.moved != before {
+        while let Ok(Some(partition_read)) = tokio::time::timeout_at(give_up_at, reads.next()).await {
+            collected.add_page(partition_read, self.bytes_max);
+            if collected.advance != before {
                 break;
             }
         }
-        while let Some(Some(answered)) = reads.next().now_or_never() {
-            gathered.take(answered, self.bytes_max);
+        while let Some(Some(partition_read)) = reads.next().now_or_never() {
+            collected.add_page(partition_read, self.bytes_max);
         }
-        if gathered.moved == before {
-            // Nothing to read, or nobody to read from: not asked again at once.
-            tokio::time::sleep_until(self.deadline.min(Instant::now() + PAUSE)).await;
+        if collected.advance == before {
+            // There were no records or no reachable leader, so back off before the next attempt.
+            tokio::time::sleep_until(self.deadline.min(Instant::now() + RETRY_BACKOFF)).await;
         }
     }
 
-    /// One read for each partition, not begun yet.
-    fn pages(
+    /// Returns one read future per partition, none of them started.
+    fn partition_reads(
         &self,
         positions: &[(ReadPosition, Offset)],
         wait: Duration,
-    ) -> Vec<impl Future<Output = Answered>> {
+    ) -> Vec<impl Future<Output = PartitionRead>> {
         let read = |(position, next): &(ReadPosition, Offset)| {
-            self.page(position.clone(), *next, positions.len(), wait)
+            self.read_partition(position.clone(), *next, positions.len(), wait)
         };
         positions.iter().map(read).collect()
     }
 
-    async fn page(
+    async fn read_partition(
         &self,
         position: ReadPosition,
         from: Offset,
-        shared_by: usize,
+        partition_count: usize,
         wait: Duration,
-    ) -> Answered {
-        let mut reader = Reader::of(
+    ) -> PartitionRead {
+        let mut reader = PartitionReader::for_partition(
             self.app,
             self.service,
             position.topic,
@@ -232,34 +235,35 @@ impl Reading<'_> {
         )
         .with_isolation(self.isolation);
         reader.is_v1 = self.is_v1;
-        let share = self.bytes_max / shared_by.clamp(1, AT_ONCE);
-        let bounds = Bounds {
+        let share = self.bytes_max / partition_count.clamp(1, READ_CONCURRENCY);
+        let limits = ReadLimits {
             read_bytes_max: share.clamp(PARTITION_BYTES_MIN, READ_BYTES_MAX),
             bytes_max: self.bytes_max,
             records_max: usize::MAX,
             wait,
         };
-        (position.id, from, reader.page(from, &bounds).await)
+        (position.id, from, reader.read_page(from, &limits).await)
     }
 
-    /// Moves the consumer on, and gives out what it may have.
+    /// Advances the consumer's position, and returns the records of the partitions for which the
+    /// coordinator accepts the advance.
     ///
     /// # Errors
-    /// Also when there is no room for the answer. The consumer stays where it is then: it comes again, and that says
-    /// that it has dealt with all it was given.
-    async fn give_out(&self, gathered: Gathered) -> Result<(Vec<u8>, ByteShare), GroupRefusal> {
+    /// Also fails if the response budget is exhausted. The position then stays unchanged, because
+    /// the consumer's next poll marks all records before its position as processed.
+    async fn deliver(&self, collected: CollectedRecords) -> Result<(Vec<u8>, ByteShare), GroupHttpError> {
         let mut json = b"[]".to_vec();
-        let bytes = gathered.pages.iter().map(|(_, page)| page.len()).sum();
-        let share = reserve_answer(&self.app.answer_budget, bytes)?;
-        if gathered.moved.is_empty() {
+        let bytes = collected.pages.iter().map(|(_, page)| page.len()).sum();
+        let share = reserve_response(&self.app.response_budget, bytes)?;
+        if collected.advance.is_empty() {
             return Ok((json, share));
         }
-        let moved: Vec<Moved> = gathered.moved.into_values().collect();
-        let ids: Vec<_> = moved.iter().map(|moved| moved.id).collect();
-        let may: BTreeMap<_, _> = ids.into_iter().zip(self.advance(moved).await?).collect();
-        for (id, page) in gathered.pages {
-            if may.get(&id) == Some(&true) {
-                join(&mut json, &page);
+        let advance: Vec<PositionAdvance> = collected.advance.into_values().collect();
+        let ids: Vec<_> = advance.iter().map(|advance| advance.id).collect();
+        let accepted: BTreeMap<_, _> = ids.into_iter().zip(self.advance(advance).await?).collect();
+        for (id, page) in collected.pages {
+            if accepted.get(&id) == Some(&true) {
+                append_json_array(&mut json, &page);
             }
         }
         Ok((json, share))
@@ -267,13 +271,13 @@ impl Reading<'_> {
 
     /// Advances the positions. After a timeout the coordinator may still do so, although the client receives an
     /// error instead of the records, so the read is then undone.
-    async fn advance(&self, moved: Vec<Moved>) -> Result<Vec<bool>, CoordinationError> {
+    async fn advance(&self, moved: Vec<PositionAdvance>) -> Result<Vec<bool>, CoordinationError> {
         let (name, reader) = (self.name.clone(), self.reader.clone());
         let advanced = self
             .coordinator
-            .call_while_wanted(move |shard| shard.advance(&name, &reader, &moved))
+            .call_cancellable(move |shard| shard.advance(&name, &reader, &moved))
             .await;
-        if matches!(advanced, Err(CoordinationError::Slow { .. })) {
+        if matches!(advanced, Err(CoordinationError::TimedOut { .. })) {
             let (name, reader) = (self.name.clone(), self.reader.clone());
             let abandoned = self
                 .coordinator
@@ -284,56 +288,56 @@ impl Reading<'_> {
         advanced
     }
 
-    /// Begins anew in a partition whose log has no such offset any more; everything else is for the
-    /// client to know.
-    async fn recover(&self, refusal: ApiError) -> Result<(), GroupRefusal> {
-        if refusal.body.kafka_error != Some(KafkaError::OffsetOutOfRange) {
-            return Err(refusal.into());
+    /// Resets the position in each partition whose offset is out of range. Any other error is
+    /// returned to the client.
+    async fn reset_out_of_range(&self, error: ApiError) -> Result<(), GroupHttpError> {
+        if error.body.kafka_error != Some(KafkaError::OffsetOutOfRange) {
+            return Err(error.into());
         }
         let name = self.name.clone();
-        let plan = self.plan().await?;
+        let plan = self.next_plan().await?;
         let positions = plan
             .positions
             .into_iter()
-            .filter_map(|position| Some((position.id, position.next?)));
+            .filter_map(|position| Some((position.id, position.next_offset?)));
         for (id, next) in positions {
             let bounds = self.service.router().offsets(id, None).await?;
             if next < bounds.log_start || next > bounds.high_watermark {
-                tracing::info!(partition = %id, offset = %next, "a consumer's offset is not in the log");
+                tracing::info!(partition = %id, offset = %next, "a consumer's offset is out of range; resetting its position");
                 let name = name.clone();
-                let lost = self
+                let reset = self
                     .coordinator
                     .call(move |shard| shard.reset_out_of_range_position(&name, id, next));
-                lost.await?;
+                reset.await?;
             }
         }
         Ok(())
     }
 }
 
-impl Gathered {
-    fn is_enough(&self, reading: &Reading<'_>) -> bool {
+impl CollectedRecords {
+    fn is_enough(&self, poll: &ConsumerPoll<'_>) -> bool {
         let bytes = u64::try_from(self.bytes).unwrap_or(u64::MAX);
-        self.refusal.is_some() || bytes >= reading.bytes_min || self.bytes >= reading.bytes_max
+        self.error.is_some() || bytes >= poll.bytes_min || self.bytes >= poll.bytes_max
     }
 
-    /// Keeps what was read of a partition, unless the answer becomes too large by it.
-    fn take(&mut self, (id, from, page): Answered, bytes_max: usize) {
+    /// Adds the page of one partition, unless it would make the response too large.
+    fn add_page(&mut self, (id, from, page): PartitionRead, bytes_max: usize) {
         let page = match page {
             Ok(page) => page,
-            Err(refusal) if refusal.body.retriable => {
-                tracing::debug!(partition = %id, %refusal, "a consumer's partition cannot be read now");
+            Err(error) if error.body.retriable => {
+                tracing::debug!(partition = %id, %error, "a consumer's partition is temporarily unreadable");
                 return;
             }
-            Err(refusal) => {
-                self.refusal.get_or_insert(refusal);
+            Err(error) => {
+                self.error.get_or_insert(error);
                 return;
             }
         };
         if page.count == 0 {
-            // Markers, and what compaction leaves of batches, have nothing to show.
+            // Markers and batches emptied by compaction contain no visible records; skip them.
             if let Some(end) = page.end.filter(|end| *end > from) {
-                self.go_on(id, from, end);
+                self.record_advance(id, from, end);
             }
             return;
         }
@@ -341,12 +345,12 @@ impl Gathered {
             return;
         }
         self.bytes += page.json.len();
-        self.go_on(id, from, page.next);
+        self.record_advance(id, from, page.next);
         self.pages.push((id, page.json));
     }
 
-    fn go_on(&mut self, id: TopicIdPartition, from: Offset, next: Offset) {
-        let moved = self.moved.entry(id).or_insert(Moved { id, from, next });
-        moved.next = next;
+    fn record_advance(&mut self, id: TopicIdPartition, from: Offset, next: Offset) {
+        let advance = self.advance.entry(id).or_insert(PositionAdvance { id, from, next_offset: next });
+        advance.next_offset = next;
     }
 }

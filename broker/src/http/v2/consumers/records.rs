@@ -1,4 +1,4 @@
-//! `GET …/records`: the next records of a consumer, or all as they come.
+//! `GET …/records`: returns a consumer's next records, or streams them as they arrive.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,89 +12,90 @@ use trimaran_api::ApiError;
 use trimaran_listener::Peer;
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 
-use super::follow::Following;
-use super::read::Reading;
+use super::streaming::ConsumerStream;
+use super::read::ConsumerPoll;
 use super::request::ConsumerPath;
 use super::subscription::subscribe_to_one;
 use crate::groups::{ReadPlan, RecordFormat};
-use crate::http::answer_body::answer_body;
-use crate::http::app::{App, ForClients};
+use crate::http::response_body::budgeted_body;
+use crate::http::app::{App, ClientService};
 use crate::http::content_type::EmbeddedFormat;
-use crate::http::coordinated::GroupRefusal;
-use crate::http::path_names::{PathParts, topic_name};
+use crate::http::group_forwarding::GroupHttpError;
+use crate::http::path_params::{PathParams, topic_name};
 use crate::http::query::QueryArgs;
 use crate::http::record_stream::StreamFormat;
 use crate::http::{RestCompat, Service};
 
-/// The next records; waits for the first one.
+/// Returns the consumer's next records, waiting for the first one if necessary.
 pub(in crate::http) async fn records(
     State(app): State<Arc<App>>,
-    ForClients(service): ForClients,
+    ClientService(service): ClientService,
     consumer: ConsumerPath,
     query: QueryArgs,
     client: (HeaderMap, Peer),
-) -> Result<Response, GroupRefusal> {
-    answer((app, service), consumer, &query, client, false).await
+) -> Result<Response, GroupHttpError> {
+    poll_records((app, service), consumer, &query, client, false).await
 }
 
-/// The same of one topic, as v1's clients ask for them: who reads it first is subscribed to it.
+/// Returns the next records of one topic for a v1 client. The first request subscribes the consumer
+/// to the topic.
 pub(in crate::http) async fn records_of_topic(
     State(app): State<Arc<App>>,
-    ForClients(service): ForClients,
-    (consumer, path): (ConsumerPath, PathParts),
+    ClientService(service): ClientService,
+    (consumer, path): (ConsumerPath, PathParams),
     query: QueryArgs,
     client: (HeaderMap, Peer),
-) -> Result<Response, GroupRefusal> {
+) -> Result<Response, GroupHttpError> {
     let topic = topic_name(path.at(2))?;
     subscribe_to_one(&service, &consumer, topic).await?;
-    answer((app, service), consumer, &query, client, true).await
+    poll_records((app, service), consumer, &query, client, true).await
 }
 
-async fn answer(
+async fn poll_records(
     (app, service): (Arc<App>, Arc<Service>),
     ConsumerPath { coordinator, name }: ConsumerPath,
     query: &QueryArgs,
     (headers, peer): (HeaderMap, Peer),
     is_v1: bool,
-) -> Result<Response, GroupRefusal> {
+) -> Result<Response, GroupHttpError> {
     let started = Instant::now();
-    let expected = RestCompat::of(&headers)?.expected();
-    let (timeout_ms, read) = (query.number("timeout")?, query.number("read")?);
+    let behaviour = RestCompat::from_headers(&headers)?.behaviour();
+    let (timeout_ms, read_number) = (query.number("timeout")?, query.number("read")?);
     let bytes_max = query.number("max_bytes")?.map_or(READ_BYTES_MAX, |bytes| {
         usize::try_from(bytes)
             .unwrap_or(READ_BYTES_MAX)
             .clamp(1, READ_BYTES_MAX)
     });
-    let asking = name.clone();
-    if let Some(items) = StreamFormat::of_accept(&headers) {
+    let consumer_name = name.clone();
+    if let Some(framing) = StreamFormat::from_accept(&headers) {
         let plan = coordinator
-            .call(move |shard| shard.open_stream(&asking))
+            .call(move |shard| shard.open_stream(&consumer_name))
             .await?;
-        let following = Following {
+        let consumer_stream = ConsumerStream {
             app,
             service,
             coordinator,
             peer,
             name,
-            format: format_of(&plan),
-            items,
+            format: embedded_format(&plan),
+            framing,
         };
-        return Ok(following.answer(plan));
+        return Ok(consumer_stream.into_stream_response(plan));
     }
     let plan = coordinator
-        .call(move |shard| shard.plan_read(&asking, read))
+        .call(move |shard| shard.plan_read(&consumer_name, read_number))
         .await?;
-    let format = format_of(&plan);
+    let format = embedded_format(&plan);
     if !format.is_accepted(&headers) {
         let message = format!(
-            "the consumer was made for {}, which Accept does not name",
+            "the consumer was created for {}, which the Accept header does not allow",
             format.content_type()
         );
         return Err(ApiError::new(40601, message).into());
     }
     let wait_ms = timeout_ms.or(plan.settings.request_timeout_ms);
-    let wait_ms = wait_ms.unwrap_or(expected.read_timeout_ms);
-    let reading = Reading {
+    let wait_ms = wait_ms.unwrap_or(behaviour.read_timeout_ms);
+    let poll = ConsumerPoll {
         app: &app,
         service: &service,
         coordinator: &coordinator,
@@ -107,16 +108,16 @@ async fn answer(
         bytes_min: plan.settings.fetch_min_bytes.unwrap_or(1).max(1),
         deadline: started + Duration::from_millis(wait_ms.min(LONG_POLL_MS_MAX)),
     };
-    let (json, share) = reading.next_records(plan).await?;
-    let body = answer_body(json.into(), share);
-    let kind = match is_v1 {
+    let (json, share) = poll.next_records(plan).await?;
+    let body = budgeted_body(json.into(), share);
+    let content_type = match is_v1 {
         true => format.content_type_v1(),
         false => format.content_type(),
     };
-    Ok(([(CONTENT_TYPE, kind)], body).into_response())
+    Ok(([(CONTENT_TYPE, content_type)], body).into_response())
 }
 
-fn format_of(plan: &ReadPlan) -> EmbeddedFormat {
+fn embedded_format(plan: &ReadPlan) -> EmbeddedFormat {
     match plan.settings.format {
         RecordFormat::Binary => EmbeddedFormat::Binary,
         RecordFormat::Json => EmbeddedFormat::Json,

@@ -1,4 +1,5 @@
-//! What requests about consumers have in common: the consumer's name, and bodies that may be missing.
+//! Extractors and helpers shared by the consumer handlers: the consumer's name, optional bodies and
+//! responses.
 
 use std::sync::Arc;
 
@@ -19,18 +20,18 @@ use crate::groups::{ConsumerName, CoordinatorHandle};
 use crate::http::admin::json_bytes;
 use crate::http::app::App;
 use crate::http::content_type::V2;
-use crate::http::coordinated::{Coordinated, GroupRefusal};
-use crate::http::path_names::PathParts;
-use crate::http::{Refusal, json_error, request_body};
+use crate::http::group_forwarding::{LocalCoordinator, GroupHttpError};
+use crate::http::path_params::PathParams;
+use crate::http::{HttpError, json_error, request_body};
 
-/// The group of a path.
+/// Parses a group id from a path.
 pub(in crate::http) fn group_id(text: &str) -> Result<GroupId, ApiError> {
     GroupId::new(text)
         .map_err(|invalid| ApiError::kafka(KafkaError::InvalidGroupId, invalid.to_string()))
 }
 
-/// The consumer of a path, or of a body.
-pub(super) fn name(group: &str, instance: &str) -> Result<ConsumerName, ApiError> {
+/// Validates a group id and an instance name from a path or a body.
+pub(super) fn consumer_name(group: &str, instance: &str) -> Result<ConsumerName, ApiError> {
     let checked = MemberId::new(instance);
     checked.map_err(|invalid| ApiError::new(422, invalid.to_string()))?;
     Ok(ConsumerName {
@@ -39,7 +40,7 @@ pub(super) fn name(group: &str, instance: &str) -> Result<ConsumerName, ApiError
     })
 }
 
-/// A request about a consumer, asked of its group's coordinator.
+/// Extracts the consumer that the path names, and its group's coordinator.
 #[derive(Debug)]
 pub(in crate::http) struct ConsumerPath {
     pub(super) coordinator: CoordinatorHandle,
@@ -47,25 +48,25 @@ pub(in crate::http) struct ConsumerPath {
 }
 
 impl FromRequestParts<Arc<App>> for ConsumerPath {
-    type Rejection = GroupRefusal;
+    type Rejection = GroupHttpError;
 
-    async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, GroupRefusal> {
-        let Coordinated(coordinator) = Coordinated::from_request_parts(parts, app).await?;
-        let path = PathParts::from_request_parts(parts, app).await;
-        let path = path.map_err(|Refusal(refusal)| refusal)?;
-        let name = name(path.at(0), path.at(1))?;
+    async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, GroupHttpError> {
+        let LocalCoordinator(coordinator) = LocalCoordinator::from_request_parts(parts, app).await?;
+        let path = PathParams::from_request_parts(parts, app).await;
+        let path = path.map_err(|HttpError(error)| error)?;
+        let name = consumer_name(path.at(0), path.at(1))?;
         Ok(Self { coordinator, name })
     }
 }
 
-/// A body that may be left out, which says as much as an empty object.
+/// An optional JSON body. A missing body is equivalent to an empty object.
 #[derive(Debug)]
 pub(in crate::http) struct OptionalBody<T>(pub(super) T);
 
 impl<T: DeserializeOwned + Default + Send> FromRequest<Arc<App>> for OptionalBody<T> {
-    type Rejection = Refusal;
+    type Rejection = HttpError;
 
-    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, Refusal> {
+    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, HttpError> {
         let RawBody(body) = RawBody::from_request(request, app).await?;
         Ok(Self(parse(&body)?))
     }
@@ -76,9 +77,9 @@ impl<T: DeserializeOwned + Default + Send> FromRequest<Arc<App>> for OptionalBod
 pub(in crate::http) struct RawBody(pub(super) Bytes);
 
 impl FromRequest<Arc<App>> for RawBody {
-    type Rejection = Refusal;
+    type Rejection = HttpError;
 
-    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, Refusal> {
+    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, HttpError> {
         let (parts, body) = request.into_parts();
         let body = request_body::read(&app.body_budget, &parts.headers, body).await?;
         Ok(Self(body.bytes))
@@ -90,52 +91,53 @@ pub(super) fn parse<T: DeserializeOwned + Default>(body: &[u8]) -> Result<T, Api
     if matches!(body.trim_ascii(), b"" | b"null") {
         return Ok(T::default());
     }
-    // Serde takes a list for the fields in their order, and an empty one for none.
+    // Reject arrays, which serde would otherwise accept as the struct's fields in order, or as no
+    // fields if empty.
     if body.trim_ascii_start().starts_with(b"[") {
-        let message = "the body is JSON of the wrong shape: this is a list, expected an object";
+        let message = "invalid request body: expected an object, not an array";
         return Err(ApiError::new(400, message));
     }
     serde_json::from_slice(body).map_err(|error| match json_error::unknown_field(&error) {
         Some(field) => ApiError::new(422, format!("Unrecognized field: {field}")),
-        None => json_error::refused(&error),
+        None => json_error::invalid_json(&error),
     })
 }
 
-/// A success in v2's own media type.
+/// Builds a 200 response with the v2 media type.
 pub(super) fn json<T: Serialize>(value: &T) -> Result<Response, ApiError> {
     Ok((StatusCode::OK, [(CONTENT_TYPE, V2)], json_bytes(value)?).into_response())
 }
 
-/// A success that has nothing to say.
-pub(super) fn done() -> Response {
+/// Builds a 204 response.
+pub(super) fn no_content() -> Response {
     StatusCode::NO_CONTENT.into_response()
 }
 
-/// The id of a partition.
+/// Resolves a topic name and partition index to a partition id.
 ///
 /// # Errors
-/// 40403: no such topic. 40402: it has no such partition.
+/// Returns 40403 if the topic does not exist, and 40402 if the partition does not.
 pub(in crate::http) fn partition_id(
     image: &MetadataImage,
     partition: &TopicPartition,
 ) -> Result<TopicIdPartition, ApiError> {
-    let unknown = |code, message: String| {
-        let mut refusal = ApiError::new(code, message);
-        refusal.body.kafka_error = Some(KafkaError::UnknownTopicOrPartition);
-        refusal
+    let not_found = |code, message: String| {
+        let mut error = ApiError::new(code, message);
+        error.body.kafka_error = Some(KafkaError::UnknownTopicOrPartition);
+        error
     };
     let TopicPartition { topic, partition } = partition;
-    let Some(found) = image.topics.by_name(topic) else {
-        return Err(unknown(40403, format!("topic {topic} does not exist")));
+    let Some(topic_image) = image.topics.by_name(topic) else {
+        return Err(not_found(40403, format!("topic {topic} does not exist")));
     };
-    if found.partition(*partition).is_none() {
-        return Err(unknown(
+    if topic_image.partition(*partition).is_none() {
+        return Err(not_found(
             40402,
             format!("topic {topic} has no partition {partition}"),
         ));
     }
     Ok(TopicIdPartition {
-        topic_id: found.topic_id,
+        topic_id: topic_image.topic_id,
         partition: *partition,
     })
 }

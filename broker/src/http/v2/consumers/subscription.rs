@@ -1,4 +1,4 @@
-//! `…/subscription`: which topics a consumer shares with its group.
+//! `…/subscription`: the topics that a consumer reads as a member of its group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,82 +11,84 @@ use trimaran_api::rest::{SubscriptionBody, SubscriptionV2};
 use trimaran_coordinator::{Subscription, TopicPattern};
 use trimaran_types::{PartitionIndex, TopicName, TopicPartition};
 
-use super::request::{ConsumerPath, OptionalBody, done, json};
-use super::starts;
-use crate::groups::{ConsumerName, CoordinatorHandle, Interest};
-use crate::http::app::ForClients;
-use crate::http::coordinated::GroupRefusal;
+use super::request::{ConsumerPath, OptionalBody, no_content, json};
+use super::start_offsets;
+use crate::groups::{ConsumerName, CoordinatorHandle, ConsumerSubscription};
+use crate::http::app::ClientService;
+use crate::http::group_forwarding::GroupHttpError;
 use crate::http::topic_lookup::{self, UNKNOWN_TOPIC_ON_PRODUCE};
 use crate::http::{RestCompat, Service};
 
-/// How long members that are no HTTP consumers may take to let go of partitions before the answer
-/// comes without these.
+/// How long a subscription waits for non-HTTP members to revoke partitions before it responds
+/// without those partitions.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Subscribes a consumer; answered when it has its partitions and knows where to begin.
+/// Subscribes a consumer, and responds once it has its partitions and start offsets.
 pub(in crate::http) async fn subscribe(
-    ForClients(service): ForClients,
+    ClientService(service): ClientService,
     ConsumerPath { coordinator, name }: ConsumerPath,
     OptionalBody(body): OptionalBody<SubscriptionBody>,
-) -> Result<Response, GroupRefusal> {
-    join(&service, &coordinator, &name, asked_for(body)?).await?;
-    Ok(done())
+) -> Result<Response, GroupHttpError> {
+    join_group(&service, &coordinator, &name, parse_subscription(body)?).await?;
+    Ok(no_content())
 }
 
-async fn join(
+async fn join_group(
     service: &Service,
     coordinator: &CoordinatorHandle,
     name: &ConsumerName,
     subscription: Subscription,
-) -> Result<(), GroupRefusal> {
+) -> Result<(), GroupHttpError> {
     let deadline = Instant::now() + JOIN_TIMEOUT;
-    let joining = name.clone();
+    let consumer_name = name.clone();
     let mut joined = coordinator
-        .call(move |shard| shard.subscribe(&joining, subscription))
+        .call(move |shard| shard.subscribe(&consumer_name, subscription))
         .await?;
     while !joined.is_settled {
         let changed = tokio::time::timeout_at(deadline, joined.changes.changed()).await;
         if !matches!(changed, Ok(Ok(()))) {
             break;
         }
-        let joining = name.clone();
+        let consumer_name = name.clone();
         joined = coordinator
-            .call(move |shard| shard.settled(&joining))
+            .call(move |shard| shard.assignment_status(&consumer_name))
             .await?;
     }
-    starts::find(service, coordinator, name).await
+    start_offsets::initialise_positions(service, coordinator, name).await
 }
 
-/// Subscribes a consumer to the only topic that it will read.
+/// Subscribes a consumer to a single topic, which is the only one that it may read.
 ///
 /// # Errors
-/// 40401: there is no such topic. 40901: it reads something else.
+/// Returns 40401 if the topic does not exist, and 40901 if the consumer already has a different
+/// subscription or a manual assignment.
 pub(super) async fn subscribe_to_one(
     service: &Service,
     ConsumerPath { coordinator, name }: &ConsumerPath,
     topic: TopicName,
-) -> Result<(), GroupRefusal> {
-    let asking = name.clone();
+) -> Result<(), GroupHttpError> {
+    let consumer_name = name.clone();
     let interest = coordinator
-        .call(move |shard| shard.interest(&asking))
+        .call(move |shard| shard.consumer_subscription(&consumer_name))
         .await?;
-    topic_lookup::topic(service, &topic, UNKNOWN_TOPIC_ON_PRODUCE).await?;
-    let wanted = Subscription {
+    topic_lookup::resolve_topic(service, &topic, UNKNOWN_TOPIC_ON_PRODUCE).await?;
+    let requested = Subscription {
         names: BTreeSet::from([topic]),
         pattern: None,
     };
     match interest {
-        Interest::Nothing => join(service, coordinator, name, wanted).await,
-        Interest::Topics(known) if known == wanted => Ok(()),
-        Interest::Topics(_) | Interest::Partitions(_) => {
+        ConsumerSubscription::Unsubscribed => join_group(service, coordinator, name, requested).await,
+        ConsumerSubscription::Topics(current) if current == requested => Ok(()),
+        ConsumerSubscription::Topics(_) | ConsumerSubscription::Partitions(_) => {
             let message =
-                "the consumer has already subscribed to other topics: create one for each";
+                "the consumer has already subscribed to other topics: create one consumer per \
+                 topic";
             Err(ApiError::new(40901, message).into())
         }
     }
 }
 
-fn asked_for(body: SubscriptionBody) -> Result<Subscription, ApiError> {
+fn parse_subscription(body: SubscriptionBody) -> Result<Subscription, ApiError> {
     match (body.topics, body.topic_pattern) {
         (Some(_), Some(_)) => {
             let message = "Subscription to topics, partitions and pattern are mutually exclusive";
@@ -110,47 +112,47 @@ fn asked_for(body: SubscriptionBody) -> Result<Subscription, ApiError> {
     }
 }
 
-/// What a consumer is subscribed to.
+/// Returns a consumer's subscription.
 pub(in crate::http) async fn subscription(
     ConsumerPath { coordinator, name }: ConsumerPath,
     headers: HeaderMap,
-) -> Result<Response, GroupRefusal> {
-    let expected = RestCompat::of(&headers)?.expected();
-    let asked = coordinator.call(move |shard| {
-        let interest = shard.interest(&name)?;
+) -> Result<Response, GroupHttpError> {
+    let behaviour = RestCompat::from_headers(&headers)?.behaviour();
+    let query = coordinator.call(move |shard| {
+        let interest = shard.consumer_subscription(&name)?;
         Ok((interest, shard.assignment(&name)?))
     });
-    let (interest, assignment) = asked.await?;
-    let mut told = match interest {
-        Interest::Topics(subscription) => SubscriptionV2 {
+    let (interest, assignment) = query.await?;
+    let mut body = match interest {
+        ConsumerSubscription::Topics(subscription) => SubscriptionV2 {
             topics: subscription.names.into_iter().collect(),
             topic_pattern: subscription.pattern.map(|it| it.as_str().to_owned()),
             partitions: None,
         },
-        Interest::Nothing | Interest::Partitions(_) => SubscriptionV2::default(),
+        ConsumerSubscription::Unsubscribed | ConsumerSubscription::Partitions(_) => SubscriptionV2::default(),
     };
-    if expected.subscription_has_partitions {
-        told.partitions = Some(by_topic(assignment));
+    if behaviour.subscription_has_partitions {
+        body.partitions = Some(group_by_topic(assignment));
     }
-    Ok(json(&told)?)
+    Ok(json(&body)?)
 }
 
-/// Partitions as Strimzi's bridge lists them: one object for each topic.
-fn by_topic(partitions: Vec<TopicPartition>) -> Vec<BTreeMap<TopicName, Vec<PartitionIndex>>> {
+/// Groups partitions in the format of Strimzi's bridge: one object per topic.
+fn group_by_topic(partitions: Vec<TopicPartition>) -> Vec<BTreeMap<TopicName, Vec<PartitionIndex>>> {
     let mut topics: BTreeMap<TopicName, Vec<PartitionIndex>> = BTreeMap::new();
     for TopicPartition { topic, partition } in partitions {
         topics.entry(topic).or_default().push(partition);
     }
-    let alone = |of_topic| BTreeMap::from([of_topic]);
-    topics.into_iter().map(alone).collect()
+    let single_entry_map = |entry| BTreeMap::from([entry]);
+    topics.into_iter().map(single_entry_map).collect()
 }
 
-/// Ends a subscription; others get the partitions.
+/// Ends a consumer's subscription. Its partitions are reassigned to the other members.
 pub(in crate::http) async fn unsubscribe(
     ConsumerPath { coordinator, name }: ConsumerPath,
-) -> Result<Response, GroupRefusal> {
+) -> Result<Response, GroupHttpError> {
     coordinator
         .call(move |shard| shard.unsubscribe(&name))
         .await?;
-    Ok(done())
+    Ok(no_content())
 }

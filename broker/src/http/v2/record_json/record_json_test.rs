@@ -1,4 +1,4 @@
-//! Records as JSON: formats, bounds, and damage.
+//! Tests of encoding records as JSON: formats, limits and corruption.
 
 use super::*;
 use bytes::Bytes;
@@ -25,14 +25,14 @@ fn records(values: &[Option<&[u8]>]) -> Records {
     }
 }
 
-fn shown(
+fn encode_and_parse(
     records: &Records,
     offset: i64,
     bytes_max: usize,
     format: EmbeddedFormat,
 ) -> Result<Vec<FetchedRecord>, ApiError> {
     let topic = TopicName::new("t").unwrap();
-    let ask = Ask {
+    let params = EncodeParams {
         topic: &topic,
         partition: PartitionIndex(3),
         offset: Offset(offset),
@@ -42,15 +42,15 @@ fn shown(
         is_v1: false,
     };
     let mut out = Vec::new();
-    let written = write_records(&mut out, &ask, records)?;
+    let written = write_records(&mut out, &params, records)?;
     let read: Vec<FetchedRecord> = serde_json::from_slice(&out).unwrap();
-    let last = read.last().map_or(ask.offset, |last| last.offset.next());
+    let last = read.last().map_or(params.offset, |last| last.offset.next());
     assert_eq!((read.len(), last), (written.count, written.next));
     Ok(read)
 }
 
 #[test]
-fn every_format_shows_what_was_stored() {
+fn every_format_encodes_the_stored_record() {
     let records = records(&[Some(b"{\"a\": 1.0}"), None]);
     for (format, key, value) in [
         (EmbeddedFormat::Json, "\"k\"", r#"{"a":1.0}"#),
@@ -61,7 +61,7 @@ fn every_format_shows_what_was_stored() {
             "\"eyJhIjogMS4wfQ==\"",
         ),
     ] {
-        let read = shown(&records, 0, 1000, format).unwrap();
+        let read = encode_and_parse(&records, 0, 1000, format).unwrap();
         let first = &read[0];
         if format != EmbeddedFormat::Binary {
             assert_eq!(first.key.as_ref().unwrap().to_string(), key);
@@ -77,10 +77,10 @@ fn every_format_shows_what_was_stored() {
 }
 
 #[test]
-fn the_offset_the_bound_and_the_high_watermark_cut_the_array() {
+fn start_offset_size_limit_and_high_watermark_bound_the_array() {
     let mut records = records(&[Some(b"1"), Some(b"2"), Some(b"3"), Some(b"4")]);
     let offsets = |records: &Records, offset, bytes_max| -> Vec<i64> {
-        shown(records, offset, bytes_max, EmbeddedFormat::Json)
+        encode_and_parse(records, offset, bytes_max, EmbeddedFormat::Json)
             .unwrap()
             .iter()
             .map(|record| record.offset.0)
@@ -97,15 +97,15 @@ fn the_offset_the_bound_and_the_high_watermark_cut_the_array() {
 }
 
 #[test]
-fn what_is_not_json_ends_the_array_or_is_refused_when_it_comes_first() {
+fn non_json_record_ends_the_array_or_fails_if_it_is_first() {
     let records = records(&[Some(b"1"), Some(b"{not json"), Some(b"3")]);
-    let read = shown(&records, 0, 1000, EmbeddedFormat::Json).unwrap();
+    let read = encode_and_parse(&records, 0, 1000, EmbeddedFormat::Json).unwrap();
     assert_eq!(read.len(), 1);
-    let refusal = shown(&records, 11, 1000, EmbeddedFormat::Json).unwrap_err();
-    assert_eq!(refusal.body.error_code, 42203);
-    assert!(refusal.body.message.contains("offset 11"), "{refusal}");
+    let error = encode_and_parse(&records, 11, 1000, EmbeddedFormat::Json).unwrap_err();
+    assert_eq!(error.body.error_code, 42203);
+    assert!(error.body.message.contains("offset 11"), "{error}");
     assert_eq!(
-        shown(&records, 11, 1000, EmbeddedFormat::Binary)
+        encode_and_parse(&records, 11, 1000, EmbeddedFormat::Binary)
             .unwrap()
             .len(),
         2
@@ -113,13 +113,13 @@ fn what_is_not_json_ends_the_array_or_is_refused_when_it_comes_first() {
 }
 
 #[test]
-fn a_batch_that_nobody_can_read_withholds_nothing_before_it_and_names_the_way_on() {
+fn undecodable_batch_keeps_earlier_records_and_reports_the_next_offset() {
     let good = records(&[Some(b"1"), Some(b"2")]);
     let limits = DecompressLimits::default();
     let plain = RecordBatch::parse(good.bytes.clone()).unwrap();
     for codec in [Codec::Snappy, Codec::Lz4] {
-        let packed = compress(&plain, codec, &limits).unwrap();
-        let poison = RecordBatch::assemble(packed.header(), b"no such thing").unwrap();
+        let compressed = compress(&plain, codec, &limits).unwrap();
+        let poison = RecordBatch::assemble(compressed.header(), b"no such thing").unwrap();
         let poison = poison.stamped(Offset(12), LeaderEpoch(0));
         let mut bytes = good.bytes.to_vec();
         bytes.extend_from_slice(poison.bytes());
@@ -128,13 +128,13 @@ fn a_batch_that_nobody_can_read_withholds_nothing_before_it_and_names_the_way_on
             high_watermark: Offset(14),
             ..good.clone()
         };
-        let read = shown(&all, 10, 1000, EmbeddedFormat::Json).unwrap();
+        let read = encode_and_parse(&all, 10, 1000, EmbeddedFormat::Json).unwrap();
         assert_eq!(read.len(), 2);
         for format in [EmbeddedFormat::Json, EmbeddedFormat::Binary] {
-            let refusal = shown(&all, 12, 1000, format).unwrap_err();
-            assert_eq!(refusal.body.error_code, 42203);
-            assert!(!refusal.body.retriable);
-            let details = refusal.body.details.unwrap();
+            let error = encode_and_parse(&all, 12, 1000, format).unwrap_err();
+            assert_eq!(error.body.error_code, 42203);
+            assert!(!error.body.retriable);
+            let details = error.body.details.unwrap();
             assert_eq!(
                 (&details["offset"], &details["next_offset"]),
                 (&12.into(), &14.into())
@@ -144,12 +144,12 @@ fn a_batch_that_nobody_can_read_withholds_nothing_before_it_and_names_the_way_on
 }
 
 #[test]
-fn damaged_bytes_are_never_shown() {
+fn corrupt_bytes_are_never_returned() {
     let mut records = records(&[Some(b"1")]);
     let mut bytes = records.bytes.to_vec();
     let last = bytes.len() - 1;
     bytes[last] ^= 1;
     records.bytes = Bytes::from(bytes);
-    let refusal = shown(&records, 0, 1000, EmbeddedFormat::Json).unwrap_err();
-    assert_eq!(refusal.body.error_code, 50002);
+    let error = encode_and_parse(&records, 0, 1000, EmbeddedFormat::Json).unwrap_err();
+    assert_eq!(error.body.error_code, 50002);
 }

@@ -1,24 +1,24 @@
-//! One group: what it does, and its end.
+//! Returns and deletes a single consumer group.
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 
-use super::facts::{GroupPath, overview, shown};
-use crate::http::coordinated::GroupRefusal;
-use crate::http::v3::answer::json;
+use super::describe::{GroupPath, overview, to_group_data};
+use crate::http::group_forwarding::GroupHttpError;
+use crate::http::v3::response::json;
 
-/// A group.
-pub(in crate::http) async fn group(asked: GroupPath) -> Result<Response, GroupRefusal> {
-    let (service, facts) = (&asked.service, asked.facts().await?);
-    let data = shown(service, overview(&facts.description), service.broker_id());
+/// Returns one group.
+pub(in crate::http) async fn group(request: GroupPath) -> Result<Response, GroupHttpError> {
+    let (service, state) = (&request.service, request.describe_group().await?);
+    let data = to_group_data(service, overview(&state.description), service.broker_id());
     Ok(json(StatusCode::OK, &data)?)
 }
 
-/// Deletes a group without members, and its offsets.
-pub(in crate::http) async fn delete(asked: GroupPath) -> Result<Response, GroupRefusal> {
+/// Deletes a group that has no members, together with its offsets.
+pub(in crate::http) async fn delete(request: GroupPath) -> Result<Response, GroupHttpError> {
     let GroupPath {
         coordinator, group, ..
-    } = asked;
+    } = request;
     coordinator
         .call(move |shard| shard.delete_group(&group))
         .await?;

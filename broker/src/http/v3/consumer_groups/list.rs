@@ -1,4 +1,4 @@
-//! Every group: gathered from the brokers that coordinate them.
+//! Lists all consumer groups by querying the brokers that coordinate them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,21 +11,21 @@ use trimaran_api::rest::{GroupData, GroupOverview};
 use trimaran_api::{ApiError, headers, paths};
 use trimaran_types::{BrokerId, KafkaError};
 
-use super::facts::{overview, shown};
+use super::describe::{overview, to_group_data};
 use crate::groups::offsets_topic;
 use crate::http::admin::msgpack_bytes;
-use crate::http::app::ForBrokers;
-use crate::http::coordinated::refusal_of;
-use crate::http::v3::answer::list;
+use crate::http::app::InterNodeService;
+use crate::http::group_forwarding::coordination_api_error;
+use crate::http::v3::response::list;
 use crate::http::v3::cluster_request::ClusterPath;
-use crate::http::{Answer, Service};
+use crate::http::{HttpResult, Service};
 
-/// How long another broker may take to tell its groups.
+/// Timeout for querying another broker for its groups.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The groups of the cluster, by id.
-pub(in crate::http) async fn groups(asked: ClusterPath) -> Answer {
-    let service = &asked.service;
+/// Lists the groups of the cluster, sorted by id.
+pub(in crate::http) async fn groups(request: ClusterPath) -> HttpResult {
+    let service = &request.service;
     let image = service.image();
     let mut coordinators: BTreeMap<BrokerId, Option<String>> = BTreeMap::new();
     for (partition, state) in offsets_topic(&image)
@@ -34,7 +34,7 @@ pub(in crate::http) async fn groups(asked: ClusterPath) -> Answer {
     {
         let Some(leader) = state.leader else {
             let message =
-                format!("the groups of __consumer_offsets-{partition} have no coordinator now");
+                format!("the groups of __consumer_offsets-{partition} currently have no coordinator");
             return Err(ApiError::kafka(KafkaError::CoordinatorNotAvailable, message).into());
         };
         let address = image
@@ -43,42 +43,42 @@ pub(in crate::http) async fn groups(asked: ClusterPath) -> Answer {
             .map(|it| it.inter_node_address.clone());
         coordinators.insert(leader, address);
     }
-    let asked = coordinators
+    let queries = coordinators
         .iter()
-        .map(|(broker, address)| of_broker(service, *broker, address.as_deref()));
+        .map(|(broker, address)| groups_on_broker(service, *broker, address.as_deref()));
     let mut data = Vec::new();
-    for told in join_all(asked).await {
-        data.extend(told?);
+    for broker_groups in join_all(queries).await {
+        data.extend(broker_groups?);
     }
     data.sort_by(|a: &GroupData, b| a.consumer_group_id.cmp(&b.consumer_group_id));
-    let head = ("KafkaConsumerGroupList", "/consumer-groups");
-    Ok(list(service, head, data)?)
+    let kind_and_path = ("KafkaConsumerGroupList", "/consumer-groups");
+    Ok(list(service, kind_and_path, data)?)
 }
 
-async fn of_broker(
+async fn groups_on_broker(
     service: &Service,
     broker_id: BrokerId,
     address: Option<&str>,
 ) -> Result<Vec<GroupData>, ApiError> {
-    let told = if broker_id == service.broker_id() {
-        own(service).await?
+    let overviews = if broker_id == service.broker_id() {
+        local_groups(service).await?
     } else {
-        let asked = ask(service, broker_id, address.unwrap_or_default()).await;
-        asked.map_err(|error| match error {
-            CallError::Refused(refusal) => refusal,
+        let result = query_remote_groups(service, broker_id, address.unwrap_or_default()).await;
+        result.map_err(|error| match error {
+            CallError::Refused(api_error) => api_error,
             error => {
-                let message = format!("broker {broker_id} does not tell its groups: {error}");
+                let message = format!("failed to list the groups of broker {broker_id}: {error}");
                 ApiError::kafka(KafkaError::CoordinatorNotAvailable, message)
             }
         })?
     };
-    Ok(told
+    Ok(overviews
         .into_iter()
-        .map(|it| shown(service, it, broker_id))
+        .map(|it| to_group_data(service, it, broker_id))
         .collect())
 }
 
-async fn ask(
+async fn query_remote_groups(
     service: &Service,
     broker_id: BrokerId,
     address: &str,
@@ -92,20 +92,20 @@ async fn ask(
     call(request, address).await
 }
 
-async fn own(service: &Service) -> Result<Vec<GroupOverview>, ApiError> {
-    let coordinators = service.groups().all_here();
-    let told = coordinators.iter().map(|coordinator| {
+async fn local_groups(service: &Service) -> Result<Vec<GroupOverview>, ApiError> {
+    let coordinators = service.groups().all_local();
+    let queries = coordinators.iter().map(|coordinator| {
         coordinator.call(|shard| Ok(shard.all_groups().iter().map(overview).collect::<Vec<_>>()))
     });
     let mut all = Vec::new();
-    for groups in join_all(told).await {
-        all.extend(groups.map_err(refusal_of)?);
+    for groups in join_all(queries).await {
+        all.extend(groups.map_err(coordination_api_error)?);
     }
     Ok(all)
 }
 
-/// The groups that this broker coordinates, for another one.
-pub(in crate::http) async fn of_this_broker(ForBrokers(service): ForBrokers) -> Answer {
-    let kind = [(CONTENT_TYPE, headers::MSGPACK)];
-    Ok((kind, msgpack_bytes(&own(&service).await?)?).into_response())
+/// Returns the groups that this broker coordinates to another broker.
+pub(in crate::http) async fn list_local_groups(InterNodeService(service): InterNodeService) -> HttpResult {
+    let content_type = [(CONTENT_TYPE, headers::MSGPACK)];
+    Ok((content_type, msgpack_bytes(&local_groups(&service).await?)?).into_response())
 }

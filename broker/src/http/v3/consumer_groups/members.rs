@@ -1,4 +1,4 @@
-//! The members of a group, and what they read.
+//! Handlers for the members of a group and their assignments.
 
 use std::collections::BTreeMap;
 
@@ -9,105 +9,105 @@ use trimaran_api::rest::{GroupMemberData, MemberAssignmentData, MemberProtocolV3
 use trimaran_coordinator::{GroupDescription, MemberDescription};
 use trimaran_types::TopicPartition;
 
-use super::facts::{GroupPath, below, read_by};
+use super::describe::{GroupPath, subpath, assigned_partitions};
 use crate::groups::HTTP_HOST;
 use crate::http::Service;
-use crate::http::coordinated::GroupRefusal;
-use crate::http::path_names::{partition_index, topic_name};
-use crate::http::v2::consumers::in_path;
-use crate::http::v3::answer::{json, list};
+use crate::http::group_forwarding::GroupHttpError;
+use crate::http::path_params::{partition_index, topic_name};
+use crate::http::v2::consumers::encode_path_segment;
+use crate::http::v3::response::{json, list};
 use crate::http::v3::links::Links;
 
-/// Every member.
-pub(in crate::http) async fn members(asked: GroupPath) -> Result<Response, GroupRefusal> {
-    let (service, group) = (&asked.service, asked.facts().await?.description);
+/// Lists the members of a group.
+pub(in crate::http) async fn members(request: GroupPath) -> Result<Response, GroupHttpError> {
+    let (service, group) = (&request.service, request.describe_group().await?.description);
     let members = group.members.iter();
-    let data = members.map(|member| shown(service, &group, member));
-    let below = format!("{}/consumers", below(group.group.as_str()));
-    Ok(list(service, ("KafkaConsumerList", &below), data)?)
+    let data = members.map(|member| to_member_data(service, &group, member));
+    let subpath = format!("{}/consumers", subpath(group.group_id.as_str()));
+    Ok(list(service, ("KafkaConsumerList", &subpath), data)?)
 }
 
-/// One member.
-pub(in crate::http) async fn member(asked: GroupPath) -> Result<Response, GroupRefusal> {
-    let (service, path) = (&asked.service, &asked.path);
-    let group = asked.facts().await?.description;
-    let member = one(&group, path.at(2))?;
-    Ok(json(StatusCode::OK, &shown(service, &group, member))?)
+/// Returns one member.
+pub(in crate::http) async fn member(request: GroupPath) -> Result<Response, GroupHttpError> {
+    let (service, path) = (&request.service, &request.path);
+    let group = request.describe_group().await?.description;
+    let member = find_member(&group, path.at(2))?;
+    Ok(json(StatusCode::OK, &to_member_data(service, &group, member))?)
 }
 
-/// What a member reads.
-pub(in crate::http) async fn assignments(asked: GroupPath) -> Result<Response, GroupRefusal> {
-    let (service, group) = (&asked.service, asked.facts().await?.description);
-    let member = one(&group, asked.path.at(2))?;
-    let partitions = read_by(service, &group, member);
+/// Lists the partitions assigned to a member.
+pub(in crate::http) async fn assignments(request: GroupPath) -> Result<Response, GroupHttpError> {
+    let (service, group) = (&request.service, request.describe_group().await?.description);
+    let member = find_member(&group, request.path.at(2))?;
+    let partitions = assigned_partitions(service, &group, member);
     let partitions = partitions.iter();
-    let data = partitions.map(|it| assigned(service, &group, member, it));
-    let below = format!("{}/assignments", of(&group, member));
+    let data = partitions.map(|it| to_assignment_data(service, &group, member, it));
+    let subpath = format!("{}/assignments", member_subpath(&group, member));
     Ok(list(
         service,
-        ("KafkaConsumerAssignmentList", &below),
+        ("KafkaConsumerAssignmentList", &subpath),
         data,
     )?)
 }
 
-/// One partition that a member reads.
-pub(in crate::http) async fn assignment(asked: GroupPath) -> Result<Response, GroupRefusal> {
-    let (service, path) = (&asked.service, &asked.path);
-    let group = asked.facts().await?.description;
-    let member = one(&group, path.at(2))?;
-    let wanted = TopicPartition {
+/// Returns one partition of a member's assignment.
+pub(in crate::http) async fn assignment(request: GroupPath) -> Result<Response, GroupHttpError> {
+    let (service, path) = (&request.service, &request.path);
+    let group = request.describe_group().await?.description;
+    let member = find_member(&group, path.at(2))?;
+    let requested = TopicPartition {
         topic: topic_name(path.at(3))?,
         partition: partition_index(path.at(4))?,
     };
-    if !read_by(service, &group, member).contains(&wanted) {
-        let message = format!("consumer {} does not read {wanted}", member.member);
+    if !assigned_partitions(service, &group, member).contains(&requested) {
+        let message = format!("consumer {} is not assigned {requested}", member.member);
         return Err(ApiError::new(404, message).into());
     }
     Ok(json(
         StatusCode::OK,
-        &assigned(service, &group, member, &wanted),
+        &to_assignment_data(service, &group, member, &requested),
     )?)
 }
 
-fn one<'a>(group: &'a GroupDescription, id: &str) -> Result<&'a MemberDescription, ApiError> {
-    let found = group
+fn find_member<'a>(group: &'a GroupDescription, id: &str) -> Result<&'a MemberDescription, ApiError> {
+    let matching = group
         .members
         .iter()
         .find(|member| member.member.as_str() == id);
-    found.ok_or_else(|| {
-        let shown: String = id.chars().take(100).collect();
+    matching.ok_or_else(|| {
+        let truncated: String = id.chars().take(100).collect();
         ApiError::new(
             404,
-            format!("group '{}' has no consumer '{shown}'", group.group),
+            format!("group '{}' has no consumer '{truncated}'", group.group_id),
         )
     })
 }
 
-/// A member's path below the cluster's.
-fn of(group: &GroupDescription, member: &MemberDescription) -> String {
-    let member = in_path(member.member.as_str());
-    format!("{}/consumers/{member}", below(group.group.as_str()))
+/// Returns a member's path relative to the cluster's.
+fn member_subpath(group: &GroupDescription, member: &MemberDescription) -> String {
+    let member = encode_path_segment(member.member.as_str());
+    format!("{}/consumers/{member}", subpath(group.group_id.as_str()))
 }
 
-fn shown(
+fn to_member_data(
     service: &Service,
     group: &GroupDescription,
     member: &MemberDescription,
 ) -> GroupMemberData {
     let links = Links(service);
-    let own = of(group, member);
-    let name = format!("/consumer-group={}/consumer={}", group.group, member.member);
-    let read = read_by(service, group, member);
-    let partitions_count = read.len();
+    let resource_path = member_subpath(group, member);
+    let name = format!("/consumer-group={}/consumer={}", group.group_id, member.member);
+    let member_partitions = assigned_partitions(service, group, member);
+    let partitions_count = member_partitions.len();
     let mut partitions: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for TopicPartition { topic, partition } in read {
+    for TopicPartition { topic, partition } in member_partitions {
         partitions.entry(topic).or_default().push(partition);
     }
     GroupMemberData {
         kind: "KafkaConsumer".to_owned(),
-        metadata: links.resource(&own, &name),
+        metadata: links.resource(&resource_path, &name),
         cluster_id: service.cluster_id(),
-        consumer_group_id: group.group.to_string(),
+        consumer_group_id: group.group_id.to_string(),
         consumer_id: member.member.to_string(),
         instance_id: member.instance.as_ref().map(ToString::to_string),
         client_id: member.client.id.clone(),
@@ -119,11 +119,11 @@ fn shown(
         }),
         partitions_count,
         partitions,
-        assignments: links.related(&format!("{own}/assignments")),
+        assignments: links.related(&format!("{resource_path}/assignments")),
     }
 }
 
-fn assigned(
+fn to_assignment_data(
     service: &Service,
     group: &GroupDescription,
     member: &MemberDescription,
@@ -131,24 +131,24 @@ fn assigned(
 ) -> MemberAssignmentData {
     let links = Links(service);
     let TopicPartition { topic, partition } = partition;
-    let of_partition = format!("{topic}/partitions/{partition}");
-    let own = format!("{}/assignments/{of_partition}", of(group, member));
+    let partition_path = format!("{topic}/partitions/{partition}");
+    let resource_path = format!("{}/assignments/{partition_path}", member_subpath(group, member));
     let name = format!(
         "/consumer-group={}/consumer={}/assignment={topic}/partition={partition}",
-        group.group, member.member
+        group.group_id, member.member
     );
     MemberAssignmentData {
         kind: "KafkaConsumerAssignment".to_owned(),
-        metadata: links.resource(&own, &name),
+        metadata: links.resource(&resource_path, &name),
         cluster_id: service.cluster_id(),
-        consumer_group_id: group.group.to_string(),
+        consumer_group_id: group.group_id.to_string(),
         consumer_id: member.member.to_string(),
         topic_name: topic.clone(),
         partition_id: *partition,
-        partition: links.related(&format!("/topics/{of_partition}")),
+        partition: links.related(&format!("/topics/{partition_path}")),
         lag: links.related(&format!(
-            "{}/lags/{of_partition}",
-            below(group.group.as_str())
+            "{}/lags/{partition_path}",
+            subpath(group.group_id.as_str())
         )),
     }
 }

@@ -1,16 +1,16 @@
-//! `/v3/clusters/{cluster}/consumer-groups` and what lies below.
+//! `/v3/clusters/{cluster}/consumer-groups` and its subresources.
 
-mod facts;
+mod describe;
 mod groups;
-mod lag_facts;
+mod lag_calculation;
 mod lags;
 mod list;
 mod members;
 mod offsets;
 
 pub(in crate::http) use groups::{delete, group};
-pub(in crate::http) use lag_facts::{age, behind, led, written_at};
+pub(in crate::http) use lag_calculation::{age_seconds, lag_in_records, leadership, record_timestamp};
 pub(in crate::http) use lags::{lag, lag_summary, lags};
-pub(in crate::http) use list::{groups, of_this_broker};
+pub(in crate::http) use list::{groups, list_local_groups};
 pub(in crate::http) use members::{assignment, assignments, member, members};
 pub(in crate::http) use offsets::{delete_offsets, offsets, set_offsets};

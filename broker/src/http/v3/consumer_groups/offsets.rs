@@ -1,4 +1,5 @@
-//! The committed offsets of a group: read, set and deleted by whoever may, with no member in between.
+//! Administrative access to a group's committed offsets: reads, sets and deletes them without going
+//! through a member.
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
@@ -7,66 +8,67 @@ use trimaran_api::rest::{GroupOffsetData, SetGroupOffsetsBody};
 use trimaran_coordinator::OffsetToCommit;
 use trimaran_types::TopicPartition;
 
-use super::facts::{GroupPath, below};
-use crate::http::coordinated::GroupRefusal;
-use crate::http::path_names::{partition_index, topic_name};
-use crate::http::query::{QueryArgs, bad};
+use super::describe::{GroupPath, subpath};
+use crate::http::group_forwarding::GroupHttpError;
+use crate::http::path_params::{partition_index, topic_name};
+use crate::http::query::{QueryArgs, bad_request};
 use crate::http::v2::consumers::partition_id;
-use crate::http::v3::answer::list;
+use crate::http::v3::response::list;
 use crate::http::v3::strict_body::StrictBody;
 
-/// Every committed offset.
-pub(in crate::http) async fn offsets(asked: GroupPath) -> Result<Response, GroupRefusal> {
-    let offsets = asked.facts().await?.offsets.into_iter();
+/// Lists all committed offsets of a group.
+pub(in crate::http) async fn offsets(request: GroupPath) -> Result<Response, GroupHttpError> {
+    let offsets = request.describe_group().await?.offsets.into_iter();
     let data = offsets.map(|(partition, committed)| GroupOffsetData {
         topic_name: partition.topic,
         partition_id: partition.partition,
-        next_offset: committed.next,
+        next_offset: committed.next_offset,
         metadata: committed.metadata,
         committed_at: committed.committed_at,
     });
-    let below = format!("{}/offsets", below(asked.path.at(1)));
-    let head = ("KafkaConsumerGroupOffsetList", below.as_str());
-    Ok(list(&asked.service, head, data)?)
+    let subpath = format!("{}/offsets", subpath(request.path.at(1)));
+    let kind_and_path = ("KafkaConsumerGroupOffsetList", subpath.as_str());
+    Ok(list(&request.service, kind_and_path, data)?)
 }
 
-/// Sets offsets of a group that has no members; one that does not exist yet begins with them.
+/// Sets offsets of a group that has no members. A group that does not exist is created with these
+/// offsets.
 pub(in crate::http) async fn set_offsets(
-    asked: GroupPath,
+    request: GroupPath,
     StrictBody(body): StrictBody<SetGroupOffsetsBody>,
-) -> Result<Response, GroupRefusal> {
-    let image = asked.service.image();
+) -> Result<Response, GroupHttpError> {
+    let image = request.service.image();
     let mut offsets = Vec::new();
-    for sent in body.data {
+    for entry in body.data {
         let partition = TopicPartition {
-            topic: sent.topic_name,
-            partition: sent.partition_id,
+            topic: entry.topic_name,
+            partition: entry.partition_id,
         };
         partition_id(&image, &partition)?;
-        if sent.next_offset.0 < 0 {
-            let message = format!("{partition} has no offset {}", sent.next_offset);
+        if entry.next_offset.0 < 0 {
+            let message = format!("{partition} has no offset {}", entry.next_offset);
             return Err(ApiError::new(40002, message).into());
         }
         let offset = OffsetToCommit {
-            next: sent.next_offset,
+            next_offset: entry.next_offset,
             leader_epoch: None,
-            metadata: sent.metadata,
+            metadata: entry.metadata,
         };
         offsets.push((partition, offset));
     }
-    let group = asked.group;
-    asked
+    let group = request.group;
+    request
         .coordinator
         .call(move |shard| shard.set_offsets(&group, offsets))
         .await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// Forgets the offset of a partition, or all of them.
+/// Deletes the committed offset of one partition, or all offsets of the group.
 pub(in crate::http) async fn delete_offsets(
-    asked: GroupPath,
+    request: GroupPath,
     query: QueryArgs,
-) -> Result<Response, GroupRefusal> {
+) -> Result<Response, GroupHttpError> {
     let partitions = match (query.text("topic_name"), query.text("partition_id")) {
         (None, None) => None,
         (Some(topic), Some(partition)) => Some(vec![TopicPartition {
@@ -75,11 +77,11 @@ pub(in crate::http) async fn delete_offsets(
         }]),
         _ => {
             let message = "give 'topic_name' and 'partition_id' for one offset, or neither for all";
-            return Err(bad(message.to_owned()).into());
+            return Err(bad_request(message.to_owned()).into());
         }
     };
-    let group = asked.group;
-    asked
+    let group = request.group;
+    request
         .coordinator
         .call(move |shard| shard.delete_offsets(&group, partitions))
         .await?;

@@ -1,5 +1,5 @@
-//! `POST /v3/clusters/{cluster}/topics/{topic}/records:batch`: several records at once, and what became
-//! of each, under its id.
+//! `POST /v3/clusters/{cluster}/topics/{topic}/records:batch`: produces several records and reports
+//! the result of each under its id.
 
 use std::sync::Arc;
 
@@ -15,53 +15,54 @@ use trimaran_types::TopicName;
 
 use super::batch_body::{self, Entries};
 use super::chunk::{Chunk, ChunkContext};
-use super::receipt::Receipts;
-use crate::http::app::{App, ForClients};
-use crate::http::idempotency_key::{idempotency_key, replayed};
-use crate::http::path_names::{PathParts, check_cluster, topic_name};
+use super::receipt::ReceiptBuilder;
+use crate::http::app::{App, ClientService};
+use crate::http::idempotency_key::{idempotency_key, replayed_header};
+use crate::http::path_params::{PathParams, check_cluster, topic_name};
 use crate::http::topic_lookup::{self, UNKNOWN_TOPIC_ON_PRODUCE};
 use crate::http::v2::required_acks;
-use crate::http::v3::answer::json;
+use crate::http::v3::response::json;
 use crate::http::v3::strict_body::check_content_type;
-use crate::http::{Answer, Service, request_body};
+use crate::http::{HttpResult, Service, request_body};
 use crate::produce::RequestKey;
 
-/// Answers with 207 once the batch was read, whatever became of its records.
+/// Produces a batch. Once the body has been parsed, the status is 207 regardless of the individual
+/// results.
 pub(in crate::http) async fn batch(
     State(app): State<Arc<App>>,
-    ForClients(service): ForClients,
-    path: PathParts,
+    ClientService(service): ClientService,
+    path: PathParams,
     headers: HeaderMap,
     body: Body,
-) -> Answer {
-    let (topic, acks, key) = match head(&service, &path, &headers) {
-        Ok(head) => head,
-        Err(refusal) => {
+) -> HttpResult {
+    let (topic, acks, key) = match parse_params(&service, &path, &headers) {
+        Ok(params) => params,
+        Err(error) => {
             request_body::discard(body);
-            return Err(refusal.into());
+            return Err(error.into());
         }
     };
     let bytes_max = request_body::produce_limit(&service, &topic, &headers).await;
     let body = request_body::read_up_to(bytes_max, &app.body_budget, &headers, body).await?;
-    // The time that the client took to send it does not count.
+    // The timeout starts here, so the time that the client took to send the body does not count.
     let deadline = Instant::now() + service.request_timeout();
-    let found = topic_lookup::topic(&service, &topic, UNKNOWN_TOPIC_ON_PRODUCE).await?;
+    let resolved = topic_lookup::resolve_topic(&service, &topic, UNKNOWN_TOPIC_ON_PRODUCE).await?;
     let context = ChunkContext {
-        topic_id: found.topic().topic_id,
+        topic_id: resolved.topic().topic_id,
         topic: topic.clone(),
         acks,
-        receipts: Receipts {
+        receipts: ReceiptBuilder {
             cluster_id: service.cluster_id(),
             topic,
         },
         key: key.map(|key| RequestKey::new(key, &body.bytes)),
     };
     let Entries { ids, records } = batch_body::parse(&body.bytes)?;
-    let mut chunk = Chunk::of(&service, &context, records);
-    if let Some(gone) = chunk.end.take() {
-        return Err(gone.into());
+    let mut chunk = Chunk::from_records(&service, &context, records);
+    if let Some(topic_deleted) = chunk.fatal_error.take() {
+        return Err(topic_deleted.into());
     }
-    let (count, bytes) = chunk.volume();
+    let (count, bytes) = chunk.record_and_byte_counts();
     let mut results = BatchResults::default();
     let (receipts, is_replayed) = chunk.send_each(&service, &context, deadline).await;
     for (id, receipt) in ids.into_iter().zip(receipts) {
@@ -73,17 +74,18 @@ pub(in crate::http) async fn batch(
             }),
         }
     }
-    // The body's share of the memory stood for the batches, too.
+    // Release the body's budget share only now, because it also covered the batches.
     drop(body);
     app.metrics.produced(count, bytes);
-    let answer = json(StatusCode::MULTI_STATUS, &results)?;
-    Ok((replayed(is_replayed), answer).into_response())
+    let response = json(StatusCode::MULTI_STATUS, &results)?;
+    Ok((replayed_header(is_replayed), response).into_response())
 }
 
-/// What a request says before its body.
-fn head<'a>(
+/// Validates the path and headers, and returns the topic, the required acks and the idempotency
+/// key.
+fn parse_params<'a>(
     service: &Service,
-    path: &PathParts,
+    path: &PathParams,
     headers: &'a HeaderMap,
 ) -> Result<(TopicName, RequiredAcks, Option<&'a [u8]>), ApiError> {
     check_cluster(service, path.at(0))?;

@@ -1,4 +1,4 @@
-//! The body of `records:batch`: entries with ids.
+//! Parses the body of `records:batch`, a list of records with ids.
 
 use std::collections::HashSet;
 
@@ -6,16 +6,16 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use trimaran_api::ApiError;
 
-use super::record::{Entry, Parsed, parse_entry};
+use super::record::{Entry, ParsedRecord, parse_entry};
 use crate::http::bounded_list::BoundedList;
 use crate::http::json_error;
 use crate::produce::RecordError;
 
-/// Entries of one batch. Confluent's proxy takes 10.
+/// Maximum number of entries in a batch. Confluent's REST Proxy allows 10.
 const ENTRIES_MAX: usize = 1_000;
-/// Length of an id, in bytes.
+/// Maximum length of an entry id, in bytes.
 const ID_BYTES_MAX: usize = 80;
-/// What Confluent says of batches that are none.
+/// Confluent's error code for an invalid batch.
 const BAD_BATCH: u32 = 42208;
 
 #[derive(Deserialize)]
@@ -25,24 +25,25 @@ struct BatchJson<'a> {
     entries: Option<BoundedList<&'a RawValue, ENTRIES_MAX>>,
 }
 
-/// The ids of a batch, and the record of each, or what is wrong with it.
+/// The ids of a batch's entries, and each entry's record or validation error.
 #[derive(Debug)]
 pub(super) struct Entries<'a> {
     pub(super) ids: Vec<String>,
-    pub(super) records: Vec<Result<Parsed<'a>, RecordError>>,
+    pub(super) records: Vec<Result<ParsedRecord<'a>, RecordError>>,
 }
 
-/// Reads a batch.
+/// Parses a batch.
 ///
 /// # Errors
-/// 400: no JSON, or an entry of the wrong shape. 422: a field that is not known; no entries, too many,
-/// or ids that do not tell them apart. Then no record of the batch is sent.
+/// Returns 400 for malformed JSON or a malformed entry. Returns 422 for an unknown field, no
+/// entries, too many entries, or invalid or duplicate ids. In all of these cases, no record of the
+/// batch is sent.
 pub(super) fn parse(body: &[u8]) -> Result<Entries<'_>, ApiError> {
     let batch: BatchJson<'_> = serde_json::from_slice(body).map_err(|error| {
-        RecordError::of_unknown_field(&error)
-            .map_or_else(|| json_error::refused(&error), |known| known.refusal(None))
+        RecordError::from_unknown_field(&error)
+            .map_or_else(|| json_error::invalid_json(&error), |record_error| record_error.to_api_error(None))
     })?;
-    let BoundedList { kept, count } = batch.entries.unwrap_or_default();
+    let BoundedList { items: kept, count } = batch.entries.unwrap_or_default();
     if count == 0 {
         return Err(bad_batch("Empty batch: 'entries' has no records"));
     }
@@ -51,23 +52,23 @@ pub(super) fn parse(body: &[u8]) -> Result<Entries<'_>, ApiError> {
             format!("Too many entries in batch: it has {count}, the limit is {ENTRIES_MAX}");
         return Err(bad_batch(message));
     }
-    let mut seen = HashSet::with_capacity(count);
+    let mut seen_ids = HashSet::with_capacity(count);
     let mut entries = Entries {
         ids: Vec::with_capacity(count),
         records: Vec::with_capacity(count),
     };
-    for (place, entry) in kept.into_iter().enumerate() {
+    for (index, entry) in kept.into_iter().enumerate() {
         let Entry { id, record } =
-            parse_entry(entry).map_err(|error| error.refusal(Some(place)))?;
-        let Some(id) = id.filter(|id| is_id(id)) else {
+            parse_entry(entry).map_err(|error| error.to_api_error(Some(index)))?;
+        let Some(id) = id.filter(|id| is_valid_id(id)) else {
             return Err(bad_batch(format!(
-                "record {place}: Batch entry identifier is not a valid string: expected 1 to \
+                "record {index}: Batch entry identifier is not a valid string: expected 1 to \
                  {ID_BYTES_MAX} letters, digits, '-' and '_'"
             )));
         };
         let id = id.into_owned();
-        if !seen.insert(id.clone()) {
-            let message = format!("Batch entry IDs are not distinct: '{id}' comes twice");
+        if !seen_ids.insert(id.clone()) {
+            let message = format!("Batch entry IDs are not distinct: '{id}' appears twice");
             return Err(bad_batch(message));
         }
         entries.ids.push(id);
@@ -76,7 +77,7 @@ pub(super) fn parse(body: &[u8]) -> Result<Entries<'_>, ApiError> {
     Ok(entries)
 }
 
-fn is_id(id: &str) -> bool {
+fn is_valid_id(id: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
     (1..=ID_BYTES_MAX).contains(&id.len()) && id.bytes().all(is_allowed)
 }
@@ -90,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_entry_is_read_by_itself() {
+    fn each_entry_is_validated_independently() {
         let body = br#"{"entries":[
             {"id":"a-1","value":{"type":"STRING","data":"x"}},
             {"id":"b_2","value":{"type":"BINARY","data":"!!"}},
@@ -106,13 +107,13 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_that_cannot_be_told_apart_is_refused_whole() {
+    fn malformed_batch_or_invalid_ids_fail_the_whole_request() {
         let long = format!(r#"{{"entries":[{{"id":"{}"}}]}}"#, "x".repeat(81));
         let many = format!(
             r#"{{"entries":[{}]}}"#,
             vec!["{}"; ENTRIES_MAX + 1].join(",")
         );
-        for (body, code, says) in [
+        for (body, code, fragment) in [
             ("", 400, "JSON"),
             (r#"{"entries":7}"#, 400, "an array"),
             (r#"{"entries":[7]}"#, 400, "record 0"),
@@ -133,13 +134,13 @@ mod tests {
             (
                 r#"{"entries":[{"id":"a"},{"id":"a"}]}"#,
                 42208,
-                "'a' comes twice",
+                "'a' appears twice",
             ),
         ] {
-            let shown: String = body.chars().take(80).collect();
-            let refusal = parse(body.as_bytes()).expect_err(&shown);
-            assert_eq!(refusal.body.error_code, code, "{shown}: {refusal}");
-            assert!(refusal.body.message.contains(says), "{shown}: {refusal}");
+            let truncated: String = body.chars().take(80).collect();
+            let error = parse(body.as_bytes()).expect_err(&truncated);
+            assert_eq!(error.body.error_code, code, "{truncated}: {error}");
+            assert!(error.body.message.contains(fragment), "{truncated}: {error}");
         }
     }
 }

@@ -1,7 +1,8 @@
-//! A chunk: the records of a stream that are sent together.
+//! [`Chunk`]: the records of a produce stream that are sent together.
 //!
-//! While one chunk is under way the next gathers, so a stream of small records becomes few batches
-//! without waiting for anything, and its records keep their order within each partition.
+//! While one chunk is in flight, the next one accumulates. A stream of small records therefore
+//! becomes a few batches without any added delay, and its records stay in order within each
+//! partition.
 
 use bytes::Bytes;
 use tokio::time::Instant;
@@ -10,98 +11,98 @@ use trimaran_api::replica::RequiredAcks;
 use trimaran_api::rest::ProducedRecord;
 use trimaran_types::{KafkaError, Timestamp, TopicId, TopicName};
 
-use super::receipt::{Described, Receipts, push, refused};
-use super::record::{self, BadRecord, Parsed};
+use super::receipt::{RecordSummary, ReceiptBuilder, push, rejected_record_error};
+use super::record::{self, BadRecord, ParsedRecord};
 use crate::http::Service;
 use crate::produce::{
-    Assigned, Draft, ProduceTo, RecordError, RequestKey, SentAs, are_repetitions, assign,
-    check_place, send, topic_compression,
+    PartitionBatches, Draft, ProduceTarget, RecordError, RequestKey, DeliveryMode, are_all_duplicates, assign,
+    validate_for_topic, send, topic_compression,
 };
 use crate::wall_clock;
 
-/// Records that are ready to be sent, and what is known of the others.
+/// The batches that are ready to be sent, and the errors of the records that were rejected.
 #[derive(Debug)]
 pub(super) struct Chunk {
     items: Vec<Item>,
-    assigned: Vec<Assigned>,
-    sent: usize,
-    bytes: usize,
-    /// Why the stream ends with this chunk.
-    pub(super) end: Option<ApiError>,
+    assigned: Vec<PartitionBatches>,
+    record_count: usize,
+    batch_bytes: usize,
+    /// The error that ends the stream after this chunk.
+    pub(super) fatal_error: Option<ApiError>,
 }
 
-/// One record of a chunk, in the order of the stream.
+/// One record of a chunk. Items are in stream order.
 #[derive(Debug)]
 enum Item {
-    /// Refused before it was sent.
-    Refused(RecordError),
-    /// The `number`-th of those that are sent.
-    Sent { number: usize, described: Described },
+    /// A record that was rejected before it was sent.
+    Rejected(RecordError),
+    /// A record that is sent. `index` is its position among the sent records.
+    Sent { index: usize, summary: RecordSummary },
 }
 
-/// What the chunks of one stream share.
+/// The parameters that all chunks of one stream share.
 #[derive(Debug, Clone)]
 pub(super) struct ChunkContext {
     pub(super) topic_id: TopicId,
     pub(super) topic: TopicName,
     pub(super) acks: RequiredAcks,
-    pub(super) receipts: Receipts,
-    /// Of a request whose records are one chunk, where it has one.
+    pub(super) receipts: ReceiptBuilder,
+    /// The idempotency key, if the request has one. Such a request is sent as a single chunk.
     pub(super) key: Option<RequestKey>,
 }
 
 impl Chunk {
-    /// Reads `objects` and gives each record its place.
+    /// Parses `objects` and assigns each record to a partition.
     pub(super) fn prepare(service: &Service, context: &ChunkContext, objects: &[Bytes]) -> Self {
-        let mut items: Vec<Result<Parsed<'_>, RecordError>> = Vec::with_capacity(objects.len());
-        let mut end = None;
+        let mut items: Vec<Result<ParsedRecord<'_>, RecordError>> = Vec::with_capacity(objects.len());
+        let mut fatal_error = None;
         for object in objects {
             match record::parse(object) {
                 Ok(parsed) => items.push(Ok(parsed)),
-                Err(BadRecord::Itself(error)) => items.push(Err(error)),
+                Err(BadRecord::Record(error)) => items.push(Err(error)),
                 Err(BadRecord::Stream(message)) => {
-                    end = Some(ApiError::new(400, message));
+                    fatal_error = Some(ApiError::new(400, message));
                     break;
                 }
             }
         }
-        let chunk = Self::of(service, context, items);
+        let chunk = Self::from_records(service, context, items);
         Self {
-            end: chunk.end.or(end),
+            fatal_error: chunk.fatal_error.or(fatal_error),
             ..chunk
         }
     }
 
-    /// Gives each record its place. Its `end` is set when the topic is gone.
-    pub(super) fn of(
+    /// Assigns each record to a partition. Sets `fatal_error` if the topic has been deleted.
+    pub(super) fn from_records(
         service: &Service,
         context: &ChunkContext,
-        records: Vec<Result<Parsed<'_>, RecordError>>,
+        records: Vec<Result<ParsedRecord<'_>, RecordError>>,
     ) -> Self {
-        match place(service, context, records, wall_clock::now()) {
+        match assign_partitions(service, context, records, wall_clock::now()) {
             Ok((items, assigned)) => Self {
-                sent: items.iter().filter(|item| item.is_sent()).count(),
-                bytes: bytes_of(&assigned),
+                record_count: items.iter().filter(|item| item.is_sent()).count(),
+                batch_bytes: total_batch_bytes(&assigned),
                 items,
                 assigned,
-                end: None,
+                fatal_error: None,
             },
-            Err(gone) => Self {
+            Err(fatal) => Self {
                 items: Vec::new(),
                 assigned: Vec::new(),
-                sent: 0,
-                bytes: 0,
-                end: Some(gone),
+                record_count: 0,
+                batch_bytes: 0,
+                fatal_error: Some(fatal),
             },
         }
     }
 
-    /// Records and bytes that are sent.
-    pub(super) const fn volume(&self) -> (usize, usize) {
-        (self.sent, self.bytes)
+    /// Returns the number of records and bytes that the chunk sends.
+    pub(super) const fn record_and_byte_counts(&self) -> (usize, usize) {
+        (self.record_count, self.batch_bytes)
     }
 
-    /// Sends the records; gives the receipts as they stand in the stream.
+    /// Sends the records, and returns their receipts encoded for the response stream.
     pub(super) async fn send(
         self,
         service: &Service,
@@ -116,15 +117,15 @@ impl Chunk {
         out
     }
 
-    /// Sends the records; gives a receipt or a refusal for each, in order, and whether an earlier request
-    /// had stored all that could be sent.
+    /// Sends the records, and returns a receipt or an error for each, in order. Also returns
+    /// whether an earlier request had already stored all of the sent records.
     pub(super) async fn send_each(
         self,
         service: &Service,
         context: &ChunkContext,
         deadline: Instant,
     ) -> (impl Iterator<Item = Result<ProducedRecord, ApiError>>, bool) {
-        let to = ProduceTo {
+        let destination = ProduceTarget {
             router: service.router(),
             codecs: &service.codecs,
             compression: topic_compression(&service.image(), &context.topic),
@@ -132,13 +133,13 @@ impl Chunk {
             acks: context.acks,
             deadline,
         };
-        let mut results = send(to, self.assigned, self.sent).await;
-        let is_replayed = are_repetitions(&results);
+        let mut results = send(destination, self.assigned, self.record_count).await;
+        let is_replayed = are_all_duplicates(&results);
         let receipts = self.items.into_iter().map(move |item| match item {
-            Item::Refused(error) => Err(refused(&error)),
-            Item::Sent { number, described } => {
-                match results.get_mut(number).and_then(Option::take) {
-                    Some(result) => context.receipts.of(&described, result),
+            Item::Rejected(error) => Err(rejected_record_error(&error)),
+            Item::Sent { index, summary } => {
+                match results.get_mut(index).and_then(Option::take) {
+                    Some(result) => context.receipts.build(&summary, result),
                     None => Err(ApiError::new(50002, "the record was not sent")),
                 }
             }
@@ -153,7 +154,7 @@ impl Item {
     }
 }
 
-fn bytes_of(assigned: &[Assigned]) -> usize {
+fn total_batch_bytes(assigned: &[PartitionBatches]) -> usize {
     assigned
         .iter()
         .flat_map(|assigned| &assigned.batches)
@@ -161,45 +162,45 @@ fn bytes_of(assigned: &[Assigned]) -> usize {
         .sum()
 }
 
-/// Batches of the records that have a place; the others are refused one by one.
-fn place(
+/// Builds batches from the valid records. Invalid records are rejected individually.
+fn assign_partitions(
     service: &Service,
     context: &ChunkContext,
-    parsed: Vec<Result<Parsed<'_>, RecordError>>,
+    parsed: Vec<Result<ParsedRecord<'_>, RecordError>>,
     now: Timestamp,
-) -> Result<(Vec<Item>, Vec<Assigned>), ApiError> {
+) -> Result<(Vec<Item>, Vec<PartitionBatches>), ApiError> {
     let image = service.image();
     let Some(topic) = image.topics.get(context.topic_id) else {
-        let message = format!("topic {} does not exist any more", context.topic);
-        let mut gone = ApiError::new(40403, message);
-        gone.body.kafka_error = Some(KafkaError::UnknownTopicOrPartition);
-        return Err(gone);
+        let message = format!("topic {} no longer exists", context.topic);
+        let mut topic_deleted = ApiError::new(40403, message);
+        topic_deleted.body.kafka_error = Some(KafkaError::UnknownTopicOrPartition);
+        return Err(topic_deleted);
     };
     let mut items = Vec::with_capacity(parsed.len());
     let mut drafts: Vec<Draft<'_>> = Vec::with_capacity(parsed.len());
     for item in parsed {
-        let fitting = item.and_then(|parsed| {
-            check_place(&image, topic, &parsed.draft, now)?;
+        let validated = item.and_then(|parsed| {
+            validate_for_topic(&image, topic, &parsed.draft, now)?;
             Ok(parsed)
         });
-        items.push(match fitting {
+        items.push(match validated {
             Ok(parsed) => {
-                let described = Described::of(&parsed, now);
-                let number = drafts.len();
+                let summary = RecordSummary::from_record(&parsed, now);
+                let index = drafts.len();
                 drafts.push(parsed.draft);
-                Item::Sent { number, described }
+                Item::Sent { index, summary }
             }
-            Err(error) => Item::Refused(error),
+            Err(error) => Item::Rejected(error),
         });
     }
     let bytes = drafts.iter().map(Draft::payload_bytes).sum();
     let sent_as = match &context.key {
-        Some(key) => SentAs::Keyed(key),
-        None => SentAs::Once {
+        Some(key) => DeliveryMode::Keyed(key),
+        None => DeliveryMode::Once {
             sticky: service.sticky_partition(topic, bytes),
         },
     };
     let assigned = assign(&image, topic, &drafts, now, sent_as);
-    let assigned = assigned.map_err(|(_, error)| error.refusal(None))?;
+    let assigned = assigned.map_err(|(_, error)| error.to_api_error(None))?;
     Ok((items, assigned))
 }

@@ -1,6 +1,7 @@
-//! `POST /v3/clusters/{cluster}/topics/{topic}/records`: a stream of records in, a stream of
-//! receipts out, both at once on one connection (Confluent's REST API v3); and `records:batch`, where
-//! both come whole.
+//! The produce endpoints of Confluent's REST API v3.
+//! `POST /v3/clusters/{cluster}/topics/{topic}/records` receives a stream of records and
+//! concurrently returns a stream of receipts on the same connection. `records:batch` uses one
+//! complete request and response instead.
 
 mod batch;
 mod batch_body;

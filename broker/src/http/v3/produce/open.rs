@@ -1,4 +1,5 @@
-//! Opening a stream: what is refused before it begins, and its two halves.
+//! Opens a produce stream: validates the request, then connects its body and the response to the
+//! stream's task.
 
 use std::sync::Arc;
 
@@ -14,22 +15,22 @@ use trimaran_types::TopicName;
 
 use super::chunk::ChunkContext;
 use super::keyed;
-use super::receipt::Receipts;
+use super::receipt::ReceiptBuilder;
 use super::stream::{ProduceStream, empty_body};
 use crate::http::idempotency_key::idempotency_key;
-use crate::http::request_body::{check_coding, declared_bytes, discard};
+use crate::http::request_body::{check_content_encoding, declared_bytes, discard};
 use crate::http::text_body::TextBody;
 use crate::http::topic_lookup::{self, UNKNOWN_TOPIC_ON_PRODUCE};
 use crate::http::v2::required_acks;
 use crate::http::v3::cluster_request::ClusterRequest;
 use crate::http::v3::strict_body::check_content_type;
-use crate::http::{Answer, Service};
+use crate::http::{HttpResult, Service};
 
-/// Pieces of receipts that the client has not read.
+/// Maximum number of receipt chunks that are buffered for the client.
 const UNREAD_MAX: usize = 8;
 
-/// Answers at once, with a body that grows as the records come in.
-pub(in crate::http) async fn open(request: ClusterRequest) -> Answer {
+/// Responds immediately, with a body that delivers receipts as the records arrive.
+pub(in crate::http) async fn open(request: ClusterRequest) -> HttpResult {
     let name = request.topic();
     let ClusterRequest {
         app,
@@ -39,19 +40,20 @@ pub(in crate::http) async fn open(request: ClusterRequest) -> Answer {
         ..
     } = request;
     let is_empty = body.is_end_stream() || declared_bytes(&headers) == Some(0);
-    let (context, permit) = match begin(&service, name, &headers, is_empty).await {
-        Ok(begun) => begun,
-        Err(refusal) => {
-            // Its client may still be sending, and hears nothing if the connection ends meanwhile.
+    let (context, permit) = match validate_and_admit(&service, name, &headers, is_empty).await {
+        Ok(validated) => validated,
+        Err(error) => {
+            // The client may still be sending, and would miss the error if the connection closed
+            // now.
             discard(body);
-            return Err(refusal.into());
+            return Err(error.into());
         }
     };
     if let Some(key) = idempotency_key(&headers)? {
-        return keyed::send_whole((&app, &service), context, key, (&headers, body)).await;
+        return keyed::send_buffered((&app, &service), context, key, (&headers, body)).await;
     }
     let body = Body::new(TextBody::new(&headers, body)?);
-    let (receipts, unread) = mpsc::channel(UNREAD_MAX);
+    let (receipts, receipt_receiver) = mpsc::channel(UNREAD_MAX);
     let stream = ProduceStream {
         service: Arc::clone(&service),
         metrics: Arc::clone(&app.metrics),
@@ -63,13 +65,14 @@ pub(in crate::http) async fn open(request: ClusterRequest) -> Answer {
         stream.run(body).await;
         drop(permit);
     });
-    let body = ReceiverStream::new(unread).map(Ok::<_, std::convert::Infallible>);
-    let kind = [(CONTENT_TYPE, "application/json")];
-    Ok((kind, Body::from_stream(body)).into_response())
+    let body = ReceiverStream::new(receipt_receiver).map(Ok::<_, std::convert::Infallible>);
+    let content_type = [(CONTENT_TYPE, "application/json")];
+    Ok((content_type, Body::from_stream(body)).into_response())
 }
 
-/// What can be refused before the body is read; and the place of a stream.
-async fn begin(
+/// Performs the checks that do not need the body, and acquires a stream permit unless the request
+/// has an idempotency key.
+async fn validate_and_admit(
     service: &Service,
     name: Result<TopicName, ApiError>,
     headers: &HeaderMap,
@@ -77,18 +80,18 @@ async fn begin(
 ) -> Result<(ChunkContext, Option<OwnedSemaphorePermit>), ApiError> {
     let name = name?;
     check_content_type(headers)?;
-    check_coding(headers)?;
+    check_content_encoding(headers)?;
     let acks = required_acks(headers)?;
     let is_stream = idempotency_key(headers)?.is_none();
     if is_empty {
         return Err(empty_body());
     }
-    let found = topic_lookup::topic(service, &name, UNKNOWN_TOPIC_ON_PRODUCE).await?;
+    let resolved = topic_lookup::resolve_topic(service, &name, UNKNOWN_TOPIC_ON_PRODUCE).await?;
     let context = ChunkContext {
-        topic_id: found.topic().topic_id,
+        topic_id: resolved.topic().topic_id,
         topic: name.clone(),
         acks,
-        receipts: Receipts {
+        receipts: ReceiptBuilder {
             cluster_id: service.cluster_id(),
             topic: name,
         },
@@ -96,7 +99,7 @@ async fn begin(
     };
     let permit = is_stream.then(|| Arc::clone(&service.streams).try_acquire_owned());
     let permit = permit.transpose().map_err(|_| {
-        let message = "too many streams of records are open here; try again in a moment";
+        let message = "too many streams of records are open on this broker; try again in a moment";
         ApiError::throttled(message)
     })?;
     Ok((context, permit))

@@ -1,24 +1,25 @@
-//! Receipts: one JSON object a record, in the order of the records.
+//! Receipts, the per-record results of a v3 produce request: one JSON object per record, in record
+//! order.
 
 use trimaran_api::ApiError;
 use trimaran_api::rest::{ProducedData, ProducedRecord};
 use trimaran_types::{ClusterId, Timestamp, TopicName};
 
-use super::record::{DataKind, Parsed};
-use crate::http::partition_refusal::append_refusal;
+use super::record::{DataKind, ParsedRecord};
+use crate::http::partition_errors::append_error;
 use crate::produce::{RecordError, RecordResult};
 use crate::wall_clock;
 
-/// What a receipt repeats of its record.
+/// The properties of a record that its receipt reports.
 #[derive(Debug, Clone)]
-pub(super) struct Described {
+pub(super) struct RecordSummary {
     key: Option<(DataKind, usize)>,
     value: Option<(DataKind, usize)>,
     timestamp: Timestamp,
 }
 
-impl Described {
-    pub(super) fn of(parsed: &Parsed<'_>, now: Timestamp) -> Self {
+impl RecordSummary {
+    pub(super) fn from_record(parsed: &ParsedRecord<'_>, now: Timestamp) -> Self {
         let size =
             |bytes: &Option<std::borrow::Cow<'_, [u8]>>| bytes.as_ref().map_or(0, |it| it.len());
         Self {
@@ -31,27 +32,27 @@ impl Described {
     }
 }
 
-/// Makes receipts for one topic.
+/// Builds the receipts for one topic.
 #[derive(Debug, Clone)]
-pub(super) struct Receipts {
+pub(super) struct ReceiptBuilder {
     pub(super) cluster_id: ClusterId,
     pub(super) topic: TopicName,
 }
 
-impl Receipts {
-    /// The receipt of a record that was sent.
+impl ReceiptBuilder {
+    /// Builds the receipt of a record that was sent.
     ///
     /// # Errors
-    /// The refusal, under the code that receipts use.
-    pub(super) fn of(
+    /// Returns the append error, with the error code that receipts use.
+    pub(super) fn build(
         &self,
-        record: &Described,
+        record: &RecordSummary,
         result: RecordResult,
     ) -> Result<ProducedRecord, ApiError> {
         let append_time = result.append_time;
         let offset = result
             .result
-            .map_err(|error| in_stream(append_refusal(error)))?;
+            .map_err(|error| with_receipt_error_code(append_error(error)))?;
         let data = |(kind, size): (DataKind, usize)| ProducedData {
             kind: kind.name().to_owned(),
             size,
@@ -62,24 +63,24 @@ impl Receipts {
             topic_name: self.topic.clone(),
             partition_id: result.partition,
             offset,
-            timestamp: wall_clock::text(append_time.unwrap_or(record.timestamp)),
+            timestamp: wall_clock::to_rfc3339(append_time.unwrap_or(record.timestamp)),
             key: record.key.map(data),
             value: record.value.map(data),
         })
     }
 }
 
-/// The refusal of a record that was not sent. An unknown field is 400 in receipts, where whole
-/// bodies have 422 (as in Confluent's API).
-pub(super) fn refused(error: &RecordError) -> ApiError {
-    let refusal = error.refusal(None);
+/// Converts the error of a record that was not sent. As in Confluent's API, an unknown field has
+/// code 400 in a receipt, but 422 when it fails a whole body.
+pub(super) fn rejected_record_error(error: &RecordError) -> ApiError {
+    let api_error = error.to_api_error(None);
     match error {
-        RecordError::UnknownField { .. } => refusal.with_code(400),
-        _ => refusal,
+        RecordError::UnknownField { .. } => api_error.with_code(400),
+        _ => api_error,
     }
 }
 
-/// Writes a receipt into the stream.
+/// Appends a receipt to the response stream.
 pub(super) fn push(out: &mut Vec<u8>, receipt: Result<ProducedRecord, ApiError>) {
     match receipt {
         Ok(produced) => push_json(out, &produced),
@@ -87,13 +88,14 @@ pub(super) fn push(out: &mut Vec<u8>, receipt: Result<ProducedRecord, ApiError>)
     }
 }
 
-/// The receipt of a record, or of a stream, that was refused.
+/// Appends the error of a record, or of the whole stream, to the response stream.
 pub(super) fn push_error(out: &mut Vec<u8>, error: ApiError) {
     push_json(out, &error.body);
 }
 
-/// A refused append under the codes that streams use: 50003 is worth a retry, 50002 is not.
-fn in_stream(error: ApiError) -> ApiError {
+/// Maps a server-side append error to the codes that receipts use: 50003 if it is retriable,
+/// otherwise 50002.
+fn with_receipt_error_code(error: ApiError) -> ApiError {
     if error.status.is_client_error() {
         return error;
     }
@@ -103,7 +105,7 @@ fn in_stream(error: ApiError) -> ApiError {
 
 fn push_json<T: serde::Serialize>(out: &mut Vec<u8>, value: &T) {
     if let Err(error) = serde_json::to_writer(&mut *out, value) {
-        tracing::error!(%error, "an answer cannot be encoded, please report it");
+        tracing::error!(%error, "failed to encode a receipt; please report this bug");
     }
     out.extend_from_slice(b"\r\n");
 }

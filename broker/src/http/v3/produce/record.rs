@@ -1,4 +1,4 @@
-//! One record of the stream: its JSON, read and checked.
+//! Parses and validates the JSON of one v3 record.
 
 use std::borrow::Cow;
 
@@ -9,16 +9,17 @@ use crate::http::json_error;
 use crate::http::json_scalar::{malformed, partition, string, string_bytes, timestamp};
 use crate::produce::{Draft, DraftHeader, RecordError, canonical_json_key, decode_base64};
 
-/// Why an object is no record.
+/// The reason why an object is not a valid record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum BadRecord {
-    /// Only this one; the stream goes on.
-    Itself(RecordError),
-    /// It is not even JSON, so nobody knows where the next one begins.
+    /// Only this record is invalid; the stream continues.
+    Record(RecordError),
+    /// The object is not valid JSON, so the start of the next record is unknown and the stream
+    /// ends.
     Stream(String),
 }
 
-/// The kind under which a key or value came, for its receipt.
+/// The encoding in which a key or value was sent, which its receipt reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DataKind {
     Binary,
@@ -36,9 +37,9 @@ impl DataKind {
     }
 }
 
-/// A record and the kinds of its key and value.
+/// A parsed record and the encodings of its key and value.
 #[derive(Debug)]
-pub(super) struct Parsed<'a> {
+pub(super) struct ParsedRecord<'a> {
     pub(super) draft: Draft<'a>,
     pub(super) key_kind: Option<DataKind>,
     pub(super) value_kind: Option<DataKind>,
@@ -68,13 +69,13 @@ struct HeaderJson<'a> {
     value: Option<Cow<'a, str>>,
 }
 
-/// A key or value. All but `type` and `data` belongs to schema formats.
+/// A key or value. All fields except `type` and `data` apply only to schema formats.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct DataJson<'a> {
     #[serde(borrow, default, rename = "type")]
     kind: Option<Cow<'a, str>>,
-    /// `None` where it is missing, which is not the same as null.
+    /// `None` if the field is missing, and `Some(None)` if it is null.
     #[serde(borrow, default, deserialize_with = "present")]
     data: Option<Option<&'a RawValue>>,
     #[serde(borrow, default)]
@@ -96,7 +97,7 @@ fn present<'de, D: Deserializer<'de>>(
 }
 
 impl DataJson<'_> {
-    /// The first field that only a format with a schema has, unless it is null.
+    /// Returns the name of the first schema-only field that is present and not null.
     fn schema_field(&self) -> Option<&'static str> {
         [
             ("subject", self.subject),
@@ -110,7 +111,7 @@ impl DataJson<'_> {
     }
 }
 
-/// An entry of a batch: a record, and the id under which its result is told.
+/// An entry of a batch: a record and the id under which its result is reported.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct EntryJson<'a> {
@@ -128,22 +129,22 @@ struct EntryJson<'a> {
     timestamp: Option<&'a RawValue>,
 }
 
-/// An entry that was read.
+/// A parsed entry of a batch.
 #[derive(Debug)]
 pub(super) struct Entry<'a> {
-    /// Absent where it is no string.
+    /// The entry's id, or `None` if it is missing or not a string.
     pub(super) id: Option<Cow<'a, str>>,
-    /// Its record, or what is wrong with that.
-    pub(super) record: Result<Parsed<'a>, RecordError>,
+    /// The entry's record or its validation error.
+    pub(super) record: Result<ParsedRecord<'a>, RecordError>,
 }
 
-/// Reads one entry of a batch.
+/// Parses one entry of a batch.
 ///
 /// # Errors
-/// It is of the wrong shape, or has a field that is not known.
+/// Fails if the entry has an unexpected structure or an unknown field.
 pub(super) fn parse_entry(entry: &RawValue) -> Result<Entry<'_>, RecordError> {
     let entry: EntryJson<'_> =
-        serde_json::from_str(entry.get()).map_err(|error| wrong_shape(&error))?;
+        serde_json::from_str(entry.get()).map_err(|error| structure_error(&error))?;
     let record = RecordJson {
         partition_id: entry.partition_id,
         headers: entry.headers,
@@ -153,21 +154,21 @@ pub(super) fn parse_entry(entry: &RawValue) -> Result<Entry<'_>, RecordError> {
     };
     Ok(Entry {
         id: entry.id.and_then(string),
-        record: record.parsed(),
+        record: record.into_parsed(),
     })
 }
 
-/// Reads one object of the stream.
-pub(super) fn parse(object: &[u8]) -> Result<Parsed<'_>, BadRecord> {
+/// Parses one object of the stream.
+pub(super) fn parse(object: &[u8]) -> Result<ParsedRecord<'_>, BadRecord> {
     let record: RecordJson<'_> =
-        serde_json::from_slice(object).map_err(|error| refused(object, &error))?;
-    Ok(record.parsed()?)
+        serde_json::from_slice(object).map_err(|error| classify_parse_error(object, &error))?;
+    Ok(record.into_parsed()?)
 }
 
 impl<'a> RecordJson<'a> {
-    fn parsed(self) -> Result<Parsed<'a>, RecordError> {
-        let (key, key_kind) = datum("key", self.key, canonical_json_key)?;
-        let (value, value_kind) = datum("value", self.value, as_sent)?;
+    fn into_parsed(self) -> Result<ParsedRecord<'a>, RecordError> {
+        let (key, key_kind) = decode_datum("key", self.key, canonical_json_key)?;
+        let (value, value_kind) = decode_datum("value", self.value, as_sent)?;
         let draft = Draft {
             partition: self
                 .partition_id
@@ -175,11 +176,11 @@ impl<'a> RecordJson<'a> {
                 .transpose()?,
             key,
             value,
-            headers: headers(self.headers.unwrap_or_default())?,
+            headers: decode_headers(self.headers.unwrap_or_default())?,
             timestamp: self.timestamp.map(timestamp).transpose()?,
         };
         draft.check()?;
-        Ok(Parsed {
+        Ok(ParsedRecord {
             draft,
             key_kind,
             value_kind,
@@ -189,59 +190,60 @@ impl<'a> RecordJson<'a> {
 
 impl From<RecordError> for BadRecord {
     fn from(error: RecordError) -> Self {
-        Self::Itself(error)
+        Self::Record(error)
     }
 }
 
-/// An object of the wrong shape may be broken further on, too: then the stream cannot be trusted.
-fn refused(object: &[u8], error: &serde_json::Error) -> BadRecord {
-    if let Err(broken) = serde_json::from_slice::<&RawValue>(object) {
-        return BadRecord::Stream(json_error::refused(&broken).body.message);
+/// Classifies a parse error. An object with an unexpected structure may also have a syntax error
+/// further on, in which case the rest of the stream cannot be trusted.
+fn classify_parse_error(object: &[u8], error: &serde_json::Error) -> BadRecord {
+    if let Err(syntax_error) = serde_json::from_slice::<&RawValue>(object) {
+        return BadRecord::Stream(json_error::invalid_json(&syntax_error).body.message);
     }
-    BadRecord::Itself(wrong_shape(error))
+    BadRecord::Record(structure_error(error))
 }
 
-fn wrong_shape(error: &serde_json::Error) -> RecordError {
-    RecordError::of_unknown_field(error)
-        .unwrap_or_else(|| malformed("the record", trimaran_api::json_words(error)))
+fn structure_error(error: &serde_json::Error) -> RecordError {
+    RecordError::from_unknown_field(error)
+        .unwrap_or_else(|| malformed("the record", trimaran_api::describe_json_error(error)))
 }
 
 type Datum<'a> = (Option<Cow<'a, [u8]>>, Option<DataKind>);
 
-/// The stored bytes of JSON.
-type JsonBytes = fn(&RawValue) -> Result<Cow<'_, [u8]>, RecordError>;
+/// Converts a JSON value into the bytes to store.
+type JsonEncoder = fn(&RawValue) -> Result<Cow<'_, [u8]>, RecordError>;
 
-/// JSON byte for byte.
+/// Returns the JSON exactly as it was sent.
 fn as_sent(json: &RawValue) -> Result<Cow<'_, [u8]>, RecordError> {
     Ok(Cow::Borrowed(json.get().as_bytes()))
 }
 
-/// The stored bytes of a key or value, and its kind.
-fn datum<'a>(
+/// Returns the bytes to store for a key or value, and its encoding.
+fn decode_datum<'a>(
     what: &'static str,
-    sent: Option<DataJson<'a>>,
-    json_bytes: JsonBytes,
+    raw: Option<DataJson<'a>>,
+    json_bytes: JsonEncoder,
 ) -> Result<Datum<'a>, RecordError> {
-    let Some(sent) = sent else {
+    let Some(raw) = raw else {
         return Ok((None, None));
     };
-    let kind = match sent.kind.as_deref() {
+    let kind = match raw.kind.as_deref() {
         Some("BINARY") => DataKind::Binary,
         Some("JSON") => DataKind::Json,
         Some("STRING") => DataKind::String,
         Some("AVRO" | "JSONSCHEMA" | "PROTOBUF") | None => return Err(RecordError::NeedsSchemas),
         Some(other) => {
-            let shown: String = other.chars().take(64).collect();
-            let cause = format!("type is '{shown}', expected BINARY, JSON or STRING");
+            let truncated: String = other.chars().take(64).collect();
+            let cause = format!("type is '{truncated}', expected BINARY, JSON or STRING");
             return Err(malformed(what, cause));
         }
     };
-    if let Some(field) = sent.schema_field() {
+    if let Some(field) = raw.schema_field() {
         let cause = format!("'{field}' is not used with type {}", kind.name());
         return Err(malformed(what, cause));
     }
-    let Some(data) = sent.data else {
-        let cause = "it has no 'data'; for a key or value that is null send \"data\": null";
+    let Some(data) = raw.data else {
+        let cause = "it has no 'data'; for a null key or value, send \"data\": null";
         return Err(malformed(what, cause));
     };
     let Some(data) = data else {
@@ -260,8 +262,8 @@ fn datum<'a>(
     Ok((Some(bytes), Some(kind)))
 }
 
-fn headers(sent: Vec<HeaderJson<'_>>) -> Result<Vec<DraftHeader<'_>>, RecordError> {
-    sent.into_iter()
+fn decode_headers(raw: Vec<HeaderJson<'_>>) -> Result<Vec<DraftHeader<'_>>, RecordError> {
+    raw.into_iter()
         .map(|header| {
             let value = header.value.map(|text| {
                 decode_base64(&text)
@@ -281,7 +283,7 @@ mod tests {
     use trimaran_types::PartitionIndex;
 
     #[test]
-    fn every_kind_is_stored_as_it_should_be() {
+    fn each_data_type_is_decoded_to_the_expected_bytes() {
         let parsed = parse(
             br#"{"partition_id":3,"headers":[{"name":"h","value":"aGk="},{"name":"h"}],
                 "key":{"type":"STRING","data":"k\n"},"value":{"type":"JSON","data":{"a": 1.0}},
@@ -310,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_record_is_told_apart_from_a_bad_stream() {
+    fn record_errors_are_distinguished_from_stream_errors() {
         for (object, code) in [
             (r#"{"value":{"type":"BINARY","data":"!!"}}"#, 400),
             (r#"{"value":{"type":"BINARY","data":7}}"#, 400),
@@ -330,7 +332,7 @@ mod tests {
             (r#"{"headers":[{"name":"h","value":"%"}]}"#, 400),
         ] {
             match parse(object.as_bytes()) {
-                Err(BadRecord::Itself(error)) => {
+                Err(BadRecord::Record(error)) => {
                     assert_eq!(error.error_code(), code, "{object}: {error}");
                 }
                 other => panic!("{object}: {other:?}"),

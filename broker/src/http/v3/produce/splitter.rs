@@ -1,35 +1,35 @@
-//! [`Splitter`]: JSON objects out of a stream of bytes, wherever the pieces break.
+//! [`Splitter`]: extracts JSON objects from a byte stream, regardless of where its chunks end.
 //!
-//! Only finds where an object ends; what is in it is for the parser to judge. Each byte is looked at
-//! once, however small the pieces are.
+//! It only finds the end of each object and leaves validation to the parser. Each byte is scanned
+//! once, however small the chunks are.
 
 use bytes::{Bytes, BytesMut};
 
 const RETAINED_BYTES_MAX: usize = 1024 * 1024;
 
-/// Cuts a stream into objects.
+/// Splits a byte stream into JSON objects.
 #[derive(Debug)]
 pub(super) struct Splitter {
     /// The longest text of one object.
     object_bytes_max: usize,
     buffer: BytesMut,
-    /// Bytes of the current object that were looked at.
+    /// Number of bytes of the current object that have been scanned.
     scanned: usize,
     depth: usize,
     in_string: bool,
     escaped: bool,
 }
 
-/// A stream that cannot be cut any further.
+/// An error after which the stream cannot be split any further.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum SplitError {
-    /// Something else than an object.
-    #[error("expected a record, a JSON object, and got the byte {byte:#04x}")]
+    /// The next value is not a JSON object.
+    #[error("expected a JSON object for the next record, but found the byte {byte:#04x}")]
     NoObject {
-        /// The byte.
+        /// The unexpected byte.
         byte: u8,
     },
-    /// An object that is longer than any record.
+    /// An object is longer than any valid record.
     #[error(
         "a record's text is longer than {bytes_max} bytes, a limit that follows the topic's max.message.bytes"
     )]
@@ -54,24 +54,24 @@ impl Splitter {
         }
     }
 
-    /// Takes the next piece of the stream.
-    pub(super) fn push(&mut self, piece: &[u8]) {
-        self.buffer.extend_from_slice(piece);
+    /// Appends the next chunk of the stream.
+    pub(super) fn push(&mut self, chunk: &[u8]) {
+        self.buffer.extend_from_slice(chunk);
     }
 
-    /// Bytes that wait.
+    /// Returns the number of buffered bytes.
     pub(super) fn buffered_bytes(&self) -> usize {
         self.buffer.len()
     }
 
-    /// The next whole object; `None` until more has come.
+    /// Returns the next complete object, or `None` if more input is needed.
     pub(super) fn next(&mut self) -> Result<Option<Bytes>, SplitError> {
         if self.scanned == 0 && !self.skip_to_object()? {
             return Ok(None);
         }
         let rest = self.buffer.get(self.scanned..).unwrap_or_default();
         let mut end = None;
-        for (place, byte) in rest.iter().enumerate() {
+        for (index, byte) in rest.iter().enumerate() {
             if self.in_string {
                 match byte {
                     _ if self.escaped => self.escaped = false,
@@ -87,7 +87,7 @@ impl Splitter {
                 b'}' | b']' => {
                     self.depth = self.depth.saturating_sub(1);
                     if self.depth == 0 {
-                        end = Some(self.scanned + place + 1);
+                        end = Some(self.scanned + index + 1);
                         break;
                     }
                 }
@@ -116,7 +116,7 @@ impl Splitter {
         }
     }
 
-    /// The stream has ended: nothing but white space may be left.
+    /// Checks, at the end of the stream, that only white space is left.
     pub(super) fn finish(&mut self) -> Result<(), SplitError> {
         if self.scanned == 0 && !self.skip_to_object()? {
             return Ok(());
@@ -124,11 +124,11 @@ impl Splitter {
         Err(SplitError::Truncated)
     }
 
-    /// Drops white space; whether an object begins after it.
+    /// Skips white space, and returns whether an object starts after it.
     fn skip_to_object(&mut self) -> Result<bool, SplitError> {
-        let blank = |byte: &u8| !matches!(byte, b' ' | b'\t' | b'\r' | b'\n');
-        let begin = self.buffer.iter().position(blank);
-        let skipped = begin.unwrap_or(self.buffer.len());
+        let is_not_whitespace = |byte: &u8| !matches!(byte, b' ' | b'\t' | b'\r' | b'\n');
+        let start = self.buffer.iter().position(is_not_whitespace);
+        let skipped = start.unwrap_or(self.buffer.len());
         let _ = self.buffer.split_to(skipped);
         match self.buffer.first() {
             None => Ok(false),

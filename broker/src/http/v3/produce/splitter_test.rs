@@ -1,4 +1,4 @@
-//! Streams cut at every place.
+//! Tests of splitting streams at arbitrary chunk boundaries.
 
 use proptest::prelude::*;
 
@@ -6,11 +6,11 @@ use super::splitter::{SplitError, Splitter};
 
 const TEXT_BYTES_MAX: usize = 200_000;
 
-fn split(pieces: &[&[u8]]) -> (Vec<String>, Result<(), SplitError>) {
+fn split(chunks: &[&[u8]]) -> (Vec<String>, Result<(), SplitError>) {
     let mut splitter = Splitter::new(TEXT_BYTES_MAX);
     let mut objects = Vec::new();
-    for piece in pieces {
-        splitter.push(piece);
+    for chunk in chunks {
+        splitter.push(chunk);
         loop {
             match splitter.next() {
                 Ok(Some(object)) => objects.push(String::from_utf8_lossy(&object).into_owned()),
@@ -24,7 +24,7 @@ fn split(pieces: &[&[u8]]) -> (Vec<String>, Result<(), SplitError>) {
 }
 
 #[test]
-fn byte_by_byte_as_in_one_piece() {
+fn single_byte_chunks_give_the_same_objects_as_one_chunk() {
     let stream = br#" {"a":"}\"{"}{"b":[1,{"c":"\\"}]}
 
         {} "#;
@@ -37,7 +37,7 @@ fn byte_by_byte_as_in_one_piece() {
 }
 
 #[test]
-fn what_is_no_stream_of_objects_ends_it() {
+fn non_object_or_truncated_input_ends_the_stream() {
     for (stream, count, error) in [
         (&b"{} x {}"[..], 1, SplitError::NoObject { byte: b'x' }),
         (b"[{}]", 0, SplitError::NoObject { byte: b'[' }),
@@ -51,14 +51,14 @@ fn what_is_no_stream_of_objects_ends_it() {
 }
 
 #[test]
-fn an_object_longer_than_any_record_is_not_waited_for() {
+fn oversized_object_fails_before_it_is_complete() {
     let mut splitter = Splitter::new(TEXT_BYTES_MAX);
     splitter.push(b"{\"a\":\"");
-    let piece = vec![b'x'; 64 * 1024];
+    let chunk = vec![b'x'; 64 * 1024];
     let mut pushed = 0;
     loop {
-        splitter.push(&piece);
-        pushed += piece.len();
+        splitter.push(&chunk);
+        pushed += chunk.len();
         match splitter.next() {
             Ok(None) => assert!(pushed <= TEXT_BYTES_MAX, "{pushed}"),
             Err(error) => {
@@ -73,7 +73,7 @@ fn an_object_longer_than_any_record_is_not_waited_for() {
 
 proptest! {
     #[test]
-    fn cuts_do_not_matter(
+    fn result_is_independent_of_chunk_boundaries(
         values in proptest::collection::vec("[ -~]{0,12}", 0..8),
         cuts in proptest::collection::vec(1_usize..7, 1..60),
     ) {
@@ -82,20 +82,20 @@ proptest! {
             .map(|value| serde_json::json!({ "v": value, "n": [value] }).to_string())
             .collect();
         let stream = objects.join("\n");
-        let mut pieces = Vec::new();
+        let mut chunks = Vec::new();
         let mut rest = stream.as_bytes();
         for cut in cuts.iter().cycle().take(stream.len()) {
-            let (piece, more) = rest.split_at((*cut).min(rest.len()));
-            pieces.push(piece);
+            let (chunk, more) = rest.split_at((*cut).min(rest.len()));
+            chunks.push(chunk);
             rest = more;
         }
-        pieces.push(rest);
-        prop_assert_eq!(split(&pieces), (objects, Ok(())));
+        chunks.push(rest);
+        prop_assert_eq!(split(&chunks), (objects, Ok(())));
     }
 
     #[test]
-    fn no_bytes_make_it_panic(bytes in proptest::collection::vec(any::<u8>(), 0..100)) {
-        let pieces: Vec<&[u8]> = bytes.chunks(3).collect();
-        let _ = split(&pieces);
+    fn splitter_never_panics_on_arbitrary_bytes(bytes in proptest::collection::vec(any::<u8>(), 0..100)) {
+        let chunks: Vec<&[u8]> = bytes.chunks(3).collect();
+        let _ = split(&chunks);
     }
 }

@@ -1,7 +1,8 @@
-//! The stream itself: reads the body, sends chunks, writes receipts, all at once.
+//! The task of a produce stream, which concurrently reads the body, sends chunks and writes
+//! receipts.
 //!
-//! Bounds: the bytes read ahead, the records of a chunk, one chunk under way, the receipts that the
-//! client has not read, and the time without a record.
+//! At most one chunk is in flight. The read-ahead bytes, the records per chunk, the receipts that
+//! the client has not read and the idle time are also limited.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -24,16 +25,16 @@ use crate::http::{Service, text_body};
 use crate::metrics::Metrics;
 use crate::produce::produce_body_bytes_max;
 
-/// Records under way at once.
+/// Maximum number of records in a chunk, and therefore in flight.
 const CHUNK_RECORDS_MAX: usize = 1_000;
 /// Bytes that are read while a chunk is under way.
 const READ_AHEAD_BYTES: usize = 3 * 1024 * 1024;
-/// How long a stream may be silent.
+/// How long a stream may stay idle.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// How long a client may leave its receipts unread.
 const UNREAD_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// One stream of records.
+/// One stream of produced records.
 pub(super) struct ProduceStream {
     pub(super) service: Arc<Service>,
     pub(super) metrics: Arc<Metrics>,
@@ -42,36 +43,37 @@ pub(super) struct ProduceStream {
     pub(super) receipts: mpsc::Sender<Bytes>,
 }
 
-/// What is read and not sent yet.
-struct Input {
+/// The input that has been read but not sent yet.
+struct StreamInput {
     body: Body,
     share: ByteShare,
     splitter: Splitter,
     objects: VecDeque<Bytes>,
-    /// The body has no more, or is read no more; records may still be cut off what came.
-    body_is_over: bool,
-    /// Why the body is over, unless it came to its end.
-    cause: Option<ApiError>,
-    /// No more records come.
+    /// Whether reading the body has finished or been aborted. Buffered bytes may still contain
+    /// records.
+    is_body_finished: bool,
+    /// The error that aborted reading the body, if any.
+    read_error: Option<ApiError>,
+    /// Whether no more records will be split off.
     is_ended: bool,
-    /// What is said at the end.
-    end: Option<ApiError>,
+    /// The error to send after the last receipt.
+    final_error: Option<ApiError>,
     saw_records: bool,
 }
 
 impl ProduceStream {
-    /// Runs until the body ends, the stream breaks, or the client is gone.
+    /// Runs until the body ends, the stream fails, or the client disconnects.
     pub(super) async fn run(self, body: Body) {
         let text_bytes_max = produce_body_bytes_max(&self.service.image(), &self.context.topic);
-        let mut input = Input {
+        let mut input = StreamInput {
             body,
             share: self.budget.share(),
             splitter: Splitter::new(text_bytes_max.min(self.budget.bytes_max())),
             objects: VecDeque::new(),
-            body_is_over: false,
-            cause: None,
+            is_body_finished: false,
+            read_error: None,
             is_ended: false,
-            end: None,
+            final_error: None,
             saw_records: false,
         };
         let mut chunk: Option<BoxFuture<'static, Vec<u8>>> = None;
@@ -84,36 +86,36 @@ impl ProduceStream {
             }
             tokio::select! {
                 () = self.receipts.closed() => return,
-                receipts = under_way(&mut chunk), if chunk.is_some() => {
+                receipts = await_in_flight(&mut chunk), if chunk.is_some() => {
                     chunk = None;
-                    input.share.shrink_to(input.waiting_bytes());
+                    input.share.shrink_to(input.pending_bytes());
                     if !self.write(receipts).await {
                         return;
                     }
                 }
-                () = input.read(), if input.has_space(chunk.is_some()) => {}
+                () = input.read(), if input.can_read(chunk.is_some()) => {}
             }
         }
-        if !input.saw_records && input.end.is_none() {
-            input.end = Some(empty_body());
+        if !input.saw_records && input.final_error.is_none() {
+            input.final_error = Some(empty_body());
         }
-        if let Some(error) = input.end {
+        if let Some(error) = input.final_error {
             let mut out = Vec::new();
             push_error(&mut out, error);
             self.write(out).await;
         }
     }
 
-    /// Begins to send what waits.
-    fn next_chunk(&self, input: &mut Input) -> Option<BoxFuture<'static, Vec<u8>>> {
-        input.cut(CHUNK_RECORDS_MAX);
+    /// Starts sending the buffered records, if there are any.
+    fn next_chunk(&self, input: &mut StreamInput) -> Option<BoxFuture<'static, Vec<u8>>> {
+        input.split_records(CHUNK_RECORDS_MAX);
         let count = input.objects.len().min(CHUNK_RECORDS_MAX);
         if count == 0 {
             return None;
         }
         let objects: Vec<Bytes> = input.objects.drain(..count).collect();
         let mut chunk = Chunk::prepare(&self.service, &self.context, &objects);
-        if let Some(error) = chunk.end.take() {
+        if let Some(error) = chunk.fatal_error.take() {
             input.stop(Some(error));
             input.objects.clear();
         }
@@ -121,7 +123,7 @@ impl ProduceStream {
         let metrics = Arc::clone(&self.metrics);
         let deadline = Instant::now() + service.request_timeout();
         let sending = async move {
-            let (records, bytes) = chunk.volume();
+            let (records, bytes) = chunk.record_and_byte_counts();
             let receipts = chunk.send(&service, &context, deadline).await;
             metrics.produced(records, bytes);
             receipts
@@ -129,7 +131,8 @@ impl ProduceStream {
         Some(sending.boxed())
     }
 
-    /// Hands receipts to the client; whether it is still there.
+    /// Passes receipts to the client. Returns false if the client has disconnected or has stopped
+    /// reading.
     async fn write(&self, receipts: Vec<u8>) -> bool {
         if receipts.is_empty() {
             return true;
@@ -142,31 +145,31 @@ impl ProduceStream {
     }
 }
 
-async fn under_way(chunk: &mut Option<BoxFuture<'static, Vec<u8>>>) -> Vec<u8> {
+async fn await_in_flight(chunk: &mut Option<BoxFuture<'static, Vec<u8>>>) -> Vec<u8> {
     match chunk {
         Some(chunk) => chunk.await,
         None => std::future::pending().await,
     }
 }
 
-impl Input {
-    fn waiting_bytes(&self) -> usize {
+impl StreamInput {
+    fn pending_bytes(&self) -> usize {
         let objects: usize = self.objects.iter().map(Bytes::len).sum();
         objects + self.splitter.buffered_bytes()
     }
 
     /// Whether more may be read now. If no chunk is being sent, the buffer holds an incomplete record, whose size the
     /// splitter limits.
-    fn has_space(&self, is_sending: bool) -> bool {
-        !self.body_is_over && (!is_sending || self.waiting_bytes() < READ_AHEAD_BYTES)
+    fn can_read(&self, is_sending: bool) -> bool {
+        !self.is_body_finished && (!is_sending || self.pending_bytes() < READ_AHEAD_BYTES)
     }
 
-    /// Reads the next piece of the body.
+    /// Reads the next frame of the body.
     async fn read(&mut self) {
-        let refusal = match tokio::time::timeout(IDLE_TIMEOUT, self.body.frame()).await {
+        let failure = match tokio::time::timeout(IDLE_TIMEOUT, self.body.frame()).await {
             Ok(Some(Ok(frame))) => match frame.into_data() {
-                Ok(piece) if self.share.grow(piece.len()) => {
-                    self.splitter.push(&piece);
+                Ok(data) if self.share.grow(data.len()) => {
+                    self.splitter.push(&data);
                     return;
                 }
                 Ok(_) => {
@@ -174,47 +177,47 @@ impl Input {
                                    try again in a moment";
                     Some(ApiError::throttled(message))
                 }
-                // Trailers say nothing here.
+                // Ignore trailers.
                 Err(_) => return,
             },
-            Ok(Some(Err(error))) => Some(text_body::refusal(error)),
+            Ok(Some(Err(error))) => Some(text_body::into_api_error(error)),
             Ok(None) => None,
             Err(_) => {
                 let message = "Streaming connection open for longer than allowed without a record";
                 Some(ApiError::new(408, message))
             }
         };
-        self.body_is_over = true;
-        self.cause = refusal;
+        self.is_body_finished = true;
+        self.read_error = failure;
     }
 
-    /// Cuts records off the front, until `count` of them wait.
-    fn cut(&mut self, count: usize) {
+    /// Splits records off the buffer until `count` of them are queued or more input is needed.
+    fn split_records(&mut self, count: usize) {
         while !self.is_ended && self.objects.len() < count {
             match self.splitter.next() {
                 Ok(Some(object)) => {
                     self.saw_records = true;
                     self.objects.push_back(object);
                 }
-                Ok(None) if self.body_is_over => {
-                    let left = || self.splitter.finish().err().map(broken);
-                    let end = self.cause.take().or_else(left);
-                    self.stop(end);
+                Ok(None) if self.is_body_finished => {
+                    let trailing_error = || self.splitter.finish().err().map(split_error_to_api_error);
+                    let final_error = self.read_error.take().or_else(trailing_error);
+                    self.stop(final_error);
                 }
                 Ok(None) => return,
-                Err(error) => self.stop(Some(broken(error))),
+                Err(error) => self.stop(Some(split_error_to_api_error(error))),
             }
         }
     }
 
-    fn stop(&mut self, end: Option<ApiError>) {
-        self.body_is_over = true;
+    fn stop(&mut self, final_error: Option<ApiError>) {
+        self.is_body_finished = true;
         self.is_ended = true;
-        self.end = self.end.take().or(end);
+        self.final_error = self.final_error.take().or(final_error);
     }
 }
 
-pub(super) fn broken(error: SplitError) -> ApiError {
+pub(super) fn split_error_to_api_error(error: SplitError) -> ApiError {
     let code = match error {
         SplitError::TooLong { .. } => 413,
         SplitError::NoObject { .. } | SplitError::Truncated => 400,
@@ -222,7 +225,7 @@ pub(super) fn broken(error: SplitError) -> ApiError {
     ApiError::new(code, error.to_string())
 }
 
-/// What Confluent says of a stream without a record.
+/// Returns Confluent's error for a stream without records.
 pub(super) fn empty_body() -> ApiError {
     ApiError::new(
         42206,

@@ -1,21 +1,21 @@
-//! What the state table means for registrations, partitions and answers.
+//! Tests the effects of heartbeats on registrations, partitions and responses.
 
 use trimaran_metadata::MetadataRecord;
 use trimaran_types::{BrokerId, KafkaError};
 
-use super::super::transition::AT_ONCE_MAX;
+use super::super::transition::SINGLE_ENTRY_REPLICAS_MAX;
 use super::*;
-use crate::decide::world::{World, id, ids, led, refused};
+use crate::decide::test_cluster::{TestCluster, id, ids, leader_and_isr, expect_error};
 
-fn decide(world: &World, request: &HeartbeatRequest) -> Decision<HeartbeatOutcome> {
+fn decide(cluster: &TestCluster, request: &HeartbeatRequest) -> Decision<HeartbeatOutcome> {
     let context = HeartbeatContext {
-        lowest_active_metadata_end: Some(world.image.position.next_offset),
+        lowest_active_metadata_end: Some(cluster.image.position.next_offset),
         ..HeartbeatContext::default()
     };
-    heartbeat(&world.image, request, context).unwrap()
+    heartbeat(&cluster.image, request, context).unwrap()
 }
 
-fn answer(decision: &Decision<HeartbeatOutcome>) -> (bool, bool, bool) {
+fn response_flags(decision: &Decision<HeartbeatOutcome>) -> (bool, bool, bool) {
     let response = &decision.response.response;
     (
         response.is_caught_up,
@@ -25,256 +25,256 @@ fn answer(decision: &Decision<HeartbeatOutcome>) -> (bool, bool, bool) {
 }
 
 #[test]
-fn a_broker_comes_into_service_once_it_has_applied_its_own_registration() {
-    let mut world = World::with_brokers(0);
-    let request = world.request(1);
-    let epoch = world.register(&request);
-    let mut beat = world.heartbeat_of(1);
-    beat.metadata_end = MetadataOffset(epoch.0);
-    assert_eq!(answer(&decide(&world, &beat)), (false, true, false));
-    beat.metadata_end = MetadataOffset(epoch.0 + 1);
-    beat.want_fence = true;
+fn broker_is_unfenced_after_applying_its_own_registration() {
+    let mut cluster = TestCluster::with_brokers(0);
+    let request = cluster.register_request(1);
+    let epoch = cluster.register(&request);
+    let mut heartbeat_request = cluster.heartbeat_request(1);
+    heartbeat_request.metadata_end = MetadataOffset(epoch.0);
+    assert_eq!(response_flags(&decide(&cluster, &heartbeat_request)), (false, true, false));
+    heartbeat_request.metadata_end = MetadataOffset(epoch.0 + 1);
+    heartbeat_request.want_fence = true;
     assert_eq!(
-        answer(&decide(&world, &beat)),
+        response_flags(&decide(&cluster, &heartbeat_request)),
         (true, true, false),
-        "hazard 16: it recovers"
+        "the broker stays fenced while it recovers its logs"
     );
-    beat.want_fence = false;
-    let decision = decide(&world, &beat);
-    assert_eq!(answer(&decision), (true, false, false));
+    heartbeat_request.want_fence = false;
+    let decision = decide(&cluster, &heartbeat_request);
+    assert_eq!(response_flags(&decision), (true, false, false));
     assert_eq!(decision.records.len(), 1);
-    world.commit(decision);
+    cluster.commit(decision);
     assert_eq!(
-        decide(&world, &beat).records,
+        decide(&cluster, &heartbeat_request).records,
         vec![],
         "a heartbeat writes nothing by itself"
     );
 }
 
 #[test]
-fn the_broker_is_unfenced_before_the_elections_that_need_it() {
-    let mut world = World::with_brokers(2);
-    world.create("t", &[&[1], &[2]], &[]);
-    world.fence(1);
-    let decision = decide(&world, &world.heartbeat_of(1));
+fn unfence_record_precedes_the_elections() {
+    let mut cluster = TestCluster::with_brokers(2);
+    cluster.create_topic("t", &[&[1], &[2]], &[]);
+    cluster.fence(1);
+    let decision = decide(&cluster, &cluster.heartbeat_request(1));
     let [
         MetadataRecord::BrokerRegistrationChange(_),
-        MetadataRecord::PartitionChange(led),
+        MetadataRecord::PartitionChange(election),
     ] = decision.records.as_slice()
     else {
         panic!("{:?}", decision.records)
     };
-    assert_eq!(led.leader, Some(Some(BrokerId(1))));
+    assert_eq!(election.leader, Some(Some(BrokerId(1))));
 }
 
 #[test]
-fn elections_that_do_not_fit_are_asked_for() {
-    let mut world = World::with_brokers(1);
-    world.create("t", &[&[1][..]; 4], &[]);
-    world.fence(1);
+fn elections_over_budget_request_a_follow_up() {
+    let mut cluster = TestCluster::with_brokers(1);
+    cluster.create_topic("t", &[&[1][..]; 4], &[]);
+    cluster.fence(1);
     let context = HeartbeatContext::default();
-    let budget = RecordBudget::of_records(3);
-    let decision = heartbeat_within(&world.image, &world.heartbeat_of(1), context, budget).unwrap();
+    let budget = RecordBudget::with_record_limit(3);
+    let decision = heartbeat_with_budget(&cluster.image, &cluster.heartbeat_request(1), context, budget).unwrap();
     assert_eq!(decision.records.len(), 3);
     assert_eq!(decision.response.follow_up, FollowUp::ElectLeaderless);
     assert!(!decision.response.response.is_fenced);
-    world.commit(decision);
-    world.elect_leaderless();
-    assert_eq!(world.image.leaderless_partitions().count(), 0);
+    cluster.commit(decision);
+    cluster.elect_leaderless();
+    assert_eq!(cluster.image.leaderless_partitions().count(), 0);
 }
 
 #[test]
-fn what_clients_write_to_is_handed_over_before_thousands_of_others() {
-    let mut world = World::with_brokers(3);
-    world.create("many", &vec![&[1, 2][..]; AT_ONCE_MAX], &[]);
-    world.create("written", &[&[1, 3], &[2, 1]], &[]);
-    let mut leaving = world.heartbeat_of(1);
-    leaving.want_shutdown = true;
+fn shutdown_transfers_written_partitions_first() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.create_topic("many", &vec![&[1, 2][..]; SINGLE_ENTRY_REPLICAS_MAX], &[]);
+    cluster.create_topic("written", &[&[1, 3], &[2, 1]], &[]);
+    let mut shutdown_request = cluster.heartbeat_request(1);
+    shutdown_request.want_shutdown = true;
     let context = HeartbeatContext {
-        written: vec![
-            world.partition_id("written", 0),
-            world.partition_id("written", 1),
+        written_partitions: vec![
+            cluster.partition_id("written", 0),
+            cluster.partition_id("written", 1),
         ],
         ..HeartbeatContext::default()
     };
-    let first = heartbeat(&world.image, &leaving, context.clone()).unwrap();
-    assert_eq!(first.records.len(), 1, "it follows in the other one");
+    let first = heartbeat(&cluster.image, &shutdown_request, context.clone()).unwrap();
+    assert_eq!(first.records.len(), 1, "the broker is only a follower of the other partition");
     assert_eq!(first.response.follow_up, FollowUp::DecideAgain);
-    world.commit(first);
-    assert_eq!(world.state("written", 0).leader, Some(BrokerId(3)));
-    let rest = heartbeat(&world.image, &leaving, context).unwrap();
+    cluster.commit(first);
+    assert_eq!(cluster.state("written", 0).leader, Some(BrokerId(3)));
+    let rest = heartbeat(&cluster.image, &shutdown_request, context).unwrap();
     assert_eq!(rest.response.follow_up, FollowUp::Nothing);
-    world.commit(rest);
-    assert_eq!(world.image.partitions_led_by(BrokerId(1)).count(), 0);
+    cluster.commit(rest);
+    assert_eq!(cluster.image.partitions_led_by(BrokerId(1)).count(), 0);
 }
 
 #[test]
-fn who_has_just_handed_over_all_that_it_led_waits_until_others_know() {
-    let mut world = World::with_brokers(3);
-    world.create("many", &vec![&[2, 1][..]; AT_ONCE_MAX], &[]);
-    world.create("written", &[&[1, 3]], &[]);
-    let mut leaving = world.heartbeat_of(1);
-    leaving.want_shutdown = true;
+fn shutdown_waits_for_propagation_after_transferring_all_leaderships() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.create_topic("many", &vec![&[2, 1][..]; SINGLE_ENTRY_REPLICAS_MAX], &[]);
+    cluster.create_topic("written", &[&[1, 3]], &[]);
+    let mut shutdown_request = cluster.heartbeat_request(1);
+    shutdown_request.want_shutdown = true;
     let context = HeartbeatContext {
-        lowest_active_metadata_end: Some(world.image.position.next_offset),
-        written: vec![world.partition_id("written", 0)],
+        lowest_active_metadata_end: Some(cluster.image.position.next_offset),
+        written_partitions: vec![cluster.partition_id("written", 0)],
         ..HeartbeatContext::default()
     };
-    let first = heartbeat(&world.image, &leaving, context.clone()).unwrap();
+    let first = heartbeat(&cluster.image, &shutdown_request, context.clone()).unwrap();
     assert_eq!(first.response.follow_up, FollowUp::DecideAgain);
-    world.commit(first);
-    assert_eq!(world.image.partitions_led_by(BrokerId(1)).count(), 0);
-    let then = heartbeat(&world.image, &leaving, context).unwrap();
-    assert_eq!(answer(&then), (true, false, false));
-    world.commit(then);
-    assert!(world.heartbeat(&leaving).should_shut_down);
+    cluster.commit(first);
+    assert_eq!(cluster.image.partitions_led_by(BrokerId(1)).count(), 0);
+    let second = heartbeat(&cluster.image, &shutdown_request, context).unwrap();
+    assert_eq!(response_flags(&second), (true, false, false));
+    cluster.commit(second);
+    assert!(cluster.heartbeat(&shutdown_request).should_shut_down);
 
-    // What an earlier run handed over holds up no later one.
-    world.start(1);
-    let mut leaving = world.heartbeat_of(1);
-    leaving.want_shutdown = true;
-    let nobody_has_reported = Some(MetadataOffset(0));
-    let response = world.heartbeat_seen_up_to(&leaving, nobody_has_reported);
+    // Leaderships that an earlier incarnation transferred do not delay this shutdown.
+    cluster.start(1);
+    let mut shutdown_request = cluster.heartbeat_request(1);
+    shutdown_request.want_shutdown = true;
+    let unreported_end = Some(MetadataOffset(0));
+    let response = cluster.heartbeat_with_lowest_end(&shutdown_request, unreported_end);
     assert!(response.should_shut_down);
 }
 
 #[test]
-fn a_controlled_shutdown_moves_leaders_and_waits_until_all_know() {
-    let mut world = World::with_brokers(3);
-    world.create("t", &[&[1, 2], &[2, 1]], &[]);
-    let mut leaving = world.heartbeat_of(1);
-    leaving.want_shutdown = true;
-    let before = world.image.position.next_offset;
-    let response = world.heartbeat_seen_up_to(&leaving, Some(before));
+fn controlled_shutdown_moves_leaders_and_waits_for_propagation() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.create_topic("t", &[&[1, 2], &[2, 1]], &[]);
+    let mut shutdown_request = cluster.heartbeat_request(1);
+    shutdown_request.want_shutdown = true;
+    let before = cluster.image.position.next_offset;
+    let response = cluster.heartbeat_with_lowest_end(&shutdown_request, Some(before));
     assert_eq!(
         (response.is_fenced, response.should_shut_down),
         (false, false)
     );
-    let registration = world.image.brokers.get(BrokerId(1)).unwrap();
+    let registration = cluster.image.brokers.get(BrokerId(1)).unwrap();
     assert!(registration.in_controlled_shutdown && !registration.fenced);
     assert_eq!(
         registration.last_change.reason,
         FenceReason::ControlledShutdown
     );
-    assert_eq!(world.state("t", 0).leader, Some(BrokerId(2)));
-    assert_eq!(world.state("t", 1).isr, ids(&[2]));
+    assert_eq!(cluster.state("t", 0).leader, Some(BrokerId(2)));
+    assert_eq!(cluster.state("t", 1).isr, ids(&[2]));
     assert_eq!(
-        world.state("t", 0).last_change.reason,
+        cluster.state("t", 0).last_change.reason,
         ChangeReason::ControlledShutdown
     );
-    let going = registration.last_change.origin.offset;
-    let waits = world.heartbeat_seen_up_to(&leaving, Some(going));
+    let shutdown_offset = registration.last_change.origin.offset;
+    let pending = cluster.heartbeat_with_lowest_end(&shutdown_request, Some(shutdown_offset));
     assert!(
-        !waits.should_shut_down,
-        "somebody has not applied the record at this offset"
+        !pending.should_shut_down,
+        "another broker has not applied the record at this offset"
     );
-    let done = world.heartbeat_seen_up_to(&leaving, Some(MetadataOffset(going.0 + 1)));
+    let done = cluster.heartbeat_with_lowest_end(&shutdown_request, Some(MetadataOffset(shutdown_offset.0 + 1)));
     assert_eq!((done.is_fenced, done.should_shut_down), (true, true));
-    let registration = world.image.brokers.get(BrokerId(1)).unwrap();
+    let registration = cluster.image.brokers.get(BrokerId(1)).unwrap();
     assert!(registration.fenced);
     assert_eq!(registration.last_change.reason, FenceReason::ShutDown);
-    let again = world.heartbeat_seen_up_to(&leaving, None);
-    assert!(again.should_shut_down, "the answer may have been lost");
-    let mut back = world.heartbeat_of(1);
-    back.want_shutdown = false;
+    let again = cluster.heartbeat_with_lowest_end(&shutdown_request, None);
+    assert!(again.should_shut_down, "the response may have been lost");
+    let mut resume_request = cluster.heartbeat_request(1);
+    resume_request.want_shutdown = false;
     assert!(
-        world.heartbeat(&back).is_fenced,
+        cluster.heartbeat(&resume_request).is_fenced,
         "only a new registration brings it back"
     );
 }
 
 #[test]
-fn who_leads_nothing_or_is_alone_stops_at_once() {
-    let mut world = World::with_brokers(2);
-    world.create("t", &[&[1, 2]], &[]);
-    let mut leaving = world.heartbeat_of(2);
-    leaving.want_shutdown = true;
-    let nobody_has_reported = Some(MetadataOffset(0));
-    let response = world.heartbeat_seen_up_to(&leaving, nobody_has_reported);
+fn non_leader_or_last_broker_stops_without_waiting() {
+    let mut cluster = TestCluster::with_brokers(2);
+    cluster.create_topic("t", &[&[1, 2]], &[]);
+    let mut shutdown_request = cluster.heartbeat_request(2);
+    shutdown_request.want_shutdown = true;
+    let unreported_end = Some(MetadataOffset(0));
+    let response = cluster.heartbeat_with_lowest_end(&shutdown_request, unreported_end);
     assert_eq!(
         (response.is_fenced, response.should_shut_down),
         (true, true)
     );
-    assert_eq!(world.state("t", 0).isr, ids(&[1]));
-    let mut last = world.heartbeat_of(1);
+    assert_eq!(cluster.state("t", 0).isr, ids(&[1]));
+    let mut last = cluster.heartbeat_request(1);
     last.want_shutdown = true;
-    world.heartbeat_seen_up_to(&last, None);
-    let response = world.heartbeat_seen_up_to(&last, None);
+    cluster.heartbeat_with_lowest_end(&last, None);
+    let response = cluster.heartbeat_with_lowest_end(&last, None);
     assert!(response.should_shut_down);
-    assert_eq!(world.state("t", 0).eligible_leader_replicas, ids(&[1, 2]));
+    assert_eq!(cluster.state("t", 0).eligible_leader_replicas, ids(&[1, 2]));
 }
 
 #[test]
-fn a_broker_that_wants_to_be_fenced_is() {
-    let mut world = World::with_brokers(2);
-    world.create("t", &[&[1, 2]], &[]);
-    let mut beat = world.heartbeat_of(1);
-    beat.want_fence = true;
-    assert!(world.heartbeat(&beat).is_fenced);
-    assert_eq!(world.state("t", 0).leader, Some(BrokerId(2)));
-    let registration = world.image.brokers.get(BrokerId(1)).unwrap();
+fn want_fence_fences_the_broker() {
+    let mut cluster = TestCluster::with_brokers(2);
+    cluster.create_topic("t", &[&[1, 2]], &[]);
+    let mut heartbeat_request = cluster.heartbeat_request(1);
+    heartbeat_request.want_fence = true;
+    assert!(cluster.heartbeat(&heartbeat_request).is_fenced);
+    assert_eq!(cluster.state("t", 0).leader, Some(BrokerId(2)));
+    let registration = cluster.image.brokers.get(BrokerId(1)).unwrap();
     assert_eq!(registration.last_change.reason, FenceReason::Requested);
 }
 
 #[test]
-fn until_all_partitions_are_handed_over_the_answer_is_the_old_state() {
-    let mut world = World::with_brokers(2);
-    world.create("t", &[&[1, 2][..]; 3], &[]);
-    let mut beat = world.heartbeat_of(1);
-    beat.want_fence = true;
+fn response_reports_old_state_until_all_partitions_are_moved() {
+    let mut cluster = TestCluster::with_brokers(2);
+    cluster.create_topic("t", &[&[1, 2][..]; 3], &[]);
+    let mut heartbeat_request = cluster.heartbeat_request(1);
+    heartbeat_request.want_fence = true;
     let context = HeartbeatContext::default();
-    let budget = RecordBudget::of_records(2);
-    let decision = heartbeat_within(&world.image, &beat, context, budget).unwrap();
+    let budget = RecordBudget::with_record_limit(2);
+    let decision = heartbeat_with_budget(&cluster.image, &heartbeat_request, context, budget).unwrap();
     assert_eq!(decision.response.follow_up, FollowUp::DecideAgain);
     assert!(!decision.response.response.is_fenced);
-    world.commit(decision);
-    assert!(world.heartbeat(&beat).is_fenced);
+    cluster.commit(decision);
+    assert!(cluster.heartbeat(&heartbeat_request).is_fenced);
 }
 
 #[test]
-fn a_failed_directory_takes_its_replicas_out() {
-    let mut world = World::with_brokers(2);
-    let mut request = world.request(3);
+fn failed_directory_removes_its_replicas_from_the_isr() {
+    let mut cluster = TestCluster::with_brokers(2);
+    let mut request = cluster.register_request(3);
     request.directories = vec![id(31), id(32)];
-    world.register(&request);
-    world.unfence(3);
-    world.create("t", &[&[3, 1]], &[]);
-    assert_eq!(world.state("t", 0).directories, vec![id(31), id(1)]);
-    let mut beat = world.heartbeat_of(3);
-    beat.offline_directories = vec![id(31)];
-    let response = world.heartbeat(&beat);
-    assert!(!response.is_fenced, "the other directory serves on");
+    cluster.register(&request);
+    cluster.unfence(3);
+    cluster.create_topic("t", &[&[3, 1]], &[]);
+    assert_eq!(cluster.state("t", 0).directories, vec![id(31), id(1)]);
+    let mut heartbeat_request = cluster.heartbeat_request(3);
+    heartbeat_request.offline_directories = vec![id(31)];
+    let response = cluster.heartbeat(&heartbeat_request);
+    assert!(!response.is_fenced, "the other directory is still online");
     assert_eq!(
-        world.image.brokers.get(BrokerId(3)).unwrap().directories,
+        cluster.image.brokers.get(BrokerId(3)).unwrap().directories,
         vec![id(32)]
     );
-    let state = world.state("t", 0);
-    assert_eq!(led(state), (Some(1), vec![1]));
+    let state = cluster.state("t", 0);
+    assert_eq!(leader_and_isr(state), (Some(1), vec![1]));
     assert_eq!(
         state.eligible_leader_replicas,
         vec![],
-        "a failed disk promises nothing"
+        "a replica on a failed disk is not an eligible leader"
     );
     assert_eq!(state.last_change.reason, ChangeReason::DirectoryFailed);
     assert_eq!(
-        decide(&world, &beat).records,
+        decide(&cluster, &heartbeat_request).records,
         vec![],
         "reporting it again changes nothing"
     );
 }
 
 #[test]
-fn heartbeats_of_earlier_runs_are_refused() {
-    let mut world = World::with_brokers(1);
-    let old = world.heartbeat_of(1);
-    world.start(1);
+fn heartbeats_of_earlier_incarnations_are_rejected() {
+    let mut cluster = TestCluster::with_brokers(1);
+    let old = cluster.heartbeat_request(1);
+    cluster.start(1);
     let context = HeartbeatContext::default();
-    let refusal = refused(heartbeat(&world.image, &old, context.clone()));
-    assert_eq!(refusal.error, KafkaError::StaleBrokerEpoch);
-    let stranger = HeartbeatRequest {
+    let error = expect_error(heartbeat(&cluster.image, &old, context.clone()));
+    assert_eq!(error.error, KafkaError::StaleBrokerEpoch);
+    let unregistered = HeartbeatRequest {
         broker_id: BrokerId(7),
         ..old
     };
-    let refusal = refused(heartbeat(&world.image, &stranger, context));
-    assert_eq!(refusal.error, KafkaError::BrokerIdNotRegistered);
+    let error = expect_error(heartbeat(&cluster.image, &unregistered, context));
+    assert_eq!(error.error, KafkaError::BrokerIdNotRegistered);
 }

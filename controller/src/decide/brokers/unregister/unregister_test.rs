@@ -1,29 +1,29 @@
-//! Who may leave for good.
+//! Tests the conditions for unregistering a broker.
 
 use super::*;
-use crate::decide::world::{World, refused};
+use crate::decide::test_cluster::{TestCluster, expect_error};
 
 #[test]
-fn a_broker_is_removed_when_it_is_stopped_and_holds_nothing() {
-    let mut world = World::with_brokers(3);
-    world.create("t", &[&[1, 2]], &[]);
-    world.cordon(3);
-    let refusal = refused(remove(&world.image, BrokerId(3)));
-    assert!(refusal.message.contains("in service"), "{refusal}");
+fn only_a_fenced_broker_without_replicas_can_be_unregistered() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.create_topic("t", &[&[1, 2]], &[]);
+    cluster.cordon(3);
+    let error = expect_error(unregister(&cluster.image, BrokerId(3)));
+    assert!(error.message.contains("in service"), "{error}");
     for broker in [2, 3] {
-        world.fence(broker);
+        cluster.fence(broker);
     }
-    let refusal = refused(remove(&world.image, BrokerId(2)));
+    let error = expect_error(unregister(&cluster.image, BrokerId(2)));
     assert!(
-        refusal.message.contains("replicas of 1 partitions"),
-        "{refusal}"
+        error.message.contains("replicas of 1 partitions"),
+        "{error}"
     );
-    let decision = remove(&world.image, BrokerId(3)).unwrap();
-    world.commit(decision);
-    assert!(world.image.brokers.get(BrokerId(3)).is_none());
-    let refusal = refused(remove(&world.image, BrokerId(3)));
-    assert_eq!(refusal.error, KafkaError::BrokerIdNotRegistered);
-    // Whoever comes under its id is a new broker.
-    world.start(3);
-    assert!(!world.image.is_cordoned(BrokerId(3)));
+    let decision = unregister(&cluster.image, BrokerId(3)).unwrap();
+    cluster.commit(decision);
+    assert!(cluster.image.brokers.get(BrokerId(3)).is_none());
+    let error = expect_error(unregister(&cluster.image, BrokerId(3)));
+    assert_eq!(error.error, KafkaError::BrokerIdNotRegistered);
+    // A broker that reuses the id inherits no settings.
+    cluster.start(3);
+    assert!(!cluster.image.is_cordoned(BrokerId(3)));
 }

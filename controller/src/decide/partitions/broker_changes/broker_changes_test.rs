@@ -1,157 +1,158 @@
-//! Restarts, clean and not, of brokers whose data matters.
+//! Tests how clean and unclean broker restarts affect leader eligibility.
 
 use trimaran_metadata::{ChangeReason, LeaderRecovery};
 use trimaran_types::BrokerId;
 
-use crate::decide::world::{World, id, ids, led};
+use crate::decide::test_cluster::{TestCluster, id, ids, leader_and_isr};
 
-/// Registers a new run of `broker` after its old one was fenced.
-fn restart(world: &mut World, broker: u32, clean: bool) {
-    let epoch = world.epoch(broker);
-    let mut request = world.request(broker);
+/// Registers a new incarnation of `broker`, after a clean shutdown or a crash.
+fn restart(cluster: &mut TestCluster, broker: u32, clean: bool) {
+    let epoch = cluster.epoch(broker);
+    let mut request = cluster.register_request(broker);
     request.previous_broker_epoch = clean.then_some(epoch);
-    world.register(&request);
+    cluster.register(&request);
 }
 
-/// Replicas 1 and 2 of a topic whose minimum is 2; both are fenced, 2 was the last.
-fn both_fenced(settings: &[(&str, &str)]) -> World {
-    let mut world = World::with_brokers(2);
-    world.create("t", &[&[1, 2]], settings);
-    world.fence(1);
-    world.fence(2);
-    assert_eq!(world.state("t", 0).eligible_leader_replicas, ids(&[1, 2]));
-    assert_eq!(world.state("t", 0).last_known_eligible, ids(&[2]));
-    world
+/// Returns a cluster whose only partition has replicas 1 and 2 and a minimum ISR of 2, with broker
+/// 1 fenced before broker 2.
+fn both_fenced(settings: &[(&str, &str)]) -> TestCluster {
+    let mut cluster = TestCluster::with_brokers(2);
+    cluster.create_topic("t", &[&[1, 2]], settings);
+    cluster.fence(1);
+    cluster.fence(2);
+    assert_eq!(cluster.state("t", 0).eligible_leader_replicas, ids(&[1, 2]));
+    assert_eq!(cluster.state("t", 0).last_known_eligible, ids(&[2]));
+    cluster
 }
 
 const UNSYNCED: &[(&str, &str)] = &[("flush.messages", "1000")];
 
 #[test]
-fn a_clean_restart_keeps_eligibility() {
-    let mut world = both_fenced(UNSYNCED);
-    restart(&mut world, 1, true);
-    assert_eq!(world.state("t", 0).eligible_leader_replicas, ids(&[1, 2]));
-    world.unfence(1);
-    assert_eq!(world.state("t", 0).leader, Some(BrokerId(1)));
+fn clean_restart_preserves_eligibility() {
+    let mut cluster = both_fenced(UNSYNCED);
+    restart(&mut cluster, 1, true);
+    assert_eq!(cluster.state("t", 0).eligible_leader_replicas, ids(&[1, 2]));
+    cluster.unfence(1);
+    assert_eq!(cluster.state("t", 0).leader, Some(BrokerId(1)));
 }
 
 #[test]
-fn an_epoch_of_another_run_proves_nothing() {
-    let mut world = both_fenced(UNSYNCED);
-    let older = world.epoch(1);
-    restart(&mut world, 1, true);
-    let mut request = world.request(1);
+fn stale_previous_epoch_counts_as_unclean_restart() {
+    let mut cluster = both_fenced(UNSYNCED);
+    let older = cluster.epoch(1);
+    restart(&mut cluster, 1, true);
+    let mut request = cluster.register_request(1);
     request.previous_broker_epoch = Some(older);
-    world.register(&request);
-    assert_eq!(world.state("t", 0).eligible_leader_replicas, ids(&[2]));
+    cluster.register(&request);
+    assert_eq!(cluster.state("t", 0).eligible_leader_replicas, ids(&[2]));
 }
 
 #[test]
-fn an_unclean_restart_ends_eligibility_where_acknowledged_records_may_be_unsynced() {
-    // KIP-966: the last member of the ISR comes back without its page cache.
-    let mut world = both_fenced(UNSYNCED);
-    restart(&mut world, 2, false);
-    let state = world.state("t", 0);
+fn unclean_restart_ends_eligibility_if_acks_are_not_synced() {
+    // KIP-966: the last ISR member restarts without the contents of its page cache.
+    let mut cluster = both_fenced(UNSYNCED);
+    restart(&mut cluster, 2, false);
+    let state = cluster.state("t", 0);
     assert_eq!(state.eligible_leader_replicas, ids(&[1]));
     assert_eq!(
         state.last_change.reason,
         ChangeReason::ReplicaUncleanRestart
     );
-    world.unfence(2);
-    assert_eq!(world.state("t", 0).leader, None, "1 holds more than 2 may");
-    restart(&mut world, 1, true);
-    world.unfence(1);
-    let state = world.state("t", 0);
-    assert_eq!(led(state), (Some(1), vec![1]));
+    cluster.unfence(2);
+    assert_eq!(cluster.state("t", 0).leader, None, "1 holds more than 2 may");
+    restart(&mut cluster, 1, true);
+    cluster.unfence(1);
+    let state = cluster.state("t", 0);
+    assert_eq!(leader_and_isr(state), (Some(1), vec![1]));
 }
 
 #[test]
-fn the_last_leader_is_the_last_resort_and_says_so() {
-    let mut world = both_fenced(UNSYNCED);
-    restart(&mut world, 2, false);
-    restart(&mut world, 1, false);
-    assert_eq!(world.state("t", 0).eligible_leader_replicas, vec![]);
-    world.unfence(1);
-    assert_eq!(world.state("t", 0).leader, None, "2 led last");
-    world.unfence(2);
-    let state = world.state("t", 0);
-    assert_eq!(led(state), (Some(2), vec![2]));
+fn last_known_leader_is_elected_last_and_marked_recovering() {
+    let mut cluster = both_fenced(UNSYNCED);
+    restart(&mut cluster, 2, false);
+    restart(&mut cluster, 1, false);
+    assert_eq!(cluster.state("t", 0).eligible_leader_replicas, vec![]);
+    cluster.unfence(1);
+    assert_eq!(cluster.state("t", 0).leader, None, "2 led last");
+    cluster.unfence(2);
+    let state = cluster.state("t", 0);
+    assert_eq!(leader_and_isr(state), (Some(2), vec![2]));
     assert_eq!(state.leader_recovery, LeaderRecovery::Recovering);
     assert_eq!(state.last_change.reason, ChangeReason::ElectedLastKnown);
 }
 
 #[test]
-fn where_acknowledged_means_synced_a_crash_keeps_eligibility() {
-    let mut world = both_fenced(&[]);
-    restart(&mut world, 1, false);
-    restart(&mut world, 2, false);
-    assert_eq!(world.state("t", 0).eligible_leader_replicas, ids(&[1, 2]));
-    world.unfence(1);
-    assert_eq!(world.state("t", 0).leader, Some(BrokerId(1)));
+fn crash_preserves_eligibility_if_acks_are_synced() {
+    let mut cluster = both_fenced(&[]);
+    restart(&mut cluster, 1, false);
+    restart(&mut cluster, 2, false);
+    assert_eq!(cluster.state("t", 0).eligible_leader_replicas, ids(&[1, 2]));
+    cluster.unfence(1);
+    assert_eq!(cluster.state("t", 0).leader, Some(BrokerId(1)));
 }
 
 #[test]
-fn a_crash_leaves_the_isr_even_before_the_session_ends() {
-    let mut world = World::with_brokers(3);
-    world.create("t", &[&[1, 2, 3]], &[]);
-    restart(&mut world, 1, false);
-    let state = world.state("t", 0);
-    assert_eq!(led(state), (Some(2), vec![2, 3]));
+fn restarted_broker_leaves_the_isr_without_being_fenced_first() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.create_topic("t", &[&[1, 2, 3]], &[]);
+    restart(&mut cluster, 1, false);
+    let state = cluster.state("t", 0);
+    assert_eq!(leader_and_isr(state), (Some(2), vec![2, 3]));
     assert_eq!(
         state.last_change.reason,
         ChangeReason::ReplicaUncleanRestart
     );
-    world.unfence(1);
+    cluster.unfence(1);
     assert_eq!(
-        world.state("t", 0).isr,
+        cluster.state("t", 0).isr,
         ids(&[2, 3]),
         "it rejoins when it has caught up"
     );
 }
 
 #[test]
-fn a_replaced_disk_is_never_eligible_whatever_the_broker_says() {
-    let mut world = both_fenced(&[]);
-    let mut request = world.request(2);
-    request.previous_broker_epoch = Some(world.epoch(2));
+fn replaced_disk_is_ineligible_even_after_a_clean_shutdown() {
+    let mut cluster = both_fenced(&[]);
+    let mut request = cluster.register_request(2);
+    request.previous_broker_epoch = Some(cluster.epoch(2));
     request.directories = vec![id(77)];
-    world.register(&request);
-    let state = world.state("t", 0);
+    cluster.register(&request);
+    let state = cluster.state("t", 0);
     assert_eq!(state.eligible_leader_replicas, ids(&[1]));
     assert_eq!(state.last_change.reason, ChangeReason::DiskReplaced);
-    world.unfence(2);
-    assert_eq!(world.state("t", 0).leader, None);
-    world.unfence(1);
-    assert_eq!(world.state("t", 0).leader, Some(BrokerId(1)));
+    cluster.unfence(2);
+    assert_eq!(cluster.state("t", 0).leader, None);
+    cluster.unfence(1);
+    assert_eq!(cluster.state("t", 0).leader, Some(BrokerId(1)));
 }
 
 #[test]
-fn the_only_replica_on_a_replaced_disk_waits_for_its_disk() {
-    let mut world = World::with_brokers(1);
-    world.create("t", &[&[1]], &[]);
-    let mut request = world.request(1);
+fn sole_replica_stays_leaderless_until_its_disk_returns() {
+    let mut cluster = TestCluster::with_brokers(1);
+    cluster.create_topic("t", &[&[1]], &[]);
+    let mut request = cluster.register_request(1);
     request.directories = vec![id(77)];
-    world.register(&request);
-    world.unfence(1);
-    let state = world.state("t", 0);
+    cluster.register(&request);
+    cluster.unfence(1);
+    let state = cluster.state("t", 0);
     assert_eq!(
         (state.leader, state.last_known_eligible.clone()),
         (None, ids(&[1]))
     );
-    world.start(1);
+    cluster.start(1);
     assert_eq!(
-        world.state("t", 0).leader,
+        cluster.state("t", 0).leader,
         Some(BrokerId(1)),
         "the old disk is back"
     );
 }
 
 #[test]
-fn a_returning_broker_takes_no_leadership_away() {
-    let mut world = World::with_brokers(3);
-    world.create("t", &[&[1, 2, 3]], &[]);
-    world.fence(1);
-    let before = world.state("t", 0).clone();
-    world.unfence(1);
-    assert_eq!(world.state("t", 0), &before);
+fn unfenced_broker_does_not_displace_the_leader() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.create_topic("t", &[&[1, 2, 3]], &[]);
+    cluster.fence(1);
+    let before = cluster.state("t", 0).clone();
+    cluster.unfence(1);
+    assert_eq!(cluster.state("t", 0), &before);
 }

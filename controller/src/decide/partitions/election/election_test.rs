@@ -1,11 +1,11 @@
-//! Every rung of the ladder, and everyone who must not climb it.
+//! Tests each election rule and the replicas that it must exclude.
 
 use trimaran_types::BrokerId;
 
 use super::*;
-use crate::decide::world::{World, id, ids};
+use crate::decide::test_cluster::{TestCluster, id, ids};
 
-/// What an election is held over: replicas are 1, 2 and 3, and 1 leads.
+/// The inputs to an election for a partition with replicas 1, 2 and 3 and leader 1.
 #[derive(Default)]
 struct Case {
     fenced: Vec<u32>,
@@ -15,40 +15,40 @@ struct Case {
     last_known: Option<u32>,
     damaged: Option<u32>,
     unclean_allowed: bool,
-    fullest: Option<u32>,
+    most_up_to_date: Option<u32>,
 }
 
 impl Case {
-    fn run(self) -> Elected {
-        let mut world = World::with_brokers(3);
-        world.create("t", &[&[1, 2, 3]], &[]);
-        let state = world.state("t", 0).clone();
+    fn run(self) -> ElectionResult {
+        let mut cluster = TestCluster::with_brokers(3);
+        cluster.create_topic("t", &[&[1, 2, 3]], &[]);
+        let state = cluster.state("t", 0).clone();
         for broker in self.disk_replaced {
-            let mut request = world.request(broker);
+            let mut request = cluster.register_request(broker);
             request.directories = vec![id(70 + broker)];
-            world.register(&request);
-            world.unfence(broker);
+            cluster.register(&request);
+            cluster.unfence(broker);
         }
         for broker in self.fenced {
-            world.fence(broker);
+            cluster.fence(broker);
         }
         Election {
-            brokers: &world.image.brokers,
+            brokers: &cluster.image.brokers,
             state: &state,
             isr: &ids(&self.isr),
             eligible: &ids(&self.eligible),
             last_known: self.last_known.map(BrokerId),
             damaged: self.damaged.map(BrokerId),
-            wanted: None,
+            requested_leader: None,
             unclean_allowed: self.unclean_allowed,
-            fullest: self.fullest.map(BrokerId),
+            most_up_to_date: self.most_up_to_date.map(BrokerId),
         }
         .run()
     }
 }
 
 #[test]
-fn the_present_leader_stays_if_it_may() {
+fn current_leader_stays_if_electable() {
     let case = |fenced: &[u32], isr: &[u32]| {
         Case {
             fenced: fenced.to_vec(),
@@ -57,9 +57,9 @@ fn the_present_leader_stays_if_it_may() {
         }
         .run()
     };
-    assert_eq!(case(&[], &[3, 2, 1]), Elected::FromIsr(BrokerId(1)));
-    assert_eq!(case(&[1], &[3, 2]), Elected::FromIsr(BrokerId(2)));
-    assert_eq!(case(&[1, 2], &[3, 2, 1]), Elected::FromIsr(BrokerId(3)));
+    assert_eq!(case(&[], &[3, 2, 1]), ElectionResult::FromIsr(BrokerId(1)));
+    assert_eq!(case(&[1], &[3, 2]), ElectionResult::FromIsr(BrokerId(2)));
+    assert_eq!(case(&[1, 2], &[3, 2, 1]), ElectionResult::FromIsr(BrokerId(3)));
 }
 
 #[test]
@@ -73,16 +73,16 @@ fn eligible_replicas_lead_only_when_the_isr_is_empty() {
         }
         .run()
     };
-    assert_eq!(case(&[]), Elected::FromEligible(BrokerId(3)));
+    assert_eq!(case(&[]), ElectionResult::FromEligible(BrokerId(3)));
     assert_eq!(
         case(&[1]),
-        Elected::Nobody,
+        ElectionResult::NoLeader,
         "1 is in the ISR and holds what 3 may lack"
     );
 }
 
 #[test]
-fn the_last_leader_leads_when_nobody_is_eligible_and_it_lives() {
+fn active_last_known_leader_is_elected_if_no_replica_is_eligible() {
     let case = |fenced: &[u32], eligible: &[u32], last: u32| {
         let (fenced, eligible) = (fenced.to_vec(), eligible.to_vec());
         Case {
@@ -93,19 +93,19 @@ fn the_last_leader_leads_when_nobody_is_eligible_and_it_lives() {
         }
         .run()
     };
-    assert_eq!(case(&[], &[], 2), Elected::LastKnown(BrokerId(2)));
-    // KAFKA-19522: an inverted test in Kafka elected the dead.
-    assert_eq!(case(&[2], &[], 2), Elected::Nobody);
+    assert_eq!(case(&[], &[], 2), ElectionResult::LastKnown(BrokerId(2)));
+    // KAFKA-19522: an inverted condition in Kafka elected a fenced broker.
+    assert_eq!(case(&[2], &[], 2), ElectionResult::NoLeader);
     assert_eq!(
         case(&[3], &[3], 2),
-        Elected::Nobody,
+        ElectionResult::NoLeader,
         "3 holds everything and may come back"
     );
-    assert_eq!(case(&[], &[], 9), Elected::Nobody, "9 hosts no replica");
+    assert_eq!(case(&[], &[], 9), ElectionResult::NoLeader, "9 hosts no replica");
 }
 
 #[test]
-fn unclean_election_takes_the_first_active_replica_and_only_when_allowed() {
+fn unclean_election_picks_first_active_replica_only_if_allowed() {
     let case = |fenced: &[u32], unclean_allowed| {
         Case {
             fenced: fenced.to_vec(),
@@ -114,14 +114,14 @@ fn unclean_election_takes_the_first_active_replica_and_only_when_allowed() {
         }
         .run()
     };
-    assert_eq!(case(&[], false), Elected::Nobody);
-    assert_eq!(case(&[], true), Elected::Uncleanly(BrokerId(1)));
-    assert_eq!(case(&[1], true), Elected::Uncleanly(BrokerId(2)));
-    assert_eq!(case(&[1, 2, 3], true), Elected::Nobody);
+    assert_eq!(case(&[], false), ElectionResult::NoLeader);
+    assert_eq!(case(&[], true), ElectionResult::Unclean(BrokerId(1)));
+    assert_eq!(case(&[1], true), ElectionResult::Unclean(BrokerId(2)));
+    assert_eq!(case(&[1, 2, 3], true), ElectionResult::NoLeader);
 }
 
 #[test]
-fn a_replaced_disk_leads_nothing_but_uncleanly_and_last() {
+fn replaced_disk_is_elected_only_as_last_unclean_choice() {
     let case = |disk_replaced: &[u32]| Case {
         disk_replaced: disk_replaced.to_vec(),
         ..Case::default()
@@ -129,7 +129,7 @@ fn a_replaced_disk_leads_nothing_but_uncleanly_and_last() {
     let isr = vec![1, 2];
     assert_eq!(
         Case { isr, ..case(&[1]) }.run(),
-        Elected::FromIsr(BrokerId(2))
+        ElectionResult::FromIsr(BrokerId(2))
     );
     let eligible = vec![1];
     assert_eq!(
@@ -138,7 +138,7 @@ fn a_replaced_disk_leads_nothing_but_uncleanly_and_last() {
             ..case(&[1])
         }
         .run(),
-        Elected::Nobody
+        ElectionResult::NoLeader
     );
     let last_known = Some(1);
     assert_eq!(
@@ -147,7 +147,7 @@ fn a_replaced_disk_leads_nothing_but_uncleanly_and_last() {
             ..case(&[1])
         }
         .run(),
-        Elected::Nobody
+        ElectionResult::NoLeader
     );
     let unclean_allowed = true;
     let unclean = |replaced: &[u32]| {
@@ -157,12 +157,12 @@ fn a_replaced_disk_leads_nothing_but_uncleanly_and_last() {
         }
         .run()
     };
-    assert_eq!(unclean(&[1]), Elected::Uncleanly(BrokerId(2)));
-    assert_eq!(unclean(&[1, 2, 3]), Elected::Uncleanly(BrokerId(1)));
+    assert_eq!(unclean(&[1]), ElectionResult::Unclean(BrokerId(2)));
+    assert_eq!(unclean(&[1, 2, 3]), ElectionResult::Unclean(BrokerId(1)));
 }
 
 #[test]
-fn a_damaged_replica_leads_on_no_ground_at_all() {
+fn damaged_replica_is_never_elected() {
     let case = |isr: &[u32], eligible: &[u32], last_known, unclean_allowed| {
         Case {
             isr: isr.to_vec(),
@@ -177,13 +177,13 @@ fn a_damaged_replica_leads_on_no_ground_at_all() {
     };
     assert_eq!(
         case(&[1, 2], &[], None, false),
-        Elected::FromIsr(BrokerId(2))
+        ElectionResult::FromIsr(BrokerId(2))
     );
-    assert_eq!(case(&[], &[1], None, false), Elected::Nobody);
-    assert_eq!(case(&[], &[], Some(1), false), Elected::Nobody);
+    assert_eq!(case(&[], &[1], None, false), ElectionResult::NoLeader);
+    assert_eq!(case(&[], &[], Some(1), false), ElectionResult::NoLeader);
     assert_eq!(
         case(&[], &[], Some(1), true),
-        Elected::Uncleanly(BrokerId(2))
+        ElectionResult::Unclean(BrokerId(2))
     );
     let alone = Case {
         damaged: Some(1),
@@ -191,5 +191,5 @@ fn a_damaged_replica_leads_on_no_ground_at_all() {
         unclean_allowed: true,
         ..Case::default()
     };
-    assert_eq!(alone.run(), Elected::Nobody);
+    assert_eq!(alone.run(), ElectionResult::NoLeader);
 }

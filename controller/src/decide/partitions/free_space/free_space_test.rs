@@ -1,39 +1,39 @@
-//! Who leads when brokers say that they have no free space, by table.
+//! Tests leadership changes when brokers report full disks.
 
 use trimaran_types::{LeaderEpoch, TopicId};
 
 use super::*;
-use crate::decide::world::{World, id, ids};
+use crate::decide::test_cluster::{TestCluster, id, ids};
 
-impl World {
-    /// A heartbeat that says this, and what the active controller makes of it.
-    fn says(&mut self, broker: u32, partitions: &[TopicIdPartition]) {
+impl TestCluster {
+    /// Records the broker's report of full replicas and processes its heartbeat.
+    fn report_full(&mut self, broker: u32, partitions: &[TopicIdPartition]) {
         let request = HeartbeatRequest {
             replicas_lacking_space: partitions.to_vec(),
-            ..self.heartbeat_of(broker)
+            ..self.heartbeat_request(broker)
         };
-        self.lacking_space.said(BrokerId(broker), partitions);
+        self.full_replicas.update(BrokerId(broker), partitions);
         self.heartbeat(&request);
     }
 }
 
-/// Replicas 1, 2 and 3, 1 leads; some leave the ISR or are fenced, then these say in turn that they
-/// have no free space.
+/// A case with replicas 1, 2 and 3 and leader 1. After the ISR is set and the `fenced` brokers are
+/// fenced, each broker in `reporters` reports a full disk in turn.
 struct Row {
     name: &'static str,
     isr: &'static [u32],
     fenced: &'static [u32],
-    say: &'static [u32],
+    reporters: &'static [u32],
     leader: u32,
     epochs: i32,
 }
 
 const ROWS: [Row; 8] = [
     Row {
-        name: "nobody says anything",
+        name: "no broker reports a full disk",
         isr: &[1, 2, 3],
         fenced: &[],
-        say: &[],
+        reporters: &[],
         leader: 1,
         epochs: 0,
     },
@@ -41,7 +41,7 @@ const ROWS: [Row; 8] = [
         name: "the leader: the next member leads",
         isr: &[1, 2, 3],
         fenced: &[],
-        say: &[1],
+        reporters: &[1],
         leader: 2,
         epochs: 1,
     },
@@ -49,31 +49,31 @@ const ROWS: [Row; 8] = [
         name: "a follower: nothing happens",
         isr: &[1, 2, 3],
         fenced: &[],
-        say: &[2, 3],
+        reporters: &[2, 3],
         leader: 1,
         epochs: 0,
     },
     Row {
-        name: "the next member has said that it has none",
+        name: "the next member is also full",
         isr: &[1, 2, 3],
         fenced: &[],
-        say: &[2, 1],
+        reporters: &[2, 1],
         leader: 3,
         epochs: 1,
     },
     Row {
-        name: "nobody has any: it stays",
+        name: "all members are full: the leader stays",
         isr: &[1, 2, 3],
         fenced: &[],
-        say: &[2, 3, 1, 1],
+        reporters: &[2, 3, 1, 1],
         leader: 1,
         epochs: 0,
     },
     Row {
-        name: "it goes on from one to the next, and does not come back",
+        name: "leadership moves along the replicas and never returns to a full one",
         isr: &[1, 2, 3],
         fenced: &[],
-        say: &[1, 1, 2, 1, 2, 3, 1, 2, 3],
+        reporters: &[1, 1, 2, 1, 2, 3, 1, 2, 3],
         leader: 3,
         epochs: 2,
     },
@@ -81,34 +81,34 @@ const ROWS: [Row; 8] = [
         name: "a dead member is not chosen",
         isr: &[1, 2, 3],
         fenced: &[2],
-        say: &[1],
+        reporters: &[1],
         leader: 3,
         epochs: 1,
     },
     Row {
-        name: "nobody is chosen out of the ISR",
+        name: "no replica outside the ISR is chosen",
         isr: &[1, 2],
         fenced: &[],
-        say: &[2, 1],
+        reporters: &[2, 1],
         leader: 1,
         epochs: 0,
     },
 ];
 
 #[test]
-fn who_leads_when_brokers_say_that_they_have_no_free_space() {
+fn leadership_moves_to_an_isr_member_with_free_space() {
     for row in ROWS {
-        let mut world = World::with_brokers(3);
-        world.create("t", &[&[1, 2, 3]], &[]);
+        let mut cluster = TestCluster::with_brokers(3);
+        cluster.create_topic("t", &[&[1, 2, 3]], &[]);
         if row.isr.len() < 3 {
-            world.set_isr("t", 0, row.isr);
+            cluster.set_isr("t", 0, row.isr);
         }
-        row.fenced.iter().for_each(|broker| world.fence(*broker));
-        let (before, partition) = (world.state("t", 0).clone(), world.partition_id("t", 0));
-        for broker in row.say {
-            world.says(*broker, &[partition]);
+        row.fenced.iter().for_each(|broker| cluster.fence(*broker));
+        let (before, partition) = (cluster.state("t", 0).clone(), cluster.partition_id("t", 0));
+        for broker in row.reporters {
+            cluster.report_full(*broker, &[partition]);
         }
-        let state = world.state("t", 0);
+        let state = cluster.state("t", 0);
         assert_eq!(state.leader, Some(BrokerId(row.leader)), "{}", row.name);
         let epochs = state.leader_epoch.0 - before.leader_epoch.0;
         assert_eq!(epochs, row.epochs, "{}", row.name);
@@ -119,41 +119,41 @@ fn who_leads_when_brokers_say_that_they_have_no_free_space() {
 
 #[test]
 fn a_replica_that_has_free_space_again_is_chosen_again() {
-    let mut world = World::with_brokers(2);
-    world.create("t", &[&[1, 2]], &[]);
-    let partition = world.partition_id("t", 0);
-    world.says(1, &[partition]);
-    assert_eq!(world.state("t", 0).leader, Some(BrokerId(2)));
-    assert_eq!(world.state("t", 0).last_change.broker, Some(BrokerId(1)));
-    world.says(2, &[partition]);
-    assert_eq!(world.state("t", 0).leader, Some(BrokerId(2)));
-    world.says(1, &[]);
-    world.says(2, &[partition]);
-    assert_eq!(world.state("t", 0).leader, Some(BrokerId(1)));
+    let mut cluster = TestCluster::with_brokers(2);
+    cluster.create_topic("t", &[&[1, 2]], &[]);
+    let partition = cluster.partition_id("t", 0);
+    cluster.report_full(1, &[partition]);
+    assert_eq!(cluster.state("t", 0).leader, Some(BrokerId(2)));
+    assert_eq!(cluster.state("t", 0).last_change.broker, Some(BrokerId(1)));
+    cluster.report_full(2, &[partition]);
+    assert_eq!(cluster.state("t", 0).leader, Some(BrokerId(2)));
+    cluster.report_full(1, &[]);
+    cluster.report_full(2, &[partition]);
+    assert_eq!(cluster.state("t", 0).leader, Some(BrokerId(1)));
 }
 
 #[test]
-fn of_what_it_does_not_lead_or_nobody_knows_a_broker_moves_nothing() {
-    let mut world = World::with_brokers(3);
-    world.create("t", &[&[1, 2]], &[]);
-    let before = world.state("t", 0).clone();
-    let foreign = TopicIdPartition {
+fn reports_from_non_leaders_or_for_unknown_partitions_move_nothing() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.create_topic("t", &[&[1, 2]], &[]);
+    let before = cluster.state("t", 0).clone();
+    let unknown_topic = TopicIdPartition {
         topic_id: id::<TopicId>(77),
-        ..world.partition_id("t", 0)
+        ..cluster.partition_id("t", 0)
     };
-    let beyond = TopicIdPartition {
+    let unknown_partition = TopicIdPartition {
         partition: trimaran_types::PartitionIndex(9),
-        ..world.partition_id("t", 0)
+        ..cluster.partition_id("t", 0)
     };
-    let partition = world.partition_id("t", 0);
-    world.says(3, &[foreign, beyond, partition]);
-    world.says(2, &[foreign, beyond, partition]);
-    assert_eq!(world.state("t", 0), &before);
+    let partition = cluster.partition_id("t", 0);
+    cluster.report_full(3, &[unknown_topic, unknown_partition, partition]);
+    cluster.report_full(2, &[unknown_topic, unknown_partition, partition]);
+    assert_eq!(cluster.state("t", 0), &before);
 }
 
 #[test]
-fn a_full_list_stands_for_every_replica_of_its_broker() {
-    let mut lacking = LackingSpace::default();
+fn report_of_maximum_length_covers_all_replicas_of_the_broker() {
+    let mut full_replicas = FullReplicas::default();
     let numbered = |number: u32| TopicIdPartition {
         topic_id: id::<TopicId>(5),
         partition: trimaran_types::PartitionIndex(number),
@@ -162,31 +162,31 @@ fn a_full_list_stands_for_every_replica_of_its_broker() {
         .take(REPLICAS_REPORTED_MAX + 1)
         .map(numbered)
         .collect();
-    lacking.said(BrokerId(1), &many[1..REPLICAS_REPORTED_MAX]);
-    assert!(lacking.has(BrokerId(1), numbered(1)) && !lacking.has(BrokerId(1), numbered(0)));
-    lacking.said(BrokerId(1), &many);
-    assert!(lacking.has(BrokerId(1), numbered(77_777)));
-    assert!(!lacking.has(BrokerId(2), numbered(1)));
-    lacking.said(BrokerId(1), &[]);
-    assert!(!lacking.has(BrokerId(1), numbered(1)));
+    full_replicas.update(BrokerId(1), &many[1..REPLICAS_REPORTED_MAX]);
+    assert!(full_replicas.contains(BrokerId(1), numbered(1)) && !full_replicas.contains(BrokerId(1), numbered(0)));
+    full_replicas.update(BrokerId(1), &many);
+    assert!(full_replicas.contains(BrokerId(1), numbered(77_777)));
+    assert!(!full_replicas.contains(BrokerId(2), numbered(1)));
+    full_replicas.update(BrokerId(1), &[]);
+    assert!(!full_replicas.contains(BrokerId(1), numbered(1)));
 }
 
 #[test]
-fn many_are_handed_over_part_by_part() {
-    let mut world = World::with_brokers(2);
-    world.create("t", &[&[1, 2][..]; 4], &[]);
-    let all: Vec<_> = (0..4).map(|it| world.partition_id("t", it)).collect();
+fn leadership_moves_over_budget_are_applied_in_batches() {
+    let mut cluster = TestCluster::with_brokers(2);
+    cluster.create_topic("t", &[&[1, 2][..]; 4], &[]);
+    let all: Vec<_> = (0..4).map(|index| cluster.partition_id("t", index)).collect();
     let request = HeartbeatRequest {
         replicas_lacking_space: all.clone(),
-        ..world.heartbeat_of(1)
+        ..cluster.heartbeat_request(1)
     };
-    let mut budget = RecordBudget::of_records(3);
-    let lacking = LackingSpace::default();
-    let changes = changes_for_space(&world.image, &request, &lacking, &mut budget);
+    let mut budget = RecordBudget::with_record_limit(3);
+    let full_replicas = FullReplicas::default();
+    let changes = full_disk_changes(&cluster.image, &request, &full_replicas, &mut budget);
     assert_eq!(changes.len(), 3);
-    world.says(1, &all);
+    cluster.report_full(1, &all);
     for partition in 0..4 {
-        let state = world.state("t", partition);
+        let state = cluster.state("t", partition);
         assert_eq!(state.leader, Some(BrokerId(2)));
         assert_eq!(state.isr, ids(&[1, 2]));
         assert_eq!(state.leader_epoch, LeaderEpoch(1));

@@ -1,13 +1,13 @@
-//! How replicas move: begun, ended by the leader's word, taken back, and refused.
+//! Tests starting, completing, cancelling and rejecting reassignments.
 
 use trimaran_api::controller::Reassignment;
 use trimaran_metadata::PartitionState;
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicName};
 
 use super::*;
-use crate::decide::world::{World, ids, refused};
+use crate::decide::test_cluster::{TestCluster, ids, expect_error};
 
-fn asked(name: &str, partition: u32, to: Option<&[u32]>) -> Reassignment {
+fn reassignment(name: &str, partition: u32, to: Option<&[u32]>) -> Reassignment {
     Reassignment {
         topic: TopicName::new(name).unwrap(),
         partition: PartitionIndex(partition),
@@ -24,29 +24,29 @@ fn request(reassignments: Vec<Reassignment>) -> ReassignRequest {
     }
 }
 
-impl World {
+impl TestCluster {
     fn reassign(&mut self, name: &str, to: &[u32]) {
-        let request = request(vec![asked(name, 0, Some(to))]);
-        let decision = reassign(&self.image, &self.lacking_space, &request).unwrap();
-        let answered = self.commit(decision).partitions[0];
+        let request = request(vec![reassignment(name, 0, Some(to))]);
+        let decision = reassign(&self.image, &self.full_replicas, &request).unwrap();
+        let reassigned = self.commit(decision).partitions[0];
         assert_eq!(
-            answered.partition_epoch,
+            reassigned.partition_epoch,
             self.state(name, 0).partition_epoch
         );
     }
 
-    fn take_back(&mut self, name: &str) -> Result<(), Refusal> {
+    fn cancel_reassignment(&mut self, name: &str) -> Result<(), DecisionError> {
         let decision = reassign(
             &self.image,
-            &self.lacking_space,
-            &request(vec![asked(name, 0, None)]),
+            &self.full_replicas,
+            &request(vec![reassignment(name, 0, None)]),
         )?;
         self.commit(decision);
         Ok(())
     }
 }
 
-fn lists(state: &PartitionState) -> [Vec<u32>; 4] {
+fn replica_lists(state: &PartitionState) -> [Vec<u32>; 4] {
     let numbers = |list: &[BrokerId]| list.iter().map(|broker| broker.0).collect();
     [
         numbers(&state.replicas),
@@ -57,83 +57,83 @@ fn lists(state: &PartitionState) -> [Vec<u32>; 4] {
 }
 
 #[test]
-fn a_replica_leaves_when_all_that_stay_are_in_sync() {
-    let mut world = World::with_brokers(4);
-    world.create("t", &[&[1, 2, 3]], &[]);
-    world.reassign("t", &[4, 2, 3]);
-    let begun = world.state("t", 0).clone();
+fn old_replica_is_removed_once_all_target_replicas_are_in_sync() {
+    let mut cluster = TestCluster::with_brokers(4);
+    cluster.create_topic("t", &[&[1, 2, 3]], &[]);
+    cluster.reassign("t", &[4, 2, 3]);
+    let started = cluster.state("t", 0).clone();
     assert_eq!(
-        lists(&begun),
+        replica_lists(&started),
         [vec![4, 2, 3, 1], vec![4], vec![1], vec![1, 2, 3]]
     );
-    assert_eq!(begun.leader, Some(BrokerId(1)));
-    assert!(!begun.is_under_replicated(), "nobody misses broker 4 yet");
+    assert_eq!(started.leader, Some(BrokerId(1)));
+    assert!(!started.is_under_replicated(), "a replica that is being added does not count as missing");
 
-    // Broker 3 has fallen behind meanwhile, so the move waits for it, too.
-    world.set_isr("t", 0, &[1, 2]);
-    assert!(world.state("t", 0).is_under_replicated());
-    world.set_isr("t", 0, &[1, 2, 4]);
-    assert!(world.state("t", 0).is_reassigning());
-    let last = world.alteration("t", 0, &[1, 2, 3, 4]);
-    let answer = world.alter(1, last);
-    assert_eq!(answer.error, Some(KafkaError::NewLeaderElected));
-    let ended = world.state("t", 0);
-    assert_eq!(lists(ended), [vec![4, 2, 3], vec![], vec![], vec![2, 3, 4]]);
-    assert_eq!(ended.leader, Some(BrokerId(4)));
-    assert_eq!(ended.leader_epoch.0, begun.leader_epoch.0 + 1);
-    assert_eq!(ended.last_change.reason, ChangeReason::Reassigned);
+    // Broker 3 falls out of sync, so the reassignment waits for it too.
+    cluster.set_isr("t", 0, &[1, 2]);
+    assert!(cluster.state("t", 0).is_under_replicated());
+    cluster.set_isr("t", 0, &[1, 2, 4]);
+    assert!(cluster.state("t", 0).is_reassigning());
+    let last = cluster.alteration("t", 0, &[1, 2, 3, 4]);
+    let response = cluster.alter(1, last);
+    assert_eq!(response.error, Some(KafkaError::NewLeaderElected));
+    let completed = cluster.state("t", 0);
+    assert_eq!(replica_lists(completed), [vec![4, 2, 3], vec![], vec![], vec![2, 3, 4]]);
+    assert_eq!(completed.leader, Some(BrokerId(4)));
+    assert_eq!(completed.leader_epoch.0, started.leader_epoch.0 + 1);
+    assert_eq!(completed.last_change.reason, ChangeReason::Reassigned);
 }
 
 #[test]
-fn nobody_who_lives_and_is_in_sync_goes_before_the_leader_says_so() {
-    let mut world = World::with_brokers(4);
-    world.create("t", &[&[1, 2, 3, 4]], &[("min.insync.replicas", "1")]);
-    world.reassign("t", &[2, 3]);
-    let begun = [vec![2, 3, 1, 4], vec![], vec![1, 4], vec![1, 2, 3, 4]];
-    assert_eq!(lists(world.state("t", 0)), begun);
-    // A change that others make ends nothing.
-    world.fence(4);
-    let state = world.state("t", 0);
-    assert_eq!(lists(state)[2..], [vec![1, 4], vec![1, 2, 3]]);
+fn in_sync_replica_is_removed_only_on_the_leaders_request() {
+    let mut cluster = TestCluster::with_brokers(4);
+    cluster.create_topic("t", &[&[1, 2, 3, 4]], &[("min.insync.replicas", "1")]);
+    cluster.reassign("t", &[2, 3]);
+    let started = [vec![2, 3, 1, 4], vec![], vec![1, 4], vec![1, 2, 3, 4]];
+    assert_eq!(replica_lists(cluster.state("t", 0)), started);
+    // A change that the leader did not request does not complete the reassignment.
+    cluster.fence(4);
+    let state = cluster.state("t", 0);
+    assert_eq!(replica_lists(state)[2..], [vec![1, 4], vec![1, 2, 3]]);
     assert_eq!(state.leader, Some(BrokerId(1)));
-    let word = world.alteration("t", 0, &[1, 2, 3]);
-    let answer = world.alter(1, word);
-    assert_eq!(answer.error, Some(KafkaError::NewLeaderElected));
-    let ended = world.state("t", 0);
-    assert_eq!(lists(ended), [vec![2, 3], vec![], vec![], vec![2, 3]]);
-    // Of the dead nobody has to hear.
-    world.reassign("t", &[3]);
-    world.fence(2);
-    assert_eq!(lists(world.state("t", 0))[0], [3]);
+    let leader_request = cluster.alteration("t", 0, &[1, 2, 3]);
+    let response = cluster.alter(1, leader_request);
+    assert_eq!(response.error, Some(KafkaError::NewLeaderElected));
+    let completed = cluster.state("t", 0);
+    assert_eq!(replica_lists(completed), [vec![2, 3], vec![], vec![], vec![2, 3]]);
+    // A fenced replica is removed without a request from the leader.
+    cluster.reassign("t", &[3]);
+    cluster.fence(2);
+    assert_eq!(replica_lists(cluster.state("t", 0))[0], [3]);
 }
 
 #[test]
-fn what_a_leader_heard_from_a_replica_that_went_does_not_count_when_it_comes_back() {
-    let mut world = World::with_brokers(4);
-    world.create("t", &[&[1, 2, 3]], &[]);
-    let before = world.state("t", 0).leader_epoch.0;
-    world.reassign("t", &[1, 2]);
-    world.set_isr("t", 0, &[1, 2, 3]);
-    let without = world.state("t", 0);
-    assert_eq!(lists(without), [vec![1, 2], vec![], vec![], vec![1, 2]]);
-    assert_eq!(without.leader, Some(BrokerId(1)));
-    assert_eq!(without.leader_epoch.0, before + 1);
+fn removing_a_replica_bumps_the_leader_epoch() {
+    let mut cluster = TestCluster::with_brokers(4);
+    cluster.create_topic("t", &[&[1, 2, 3]], &[]);
+    let before = cluster.state("t", 0).leader_epoch.0;
+    cluster.reassign("t", &[1, 2]);
+    cluster.set_isr("t", 0, &[1, 2, 3]);
+    let shrunk = cluster.state("t", 0);
+    assert_eq!(replica_lists(shrunk), [vec![1, 2], vec![], vec![], vec![1, 2]]);
+    assert_eq!(shrunk.leader, Some(BrokerId(1)));
+    assert_eq!(shrunk.leader_epoch.0, before + 1);
 
-    world.reassign("t", &[1, 2, 4]);
-    world.take_back("t").unwrap();
-    let taken_back = world.state("t", 0);
-    assert_eq!(lists(taken_back), [vec![1, 2], vec![], vec![], vec![1, 2]]);
-    assert_eq!(taken_back.leader_epoch.0, before + 2);
+    cluster.reassign("t", &[1, 2, 4]);
+    cluster.cancel_reassignment("t").unwrap();
+    let cancelled = cluster.state("t", 0);
+    assert_eq!(replica_lists(cancelled), [vec![1, 2], vec![], vec![], vec![1, 2]]);
+    assert_eq!(cancelled.leader_epoch.0, before + 2);
 }
 
 #[test]
-fn another_order_takes_no_leadership_away() {
-    let mut world = World::with_brokers(3);
-    world.create("t", &[&[1, 2, 3]], &[]);
-    let before = world.state("t", 0).clone();
-    world.reassign("t", &[3, 1, 2]);
-    let after = world.state("t", 0);
-    assert_eq!(lists(after)[0], [3, 1, 2]);
+fn reordering_replicas_does_not_change_the_leader() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.create_topic("t", &[&[1, 2, 3]], &[]);
+    let before = cluster.state("t", 0).clone();
+    cluster.reassign("t", &[3, 1, 2]);
+    let after = cluster.state("t", 0);
+    assert_eq!(replica_lists(after)[0], [3, 1, 2]);
     assert!(!after.is_reassigning());
     assert_eq!(
         (after.leader, after.leader_epoch),
@@ -142,126 +142,126 @@ fn another_order_takes_no_leadership_away() {
 }
 
 #[test]
-fn a_move_asks_no_more_of_the_isr_than_before() {
-    let mut world = World::with_brokers(3);
-    world.create("one", &[&[1]], &[]);
-    world.reassign("one", &[2]);
-    let minimum = |world: &World| {
+fn running_reassignment_does_not_raise_min_isr() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.create_topic("one", &[&[1]], &[]);
+    cluster.reassign("one", &[2]);
+    let minimum = |cluster: &TestCluster| {
         let name = TopicName::new("one").unwrap();
-        world
+        cluster
             .image
-            .min_insync_replicas(&name, world.state("one", 0))
+            .min_insync_replicas(&name, cluster.state("one", 0))
     };
-    assert_eq!(minimum(&world), 1);
-    world.set_isr("one", 0, &[1]);
-    let last = world.alteration("one", 0, &[1, 2]);
-    world.alter(1, last);
-    assert_eq!(world.state("one", 0).leader, Some(BrokerId(2)));
-    world.reassign("one", &[2, 3, 1]);
-    assert_eq!(minimum(&world), 1);
-    world.set_isr("one", 0, &[1, 2, 3]);
-    assert_eq!(minimum(&world), 2);
+    assert_eq!(minimum(&cluster), 1);
+    cluster.set_isr("one", 0, &[1]);
+    let last = cluster.alteration("one", 0, &[1, 2]);
+    cluster.alter(1, last);
+    assert_eq!(cluster.state("one", 0).leader, Some(BrokerId(2)));
+    cluster.reassign("one", &[2, 3, 1]);
+    assert_eq!(minimum(&cluster), 1);
+    cluster.set_isr("one", 0, &[1, 2, 3]);
+    assert_eq!(minimum(&cluster), 2);
 }
 
 #[test]
-fn whoever_dies_meanwhile_changes_nothing_but_the_isr() {
-    let mut world = World::with_brokers(4);
-    world.create("t", &[&[1, 2, 3]], &[]);
-    world.reassign("t", &[2, 3, 4]);
-    world.fence(4);
-    assert_eq!(world.state("t", 0).leader, Some(BrokerId(1)));
-    world.fence(1);
-    let state = world.state("t", 0);
-    assert_eq!(lists(state)[3], [2, 3]);
+fn reassignment_survives_broker_failures() {
+    let mut cluster = TestCluster::with_brokers(4);
+    cluster.create_topic("t", &[&[1, 2, 3]], &[]);
+    cluster.reassign("t", &[2, 3, 4]);
+    cluster.fence(4);
+    assert_eq!(cluster.state("t", 0).leader, Some(BrokerId(1)));
+    cluster.fence(1);
+    let state = cluster.state("t", 0);
+    assert_eq!(replica_lists(state)[3], [2, 3]);
     assert_eq!(state.leader, Some(BrokerId(2)));
-    world.unfence(4);
-    world.set_isr("t", 0, &[2, 3, 4]);
-    assert_eq!(lists(world.state("t", 0))[0], [2, 3, 4]);
+    cluster.unfence(4);
+    cluster.set_isr("t", 0, &[2, 3, 4]);
+    assert_eq!(replica_lists(cluster.state("t", 0))[0], [2, 3, 4]);
 }
 
 #[test]
-fn the_old_replicas_are_not_given_up_for_too_few_in_sync() {
-    let mut world = World::with_brokers(4);
-    world.create("t", &[&[1, 2, 3]], &[]);
-    world.fence(3);
-    world.reassign("t", &[1, 3, 4]);
-    world.set_isr("t", 0, &[1, 4]);
-    let refusal = world.take_back("t").unwrap_err();
-    assert_eq!(refusal.error, KafkaError::NotEnoughReplicas);
-    world.set_isr("t", 0, &[1, 2, 4]);
-    world.take_back("t").unwrap();
-    assert_eq!(lists(world.state("t", 0))[3], [1, 2]);
+fn cancel_is_rejected_if_the_isr_would_fall_below_the_minimum() {
+    let mut cluster = TestCluster::with_brokers(4);
+    cluster.create_topic("t", &[&[1, 2, 3]], &[]);
+    cluster.fence(3);
+    cluster.reassign("t", &[1, 3, 4]);
+    cluster.set_isr("t", 0, &[1, 4]);
+    let rejection = cluster.cancel_reassignment("t").unwrap_err();
+    assert_eq!(rejection.error, KafkaError::NotEnoughReplicas);
+    cluster.set_isr("t", 0, &[1, 2, 4]);
+    cluster.cancel_reassignment("t").unwrap();
+    assert_eq!(replica_lists(cluster.state("t", 0))[3], [1, 2]);
 }
 
 #[test]
-fn what_is_in_place_already_changes_nothing_and_holds_up_no_other_move() {
-    let mut world = World::with_brokers(3);
-    world.create("t", &[&[1, 2], &[1, 2]], &[]);
+fn no_op_reassignment_writes_nothing_and_blocks_no_other() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.create_topic("t", &[&[1, 2], &[1, 2]], &[]);
     // A stopped broker does not matter where nothing moves.
-    world.fence(2);
-    let before = world.state("t", 0).partition_epoch;
+    cluster.fence(2);
+    let before = cluster.state("t", 0).partition_epoch;
     let both = request(vec![
-        asked("t", 0, Some(&[1, 2])),
-        asked("t", 1, Some(&[1, 3])),
+        reassignment("t", 0, Some(&[1, 2])),
+        reassignment("t", 1, Some(&[1, 3])),
     ]);
-    let decision = reassign(&world.image, &world.lacking_space, &both).unwrap();
+    let decision = reassign(&cluster.image, &cluster.full_replicas, &both).unwrap();
     assert_eq!(decision.records.len(), 1);
-    let answered = world.commit(decision).partitions;
-    assert_eq!(answered[0].partition_epoch, before);
-    assert_eq!(world.state("t", 0).partition_epoch, before);
-    assert!(world.state("t", 1).is_reassigning());
+    let reassigned = cluster.commit(decision).partitions;
+    assert_eq!(reassigned[0].partition_epoch, before);
+    assert_eq!(cluster.state("t", 0).partition_epoch, before);
+    assert!(cluster.state("t", 1).is_reassigning());
 }
 
 #[test]
-fn the_only_replica_with_what_was_acknowledged_is_not_given_up_while_it_is_stopped() {
-    let mut world = World::with_brokers(3);
-    world.create("t", &[&[1]], &[]);
-    world.reassign("t", &[1, 2, 3]);
-    world.set_isr("t", 0, &[1, 2]);
-    world.fence(1);
-    assert_eq!(world.state("t", 0).leader, Some(BrokerId(2)));
-    world.fence(2);
-    let state = world.state("t", 0);
+fn cancel_is_rejected_if_it_would_remove_the_only_eligible_replica() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.create_topic("t", &[&[1]], &[]);
+    cluster.reassign("t", &[1, 2, 3]);
+    cluster.set_isr("t", 0, &[1, 2]);
+    cluster.fence(1);
+    assert_eq!(cluster.state("t", 0).leader, Some(BrokerId(2)));
+    cluster.fence(2);
+    let state = cluster.state("t", 0);
     assert_eq!(state.isr, vec![]);
     assert_eq!(state.eligible_leader_replicas, ids(&[2]));
-    let refusal = world.take_back("t").unwrap_err();
-    assert_eq!(refusal.error, KafkaError::NotEnoughReplicas);
-    assert!(refusal.message.contains("start broker 2"), "{refusal}");
-    world.unfence(2);
-    world.unfence(1);
-    world.set_isr("t", 0, &[1, 2]);
-    world.take_back("t").unwrap();
-    assert_eq!(lists(world.state("t", 0))[3], [1]);
+    let rejection = cluster.cancel_reassignment("t").unwrap_err();
+    assert_eq!(rejection.error, KafkaError::NotEnoughReplicas);
+    assert!(rejection.message.contains("start broker 2"), "{rejection}");
+    cluster.unfence(2);
+    cluster.unfence(1);
+    cluster.set_isr("t", 0, &[1, 2]);
+    cluster.cancel_reassignment("t").unwrap();
+    assert_eq!(replica_lists(cluster.state("t", 0))[3], [1]);
 }
 
 #[test]
-fn another_target_takes_the_place_of_a_running_move() {
-    let mut world = World::with_brokers(5);
-    world.create("t", &[&[1, 2, 3]], &[]);
-    world.reassign("t", &[1, 2, 4]);
-    world.set_isr("t", 0, &[1, 2, 4]);
-    world.reassign("t", &[2, 3, 4]);
-    let before = world.state("t", 0).clone();
-    // The move to broker 4 was over, and broker 3 is a new replica.
+fn new_target_replaces_a_running_reassignment() {
+    let mut cluster = TestCluster::with_brokers(5);
+    cluster.create_topic("t", &[&[1, 2, 3]], &[]);
+    cluster.reassign("t", &[1, 2, 4]);
+    cluster.set_isr("t", 0, &[1, 2, 4]);
+    cluster.reassign("t", &[2, 3, 4]);
+    let before = cluster.state("t", 0).clone();
+    // The reassignment to broker 4 had completed, so broker 3 is a new replica.
     assert_eq!(
-        lists(&before),
+        replica_lists(&before),
         [vec![2, 3, 4, 1], vec![3], vec![1], vec![1, 2, 4]]
     );
 
-    world.reassign("t", &[2, 5, 4]);
-    let now = world.state("t", 0).clone();
+    cluster.reassign("t", &[2, 5, 4]);
+    let after = cluster.state("t", 0).clone();
     assert_eq!(
-        lists(&now),
+        replica_lists(&after),
         [vec![2, 5, 4, 1], vec![5], vec![1], vec![1, 2, 4]]
     );
-    // What the leader heard from broker 3 does not count any more.
-    assert_eq!(now.leader, Some(BrokerId(1)));
-    assert_eq!(now.leader_epoch.0, before.leader_epoch.0 + 1);
+    // The epoch bump discards the leader's fetch position for broker 3.
+    assert_eq!(after.leader, Some(BrokerId(1)));
+    assert_eq!(after.leader_epoch.0, before.leader_epoch.0 + 1);
 
-    // What is copied already goes on.
-    world.reassign("t", &[5, 3]);
+    // Broker 5 stays in the target, so its replication continues.
+    cluster.reassign("t", &[5, 3]);
     assert_eq!(
-        lists(world.state("t", 0)),
+        replica_lists(cluster.state("t", 0)),
         [
             vec![5, 3, 2, 4, 1],
             vec![5, 3],
@@ -269,103 +269,103 @@ fn another_target_takes_the_place_of_a_running_move() {
             vec![1, 2, 4]
         ]
     );
-    world.take_back("t").unwrap();
+    cluster.cancel_reassignment("t").unwrap();
     assert_eq!(
-        lists(world.state("t", 0)),
+        replica_lists(cluster.state("t", 0)),
         [vec![2, 4, 1], vec![], vec![], vec![1, 2, 4]]
     );
 }
 
 #[test]
-fn a_new_target_gives_up_nobody_who_is_needed() {
-    let mut world = World::with_brokers(6);
-    world.create("t", &[&[1, 2, 3]], &[]);
-    world.reassign("t", &[1, 4, 5]);
-    // A new replica leads, and the old ones are behind.
-    world.set_isr("t", 0, &[1, 4]);
-    world.fence(1);
-    assert_eq!(world.state("t", 0).leader, Some(BrokerId(4)));
-    let other = request(vec![asked("t", 0, Some(&[1, 2, 6]))]);
-    let refusal = refused(reassign(&world.image, &world.lacking_space, &other));
-    assert_eq!(refusal.error, KafkaError::NotEnoughReplicas, "{refusal}");
+fn new_target_cannot_drop_a_replica_needed_for_min_isr() {
+    let mut cluster = TestCluster::with_brokers(6);
+    cluster.create_topic("t", &[&[1, 2, 3]], &[]);
+    cluster.reassign("t", &[1, 4, 5]);
+    // A new replica becomes leader while the original ones are out of sync.
+    cluster.set_isr("t", 0, &[1, 4]);
+    cluster.fence(1);
+    assert_eq!(cluster.state("t", 0).leader, Some(BrokerId(4)));
+    let other = request(vec![reassignment("t", 0, Some(&[1, 2, 6]))]);
+    let rejection = expect_error(reassign(&cluster.image, &cluster.full_replicas, &other));
+    assert_eq!(rejection.error, KafkaError::NotEnoughReplicas, "{rejection}");
 
-    world.unfence(1);
-    world.set_isr("t", 0, &[1, 2, 4]);
-    world.reassign("t", &[1, 2, 6]);
-    let state = world.state("t", 0);
+    cluster.unfence(1);
+    cluster.set_isr("t", 0, &[1, 2, 4]);
+    cluster.reassign("t", &[1, 2, 6]);
+    let state = cluster.state("t", 0);
     assert_eq!(
-        lists(state),
+        replica_lists(state),
         [vec![1, 2, 6, 3], vec![6], vec![3], vec![1, 2]]
     );
     assert_eq!(state.leader, Some(BrokerId(1)));
 }
 
-/// Of a topic with three partitions on brokers 1, 2 and 3, the second of which is being moved; broker 5
-/// is fenced, 7 is cordoned, and 8 is full.
-fn mistakes() -> [(Reassignment, KafkaError, &'static str); 12] {
+/// Returns invalid reassignments with their expected errors. Topic `t` has three partitions, and
+/// partition 1 is being reassigned. Broker 5 is fenced, 7 is cordoned and 8 is full.
+fn invalid_reassignments() -> [(Reassignment, KafkaError, &'static str); 12] {
     [
         (
-            asked("u", 0, Some(&[1])),
+            reassignment("u", 0, Some(&[1])),
             KafkaError::UnknownTopicOrPartition,
             "topic 'u' does not exist",
         ),
         (
-            asked("t", 9, Some(&[1])),
+            reassignment("t", 9, Some(&[1])),
             KafkaError::UnknownTopicOrPartition,
             "has 3 partitions",
         ),
         (
-            asked("t", 0, Some(&[1, 2, 9])),
+            reassignment("t", 0, Some(&[1, 2, 9])),
             KafkaError::InvalidReplicaAssignment,
             "broker 9 does not exist",
         ),
         (
-            asked("t", 0, Some(&[1, 2, 5])),
+            reassignment("t", 0, Some(&[1, 2, 5])),
             KafkaError::InvalidReplicaAssignment,
             "broker 5, which is fenced",
         ),
         (
-            asked("t", 0, Some(&[1, 2, 7])),
+            reassignment("t", 0, Some(&[1, 2, 7])),
             KafkaError::InvalidReplicaAssignment,
             "broker 7, which is cordoned",
         ),
         (
-            asked("t", 0, Some(&[1, 2, 8])),
+            reassignment("t", 0, Some(&[1, 2, 8])),
             KafkaError::InvalidReplicaAssignment,
             "broker 8, which has no free space",
         ),
         (
-            asked("t", 0, Some(&[1, 4, 4])),
+            reassignment("t", 0, Some(&[1, 4, 4])),
             KafkaError::InvalidReplicaAssignment,
-            "broker 4 is named twice",
+            "broker 4 is listed twice",
         ),
         (
-            asked("t", 0, Some(&[])),
+            reassignment("t", 0, Some(&[])),
             KafkaError::InvalidReplicaAssignment,
             "0 replicas",
         ),
         (
-            asked("t", 0, Some(&[4])),
+            reassignment("t", 0, Some(&[4])),
             KafkaError::InvalidReplicaAssignment,
             "min.insync.replicas is 2",
         ),
         (
             Reassignment {
                 from: Some(ids(&[1, 2, 4, 3])),
-                ..asked("t", 1, Some(&[1, 2, 6]))
+                ..reassignment("t", 1, Some(&[1, 2, 6]))
             },
             KafkaError::ReassignmentInProgress,
             "being reassigned to brokers 1,2,4",
         ),
         (
-            asked("t", 0, None),
+            reassignment("t", 0, None),
             KafkaError::NoReassignmentInProgress,
             "t-0 is not being moved",
         ),
         (
             Reassignment {
                 from: Some(ids(&[3, 2, 1])),
-                ..asked("t", 0, Some(&[1, 2, 4]))
+                ..reassignment("t", 0, Some(&[1, 2, 4]))
             },
             KafkaError::InvalidUpdateVersion,
             "make a new plan",
@@ -374,34 +374,34 @@ fn mistakes() -> [(Reassignment, KafkaError, &'static str); 12] {
 }
 
 #[test]
-fn what_cannot_be_is_refused_with_its_cause_and_nothing_is_begun() {
-    let mut world = World::with_brokers(8);
-    world.create("t", &[&[1, 2, 3], &[1, 2, 3], &[2, 3, 4]], &[]);
-    world.create("large", &[&[8]], &[]);
-    world.fence(5);
-    world.cordon(7);
-    let large = world.partition_id("large", 0);
-    world.lacking_space.said(BrokerId(8), &[large]);
-    let begin = request(vec![asked("t", 1, Some(&[1, 2, 4]))]);
-    let decision = reassign(&world.image, &world.lacking_space, &begin).unwrap();
-    world.commit(decision);
-    // To ask for what is under way changes nothing.
+fn invalid_reassignment_rejects_the_whole_request_with_its_cause() {
+    let mut cluster = TestCluster::with_brokers(8);
+    cluster.create_topic("t", &[&[1, 2, 3], &[1, 2, 3], &[2, 3, 4]], &[]);
+    cluster.create_topic("large", &[&[8]], &[]);
+    cluster.fence(5);
+    cluster.cordon(7);
+    let large = cluster.partition_id("large", 0);
+    cluster.full_replicas.update(BrokerId(8), &[large]);
+    let start_request = request(vec![reassignment("t", 1, Some(&[1, 2, 4]))]);
+    let decision = reassign(&cluster.image, &cluster.full_replicas, &start_request).unwrap();
+    cluster.commit(decision);
+    // Repeating a running reassignment changes nothing.
     assert_eq!(
-        reassign(&world.image, &world.lacking_space, &begin)
+        reassign(&cluster.image, &cluster.full_replicas, &start_request)
             .unwrap()
             .records,
         []
     );
-    for (wrong, error, part) in mistakes() {
-        // The one before it could be.
-        let both = request(vec![asked("t", 2, Some(&[2, 3, 6])), wrong]);
-        let refusal = refused(reassign(&world.image, &world.lacking_space, &both));
-        assert_eq!(refusal.error, error, "{refusal}");
-        assert!(refusal.message.contains(part), "{refusal}");
+    for (invalid, error, fragment) in invalid_reassignments() {
+        // The first reassignment in the request is valid.
+        let both = request(vec![reassignment("t", 2, Some(&[2, 3, 6])), invalid]);
+        let rejection = expect_error(reassign(&cluster.image, &cluster.full_replicas, &both));
+        assert_eq!(rejection.error, error, "{rejection}");
+        assert!(rejection.message.contains(fragment), "{rejection}");
     }
-    let twice = request(vec![asked("t", 2, Some(&[2, 3, 6])); 2]);
+    let twice = request(vec![reassignment("t", 2, Some(&[2, 3, 6])); 2]);
     assert!(
-        refused(reassign(&world.image, &world.lacking_space, &twice))
+        expect_error(reassign(&cluster.image, &cluster.full_replicas, &twice))
             .message
             .contains("twice")
     );
@@ -409,10 +409,10 @@ fn what_cannot_be_is_refused_with_its_cause_and_nothing_is_begun() {
         planned_for: Some(ids(&[1, 2, 3, 4, 5, 6, 7, 8])),
         ..request(Vec::new())
     };
-    let refusal = refused(reassign(&world.image, &world.lacking_space, &outdated));
-    assert_eq!(refusal.error, KafkaError::InvalidUpdateVersion);
+    let rejection = expect_error(reassign(&cluster.image, &cluster.full_replicas, &outdated));
+    assert_eq!(rejection.error, KafkaError::InvalidUpdateVersion);
     assert!(
-        refusal.message.contains("now there are 1,2,3,4,6,7,8"),
-        "{refusal}"
+        rejection.message.contains("now there are 1,2,3,4,6,7,8"),
+        "{rejection}"
     );
 }

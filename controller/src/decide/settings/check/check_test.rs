@@ -1,4 +1,4 @@
-//! Tests of what settings may be.
+//! Tests the validation of settings.
 
 use trimaran_metadata::settings::TOPIC_SETTINGS;
 
@@ -11,26 +11,26 @@ fn entry(name: &str, value: Option<&str>) -> ConfigEntry {
     }
 }
 
-fn kept(checked: Result<Vec<Change>, Refusal>) -> Option<String> {
+fn normalized_value(checked: Result<Vec<Change>, DecisionError>) -> Option<String> {
     checked.unwrap().remove(0).value
 }
 
-fn message(checked: Result<Vec<Change>, Refusal>) -> String {
-    let refusal = checked.unwrap_err();
-    assert_eq!(refusal.error, KafkaError::InvalidConfig);
-    refusal.message
+fn message(checked: Result<Vec<Change>, DecisionError>) -> String {
+    let error = checked.unwrap_err();
+    assert_eq!(error.error, KafkaError::InvalidConfig);
+    error.message
 }
 
-fn of_topic(name: &str, value: &str) -> Result<Vec<Change>, Refusal> {
-    check_of_topic(&[entry(name, Some(value))])
+fn of_topic(name: &str, value: &str) -> Result<Vec<Change>, DecisionError> {
+    validate_topic_configs(&[entry(name, Some(value))])
 }
 
-fn of_cluster(name: &str, value: &str) -> Result<Vec<Change>, Refusal> {
-    check_of_brokers(&[entry(name, Some(value))], None)
+fn of_cluster(name: &str, value: &str) -> Result<Vec<Change>, DecisionError> {
+    validate_broker_configs(&[entry(name, Some(value))], None)
 }
 
 #[test]
-fn what_kafka_takes_is_taken_and_kept_in_one_form() {
+fn values_valid_in_kafka_are_accepted_and_normalised() {
     for (name, value, expected) in [
         ("cleanup.policy", "compact, delete", "compact,delete"),
         ("cleanup.policy", "", ""),
@@ -48,18 +48,18 @@ fn what_kafka_takes_is_taken_and_kept_in_one_form() {
         ("retention.ms", " 604800000 ", "604800000"),
         ("unclean.leader.election.enable", "FALSE", "false"),
     ] {
-        assert_eq!(kept(of_topic(name, value)).as_deref(), Some(expected));
+        assert_eq!(normalized_value(of_topic(name, value)).as_deref(), Some(expected));
     }
     for setting in TOPIC_SETTINGS {
-        let asked = [entry(setting.name, None)];
-        assert_eq!(kept(check_of_topic(&asked)), None);
+        let entries = [entry(setting.name, None)];
+        assert_eq!(normalized_value(validate_topic_configs(&entries)), None);
         if let Some(default) = setting.default {
             assert_eq!(
-                kept(of_topic(setting.name, default)).as_deref(),
+                normalized_value(of_topic(setting.name, default)).as_deref(),
                 Some(default)
             );
             if let Some(cluster_name) = setting.cluster_name {
-                let of_cluster = kept(of_cluster(cluster_name, default));
+                let of_cluster = normalized_value(of_cluster(cluster_name, default));
                 assert_eq!(of_cluster.as_deref(), Some(default));
             }
         }
@@ -67,7 +67,7 @@ fn what_kafka_takes_is_taken_and_kept_in_one_form() {
 }
 
 #[test]
-fn everything_else_is_refused_with_its_reason() {
+fn invalid_values_are_rejected_with_a_reason() {
     for (name, value, expected) in [
         (
             "flush.messages",
@@ -114,30 +114,30 @@ fn everything_else_is_refused_with_its_reason() {
     );
     assert!(message(long).ends_with("has 32768 bytes; the limit is 32767"));
     let twice = [entry("flush.ms", Some("1")), entry("flush.ms", None)];
-    let refused = message(check_of_topic(&twice));
-    assert_eq!(refused, "setting 'flush.ms' is given twice");
+    let error_text = message(validate_topic_configs(&twice));
+    assert_eq!(error_text, "setting 'flush.ms' is given twice");
 }
 
 #[test]
-fn what_is_read_at_a_start_or_shared_by_all_is_not_set_for_a_running_broker() {
-    let refused = message(of_cluster("log.dirs", "/d"));
+fn static_and_cluster_wide_settings_cannot_be_set_per_broker() {
+    let error_text = message(of_cluster("log.dirs", "/d"));
     assert!(
-        refused.contains("configuration file and restart"),
-        "{refused}"
+        error_text.contains("configuration file and restart"),
+        "{error_text}"
     );
-    let refused = message(of_cluster("auto.leader.rebalance.enable", "false"));
-    assert!(refused.contains("a setting of controllers"), "{refused}");
-    let one = |name, value| check_of_brokers(&[entry(name, Some(value))], Some(BrokerId(3)));
-    let refused = message(one("min.insync.replicas", "1"));
+    let error_text = message(of_cluster("auto.leader.rebalance.enable", "false"));
+    assert!(error_text.contains("a setting of controllers"), "{error_text}");
+    let one = |name, value| validate_broker_configs(&[entry(name, Some(value))], Some(BrokerId(3)));
+    let error_text = message(one("min.insync.replicas", "1"));
     assert!(
-        refused.contains("for the whole cluster, not for broker 3"),
-        "{refused}"
+        error_text.contains("for the whole cluster, not for broker 3"),
+        "{error_text}"
     );
-    assert_eq!(kept(one("log.retention.bytes", "5")).as_deref(), Some("5"));
+    assert_eq!(normalized_value(one("log.retention.bytes", "5")).as_deref(), Some("5"));
     assert_eq!(
-        kept(of_cluster("num.partitions", "6")).as_deref(),
+        normalized_value(of_cluster("num.partitions", "6")).as_deref(),
         Some("6")
     );
-    let refused = message(of_cluster("num.partitions", "10001"));
-    assert_eq!(refused, "num.partitions is 10001, expected 1 to 10000");
+    let error_text = message(of_cluster("num.partitions", "10001"));
+    assert_eq!(error_text, "num.partitions is 10001, expected 1 to 10000");
 }

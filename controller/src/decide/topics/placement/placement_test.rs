@@ -1,4 +1,4 @@
-//! Spread over brokers and racks, and who must never lead (KIP-36).
+//! Tests replica placement across brokers and racks (KIP-36).
 
 use std::collections::BTreeMap;
 
@@ -88,7 +88,7 @@ fn fenced_brokers_follow_last_and_never_lead() {
 }
 
 #[test]
-fn a_rack_with_nobody_in_service_still_follows() {
+fn fully_fenced_rack_still_gets_followers() {
     let brokers = [broker(1, Some("a"), true), broker(2, Some("b"), false)];
     for replicas in place(&brokers, 3, 10, 2) {
         assert_eq!(replicas, [2, 1]);
@@ -96,12 +96,12 @@ fn a_rack_with_nobody_in_service_still_follows() {
 }
 
 #[test]
-fn what_cannot_be_placed_says_why() {
+fn impossible_placement_returns_its_cause() {
     let next = |brokers: &[UsableBroker], replicas| Placer::new(brokers, 1).next(replicas);
-    let (wanted, usable) = (2, 1);
+    let (requested, usable) = (2, 1);
     assert_eq!(
         next(&[broker(1, None, false)], 2),
-        Err(PlacementError::TooFewBrokers { wanted, usable })
+        Err(PlacementError::TooFewBrokers { requested, usable })
     );
     assert_eq!(
         next(&[broker(1, None, true)], 1),
@@ -115,7 +115,7 @@ proptest! {
     fn placements_are_legal_and_a_function_of_the_seed(
         brokers in prop::collection::vec((0..3_u8, any::<bool>()), 1..12),
         seed in any::<u64>(),
-        wanted in 1..12_usize,
+        requested in 1..12_usize,
     ) {
         let brokers: Vec<UsableBroker> = (0..)
             .zip(brokers)
@@ -123,7 +123,7 @@ proptest! {
                 broker(id, [None, Some("a"), Some("b")][usize::from(rack)], fenced)
             })
             .collect();
-        let replicas = wanted.min(brokers.len());
+        let replicas = requested.min(brokers.len());
         let unfenced: Vec<u32> =
             brokers.iter().filter(|broker| !broker.fenced).map(|broker| broker.id.0).collect();
         prop_assume!(!unfenced.is_empty());

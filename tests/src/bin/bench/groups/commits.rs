@@ -1,4 +1,5 @@
-//! Commits a second, each on the disks of all in-sync replicas before it is answered.
+//! Measures offset commits per second. Each commit is flushed on all in-sync replicas before it is
+//! acknowledged.
 
 use std::time::Duration;
 
@@ -28,9 +29,9 @@ pub(super) async fn measure(options: &Options, cluster: &Cluster) -> Result<Vec<
             let brokers = cluster.broker_addresses();
             let commits = brokers.iter().cycle().zip(0..groups);
             let commits = commits.map(|(broker, group)| commit(broker, &cluster_id, group));
-            let rate = rate(options.row_length(), commits.collect()).await?;
+            let rate = rate(options.row_duration(), commits.collect()).await?;
             rates.push(rate);
-            ratios.push(rate / self::rate(options.row_length(), bare).await? * 100.0);
+            ratios.push(rate / self::rate(options.row_duration(), bare).await? * 100.0);
         }
         let of = format!("commits of {groups} group(s), one after the other in each");
         figures.push((of.clone(), median(&rates), "/s"));
@@ -39,7 +40,7 @@ pub(super) async fn measure(options: &Options, cluster: &Cluster) -> Result<Vec<
     Ok(figures)
 }
 
-/// Somebody who sends the same request again and again.
+/// A client that repeats one request.
 struct Client {
     address: String,
     request: Vec<u8>,
@@ -68,7 +69,7 @@ fn bare(baseline: &Baseline) -> Client {
     }
 }
 
-/// Answers a second to all clients together.
+/// Returns the total responses per second across all clients.
 async fn rate(length: Duration, clients: Vec<Client>) -> Result<f64> {
     let mut running = JoinSet::new();
     for client in clients {

@@ -1,4 +1,4 @@
-//! Groups whose members do nothing but say that they are alive, by Kafka's newer protocol.
+//! Measures the cost of idle members that only send ConsumerGroupHeartbeat requests.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::resources::{cpu_seconds, resident_mib};
 
 const TOPIC: &str = "few";
 const MEMBERS: usize = 10;
-/// What the brokers ask of members that have all they get.
+/// The heartbeat interval that brokers request once an assignment is stable.
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// A member, its epoch, and what it holds.
@@ -30,13 +30,13 @@ struct Member {
 }
 
 /// Members whose groups one broker coordinates.
-struct Crowd {
+struct MemberPool {
     connection: KafkaConnection,
     members: Vec<Member>,
 }
 
 pub(super) async fn measure(options: &Options, cluster: &Cluster) -> Result<Vec<Figure>> {
-    let length = options.row_length().max(INTERVAL);
+    let length = options.row_duration().max(INTERVAL);
     let (began, cpu) = (Instant::now(), cpu_seconds(cluster)?);
     sleep(length).await;
     let idle = (cpu_seconds(cluster)? - cpu) / began.elapsed().as_secs_f64() * 100.0;
@@ -44,14 +44,14 @@ pub(super) async fn measure(options: &Options, cluster: &Cluster) -> Result<Vec<
 
     let groups = options.idle_groups();
     let mut crowds = crowds(cluster, groups).await?;
-    // Who came first has to let go of partitions for the later ones.
+    // Earlier members must revoke partitions for later ones.
     for _ in 0..MEMBERS {
-        crowds = all_live(crowds, Duration::ZERO).await?;
+        crowds = heartbeat_all(crowds, Duration::ZERO).await?;
     }
     let (began, cpu) = (Instant::now(), cpu_seconds(cluster)?);
     let mut rounds = 0.0;
     while began.elapsed() < length {
-        crowds = all_live(crowds, INTERVAL).await?;
+        crowds = heartbeat_all(crowds, INTERVAL).await?;
         rounds += 1.0;
     }
     let busy = (cpu_seconds(cluster)? - cpu) / began.elapsed().as_secs_f64() * 100.0;
@@ -78,14 +78,14 @@ fn memory(cluster: &Cluster) -> Result<f64> {
 }
 
 /// All members, by the brokers that coordinate their groups.
-async fn crowds(cluster: &Cluster, groups: usize) -> Result<Vec<Crowd>> {
+async fn crowds(cluster: &Cluster, groups: usize) -> Result<Vec<MemberPool>> {
     let names: Vec<StrBytes> = (0..groups)
         .map(|group| StrBytes::from_string(format!("idle-{group}")))
         .collect();
     let mut any = KafkaConnection::open_any(&cluster.bootstrap_servers()).await?;
     let request = FindCoordinatorRequest::default().with_coordinator_keys(names);
-    let mut at: BTreeMap<String, Crowd> = BTreeMap::new();
-    for found in any.ask(4, &request).await?.coordinators {
+    let mut at: BTreeMap<String, MemberPool> = BTreeMap::new();
+    for found in any.call(4, &request).await?.coordinators {
         ensure!(found.error_code == 0, "no coordinator: {found:?}");
         let address = format!("{}:{}", found.host.as_str(), found.port);
         if !at.contains_key(&address) {
@@ -93,7 +93,7 @@ async fn crowds(cluster: &Cluster, groups: usize) -> Result<Vec<Crowd>> {
             let members = Vec::new();
             at.insert(
                 address.clone(),
-                Crowd {
+                MemberPool {
                     connection,
                     members,
                 },
@@ -111,10 +111,10 @@ async fn crowds(cluster: &Cluster, groups: usize) -> Result<Vec<Crowd>> {
 }
 
 /// One heartbeat of each member, spread over `length`.
-async fn all_live(crowds: Vec<Crowd>, length: Duration) -> Result<Vec<Crowd>> {
+async fn heartbeat_all(crowds: Vec<MemberPool>, length: Duration) -> Result<Vec<MemberPool>> {
     let mut living = JoinSet::new();
     for crowd in crowds {
-        living.spawn(crowd.live(length));
+        living.spawn(crowd.send_heartbeats(length));
     }
     let mut crowds = Vec::new();
     while let Some(lived) = living.join_next().await {
@@ -123,13 +123,13 @@ async fn all_live(crowds: Vec<Crowd>, length: Duration) -> Result<Vec<Crowd>> {
     Ok(crowds)
 }
 
-impl Crowd {
-    async fn live(mut self, length: Duration) -> Result<Self> {
+impl MemberPool {
+    async fn send_heartbeats(mut self, length: Duration) -> Result<Self> {
         let began = Instant::now();
         let count = u32::try_from(self.members.len().max(1))?;
         for (place, member) in (0..).zip(&mut self.members) {
             sleep_until(began + length / count * place).await;
-            member.beat(&mut self.connection).await?;
+            member.send_heartbeat(&mut self.connection).await?;
         }
         sleep_until(began + length).await;
         Ok(self)
@@ -137,7 +137,7 @@ impl Crowd {
 }
 
 impl Member {
-    async fn beat(&mut self, connection: &mut KafkaConnection) -> Result<()> {
+    async fn send_heartbeat(&mut self, connection: &mut KafkaConnection) -> Result<()> {
         let mut request = ConsumerGroupHeartbeatRequest::default()
             .with_group_id(self.group.clone().into())
             .with_member_id(self.id.clone())
@@ -149,10 +149,10 @@ impl Member {
                 .with_rebalance_timeout_ms(60_000)
                 .with_subscribed_topic_names(Some(vec![topic]));
         }
-        let told = connection.ask(1, &request).await?;
-        ensure!(told.error_code == 0, "{told:?}");
-        self.epoch = told.member_epoch;
-        if let Some(assignment) = told.assignment {
+        let response = connection.call(1, &request).await?;
+        ensure!(response.error_code == 0, "{response:?}");
+        self.epoch = response.member_epoch;
+        if let Some(assignment) = response.assignment {
             let held = assignment.topic_partitions.into_iter().map(|topic| {
                 TopicPartitions::default()
                     .with_topic_id(topic.topic_id)

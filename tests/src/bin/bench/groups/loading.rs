@@ -1,4 +1,4 @@
-//! A new coordinator with a hundred thousand committed offsets: until it answers, beside one with a few.
+//! Compares coordinator failover time with 100,000 committed offsets and with one.
 
 use std::time::Duration;
 
@@ -55,7 +55,8 @@ async fn commit(cluster: &Cluster, groups: &str, group: u32, partitions: u32) ->
     .await
 }
 
-/// From the kill of the coordinator to an answer that needs all offsets, in milliseconds.
+/// Returns the median milliseconds from killing the coordinator until the offsets can be fetched
+/// again.
 async fn failovers(
     options: &Options,
     cluster: &mut Cluster,
@@ -74,8 +75,8 @@ async fn failovers(
         cluster.kill(coordinator)?;
         let began = Instant::now();
         until("the next coordinator", TIMEOUT, async || {
-            let told: Value = rest.get(&format!("{path}/offsets")).await?.success()?;
-            Ok(told["data"].get(0).map(|_| ()))
+            let response: Value = rest.get(&format!("{path}/offsets")).await?.success()?;
+            Ok(response["data"].get(0).map(|_| ()))
         })
         .await?;
         times.push(ms(began.elapsed()));

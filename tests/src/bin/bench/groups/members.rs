@@ -15,9 +15,9 @@ use crate::options::Options;
 use crate::statistics::{largest, median, ms};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// A member that is not heard of for so long is dead.
+/// Session timeout of the member that is left to expire.
 const SESSION: Duration = Duration::from_secs(1);
-/// Of members that nobody asks for while others join.
+/// Session timeout of members that stay idle while others join.
 const LONG_SESSION: Duration = Duration::from_secs(600);
 const READ_WAIT: Duration = Duration::from_secs(10);
 const FEW: u32 = 6;
@@ -72,31 +72,31 @@ async fn first_records(options: &Options, rest: &Rest, figures: &mut Vec<Figure>
     Ok(())
 }
 
-/// How long beyond its session a dead member keeps its partitions from the others.
+/// Measures how long after a member's session expires its partitions are reassigned.
 async fn deaths(options: &Options, rest: &Rest, figures: &mut Vec<Figure>) -> Result<()> {
     let mut times = Vec::new();
     for round in 0..options.rounds() {
         let group = format!("mortal-{round}");
-        let mut heir = GroupConsumer::create(rest, &group, "few", "heir", LONG_SESSION).await?;
-        heir.subscribe().await?;
+        let mut survivor = GroupConsumer::create(rest, &group, "few", "heir", LONG_SESSION).await?;
+        survivor.subscribe().await?;
         let dead = GroupConsumer::create(rest, &group, "few", "dead", SESSION).await?;
         dead.subscribe().await?;
-        let last_heard = Instant::now();
-        heir.read(Duration::ZERO).await?;
+        let last_heartbeat = Instant::now();
+        survivor.read(Duration::ZERO).await?;
         until("the dead member's partitions", TIMEOUT, async || {
-            let has_all = heir.partitions().await? == usize::try_from(FEW)?;
+            let has_all = survivor.partitions().await? == usize::try_from(FEW)?;
             Ok(has_all.then_some(()))
         })
         .await?;
-        times.push(ms(last_heard.elapsed().saturating_sub(SESSION)));
-        heir.leave().await?;
+        times.push(ms(last_heartbeat.elapsed().saturating_sub(SESSION)));
+        survivor.leave().await?;
     }
     let what = "a dead member's partitions with another, after its session".to_owned();
     figures.push((what, largest(&times), "ms"));
     Ok(())
 }
 
-/// A hundred members over a thousand partitions: one more comes, one goes.
+/// Measures the time for one member to join and leave a large group.
 async fn many_members(options: &Options, rest: &Rest, figures: &mut Vec<Figure>) -> Result<()> {
     let count = options.group_members();
     let mut members = Vec::new();

@@ -1,0 +1,158 @@
+//! Fails each disk call of log maintenance once: retention, deletion of records and segments,
+//! compaction, scrubbing, checkpoints, closing and reopening, interleaved with appends and flushes.
+//!
+//! Afterwards, either the directory is offline and receives no further writes, or the operation
+//! returned an error, left the log unchanged and succeeds on retry. A failed call is never mistaken
+//! for corruption. Synced data must survive both a restart on a healthy disk and a power cut.
+
+mod driver;
+
+use trimaran_sim_disk::{Fault, Op, SimDisk};
+
+use crate::sweep::{EIO, ENOSPC, FaultStats, restart_states};
+use crate::maintenance::{check, recover, visible};
+use driver::{ACTIONS, Action, ActionError, MaintenanceDriver, read};
+
+/// Checks that after the directory has failed, reads still work, other operations fail and no data
+/// is written.
+fn continue_after_failure(driver: &mut MaintenanceDriver, at: usize, name: &str) {
+    // The steps after a close would run in a new process.
+    let rest = match ACTIONS[at] {
+        Action::Close => &[],
+        _ => &ACTIONS[at + 1..],
+    };
+    let is_from_failed_call = |op: &Op| matches!(op, Op::SyncFailed { .. } | Op::Write { .. });
+    let since = driver.disk.ops_since_fault();
+    let others = match since.first() {
+        Some(op) if is_from_failed_call(op) => &since[1..],
+        _ => &since[..],
+    };
+    assert!(
+        others.is_empty(),
+        "{name}: written after the failure: {others:.1000?}"
+    );
+    for action in rest {
+        match driver.perform(*action) {
+            Ok(()) | Err(ActionError::Offline) => {}
+            Err(ActionError::Rejected { .. }) if *action == Action::Remove => {}
+            Err(failure) => panic!("{name}, {action:?} later: {failure:?}"),
+        }
+        if matches!(action, Action::Close | Action::Kill) {
+            break;
+        }
+        if let Some(log) = &driver.log {
+            read(log).unwrap();
+        }
+    }
+    let after = driver.disk.ops_since_fault().len();
+    assert_eq!(after, since.len(), "{name}: written long after the failure");
+}
+
+fn fail_call(call: usize, (fault, has_journal): (Fault, bool), stats: &mut FaultStats) -> bool {
+    let disk = SimDisk::empty();
+    disk.fail_at(call, fault);
+    let mut driver = MaintenanceDriver::new(disk.clone(), has_journal);
+    for (at, action) in ACTIONS.iter().enumerate() {
+        let state_before = driver.summary();
+        let was_hit = disk.failed_call().is_some();
+        let result = driver.perform(*action);
+        let failed = disk.failed_call();
+        let name = format!("call {call}, {fault:?} ({failed:?}), journal: {has_journal}, {action:?}");
+        let is_hit = !was_hit && disk.failed_call().is_some();
+        stats.faults += usize::from(is_hit);
+        if failed.is_some_and(|failed| fault.is_plain_for(failed)) && !crate::is_long() {
+            stats.redundant += 1;
+            return true;
+        }
+        match result {
+            Ok(()) => {
+                let is_sync = matches!(disk.failed_call(), Some("sync_data" | "sync_dir"));
+                let must_fail_dir = is_hit && is_sync && fault == Fault::Errno(EIO);
+                assert!(
+                    !must_fail_dir || driver.has_failed(),
+                    "{name}: a failed sync was ignored"
+                );
+                if is_hit && driver.has_failed() {
+                    stats.offline += 1;
+                    continue_after_failure(&mut driver, at, &name);
+                    break;
+                }
+                stats.tolerated += usize::from(is_hit);
+            }
+            Err(ActionError::Offline) => {
+                assert!(is_hit, "{name}: failed on a healthy disk");
+                stats.offline += 1;
+                continue_after_failure(&mut driver, at, &name);
+                break;
+            }
+            Err(ActionError::Rejected { error, is_unchanged }) => {
+                assert!(is_hit && !driver.has_failed(), "{name}: {error}");
+                stats.rejected += 1;
+                if is_unchanged && driver.log.is_some() {
+                    assert_eq!(driver.summary(), state_before, "{name}: {error}");
+                }
+                let retried = driver.perform(*action);
+                assert!(retried.is_ok(), "{name}: {error}, then {retried:?}");
+            }
+        }
+        if is_hit && let Some(log) = &driver.log {
+            check(log, &driver.written, &driver.expected)
+                .unwrap_or_else(|error| panic!("{name}: {error}"));
+        }
+    }
+    let Some(failed) = disk.failed_call() else {
+        return false;
+    };
+    let name = format!("call {call}, {fault:?} ({failed}), journal: {has_journal}");
+    if let Some(log) = &driver.log {
+        check(log, &driver.written, &driver.expected)
+            .unwrap_or_else(|error| panic!("{name}, at the end: {error}"));
+        visible(log).unwrap();
+    }
+    stats.replays += recover_everywhere(&disk, driver, call, &name);
+    true
+}
+
+/// Recovers from the state that the process left, with and without a subsequent power cut.
+fn recover_everywhere(disk: &SimDisk, driver: MaintenanceDriver, call: usize, name: &str) -> usize {
+    let MaintenanceDriver { written, expected: now, .. } = driver;
+    let mut replays = 0;
+    for (surviving, tree) in restart_states(disk, call as u64) {
+        replays += recover(&SimDisk::from_tree(tree), &written, &now, false)
+            .unwrap_or_else(|error| panic!("{name}, {surviving:?}: {error}\n{now:?}"));
+    }
+    replays
+}
+
+fn fail_every_call(fault: Fault) {
+    for has_journal in [false, true] {
+        let mut stats = FaultStats::default();
+        let scenario = (fault, has_journal);
+        // Most calls are the same with and without a journal.
+        let stride = if has_journal && !crate::is_long() {
+            3
+        } else {
+            1
+        };
+        let calls = (1..).step_by(stride);
+        let calls = calls.take_while(|call| fail_call(*call, scenario, &mut stats));
+        let calls = calls.count() * stride;
+        println!("{fault:?}, journal: {has_journal}: {stats:?}");
+        let failed = stats.offline + stats.rejected + stats.redundant;
+        assert!(calls > 500 && failed > 100, "{stats:?}");
+        let least = if stats.redundant > 0 { 0 } else { 200 };
+        assert_eq!(stats.replays > least, has_journal, "{stats:?}");
+    }
+}
+
+#[test]
+fn io_error_in_maintenance_fails_the_directory_or_changes_nothing() {
+    fail_every_call(Fault::Errno(EIO));
+    fail_every_call(Fault::Short(EIO));
+}
+
+#[test]
+fn enospc_in_maintenance_is_reported_and_changes_nothing() {
+    fail_every_call(Fault::Errno(ENOSPC));
+    fail_every_call(Fault::Short(ENOSPC));
+}

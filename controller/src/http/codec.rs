@@ -1,0 +1,105 @@
+//! Decodes requests and encodes responses: JSON by default, MessagePack on request.
+
+use axum::body::Body;
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use trimaran_api::{ApiError, body, headers, describe_json_error};
+use trimaran_types::KafkaError;
+
+/// Largest body of a request that is not raft: a registration, a topic, a list of ISR changes.
+pub(super) const REQUEST_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// The result of an HTTP handler.
+pub(crate) type HandlerResult = Result<Response, HttpError>;
+
+/// An API error that converts into an HTTP response.
+#[derive(Debug)]
+pub(crate) struct HttpError(pub ApiError);
+
+impl<E: Into<ApiError>> From<E> for HttpError {
+    fn from(error: E) -> Self {
+        Self(error.into())
+    }
+}
+
+impl IntoResponse for HttpError {
+    fn into_response(self) -> Response {
+        let ApiError { status, body } = self.0;
+        match serde_json::to_vec(&body) {
+            Ok(bytes) => response(status, "application/json", bytes),
+            Err(error) => {
+                tracing::error!(%error, "cannot encode a response; please report this as a bug");
+                status.into_response()
+            }
+        }
+    }
+}
+
+fn response(status: StatusCode, kind: &'static str, bytes: Vec<u8>) -> Response {
+    let mut response = Response::new(Body::from(bytes));
+    *response.status_mut() = status;
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
+    response
+}
+
+/// Builds a MessagePack success response.
+pub(crate) fn msgpack_response<T: Serialize>(value: &T) -> HandlerResult {
+    let bytes = body::to_msgpack(value).map_err(|error| encoding_error(&error))?;
+    Ok(response(StatusCode::OK, headers::MSGPACK, bytes))
+}
+
+/// Builds a success response in the format that the caller accepts.
+pub(super) fn encode_response<T: Serialize>(map: &HeaderMap, value: &T) -> HandlerResult {
+    let accepts_msgpack = map
+        .get_all(header::ACCEPT)
+        .iter()
+        .filter_map(|value| value.to_str().ok())
+        .any(|value| value.contains(headers::MSGPACK));
+    if accepts_msgpack {
+        return msgpack_response(value);
+    }
+    let bytes = serde_json::to_vec(value).map_err(|error| encoding_error(&error))?;
+    Ok(response(StatusCode::OK, "application/json", bytes))
+}
+
+fn encoding_error(error: &dyn std::error::Error) -> HttpError {
+    tracing::error!(%error, "cannot encode a response; please report this as a bug");
+    ApiError::kafka(KafkaError::UnknownServerError, error.to_string()).into()
+}
+
+/// The whole body, within the bound.
+pub(super) async fn read_body(body: Body) -> Result<Bytes, HttpError> {
+    axum::body::to_bytes(body, REQUEST_BYTES_MAX)
+        .await
+        .map_err(|error| {
+            let message =
+                format!("cannot read the body (at most {REQUEST_BYTES_MAX} bytes): {error}");
+            ApiError::new(413, message).into()
+        })
+}
+
+/// Decodes a request body as JSON, or as MessagePack if the content type specifies it.
+pub(super) fn decode_body<T: DeserializeOwned>(map: &HeaderMap, bytes: &[u8]) -> Result<T, HttpError> {
+    let is_msgpack = map
+        .get(header::CONTENT_TYPE)
+        .is_some_and(|kind| kind.as_bytes().starts_with(headers::MSGPACK.as_bytes()));
+    let invalid = |cause: String| {
+        HttpError::from(
+            ApiError::kafka(
+                KafkaError::InvalidRequest,
+                format!("the body is not usable: {cause}"),
+            )
+            .with_code(400),
+        )
+    };
+    if is_msgpack {
+        body::from_msgpack(bytes).map_err(|error| invalid(error.to_string()))
+    } else {
+        serde_json::from_slice(bytes).map_err(|error| invalid(describe_json_error(&error)))
+    }
+}

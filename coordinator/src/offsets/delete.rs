@@ -1,0 +1,104 @@
+//! Deletion of offsets and groups, on request or when a topic is deleted.
+
+use std::collections::BTreeSet;
+
+use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicName, TopicPartition};
+
+use crate::groups::Changes;
+use crate::pending_offsets::OffsetKey;
+use crate::records::Payload;
+use crate::{CommittedOffset, GroupError, GroupId, RejectedOffset};
+
+/// Deletes committed and pending offsets, and returns those that stay because `is_subscribed` to their topic.
+pub(crate) fn delete_offsets(
+    changes: &mut Changes<'_>,
+    id: &GroupId,
+    partitions: &[TopicPartition],
+    is_subscribed: impl Fn(&TopicName) -> bool,
+) -> Vec<RejectedOffset> {
+    let mut rejected = Vec::new();
+    for partition in partitions {
+        let (group, topic) = (changes.group(id), &partition.topic);
+        if is_subscribed(topic) || group.is_some_and(|group| group.is_subscribed_to(topic)) {
+            rejected.push(RejectedOffset {
+                partition: partition.clone(),
+                error: KafkaError::GroupSubscribedToTopic,
+                message: format!("group '{id}' is subscribed to {topic}; stop its members first"),
+            });
+        } else if group.is_some_and(|group| group.offsets.contains_key(partition))
+            || changes
+                .pending_offsets()
+                .contains(&(id.clone(), partition.clone()))
+        {
+            changes.write(id, Payload::Offset(partition.clone(), None));
+        }
+    }
+    rejected
+}
+
+/// Deletes an empty group and its offsets, including pending ones.
+pub(crate) fn delete_group(changes: &mut Changes<'_>, id: &GroupId) -> Result<(), GroupError> {
+    let unknown = || GroupError::UnknownGroup { group: id.clone() };
+    let group = changes.group(id).ok_or_else(unknown)?;
+    let members = group.member_count();
+    if members > 0 {
+        return Err(GroupError::NonEmptyGroup {
+            group: id.clone(),
+            members,
+        });
+    }
+    let pending_offsets = changes.pending_offsets().iter();
+    let pending_offsets =
+        pending_offsets.filter_map(|((owner, partition), _)| (owner == id).then_some(partition));
+    let partitions: BTreeSet<_> = group
+        .offsets
+        .keys()
+        .chain(pending_offsets)
+        .cloned()
+        .collect();
+    for partition in partitions {
+        changes.write(id, Payload::Offset(partition, None));
+    }
+    delete_group_metadata(changes, id);
+    Ok(())
+}
+
+/// Writes tombstones for the group-level records of an empty group. Its offsets are retained.
+pub(crate) fn delete_group_metadata(changes: &mut Changes<'_>, id: &GroupId) {
+    let Some(group) = changes.group(id) else {
+        return;
+    };
+    let consumer = &group.consumer;
+    let tombstones = [
+        group.classic.as_ref().map(|_| Payload::Classic(None)),
+        consumer.topics.as_ref().map(|_| Payload::Topics(None)),
+        consumer.target_epoch.map(|_| Payload::TargetEpoch(None)),
+        consumer.epoch.map(|_| Payload::Epoch(None)),
+    ];
+    for tombstone in tombstones.into_iter().flatten() {
+        changes.write(id, tombstone);
+    }
+}
+
+/// Deletes the offsets of a deleted topic. Offsets of a newer topic with the same name are
+/// retained.
+pub(crate) fn delete_topic_offsets(changes: &mut Changes<'_>, topic_id: TopicId, topic: &TopicName) {
+    let partition_at = |number| TopicPartition {
+        topic: topic.clone(),
+        partition: PartitionIndex(number),
+    };
+    let is_for_deleted_topic = |offset: &CommittedOffset| offset.topic_id.is_none_or(|id| id == topic_id);
+    let mut to_delete: BTreeSet<OffsetKey> = BTreeSet::new();
+    for (id, group) in changes.groups() {
+        let of_topic = group.offsets.range(partition_at(0)..=partition_at(u32::MAX));
+        let of_topic = of_topic.filter(|(_, offset)| is_for_deleted_topic(offset));
+        to_delete.extend(of_topic.map(|(partition, _)| (id.clone(), partition.clone())));
+    }
+    let pending_offsets = changes.pending_offsets().iter();
+    let pending_offsets =
+        pending_offsets.filter(|((_, pending_partition), offset)| pending_partition.topic == *topic && is_for_deleted_topic(offset));
+    to_delete.extend(pending_offsets.map(|(key, _)| key.clone()));
+    for (id, partition) in to_delete {
+        changes.write(&id, Payload::Offset(partition, None));
+    }
+}

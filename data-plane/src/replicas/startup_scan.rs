@@ -1,0 +1,271 @@
+//! Classifies the logs on disk at start-up as assigned, stray, deleted or lost. Opens none of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use trimaran_commit_log::{RetireReason, DiscoveredLog, LogDirError};
+use trimaran_metadata::{MetadataImage, PartitionState};
+use trimaran_types::{BrokerId, DirectoryId, TopicId, TopicIdPartition, TopicName, TopicPartition};
+
+use super::create::LogOrigin;
+use super::damage::is_marked_lost;
+use super::{DataDir, OpenAllError, Replicas};
+use crate::partition::TopicSettings;
+
+/// An existing log that the metadata assigns to this broker.
+pub(super) struct LogToOpen {
+    pub(super) topic: TopicPartition,
+    pub(super) id: TopicIdPartition,
+    pub(super) settings: TopicSettings,
+    /// Whether other replicas have all its records, so that it may be recreated.
+    pub(super) is_spare: bool,
+    pub(super) origin: LogOrigin,
+}
+
+/// The classified logs of all directories.
+#[derive(Default)]
+pub(super) struct ScanResult {
+    pub(super) to_open: BTreeMap<DirectoryId, Vec<LogToOpen>>,
+    /// Logs that the metadata does not assign to their directory.
+    pub(super) strays: BTreeMap<DirectoryId, Vec<TopicPartition>>,
+    /// Logs whose deletion was committed while this broker was down.
+    pub(super) deleted: BTreeMap<DirectoryId, Vec<TopicPartition>>,
+    /// Logs whose stored topic id is corrupt.
+    pub(super) misnamed: Vec<(TopicIdPartition, TopicPartition)>,
+    /// Logs that are missing although the partition relies on them.
+    pub(super) lost: Vec<LostLog>,
+}
+
+/// A log that once existed and is missing, although the partition relies on it.
+pub(super) struct LostLog {
+    pub(super) id: TopicIdPartition,
+    pub(super) topic: TopicPartition,
+    /// Its assigned directory.
+    pub(super) log_dir: DirectoryId,
+}
+
+impl ScanResult {
+    /// Files a log that will not be opened under its category.
+    fn add(&mut self, kind: Unassigned, log_dir: DirectoryId, topic: TopicPartition) {
+        match kind {
+            Unassigned::Deleted => self.deleted.entry(log_dir).or_default().push(topic),
+            Unassigned::Stray => self.strays.entry(log_dir).or_default().push(topic),
+            Unassigned::Misnamed(id) => self.misnamed.push((id, topic)),
+        }
+    }
+}
+
+impl Replicas {
+    /// Classifies the logs in all directories against the metadata.
+    pub(super) fn scan_dirs(
+        &self,
+        image: &MetadataImage,
+        removed: &BTreeSet<TopicId>,
+    ) -> Result<ScanResult, OpenAllError> {
+        let local_id = self.context.broker_id;
+        let assigned: BTreeMap<_, _> = image
+            .partitions_hosted_on(local_id)
+            .map(|hosted| (hosted.id(), (hosted.topic.name.clone(), hosted.state)))
+            .collect();
+        let mut scan = ScanResult::default();
+        let mut seen: BTreeMap<TopicIdPartition, PathBuf> = BTreeMap::new();
+        for log_dir in self.dirs.iter() {
+            let logs = match log_dir.dir.partitions() {
+                Ok(found) => found,
+                Err(error) => {
+                    self.fail_directory(log_dir, error)?;
+                    continue;
+                }
+            };
+            for DiscoveredLog {
+                partition: topic,
+                topic_id,
+                dir,
+            } in logs
+            {
+                // A directory without a readable id is looked up by name; opening it decides.
+                let id_by_name = || Some(image.topics.by_name(&topic.topic)?.topic_id);
+                let id = topic_id.or_else(id_by_name).map(|topic_id| TopicIdPartition {
+                    topic_id,
+                    partition: topic.partition,
+                });
+                let state = id.and_then(|id| Some((id, assigned.get(&id)?)));
+                let Some((id, (_, state))) = state.filter(|(_, (name, _))| *name == topic.topic)
+                else {
+                    let kind = classify_unassigned((log_dir, &topic, topic_id), removed, image, local_id);
+                    if let Unassigned::Misnamed(id) = kind {
+                        seen.insert(id, dir);
+                    }
+                    scan.add(kind, log_dir.id(), topic);
+                    continue;
+                };
+                if let Some(first) = seen.insert(id, dir.clone()) {
+                    let (partition, second) = (topic, dir);
+                    return Err(OpenAllError::DuplicateLog {
+                        partition,
+                        first,
+                        second,
+                    });
+                }
+                // A log outside its assigned directory is a leftover from a directory replacement.
+                // If the partition may rely on it, serve it where it is.
+                let is_lost_in_metadata = is_marked_lost(state, local_id);
+                if self.assigned_directory(image, id, state) != Some(log_dir.id()) {
+                    if !is_relied_on(state, local_id) && !is_lost_in_metadata {
+                        scan.add(Unassigned::Stray, log_dir.id(), topic);
+                        continue;
+                    }
+                    tracing::warn!(partition = %topic, path = %dir.display(), "a log lies in another log directory than the controllers have noted; it is served from there");
+                }
+                let is_spare = is_spare(state, local_id);
+                let origin = match is_spare && is_lost_in_metadata {
+                    true => LogOrigin::MarkedLost,
+                    false => LogOrigin::FromLastRun,
+                };
+                let defaults = &self.context.log_defaults;
+                let settings = TopicSettings::from_image(image, &topic.topic, state, defaults);
+                scan.to_open.entry(log_dir.id()).or_default().push(LogToOpen {
+                    settings,
+                    is_spare,
+                    origin,
+                    topic,
+                    id,
+                });
+            }
+        }
+        scan.lost = self.find_lost(image, assigned, &seen)?;
+        Ok(scan)
+    }
+
+    /// Returns the missing logs that were once created here and that their partitions rely on.
+    fn find_lost(
+        &self,
+        image: &MetadataImage,
+        assigned: BTreeMap<TopicIdPartition, (TopicName, &PartitionState)>,
+        found: &BTreeMap<TopicIdPartition, PathBuf>,
+    ) -> Result<Vec<LostLog>, OpenAllError> {
+        let mut lost = Vec::new();
+        for (id, (topic, state)) in assigned {
+            if found.contains_key(&id) {
+                continue;
+            }
+            let partition = id.partition;
+            let topic = TopicPartition { topic, partition };
+            let log_dir = self.assigned_directory(image, id, state);
+            let Some(dir) = log_dir.and_then(|log_dir| self.dirs.get(log_dir)) else {
+                continue;
+            };
+            // A failed directory is reported as a whole.
+            if dir.has_failed() {
+                continue;
+            }
+            let is_lost = match dir.dir.is_lost(&topic) {
+                Ok(is_lost) => is_lost,
+                Err(error) => {
+                    self.fail_directory(dir, error)?;
+                    continue;
+                }
+            };
+            let was_created = is_lost || !dir.dir.has_checkpoints();
+            if was_created && is_relied_on(state, self.context.broker_id) {
+                let log_dir = dir.id();
+                lost.push(LostLog { id, topic, log_dir });
+            }
+        }
+        Ok(lost)
+    }
+
+    /// Removes the creation records of logs that neither exist nor are assigned, so that a later
+    /// partition of the same name does not appear lost.
+    ///
+    /// # Errors
+    /// Fails if the last working directory fails.
+    pub(super) fn drop_stale_creation_records(&self, image: &MetadataImage) -> Result<(), LogDirError> {
+        for dir in self.dirs.working() {
+            if let Err(error) = self.drop_stale_creation_records_in(dir, image) {
+                self.fail_directory(dir, error)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn drop_stale_creation_records_in(
+        &self,
+        dir: &DataDir,
+        image: &MetadataImage,
+    ) -> Result<(), LogDirError> {
+        let belongs = |topic: &TopicPartition| {
+            let topic_image = image.topics.by_name(&topic.topic)?;
+            let state = topic_image.partition(topic.partition)?;
+            let id = TopicIdPartition {
+                topic_id: topic_image.topic_id,
+                partition: topic.partition,
+            };
+            let is_hosted = state.replicas.contains(&self.context.broker_id);
+            (is_hosted && self.assigned_directory(image, id, state) == Some(dir.id())).then_some(())
+        };
+        let mut unknown = Vec::new();
+        for topic in dir.dir.registered_logs() {
+            if belongs(&topic).is_none() && !dir.dir.has_segments(&topic)? {
+                unknown.push(topic);
+            }
+        }
+        if !unknown.is_empty() {
+            dir.dir.retire_logs(&unknown, RetireReason::Stray)?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns whether the replica may be discarded: the partition does not rely on it, and another
+/// replica is in sync.
+pub(super) fn is_spare(state: &PartitionState, local_id: BrokerId) -> bool {
+    !is_relied_on(state, local_id) && !state.isr.is_empty()
+}
+
+/// Whether the replica is in sync, eligible to lead, or led last.
+pub(super) fn is_relied_on(state: &PartitionState, local_id: BrokerId) -> bool {
+    state.isr.contains(&local_id)
+        || state.eligible_leader_replicas.contains(&local_id)
+        || state.last_known_eligible.contains(&local_id)
+}
+
+/// The category of a log whose topic id matches no local replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Unassigned {
+    /// Its deletion was committed while the broker was down.
+    Deleted,
+    /// Its stored topic id is corrupt: the creation record shows that it belongs to this partition.
+    Misnamed(TopicIdPartition),
+    /// Nothing explains it.
+    Stray,
+}
+
+/// Classifies the log `name`, whose stored topic id is `stored_id`.
+///
+/// `removed` has the topics whose deletion was replayed at this start-up, which is the only proof
+/// of deletion. Absence from `image` proves nothing, because the controller quorum may have been
+/// recreated (P-TOMBSTONE).
+pub(super) fn classify_unassigned(
+    (dir, name, stored_id): (&DataDir, &TopicPartition, Option<TopicId>),
+    removed: &BTreeSet<TopicId>,
+    image: &MetadataImage,
+    local_id: BrokerId,
+) -> Unassigned {
+    let partition = name.partition;
+    let is_removed = |id: TopicId| removed.contains(&id) && image.topics.get(id).is_none();
+    if stored_id.is_some_and(is_removed) {
+        return Unassigned::Deleted;
+    }
+    let by_name = image.topics.by_name(&name.topic).filter(|topic| {
+        let state = topic.partition(partition);
+        state.is_some_and(|state| state.replicas.contains(&local_id))
+            && dir.dir().was_created_for(topic.topic_id, name)
+    });
+    by_name.map_or(Unassigned::Stray, |topic| {
+        Unassigned::Misnamed(TopicIdPartition {
+            topic_id: topic.topic_id,
+            partition,
+        })
+    })
+}
