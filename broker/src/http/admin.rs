@@ -57,14 +57,20 @@ pub(super) async fn change<T: DeserializeOwned>(
             }
             _ => false,
         };
-        let left = give_up.saturating_duration_since(Instant::now());
+        tries += 1;
+        let ends_round = tries.is_multiple_of(service.controllers().addresses().len().max(1));
+        let delay = if ends_round {
+            backoff.next_delay()
+        } else {
+            Duration::ZERO
+        };
+        let left = give_up.saturating_duration_since(Instant::now() + delay);
         let is_too_late = left < service.request_timeout() / TRY_SHARE;
         if !may_retry || is_too_late || started.elapsed() >= timeout {
             return Err(as_refusal(error));
         }
-        tries += 1;
-        if tries.is_multiple_of(service.controllers().addresses().len().max(1)) {
-            tokio::time::sleep(backoff.next_delay()).await;
+        if ends_round {
+            tokio::time::sleep(delay).await;
         }
     }
 }

@@ -139,8 +139,8 @@ async fn holding(batches: Vec<RecordBatch>) -> TestBroker {
 
 #[tokio::test]
 async fn a_bomb_in_the_log_is_named_and_can_be_passed() {
-    let zeros = vec![0; 12 * 1024 * 1024];
-    let bomb = Codec::Gzip { level: 6 }.compress_bytes(&zeros).unwrap();
+    let zeros = vec![0; trimaran_types::limits::DECOMPRESSED_BYTES_MAX + 1];
+    let bomb = Codec::Gzip { level: 1 }.compress_bytes(&zeros).unwrap();
     let broker = holding(vec![plain(b"1"), forged(&bomb), plain(b"3")]).await;
     let (status, before) = read(&broker, 0).await;
     assert_eq!((status, before.as_array().unwrap().len()), (200, 1));

@@ -443,7 +443,8 @@ async fn records_of_a_transaction_need_its_id_and_are_read_back() {
     let request = produce(9, 0, records(me), -1);
     let told = client.ask(9, &request).await;
     let answer = &told.responses[0].partition_responses[0];
-    assert_eq!(answer.error_code, KafkaError::InvalidTxnState.code());
+    let expected = KafkaError::TransactionalIdAuthorizationFailed;
+    assert_eq!(answer.error_code, expected.code());
     let request = request.with_transactional_id(Some(tx("tx")));
     let told = client.ask(9, &request).await;
     assert_eq!(told.responses[0].partition_responses[0].error_code, 0);
