@@ -157,7 +157,7 @@ async fn a_downgrade_leaves_nothing_that_the_first_release_cannot_read() {
     let (status, changed) = cluster.post(leader, "/v1/features", &down).await;
     assert_eq!(
         (status, &changed["from"], &changed["to"]),
-        (200, &json!(2), &json!(1))
+        (200, &json!(3), &json!(1))
     );
     for place in 0..3 {
         let clean = || async {

@@ -85,6 +85,29 @@ pub struct PartitionStart {
     pub broker: Arc<BrokerParts>,
 }
 
+impl PartitionStart {
+    /// Returns the status of the replica before it is assigned a role.
+    fn initial_status(&self) -> PartitionStatus {
+        let (log_start, log_end) = (self.log.log_start(), self.log.log_end());
+        let high_watermark = self.high_watermark.min(log_end).max(log_start);
+        PartitionStatus {
+            role: PartitionRole::Idle,
+            leader_epoch: None,
+            log_start,
+            high_watermark,
+            lag: 0,
+            first_unstable: self.log.first_unstable_offset(),
+            flushed_end: self.log.flushed_end(),
+            log_end,
+            epoch_start: None,
+            batch_bytes_max: self.settings.batch_bytes_max(),
+            counts_synced: self.settings.durability() == Durability::Synced,
+            needs_keys: self.settings.log.compacted,
+            lacks_space: false,
+        }
+    }
+}
+
 impl PartitionHandle {
     /// Starts the owner of a replica. It waits for its first assignment.
     #[must_use]
@@ -92,23 +115,9 @@ impl PartitionHandle {
         let (mailbox, parked_fetches) = (Mailbox::new(), Arc::new(ParkedFetches::new(start.id)));
         let name: Arc<str> = Arc::from(start.topic.to_string());
         start.settings.warn_about_clamped_settings(&name);
-        let (log_start, log_end) = (start.log.log_start(), start.log.log_end());
-        let high_watermark = start.high_watermark.min(log_end).max(log_start);
-        let (status, shown) = watch::channel(PartitionStatus {
-            role: PartitionRole::Idle,
-            leader_epoch: None,
-            log_start,
-            high_watermark,
-            lag: 0,
-            first_unstable: start.log.first_unstable_offset(),
-            flushed_end: start.log.flushed_end(),
-            log_end,
-            epoch_start: None,
-            batch_bytes_max: start.settings.batch_bytes_max(),
-            counts_synced: start.settings.durability() == Durability::Synced,
-            needs_keys: start.settings.log.compacted,
-            lacks_space: false,
-        });
+        let initial = start.initial_status();
+        let (log_start, high_watermark) = (initial.log_start, initial.high_watermark);
+        let (status, shown) = watch::channel(initial);
         let handle = Self(Arc::new(Inner {
             id: start.id,
             directory_id: start.dir.directory_id,
