@@ -1,30 +1,30 @@
-# run     build without optimisation, start a cluster of six processes, show that it loses nothing; ARGS=--once to end by itself
-# build   the programs, optimised
-# test    everything needed to pass the tests, and the tests
-# verify  the gate: format, lints, documentation, house rules; writes nothing into the tree
-# fix     what a machine can put right: format and simple lints
-# test-clients   Kafka's clients at a cluster of real processes: docs/clients.md
-# conformance    the same requests to Apache Kafka and to Trimaran, compared; ARGS=--short for CI's form
-# bench   the figures, with ratios against a baseline of the same run; ARGS=--quick for a short one
-# package a release archive: programs, units, sample configuration, completion, manual pages
-# fuzz    every decoder and recovery against a fuzzer, SECONDS=60 each; prints executions per second
-# clean   the build folder and the development cluster's data
+# run            build without optimisation and run the failover demo on six processes; ARGS=--once exits when it is done
+# build          build the optimised binaries
+# test           install the build tools, build, and run all tests
+# verify         check formatting, lints, documentation and conventions, without changing any file
+# fix            format the code and apply clippy's fixes
+# test-clients   run Kafka clients against a real cluster: docs/clients.md
+# conformance    compare Trimaran's responses with Apache Kafka's; ARGS=--short runs CI's subset
+# bench          run the benchmarks, with ratios to a baseline from the same run; ARGS=--quick shortens them
+# package        build a release archive: binaries, units, sample configuration, completions, manual pages
+# fuzz           fuzz every decoder and recovery for SECONDS=60 each, and print executions per second
+# clean          remove the build directory and the development cluster's data
 
-# Outside the clone, so a second clone is quick.
+# The build directory is outside the clone, so that a second clone builds quickly.
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/trimaran/target
 CARGO_FLAGS := --release --locked
-# Whoever only runs a cluster need not compile the benchmarks.
+# The benchmarks are behind a feature, so that a plain build skips them.
 WITH_BENCH := --features trimaran-tests/bench
 BIN := $(CARGO_TARGET_DIR)/release
 DEMO_DIR ?= .trimaran-demo
-# RocksDB is compiled once for each machine and version, unless a library is named.
+# RocksDB is compiled once for each machine and version, unless ROCKSDB_LIB_DIR names a prebuilt library.
 ifndef ROCKSDB_LIB_DIR
 ROCKSDB_VERSION := $(shell sed -n '/^name = "librocksdb-sys"$$/{n;s/^version = "\(.*\)"$$/\1/p}' Cargo.lock)
 export ROCKSDB_LIB_DIR := $(HOME)/.cache/trimaran/rocksdb-$(ROCKSDB_VERSION)
 export ROCKSDB_STATIC := 1
 ROCKSDB := .ci/rocksdb "$(ROCKSDB_LIB_DIR)"
 endif
-# The cases of property tests, the same for everybody; another number tries others.
+# A fixed seed makes property tests reproducible. Override it to try other cases.
 export PROPTEST_RNG_SEED ?= 3141592653
 
 .PHONY: run test test-clients conformance verify fix bench package fuzz clean tools build
@@ -37,7 +37,7 @@ tools:
 build: tools
 	cargo build $(CARGO_FLAGS) --workspace --bins
 
-# What gets lost does not depend on speed, so programs that compile in a third of the time will do.
+# The demo checks durability, not speed, so it uses the dev profile, which compiles in a third of the time.
 run: tools
 	cargo build --locked --workspace --bins
 	$(CARGO_TARGET_DIR)/debug/trimaran demo --data tests/data/flights.ndjson --dir $(DEMO_DIR) $(ARGS)
