@@ -66,7 +66,8 @@ mod tests {
             ("a/b;q=0, a/c;q=0.000", Some(vec![])),
             ("a/b;q=soon", Some(vec!["a/b"])),
         ] {
-            let headers = HeaderMap::from_iter([(header::ACCEPT, HeaderValue::from_static(accept))]);
+            let headers =
+                HeaderMap::from_iter([(header::ACCEPT, HeaderValue::from_static(accept))]);
             let expected = expected.map(|types| types.into_iter().map(str::to_owned).collect());
             assert_eq!(accepted_media_types(&headers), expected, "{accept}");
         }

@@ -18,11 +18,13 @@ const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// OpenMetrics format.
 pub fn exposition(headers: &HeaderMap, open_metrics: String) -> (&'static str, String) {
     let media_type = accepted_media_types(headers).unwrap_or_default();
-    let prefers_open_metrics = media_type.iter().find_map(|media_type| match media_type.as_str() {
-        "application/openmetrics-text" => Some(true),
-        "text/plain" | "text/*" | "*/*" => Some(false),
-        _ => None,
-    });
+    let prefers_open_metrics = media_type
+        .iter()
+        .find_map(|media_type| match media_type.as_str() {
+            "application/openmetrics-text" => Some(true),
+            "text/plain" | "text/*" | "*/*" => Some(false),
+            _ => None,
+        });
     if prefers_open_metrics == Some(true) {
         return (OPEN_METRICS, open_metrics);
     }

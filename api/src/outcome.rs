@@ -160,7 +160,10 @@ mod tests {
         let deposed = ApiError::kafka(KafkaError::NotLeaderOrFollower, "deposed");
         assert_eq!(write_outcome(&deposed), WriteOutcome::Unknown);
         let with_stated_outcome = with_outcome(deposed, WriteOutcome::NothingWritten);
-        assert_eq!(write_outcome(&with_stated_outcome), WriteOutcome::NothingWritten);
+        assert_eq!(
+            write_outcome(&with_stated_outcome),
+            WriteOutcome::NothingWritten
+        );
         let timed_out = unknown_outcome(KafkaError::RequestTimedOut, "no answer in time");
         assert_eq!(write_outcome(&timed_out), WriteOutcome::Unknown);
         assert_eq!(timed_out.body.error_code, 50003);
@@ -180,7 +183,10 @@ mod tests {
 
     #[test]
     fn outcome_is_unknown_unless_the_error_rules_out_a_write() {
-        assert_eq!(write_outcome(&ApiError::new(500, "x")), WriteOutcome::Unknown);
+        assert_eq!(
+            write_outcome(&ApiError::new(500, "x")),
+            WriteOutcome::Unknown
+        );
         assert_eq!(
             write_outcome(&ApiError::kafka(KafkaError::NotEnoughReplicas, "x")),
             WriteOutcome::NothingWritten

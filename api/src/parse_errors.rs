@@ -28,7 +28,10 @@ pub fn describe_json_error(error: &serde_json::Error) -> String {
         .replace("unit variant", "string")
         .replace("floating point `", "number `")
         .replace("integer `", "number `");
-    format!("{before}expected {}{location}", json_type_name(expected_type))
+    format!(
+        "{before}expected {}{location}",
+        json_type_name(expected_type)
+    )
 }
 
 /// Rewrites `text`, an error message of the query string parser, in terms that API users know.
@@ -50,13 +53,19 @@ pub fn describe_query_error(text: &str) -> String {
 fn json_type_name(expected_type: &str) -> &str {
     let starts_with_word = |word: &str| expected_type.split_whitespace().next() == Some(word);
     let list_types = ["tuple", "sequence", "Vec", "array"];
-    if starts_with_word("struct") || expected_type.contains("struct variant") || matches!(expected_type, "a map" | "map") {
+    if starts_with_word("struct")
+        || expected_type.contains("struct variant")
+        || matches!(expected_type, "a map" | "map")
+    {
         "an object"
     } else if expected_type == "a sequence" || list_types.into_iter().any(starts_with_word) {
         "an array"
     } else if expected_type == "unit" || starts_with_word("unit") {
         "null"
-    } else if expected_type == "any valid JSON value" || starts_with_word("enum") || starts_with_word("variant") {
+    } else if expected_type == "any valid JSON value"
+        || starts_with_word("enum")
+        || starts_with_word("variant")
+    {
         "another value"
     } else if matches!(expected_type, "u8" | "u16" | "u32" | "u64" | "usize") {
         "a whole number, 0 or more"

@@ -66,7 +66,8 @@ fn parse_iso_8601(text: &[u8]) -> Option<i64> {
     parser.consume_one_of(b"Tt ")?;
     let time_ms = parser.time()?;
     let offset_ms = parser.offset()?;
-    parser.0
+    parser
+        .0
         .is_empty()
         .then_some(midnight_ms + time_ms - offset_ms)
 }

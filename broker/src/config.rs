@@ -213,7 +213,10 @@ impl BrokerConfig {
             )?,
             topics: TopicDefaults {
                 partitions: settings.bounded("num.partitions", 1, 1, 10_000)?,
-                replication_factor: checked::replication_factor(&settings, "default.replication.factor")?,
+                replication_factor: checked::replication_factor(
+                    &settings,
+                    "default.replication.factor",
+                )?,
                 auto_create: settings.or("auto.create.topics.enable", true)?,
                 delete_enabled: settings.or("delete.topic.enable", true)?,
             },
@@ -231,7 +234,9 @@ impl BrokerConfig {
         config.explicit_settings = settings.finish()?;
         if config.logs.is_retention_unlimited {
             // Topics inherit the value under this name, whichever unit the file uses.
-            let retention = config.explicit_settings.entry("log.retention.ms".to_owned());
+            let retention = config
+                .explicit_settings
+                .entry("log.retention.ms".to_owned());
             retention.or_insert_with(|| "-1".to_owned());
         }
         Ok(config)

@@ -67,7 +67,9 @@ impl ControllerLink {
             return address.clone();
         }
         let counter = self.counter.load(Ordering::Relaxed);
-        let index = counter.checked_rem(self.bootstrap.len()).unwrap_or_default();
+        let index = counter
+            .checked_rem(self.bootstrap.len())
+            .unwrap_or_default();
         self.bootstrap.get(index).cloned().unwrap_or_default()
     }
 

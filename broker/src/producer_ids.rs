@@ -30,7 +30,10 @@ impl ProducerIds {
     /// Installs a block without contacting the controllers.
     #[cfg(test)]
     pub(crate) fn fill(&self, block: Range<u64>) {
-        *self.remaining.try_lock().expect("no allocation is in progress") = block;
+        *self
+            .remaining
+            .try_lock()
+            .expect("no allocation is in progress") = block;
     }
 
     /// Returns an unused producer id.

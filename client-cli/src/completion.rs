@@ -109,7 +109,8 @@ mod tests {
     fn each_command_has_a_page() {
         let directory = tempfile::tempdir().unwrap();
         write_pages(directory.path()).unwrap();
-        let page = std::fs::read_to_string(directory.path().join("trimaran-topic-create.1")).unwrap();
+        let page =
+            std::fs::read_to_string(directory.path().join("trimaran-topic-create.1")).unwrap();
         assert!(page.contains("replication"), "{page}");
     }
 }

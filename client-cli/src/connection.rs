@@ -144,7 +144,9 @@ impl Connection {
         let mut unreachable = 0_usize;
         loop {
             let response = self.servers.try_once_with_headers(&request).await;
-            let Err(error) = response else { return response };
+            let Err(error) = response else {
+                return response;
+            };
             tries += 1;
             unreachable += usize::from(matches!(error, CallError::Unreachable { .. }));
             let is_round_over = tries.is_multiple_of(self.servers.addresses().len().max(1));
@@ -240,7 +242,8 @@ fn url(base: &str, path: &str) -> String {
     };
     if let Ok(mut segments) = url.path_segments_mut() {
         let input_segments = path.split('/').filter(|segment| !segment.is_empty());
-        let input_segments = input_segments.map(|segment| segment.replace("%2F", "/").replace("%25", "%"));
+        let input_segments =
+            input_segments.map(|segment| segment.replace("%2F", "/").replace("%25", "%"));
         segments.clear().extend(input_segments);
     }
     url.into()

@@ -45,7 +45,9 @@ impl ElectArguments {
             for_each_partition(&self.partitions, |target| elect(connection, target, &body)).await;
         if !elected.is_empty() {
             printer.result(&elected, |elected| {
-                let lines = elected.iter().map(|election| format_election(election, self.dry_run));
+                let lines = elected
+                    .iter()
+                    .map(|election| format_election(election, self.dry_run));
                 lines.collect::<Vec<_>>().join("\n")
             })?;
         }
@@ -85,7 +87,9 @@ async fn elect(
     body: &ElectionBody,
 ) -> Result<ElectionData> {
     let path = partition_resource_path(connection, partition, "election").await?;
-    let result = connection.send_mutation(Method::POST, &path, Some(body)).await;
+    let result = connection
+        .send_mutation(Method::POST, &path, Some(body))
+        .await;
     result.map_err(|failure: Failure| {
         failure.try_next(format!("trimaran explain partition {partition}"))
     })
@@ -115,7 +119,10 @@ fn format_possible_loss(loss: &PossibleLoss) -> String {
         None => "if this replica is missing any; its log end offset is unknown".to_owned(),
     };
     if loss.since.is_some() {
-        text.push_str(&format!("; the new leader's last record is from {}", timestamp(loss.since)));
+        text.push_str(&format!(
+            "; the new leader's last record is from {}",
+            timestamp(loss.since)
+        ));
     }
     if !loss.held_by.is_empty() {
         let holders = list(&loss.held_by);
@@ -149,8 +156,14 @@ mod tests {
             let (elected, failed) = for_each_partition(&partitions, elect).await;
             (elected.len(), failed.len())
         };
-        assert_eq!(run_with_first_failing(Failure::from_api_error(&rejection)).await, (2, 1));
-        assert_eq!(run_with_first_failing(Failure::failed("nobody answers")).await, (0, 1));
+        assert_eq!(
+            run_with_first_failing(Failure::from_api_error(&rejection)).await,
+            (2, 1)
+        );
+        assert_eq!(
+            run_with_first_failing(Failure::failed("nobody answers")).await,
+            (0, 1)
+        );
     }
 
     #[test]
@@ -168,8 +181,14 @@ mod tests {
              there were any; the new leader's last record is from 1970-01-01T00:00:00.000Z\n  \
              broker 1 may have them until it rejoins as a follower"
         );
-        assert!(format_election(&elected, true).contains("could be led by broker 2; nothing is changed\n"));
+        assert!(
+            format_election(&elected, true)
+                .contains("could be led by broker 2; nothing is changed\n")
+        );
         elected.possible_loss = None;
-        assert_eq!(format_election(&elected, false), "orders-3 is led by broker 2");
+        assert_eq!(
+            format_election(&elected, false),
+            "orders-3 is led by broker 2"
+        );
     }
 }

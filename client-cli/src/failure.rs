@@ -271,7 +271,11 @@ mod tests {
     fn only_mutations_warn_about_an_unknown_outcome() {
         let address = "h:1".to_owned();
         let error = CallError::TimedOut { address };
-        assert!(Failure::from_call_error(&error).text().contains("may or may not have been applied"));
+        assert!(
+            Failure::from_call_error(&error)
+                .text()
+                .contains("may or may not have been applied")
+        );
         let read = Failure::from_read_error(&error).text();
         assert!(!read.contains("done") && read.contains("h:1"), "{read}");
     }

@@ -63,7 +63,9 @@ impl FeaturesCommand {
             .map_err(|failure| {
                 failure.try_next("trimaran features describe   (shows what each node supports)")
             })?;
-        printer.result(&updated, |updated| format_update(updated, request.validate_only))
+        printer.result(&updated, |updated| {
+            format_update(updated, request.validate_only)
+        })
     }
 }
 
@@ -127,10 +129,7 @@ mod tests {
         assert!(ready.starts_with("metadata.version: 1; every node supports 2: trimaran features"));
         let silent = format_status(&status(None));
         assert!(silent.contains("a node is unreachable"), "{silent}");
-        assert!(
-            silent.ends_with("broker-3      unreachable  -"),
-            "{silent}"
-        );
+        assert!(silent.ends_with("broker-3      unreachable  -"), "{silent}");
         assert!(!format_status(&status(Some(1))).contains(';'));
     }
 }

@@ -46,7 +46,9 @@ impl<'a> GroupMember<'a> {
             ..CreateConsumerBody::default()
         };
         let path = format!("consumers/{}", escape_segment(group));
-        let created: CreatedConsumer = connection.send_mutation(Method::POST, &path, Some(&body)).await?;
+        let created: CreatedConsumer = connection
+            .send_mutation(Method::POST, &path, Some(&body))
+            .await?;
         let member = Self {
             connection,
             topic,
@@ -81,25 +83,33 @@ impl<'a> GroupMember<'a> {
 
     /// Commits the offset of the next record to read in each partition.
     pub(crate) async fn commit(&self, next_offsets: BTreeMap<PartitionIndex, Offset>) -> Result {
-        let offsets = next_offsets.into_iter().map(|(partition, offset)| ConsumerOffset {
-            topic: self.topic.clone(),
-            partition,
-            offset,
-            metadata: String::new(),
-        });
+        let offsets = next_offsets
+            .into_iter()
+            .map(|(partition, offset)| ConsumerOffset {
+                topic: self.topic.clone(),
+                partition,
+                offset,
+                metadata: String::new(),
+            });
         let body = CommitBody {
             offsets: None,
             partitions: Some(offsets.collect()),
         };
         let path = format!("{}/offsets", self.path);
-        self.connection.send_idempotent(Method::POST, &path, &body).await
+        self.connection
+            .send_idempotent(Method::POST, &path, &body)
+            .await
     }
 
     /// Commits the positions, which may lie beyond transaction markers that follow the last committed record.
     pub(crate) async fn commit_all(&self) -> Result {
         let path = format!("{}/offsets", self.path);
         let body = CommitBody::default();
-        match self.connection.send_idempotent(Method::POST, &path, &body).await {
+        match self
+            .connection
+            .send_idempotent(Method::POST, &path, &body)
+            .await
+        {
             Ok(serde::de::IgnoredAny) => Ok(()),
             // A partition was revoked. Its records are committed already, and its next owner skips the markers.
             Err(failure) if failure.is_kafka(KafkaError::IllegalGeneration) => Ok(()),

@@ -131,7 +131,9 @@ impl<'a> PartitionReader<'a> {
         let reported_offset = reported_offset
             .get(NEXT_OFFSET)
             .and_then(|header| header.to_str().ok()?.parse().ok());
-        self.next_offset = reported_offset.map_or(self.next_offset, |reported_offset| self.next_offset.max(Offset(reported_offset)));
+        self.next_offset = reported_offset.map_or(self.next_offset, |reported_offset| {
+            self.next_offset.max(Offset(reported_offset))
+        });
         Ok(records)
     }
 

@@ -143,9 +143,10 @@ impl QuorumArguments {
             }
         };
         printer.result(&changed, |changed| {
-            let leader = changed
-                .leader_id
-                .map_or_else(|| "no controller yet".to_owned(), |id| format!("controller {id}"));
+            let leader = changed.leader_id.map_or_else(
+                || "no controller yet".to_owned(),
+                |id| format!("controller {id}"),
+            );
             format!("voters {}, led by {leader}", list(&changed.voters))
         })
     }
@@ -156,7 +157,9 @@ async fn send_quorum_change<B: Serialize>(
     path: &str,
     request: &B,
 ) -> Result<QuorumChange> {
-    let changed = connection.send_mutation(Method::POST, path, Some(request)).await;
+    let changed = connection
+        .send_mutation(Method::POST, path, Some(request))
+        .await;
     changed.map_err(|failure: Failure| failure.try_next("trimaran quorum"))
 }
 
@@ -255,7 +258,9 @@ impl QuorumHealth {
         /// Several heartbeats at the default of 250 ms.
         const CONTACT_TIMEOUT_MS: u64 = 2_000;
         self.leader == Some(voter.controller_id)
-            || voter.last_contact_ms.is_some_and(|ms| ms < CONTACT_TIMEOUT_MS)
+            || voter
+                .last_contact_ms
+                .is_some_and(|ms| ms < CONTACT_TIMEOUT_MS)
     }
 }
 
@@ -276,8 +281,10 @@ fn verdict(status: &QuorumStatus) -> String {
         );
     };
     if leader != status.observed_by {
-        return format!("Verdict:        led by controller-{leader}; run the command again for the leader's \
-             view");
+        return format!(
+            "Verdict:        led by controller-{leader}; run the command again for the leader's \
+             view"
+        );
     }
     let condition = if alive == voters {
         "HEALTHY"
@@ -338,6 +345,8 @@ mod tests {
         let degraded = format_status(&status(Some(1), [None, Some(43), Some(9_000)]));
         assert!(degraded.contains("DEGRADED: 2 of 3 voters reachable, tolerates 0 more failures"));
         assert!(format_status(&status(None, [None, None, None])).contains("NO QUORUM"));
-        assert!(format_status(&status(Some(2), [None, None, None])).contains("led by controller-2"));
+        assert!(
+            format_status(&status(Some(2), [None, None, None])).contains("led by controller-2")
+        );
     }
 }

@@ -98,7 +98,8 @@ impl RecordJson<'_> {
 /// The JSON form of `record`. Bytes that do not fit the requested form get one that preserves them.
 pub(crate) fn json(record: &ReadRecord, formats: DataFormats) -> RecordJson<'_> {
     let (key, key_type, key_base64) = encode_with_type(record.key.as_deref(), formats.key);
-    let (value, value_type, value_base64) = encode_with_type(record.value.as_deref(), formats.value);
+    let (value, value_type, value_base64) =
+        encode_with_type(record.value.as_deref(), formats.value);
     let headers = record.headers.iter().map(|(key, value)| HeaderJson {
         key,
         value: value.as_deref().map_or(Data::Null, text_or_binary),
@@ -251,7 +252,8 @@ fn parse_datum(
         return decode_base64(field, &base64).map(|bytes| Some(Datum::Bytes(bytes)));
     }
     let input = input.unwrap_or(RawValue::NULL);
-    let type_mismatch = |expected: &str| format!("{field} is not {expected}, which {field}_type requires");
+    let type_mismatch =
+        |expected: &str| format!("{field} is not {expected}, which {field}_type requires");
     let bytes = match kind {
         None if input.get() == "null" => return Ok(None),
         None => return Ok(Some(Datum::Json(input.to_owned()))),
@@ -327,7 +329,10 @@ mod tests {
                 let text = serde_json::to_string(&json(&record, DataFormats::default())).unwrap();
                 let field = if key.is_some() { "key" } else { "value" };
                 assert!(text.contains(&format!("\"{field}\":{form},")), "{text}");
-                assert!(text.contains(&format!("\"{field}_type\":{kind},")), "{text}");
+                assert!(
+                    text.contains(&format!("\"{field}_type\":{kind},")),
+                    "{text}"
+                );
                 assert!(is_exported_record(&text));
                 let copied = parse_record(&text).unwrap();
                 let bytes = |datum: Option<Datum>| match datum {

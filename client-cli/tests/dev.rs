@@ -1,10 +1,7 @@
 //! Tests process supervision in `trimaran dev`. The nodes are stubs: this test binary, reporting
 //! readiness on the configured listener address.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "tests report failures by panicking"
-)]
+#![expect(clippy::unwrap_used, reason = "tests report failures by panicking")]
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;

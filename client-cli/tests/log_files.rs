@@ -1,10 +1,7 @@
 //! Tests the text output, JSON output and exit codes of `trimaran log` on a data directory with a
 //! flush journal.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "tests report failures by panicking"
-)]
+#![expect(clippy::unwrap_used, reason = "tests report failures by panicking")]
 
 use std::fs;
 use std::os::unix::fs::FileExt as _;
@@ -160,7 +157,10 @@ fn verify_checks_logs_as_if_journal_were_replayed() {
     );
     let (code, verified) = verify(&data.path());
     assert_eq!(code, Some(0));
-    assert_eq!(worst_severities(&verified), [("t-0", "note"), ("t-1", "good")]);
+    assert_eq!(
+        worst_severities(&verified),
+        [("t-0", "note"), ("t-1", "good")]
+    );
     let partitions = &verified["partitions"];
     for (number, end) in [(0, 3), (1, 2)] {
         assert_eq!(partitions[number]["end_offset"], end);
@@ -185,11 +185,17 @@ fn corrupt_journal_group_fails_only_the_log_missing_its_bytes() {
     let (code, verified) = verify(&data.path());
     assert_eq!(verified["journal"]["not_whole"][0]["position"], last);
     assert_eq!(code, Some(0), "{verified}");
-    assert_eq!(worst_severities(&verified), [("t-0", "good"), ("t-1", "good")]);
+    assert_eq!(
+        worst_severities(&verified),
+        [("t-0", "good"), ("t-1", "good")]
+    );
     data.lose_last_batch(0, 3);
     let (code, verified) = verify(&data.path());
     assert_eq!(code, Some(1), "{verified}");
-    assert_eq!(worst_severities(&verified), [("t-0", "damage"), ("t-1", "good")]);
+    assert_eq!(
+        worst_severities(&verified),
+        [("t-0", "damage"), ("t-1", "good")]
+    );
     let output = trimaran(&["log", "verify"], &data.path());
     let errors = String::from_utf8(output.stderr).unwrap();
     assert!(errors.contains("1 of 2 partitions are damaged"), "{errors}");
@@ -200,7 +206,10 @@ fn verify_trusts_the_clean_shutdown_marker() {
     let data = TestDataDir::new(true);
     let (code, verified) = verify(&data.path());
     assert_eq!(code, Some(0));
-    assert_eq!(worst_severities(&verified), [("t-0", "good"), ("t-1", "good")]);
+    assert_eq!(
+        worst_severities(&verified),
+        [("t-0", "good"), ("t-1", "good")]
+    );
     assert_eq!(verified["journal"]["was_clean"], true);
     assert_eq!(verified["journal"]["groups_counting"], 0);
     // Recovery truncates preallocated space after a crash, but after a clean shutdown it counts as
@@ -208,10 +217,16 @@ fn verify_trusts_the_clean_shutdown_marker() {
     data.segment(0).set_len(9000).unwrap();
     let (code, verified) = verify(&data.path());
     assert_eq!(code, Some(1));
-    assert_eq!(worst_severities(&verified), [("t-0", "damage"), ("t-1", "good")]);
+    assert_eq!(
+        worst_severities(&verified),
+        [("t-0", "damage"), ("t-1", "good")]
+    );
     fs::remove_file(data.logs().join(".kafka_cleanshutdown")).unwrap();
     let (code, verified) = verify(&data.path());
-    assert_eq!((code, worst_severities(&verified)[0]), (Some(0), ("t-0", "note")));
+    assert_eq!(
+        (code, worst_severities(&verified)[0]),
+        (Some(0), ("t-0", "note"))
+    );
 }
 
 #[test]
@@ -260,9 +275,15 @@ fn dump_lists_journal_groups() {
     }
     let output = trimaran(&["log", "dump", "-n", "2"], &path);
     let stdout = stdout_text(&output);
-    let groups: Vec<&str> = stdout.lines().filter(|it| it.contains(": group ")).collect();
+    let groups: Vec<&str> = stdout
+        .lines()
+        .filter(|it| it.contains(": group "))
+        .collect();
     assert_eq!(groups.len(), 2, "{stdout}");
-    assert!(groups[0].contains("group 2, 4096 bytes, counts"), "{stdout}");
+    assert!(
+        groups[0].contains("group 2, 4096 bytes, counts"),
+        "{stdout}"
+    );
     let entry = format!("t-1: {} bytes at 0 of the segment at 0", data.batch_bytes);
     assert!(stdout.contains(&entry), "{stdout}");
     // Dumping the data directory prints a summary of the journal.

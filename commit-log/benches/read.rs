@@ -13,7 +13,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use hdrhistogram::Histogram;
-use trimaran_commit_log::{Disk, DiskFile, Log, LogConfig, LogContext, LogOpenParams, OpenMode, RealDisk};
+use trimaran_commit_log::{
+    Disk, DiskFile, Log, LogConfig, LogContext, LogOpenParams, OpenMode, RealDisk,
+};
 use trimaran_sim_disk::Seeded;
 use trimaran_types::{LeaderEpoch, Offset, TopicId};
 

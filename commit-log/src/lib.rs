@@ -33,12 +33,12 @@ pub use dir::read_buffers::ReadBuffers;
 pub use dir::tail_budget::TailBudget;
 pub use dir::unsynced_budget::{UnsyncedBudget, UnsyncedLimits};
 pub use dir::{
-    RetireReason, CleanShutdown, DiscoveredLog, InvalidMetaProperties, LogDir, LogDirError, MetaProperties,
-    StoredFlushedEnds, LogOpenParams, RecoveryPoints, parse_partition_dir,
+    CleanShutdown, DiscoveredLog, InvalidMetaProperties, LogDir, LogDirError, LogOpenParams,
+    MetaProperties, RecoveryPoints, RetireReason, StoredFlushedEnds, parse_partition_dir,
 };
 pub use disk::{
     DirFailed, DirHealth, Disk, DiskDir, DiskEntry, DiskFile, OpenMode, RESERVE_BYTES_DEFAULT,
-    RealDisk, RemovalSteps, Remover, Reserve, is_exhausted, is_unreadable, check_blocking_allowed,
+    RealDisk, RemovalSteps, Remover, Reserve, check_blocking_allowed, is_exhausted, is_unreadable,
     without_blocking,
 };
 pub use log::cleaner::{
@@ -47,15 +47,17 @@ pub use log::cleaner::{
 };
 pub use log::config::{InvalidLogConfig, LogConfig};
 pub use log::inspect::{
-    CheckpointFile, Checkpointed, CleanShutdownFile, DirState, Finding, OnInspectEvent, PartitionSummary,
-    InspectTargets, Problem, InspectEvent, Severity, find_inspect_targets, stored_flushed_end, inspect_checkpoints,
-    inspect_clean_shutdown, inspect_flushed_ends, inspect_partition, lost_partitions,
+    CheckpointFile, Checkpointed, CleanShutdownFile, DirState, Finding, InspectEvent,
+    InspectTargets, OnInspectEvent, PartitionSummary, Problem, Severity, find_inspect_targets,
+    inspect_checkpoints, inspect_clean_shutdown, inspect_flushed_ends, inspect_partition,
+    lost_partitions, stored_flushed_end,
 };
-pub use log::reader::{SealedSegment, LogReader, ReadError, ScrubCursor, ScrubProgress};
+pub use log::reader::{LogReader, ReadError, ScrubCursor, ScrubProgress, SealedSegment};
 pub use log::retention::DeletedSegments;
 pub use log::{
     AppendError, AppendInfo, AppendedBatch, AssignEpochError, CloseError, DeleteError, Log,
-    OpenError, RecoveryReport, ReplaceError, ReplacedFiles, RetentionOutcome, TornTail, TruncateError,
+    OpenError, RecoveryReport, ReplaceError, ReplacedFiles, RetentionOutcome, TornTail,
+    TruncateError,
 };
 pub use segment::aborted::AbortedTransaction;
 pub use segment::damage::Damage;

@@ -207,11 +207,13 @@ mod tests {
     use super::*;
 
     fn listen(text: &str) -> String {
-        Address::parse_listen(text, 8082).map_or_else(|error| error.to_string(), |it| it.to_string())
+        Address::parse_listen(text, 8082)
+            .map_or_else(|error| error.to_string(), |it| it.to_string())
     }
 
     fn reach(text: &str) -> String {
-        Address::parse_connect(text, 8082).map_or_else(|error| error.to_string(), |it| it.to_string())
+        Address::parse_connect(text, 8082)
+            .map_or_else(|error| error.to_string(), |it| it.to_string())
     }
 
     #[test]

@@ -18,7 +18,9 @@ enum KafkaMapping {
     NoEquivalent,
 }
 
-use KafkaMapping::{Renamed, ScaledTopicDefault, Alternative, NoEquivalent, BrokerOnly, TopicDefault};
+use KafkaMapping::{
+    Alternative, BrokerOnly, NoEquivalent, Renamed, ScaledTopicDefault, TopicDefault,
+};
 
 const NO_TLS: &str = "there is no TLS and no authentication yet";
 const NO_ZOOKEEPER: &str =
@@ -26,7 +28,10 @@ const NO_ZOOKEEPER: &str =
 
 /// Mappings by setting name. A name ending in a dot is a prefix. The first match wins.
 const NAMES: &[(&str, KafkaMapping)] = &[
-    ("advertised.host.name", Renamed("advertised.listeners.kafka")),
+    (
+        "advertised.host.name",
+        Renamed("advertised.listeners.kafka"),
+    ),
     ("advertised.port", Renamed("advertised.listeners.kafka")),
     ("auto.create.topics.enable", BrokerOnly),
     (
@@ -175,7 +180,9 @@ pub(crate) fn advice(key: &str, value: &str, is_known: impl Fn(&str) -> bool) ->
         ScaledTopicDefault(name, factor) => Some(topic_default_advice(name, value, *factor)),
         BrokerOnly => Some("it belongs in the files of brokers: leave it out here".to_owned()),
         Alternative(what) => Some(format!("{what}; leave it out")),
-        NoEquivalent => Some("it is Kafka's, and there is nothing to set here; leave it out".to_owned()),
+        NoEquivalent => {
+            Some("it is Kafka's, and there is nothing to set here; leave it out".to_owned())
+        }
     }
 }
 

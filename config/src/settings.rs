@@ -125,11 +125,17 @@ impl Settings {
     }
 
     /// Sets `native_key` to the value derived from `kafka_key`, unless the two conflict.
-    fn set_from_alias(&mut self, kafka_key: &str, native_key: &str, value: String) -> Result<(), ConfigError> {
+    fn set_from_alias(
+        &mut self,
+        kafka_key: &str,
+        native_key: &str,
+        value: String,
+    ) -> Result<(), ConfigError> {
         let wins = self.overridden.contains(kafka_key) && !self.overridden.contains(native_key);
         let other = self.values.get(native_key).filter(|other| **other != value);
         if let Some(other) = other.filter(|_| !wins) {
-            let cause = format!("'{native_key}' is the same setting, and is '{other}': keep one of them");
+            let cause =
+                format!("'{native_key}' is the same setting, and is '{other}': keep one of them");
             return Err(ConfigError::Value {
                 key: kafka_key.to_owned(),
                 value: self.values.get(kafka_key).cloned().unwrap_or_default(),
@@ -313,7 +319,9 @@ fn nearest<'a>(known: &'a BTreeSet<String>, key: &str) -> Option<&'a String> {
     let distances = known
         .iter()
         .map(|known| (strsim::damerau_levenshtein(known, key), known));
-    let (_, nearest) = distances.filter(|(distance, _)| *distance <= distance_max).min()?;
+    let (_, nearest) = distances
+        .filter(|(distance, _)| *distance <= distance_max)
+        .min()?;
     Some(nearest)
 }
 

@@ -51,7 +51,13 @@ pub(crate) async fn stand_for_election(node: &Node, dead_leader: u64) {
             .map(|id| query_candidate(node, id));
         let others: Vec<Candidate> = join_all(others).await.into_iter().flatten().collect();
         let leadership_before = node.leadership();
-        if wait_for_new_leader(node, dead_leader, CANDIDACY_STAGGER * candidate_rank(own, &others)).await {
+        if wait_for_new_leader(
+            node,
+            dead_leader,
+            CANDIDACY_STAGGER * candidate_rank(own, &others),
+        )
+        .await
+        {
             return;
         }
         if node.leadership() != leadership_before {
@@ -105,8 +111,11 @@ async fn query_candidate(node: &Node, id: u64) -> Option<Candidate> {
 /// Returns whether a voter other than `dead_leader` becomes leader within `timeout`.
 async fn wait_for_new_leader(node: &Node, dead_leader: u64, timeout: Duration) -> bool {
     let mut leadership = node.watch_leadership();
-    let elected =
-        leadership.wait_for(|leadership| leadership.leader.is_some_and(|leader| leader != dead_leader));
+    let elected = leadership.wait_for(|leadership| {
+        leadership
+            .leader
+            .is_some_and(|leader| leader != dead_leader)
+    });
     // The channel closes only when the node stops, so there is no need to campaign then.
     tokio::time::timeout(timeout, elected).await.is_ok()
 }

@@ -35,7 +35,9 @@ pub enum DirectoryError {
         cause: io::Error,
     },
     /// Another process holds the directory lock.
-    #[error("{path} is in use by another process: check whether this controller is already running")]
+    #[error(
+        "{path} is in use by another process: check whether this controller is already running"
+    )]
     InUse {
         /// The directory.
         path: String,
@@ -244,7 +246,9 @@ fn replace(directory: &Path, properties: &MetaProperties) -> Result<(), Director
     file.sync_all().map_err(io_error("sync", &temp_path))?;
     fs::rename(&temp_path, &target).map_err(io_error("rename", &temp_path))?;
     let directory_file = File::open(directory).map_err(io_error("open", directory))?;
-    directory_file.sync_all().map_err(io_error("sync", directory))
+    directory_file
+        .sync_all()
+        .map_err(io_error("sync", directory))
 }
 
 fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> DirectoryError {

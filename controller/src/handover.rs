@@ -38,7 +38,10 @@ pub(crate) enum LeadershipTransferError {
 ///
 /// # Errors
 /// Fails if there is no eligible target, or if it does not take over in time.
-pub(crate) async fn transfer_leadership(node: &Node, requested: Option<u64>) -> Result<u64, LeadershipTransferError> {
+pub(crate) async fn transfer_leadership(
+    node: &Node,
+    requested: Option<u64>,
+) -> Result<u64, LeadershipTransferError> {
     let target = choose_successor(node, requested)?;
     tracing::info!(target, "transferring leadership");
     if let Err(error) = node.raft().trigger().transfer_leader(target).await {

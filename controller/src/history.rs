@@ -42,7 +42,9 @@ pub(crate) async fn image_at(node: &Node, index: u64) -> Result<MetadataImage, A
             read_image(&stored.body).await.map_err(storage_error)?
         }
         // Nothing has been purged yet, so replay from the first entry.
-        _ if node.log_start() == 0 && node.published().readable_log_start() == 0 => MetadataImage::default(),
+        _ if node.log_start() == 0 && node.published().readable_log_start() == 0 => {
+            MetadataImage::default()
+        }
         _ => {
             let message = format!(
                 "the metadata at index {index} is not kept any more; the earliest is \
@@ -85,7 +87,9 @@ pub(crate) async fn replay_to(
             let (entry_index, term) = (entry.log_id.index, entry.log_id.leader_id.term);
             image = match &entry.payload {
                 EntryPayload::Normal(data) => image.apply(entry_index, term, data.entry()).0,
-                EntryPayload::Blank | EntryPayload::Membership(_) => image.advance(entry_index, term),
+                EntryPayload::Blank | EntryPayload::Membership(_) => {
+                    image.advance(entry_index, term)
+                }
             };
             next_index = entry_index.saturating_add(1);
         }

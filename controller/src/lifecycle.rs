@@ -225,8 +225,12 @@ async fn run_controller(
 }
 
 /// Waits for a stop request.
-async fn wait_for_stop_request(stop: &mut tokio::sync::watch::Receiver<Option<StopMode>>) -> StopMode {
+async fn wait_for_stop_request(
+    stop: &mut tokio::sync::watch::Receiver<Option<StopMode>>,
+) -> StopMode {
     let mode = stop.wait_for(Option::is_some).await;
     // Dropping the handle counts as an immediate stop.
-    mode.ok().and_then(|mode| *mode).unwrap_or(StopMode::Immediate)
+    mode.ok()
+        .and_then(|mode| *mode)
+        .unwrap_or(StopMode::Immediate)
 }

@@ -76,7 +76,9 @@ fn main() -> ExitCode {
         trimaran_logging::init(log.finish(), |_| {});
     }
     match (arguments.command, arguments.config) {
-        (Some(Command::Recover(recovery)), _) => run_on_runtime(|runtime| recover(runtime, recovery)),
+        (Some(Command::Recover(recovery)), _) => {
+            run_on_runtime(|runtime| recover(runtime, recovery))
+        }
         (None, Some(path)) => serve(&path, &arguments.overrides, arguments.check_config),
         // Unreachable: clap requires either a subcommand or `--config`.
         (None, None) => ExitCode::from(EXIT_NEEDS_OPERATOR),

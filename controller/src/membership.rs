@@ -63,9 +63,10 @@ pub(crate) async fn add_voter(
         let caught_up = tokio::time::timeout(CATCH_UP_TIMEOUT, add_learner).await;
         caught_up
             .map_err(|_| {
-                let message =
-                    format!("controller {id} is still replicating the metadata log; add it again to \
-                         continue");
+                let message = format!(
+                    "controller {id} is still replicating the metadata log; add it again to \
+                         continue"
+                );
                 ApiError::kafka(KafkaError::RequestTimedOut, message)
             })?
             .map_err(membership_error)?;
@@ -111,7 +112,8 @@ pub(crate) async fn remove_voter(
     if id.0 == node.identity().controller_id.0 {
         let transfer = transfer_leadership(node, None).await;
         let successor = transfer.map_err(|error| invalid_request(error.to_string()))?;
-        let message = format!("controller {successor} is now the leader and must remove this controller");
+        let message =
+            format!("controller {successor} is now the leader and must remove this controller");
         return Err(ApiError::kafka(KafkaError::NotController, message));
     }
     let voters = ChangeMembers::RemoveVoters(BTreeSet::from([id.0]));
@@ -166,7 +168,9 @@ async fn validate_new_controller(
             "no controller responds at {address}; start controller {id} first, and check its log"
         ))
     };
-    let status: BootstrapStatus = call(get(paths::BOOTSTRAP), address).await.map_err(unreachable_error)?;
+    let status: BootstrapStatus = call(get(paths::BOOTSTRAP), address)
+        .await
+        .map_err(unreachable_error)?;
     if status.controller_id != id {
         let actual_id = status.controller_id;
         return Err(invalid_request(format!(
@@ -188,7 +192,9 @@ async fn validate_new_controller(
             )));
         }
     }
-    let release: ClusterStatus = call(get(paths::CLUSTER), address).await.map_err(unreachable_error)?;
+    let release: ClusterStatus = call(get(paths::CLUSTER), address)
+        .await
+        .map_err(unreachable_error)?;
     let (supported_max, level) = (
         release.metadata_version_max,
         node.published().image().metadata_version(),
@@ -214,7 +220,10 @@ async fn count_reachable_voters(node: &Node, leaving: ControllerId) -> usize {
         let metrics = metrics.borrow_watched();
         let timeout = node.config().election_timeout;
         let is_fresh = |id: &u64| {
-            let heartbeat = metrics.heartbeat.as_ref().and_then(|heartbeat| heartbeat.get(id));
+            let heartbeat = metrics
+                .heartbeat
+                .as_ref()
+                .and_then(|heartbeat| heartbeat.get(id));
             let heartbeat = heartbeat.and_then(Option::as_ref);
             *id == own || heartbeat.is_some_and(|heartbeat| heartbeat.elapsed() <= timeout)
         };
@@ -228,7 +237,10 @@ async fn count_reachable_voters(node: &Node, leaving: ControllerId) -> usize {
         id == own || matches!(address, Some(address) if !is_refused(&address).await)
     });
     let results = join_all(probes).await;
-    results.into_iter().filter(|is_reachable| *is_reachable).count()
+    results
+        .into_iter()
+        .filter(|is_reachable| *is_reachable)
+        .count()
 }
 
 /// Commits a membership change, which needs a majority of both the old and the new voters.
@@ -237,7 +249,8 @@ async fn change_membership(node: &Node, members: MembershipChange) -> Result<(),
     match tokio::time::timeout(COMMIT_TIMEOUT, changes).await {
         Ok(changed) => changed.map(drop).map_err(membership_error),
         Err(_) => {
-            let message = "the membership change is still waiting for a majority of the controllers";
+            let message =
+                "the membership change is still waiting for a majority of the controllers";
             Err(ApiError::kafka(KafkaError::RequestTimedOut, message))
         }
     }
@@ -254,7 +267,9 @@ fn membership_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) 
             KafkaError::NotController,
             "this controller is no longer the leader",
         ),
-        RaftError::APIError(error) => invalid_request(format!("the quorum cannot change now: {error}")),
+        RaftError::APIError(error) => {
+            invalid_request(format!("the quorum cannot change now: {error}"))
+        }
         RaftError::Fatal(error) => {
             ApiError::kafka(KafkaError::UnknownServerError, error.to_string())
         }

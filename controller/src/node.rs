@@ -277,7 +277,9 @@ impl Node {
         }
         let leadership = self.leadership();
         if self.has_lost_quorum() {
-            reasons.push("it is the leader, but no majority of the controllers is reachable".to_owned());
+            reasons.push(
+                "it is the leader, but no majority of the controllers is reachable".to_owned(),
+            );
         } else if self.is_non_voter() {
             reasons.push(format!(
                 "it is not a voter: trimaran quorum add {}@{}",

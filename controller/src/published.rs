@@ -86,11 +86,17 @@ impl Published {
     }
 
     /// Publishes an image from a snapshot: either the leader's, or this node's own at start-up.
-    pub(crate) fn publish_snapshot(&self, image: MetadataImage, applied_end: u64, is_from_leader: bool) {
+    pub(crate) fn publish_snapshot(
+        &self,
+        image: MetadataImage,
+        applied_end: u64,
+        is_from_leader: bool,
+    ) {
         // Store this first, so that a reader that sees the new end also sees the new readable
         // start.
         if is_from_leader {
-            self.readable_log_start.store(applied_end, Ordering::Release);
+            self.readable_log_start
+                .store(applied_end, Ordering::Release);
         }
         self.clear_recent_entries();
         self.image.store(Arc::new(image));

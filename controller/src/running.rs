@@ -58,9 +58,9 @@ impl RunningNode {
         http: reqwest::Client,
         sync_times: SyncTimes,
     ) -> Result<Self, Fatal> {
-        let cluster_id = bootstrap_status
-            .cluster_id
-            .ok_or_else(|| Fatal::TaskFailed("bootstrap finished without a cluster id".to_owned()))?;
+        let cluster_id = bootstrap_status.cluster_id.ok_or_else(|| {
+            Fatal::TaskFailed("bootstrap finished without a cluster id".to_owned())
+        })?;
         let identity = Identity {
             cluster_id,
             controller_id: bootstrap_status.controller_id,
@@ -123,7 +123,12 @@ impl RunningNode {
             critical_tasks: Vec::new(),
             stop,
         };
-        running.spawn_tasks(leadership, proposer_task, bootstrap_status, Arc::clone(bootstrap));
+        running.spawn_tasks(
+            leadership,
+            proposer_task,
+            bootstrap_status,
+            Arc::clone(bootstrap),
+        );
         Ok(running)
     }
 
@@ -135,7 +140,10 @@ impl RunningNode {
         bootstrap: Arc<BootstrapState>,
     ) {
         let (tasks, node) = (&self.tasks, &self.node);
-        let follow = tasks.spawn(leadership::publish_leadership(node.raft().clone(), leadership));
+        let follow = tasks.spawn(leadership::publish_leadership(
+            node.raft().clone(),
+            leadership,
+        ));
         let propose = tasks.spawn(proposer.run(self.stop.clone()));
         let sessions = tasks.spawn(watch_sessions(Arc::clone(node), self.stop.clone()));
         self.critical_tasks = vec![
@@ -267,7 +275,11 @@ pub(crate) fn open_store(
 }
 
 /// Initialises the log at the first start, and records that in `meta.properties`.
-async fn initialize_log(node: &Node, bootstrap_status: BootstrapStatus, bootstrap: Arc<BootstrapState>) {
+async fn initialize_log(
+    node: &Node,
+    bootstrap_status: BootstrapStatus,
+    bootstrap: Arc<BootstrapState>,
+) {
     let mut leadership = node.watch_leadership();
     // A controller that joins later receives the log through replication.
     if bootstrap_status.is_initial_voter()

@@ -228,7 +228,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 }
 
-fn current_snapshot(snapshots: &SnapshotStore<TypeConfig, StoredCodec>) -> Option<ImageRaftSnapshot> {
+fn current_snapshot(
+    snapshots: &SnapshotStore<TypeConfig, StoredCodec>,
+) -> Option<ImageRaftSnapshot> {
     snapshots.current().map(|current| RaftSnapshot {
         meta: current.meta,
         snapshot: ImageSnapshot {

@@ -23,7 +23,9 @@ impl SyncTimes {
     pub(crate) fn store_options(&self) -> StoreOptions {
         let histogram = self.0.clone();
         StoreOptions {
-            on_sync: Some(Arc::new(move |duration| histogram.observe(duration.as_secs_f64()))),
+            on_sync: Some(Arc::new(move |duration| {
+                histogram.observe(duration.as_secs_f64())
+            })),
             ..StoreOptions::default()
         }
     }

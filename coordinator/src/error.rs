@@ -14,8 +14,10 @@ pub enum GroupError {
         group: GroupId,
     },
     /// The group uses the other rebalance protocol.
-    #[error("group '{group}' has members of the {existing} protocol; use that protocol or another \
-         group")]
+    #[error(
+        "group '{group}' has members of the {existing} protocol; use that protocol or another \
+         group"
+    )]
     ProtocolMismatch {
         /// The group.
         group: GroupId,
@@ -115,8 +117,10 @@ pub enum GroupError {
         limit: usize,
     },
     /// The generation in the request is not the group's current generation.
-    #[error("group '{group}' is in generation {current}, but the request has generation {sent}; join \
-         again")]
+    #[error(
+        "group '{group}' is in generation {current}, but the request has generation {sent}; join \
+         again"
+    )]
     IllegalGeneration {
         /// The group.
         group: GroupId,

@@ -119,7 +119,9 @@ impl Groups {
         let Record { group: id, payload } = record;
         let group = self.by_id.entry(id.clone()).or_default();
         match payload {
-            Payload::Offset(partition, offset) => upsert_or_remove(&mut group.offsets, partition, offset),
+            Payload::Offset(partition, offset) => {
+                upsert_or_remove(&mut group.offsets, partition, offset)
+            }
             Payload::Classic(value) => group.classic = value,
             Payload::Epoch(epoch) => group.consumer.epoch = epoch,
             Payload::Topics(topics) => group.consumer.topics = topics,
@@ -128,8 +130,12 @@ impl Groups {
                 let value = value.map(|value| group.consumer.share_compiled_pattern(value));
                 upsert_or_remove(&mut group.consumer.members, member, value);
             }
-            Payload::Target(member, value) => upsert_or_remove(&mut group.consumer.targets, member, value),
-            Payload::Current(member, value) => upsert_or_remove(&mut group.consumer.current, member, value),
+            Payload::Target(member, value) => {
+                upsert_or_remove(&mut group.consumer.targets, member, value)
+            }
+            Payload::Current(member, value) => {
+                upsert_or_remove(&mut group.consumer.current, member, value)
+            }
         }
         if !group.exists() {
             self.by_id.remove(&id);

@@ -55,8 +55,8 @@ mod test_world;
 
 pub use assignor::AssignorName;
 pub use classic::{
-    ClassicResponse, ClassicJoin, ClassicLeave, ClassicSender, ClassicSync, Join, Sync, WaiterId,
-    Completion,
+    ClassicJoin, ClassicLeave, ClassicResponse, ClassicSender, ClassicSync, Completion, Join, Sync,
+    WaiterId,
 };
 pub use client::Client;
 pub use committed_offset::CommittedOffset;
@@ -74,6 +74,6 @@ pub use settings::CoordinatorSettings;
 pub use skipped_record::SkippedRecord;
 pub use subscription::{Subscription, TopicPattern};
 pub use transactions::{
-    EndTransaction, PendingMarkers, Initialize, ProducerIdentity, TransactionVersion, TransactionDecision, Transaction,
-    TransactionError, TransactionSettings, TransactionState, Transactions,
+    EndTransaction, Initialize, PendingMarkers, ProducerIdentity, Transaction, TransactionDecision,
+    TransactionError, TransactionSettings, TransactionState, TransactionVersion, Transactions,
 };

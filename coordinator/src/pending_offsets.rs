@@ -71,7 +71,11 @@ impl PendingOffsets {
     /// `sequence`.
     pub(crate) fn discard_older_than(&mut self, sequence: u64, key: &OffsetKey) {
         for open in self.open.values_mut() {
-            if open.offsets.get(key).is_some_and(|(written_at, _)| *written_at < sequence) {
+            if open
+                .offsets
+                .get(key)
+                .is_some_and(|(written_at, _)| *written_at < sequence)
+            {
                 open.offsets.remove(key);
                 open.superseded.insert(key.clone());
             }
@@ -79,7 +83,10 @@ impl PendingOffsets {
     }
 
     /// Ends a transaction and returns its offsets, which the caller applies if it committed.
-    pub(crate) fn end(&mut self, producer: ProducerId) -> BTreeMap<OffsetKey, (u64, CommittedOffset)> {
+    pub(crate) fn end(
+        &mut self,
+        producer: ProducerId,
+    ) -> BTreeMap<OffsetKey, (u64, CommittedOffset)> {
         let open = self.open.remove(&producer);
         open.map(|open| open.offsets).unwrap_or_default()
     }

@@ -7,8 +7,8 @@ use trimaran_types::TopicPartition;
 use crate::records::{MemberSubscription, decode_assignment, encode_assignment};
 use crate::test_world::{World, context, group, member, partition};
 use crate::{
-    ClassicResponse, ClassicJoin, ClassicLeave, ClassicSender, ClassicSync, Client, GroupDescription,
-    GroupError, Join, MemberId, WaiterId, Completion,
+    ClassicJoin, ClassicLeave, ClassicResponse, ClassicSender, ClassicSync, Client, Completion,
+    GroupDescription, GroupError, Join, MemberId, WaiterId,
 };
 
 /// A client's state in the classic protocol.
@@ -78,7 +78,10 @@ impl Clients {
             instance: None,
             client: Client::default(),
             protocol_type: "consumer".to_owned(),
-            protocols: vec![("range".to_owned(), self.custom_metadata.clone().unwrap_or(metadata))],
+            protocols: vec![(
+                "range".to_owned(),
+                self.custom_metadata.clone().unwrap_or(metadata),
+            )],
             session_timeout_ms: 10_000,
             rebalance_timeout_ms: 30_000,
             waiter: WaiterId(self.requests),
@@ -104,7 +107,9 @@ impl Clients {
         let context = context(&self.world.image, self.world.now);
         match self.world.coordinator.join(context, request) {
             Ok(decision) => self.world.append(decision),
-            Err(GroupError::MemberIdRequired { member }) => client.state = ClientState::Unjoined(Some(member)),
+            Err(GroupError::MemberIdRequired { member }) => {
+                client.state = ClientState::Unjoined(Some(member))
+            }
             Err(_) => {
                 client.owned.clear();
                 client.state = ClientState::Unjoined(None);
@@ -133,11 +138,13 @@ impl Clients {
                     assignments: assign_partitions(&joined),
                     waiter,
                 };
-                self.classic.get_mut(name).unwrap().state = ClientState::Syncing(waiter, joined.clone());
+                self.classic.get_mut(name).unwrap().state =
+                    ClientState::Syncing(waiter, joined.clone());
                 (joined, coordinator.sync(context, &request))
             }
             ClientState::Stable(joined) => {
-                let heartbeat_result = coordinator.classic_heartbeat(context, &Self::sender(&joined));
+                let heartbeat_result =
+                    coordinator.classic_heartbeat(context, &Self::sender(&joined));
                 (joined, heartbeat_result)
             }
         };
@@ -162,7 +169,9 @@ impl Clients {
     pub(crate) fn deliver(&mut self) {
         for completion in std::mem::take(&mut self.world.completions) {
             let is_waiter = |client: &&mut ClassicClient| match client.state {
-                ClientState::Joining(waiter, _) | ClientState::Syncing(waiter, _) => waiter == completion.waiter,
+                ClientState::Joining(waiter, _) | ClientState::Syncing(waiter, _) => {
+                    waiter == completion.waiter
+                }
                 _ => false,
             };
             if let Some(client) = self.classic.values_mut().find(is_waiter) {
@@ -199,7 +208,9 @@ impl Clients {
         for client in self.classic.values_mut() {
             match client.state.clone() {
                 ClientState::Joining(_, id) => client.state = ClientState::Unjoined(id),
-                ClientState::Syncing(_, joined) => client.state = ClientState::Unjoined(Some(joined.member)),
+                ClientState::Syncing(_, joined) => {
+                    client.state = ClientState::Unjoined(Some(joined.member))
+                }
                 _ => {}
             }
         }
@@ -229,7 +240,9 @@ impl ClassicClient {
             (ClientState::Syncing(_, joined), Err(GroupError::RebalanceInProgress { .. })) => {
                 ClientState::Unjoined(Some(joined.member))
             }
-            (ClientState::Joining(_, id), Err(GroupError::RebalanceInProgress { .. })) => ClientState::Unjoined(id),
+            (ClientState::Joining(_, id), Err(GroupError::RebalanceInProgress { .. })) => {
+                ClientState::Unjoined(id)
+            }
             _ => ClientState::Unjoined(None),
         };
     }
@@ -250,7 +263,11 @@ fn assign_partitions(joined: &Join) -> Vec<(MemberId, Vec<u8>)> {
     let held: Vec<Vec<TopicPartition>> = joined
         .members
         .iter()
-        .map(|(.., metadata)| MemberSubscription::parse(metadata).unwrap_or_default().owned)
+        .map(|(.., metadata)| {
+            MemberSubscription::parse(metadata)
+                .unwrap_or_default()
+                .owned
+        })
         .collect();
     let assignment_for = |index: usize| -> Vec<TopicPartition> {
         let own = (0..6).filter(|number| usize::try_from(number % count).unwrap() == index);

@@ -11,9 +11,9 @@ use trimaran_types::{
 use uuid::Uuid;
 
 use crate::{
-    Committer, Context, Coordinator, CoordinatorSettings, Decision, EncodedRecord, GroupError,
-    GroupId, Heartbeat, HeartbeatReply, Leave, MemberEpoch, MemberId, OffsetCommit, OffsetToCommit,
-    RejectedOffset, Subscription, Completion,
+    Committer, Completion, Context, Coordinator, CoordinatorSettings, Decision, EncodedRecord,
+    GroupError, GroupId, Heartbeat, HeartbeatReply, Leave, MemberEpoch, MemberId, OffsetCommit,
+    OffsetToCommit, RejectedOffset, Subscription,
 };
 
 pub(crate) fn group(id: &str) -> GroupId {
@@ -236,7 +236,10 @@ impl World {
                 return;
             }
         }
-        panic!("the group did not stabilise: {:?}", self.coordinator.describe(&group("g")));
+        panic!(
+            "the group did not stabilise: {:?}",
+            self.coordinator.describe(&group("g"))
+        );
     }
 
     /// Returns the number of partitions that each client owns.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use trimaran_replication::leader::{IsrResponse, IsrProposal};
+use trimaran_replication::leader::{IsrProposal, IsrResponse};
 use trimaran_types::replica::{IncrementalFetchRequest, ReplicaFetchResponse};
 use trimaran_types::{
     BrokerEpoch, BrokerId, LeaderEpoch, MetadataOffset, TopicId, TopicIdPartition, TopicPartition,

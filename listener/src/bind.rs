@@ -89,7 +89,9 @@ pub async fn bind(address: &str, allow_insecure: bool) -> Result<Listener, BindE
         match open(&socket_addrs).await {
             Err(BindError::Io { cause, .. })
                 if cause.kind() == ErrorKind::AddrInUse
-                    && socket_addrs.iter().all(|socket_addr| socket_addr.port() == 0)
+                    && socket_addrs
+                        .iter()
+                        .all(|socket_addr| socket_addr.port() == 0)
                     && attempts < BIND_ATTEMPTS_MAX => {}
             Ok(sockets) => {
                 return Listener::from_sockets(sockets).ok_or_else(|| BindError::Address {

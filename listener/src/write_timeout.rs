@@ -29,7 +29,11 @@ impl<S> WriteTimeout<S> {
     }
 
     /// Returns a ready result and resets the timer, or polls the timer if the write is pending.
-    fn apply_timeout<T>(&mut self, cx: &mut Context<'_>, poll_result: Poll<Result<T>>) -> Poll<Result<T>> {
+    fn apply_timeout<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        poll_result: Poll<Result<T>>,
+    ) -> Poll<Result<T>> {
         if poll_result.is_ready() {
             self.stalled = None;
             return poll_result;

@@ -92,7 +92,11 @@ mod tests {
             let chosen = directory_for(&all, partition, None).unwrap();
             assert_eq!(directory_for(&reversed, partition, None), Some(chosen));
             *counts.entry(chosen).or_insert(0) += 1;
-            let remaining: Vec<_> = all.iter().copied().filter(|directory_id| *directory_id != all[0]).collect();
+            let remaining: Vec<_> = all
+                .iter()
+                .copied()
+                .filter(|directory_id| *directory_id != all[0])
+                .collect();
             let after = directory_for(&remaining, partition, None);
             assert!(chosen == all[0] || after == Some(chosen), "{partition}");
         }

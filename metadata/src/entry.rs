@@ -164,7 +164,9 @@ pub(crate) fn decode_formatted<T: for<'de> Deserialize<'de>>(
     let value = T::deserialize(&mut deserializer).map_err(EntryError::Malformed)?;
     let trailing_bytes = (body.len() as u64).saturating_sub(deserializer.position());
     if trailing_bytes > 0 {
-        return Err(EntryError::TrailingBytes { bytes: trailing_bytes });
+        return Err(EntryError::TrailingBytes {
+            bytes: trailing_bytes,
+        });
     }
     Ok(value)
 }
@@ -307,7 +309,9 @@ mod tests {
         let newest = entry_with_level(MetadataVersion::LATEST.0);
         let bytes = newest.encode().unwrap();
         assert_eq!(MetadataEntry::decode(&bytes).unwrap(), newest);
-        let bytes = entry_with_level(MetadataVersion::LATEST.0 + 1).encode().unwrap();
+        let bytes = entry_with_level(MetadataVersion::LATEST.0 + 1)
+            .encode()
+            .unwrap();
         let error = MetadataEntry::decode(&bytes).unwrap_err();
         assert!(matches!(error, EntryError::UnknownLevel { .. }), "{error}");
     }

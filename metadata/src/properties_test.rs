@@ -320,7 +320,10 @@ fn random_logs_contain_brokers_partitions_and_rejected_entries() {
         image = after;
         partitions_max = partitions_max.max(image.partitions().count());
     }
-    assert!(rejected > 10 && rejected < 300, "{rejected} of 400 entries were rejected");
+    assert!(
+        rejected > 10 && rejected < 300,
+        "{rejected} of 400 entries were rejected"
+    );
     assert!(partitions_max > 5, "at most {partitions_max} partitions");
     assert!(image.brokers.len() > 2);
 }

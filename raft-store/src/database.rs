@@ -66,7 +66,10 @@ impl Database {
     }
 
     /// Opens the database without modifying anything on disk.
-    pub(crate) fn open_read_only(path: &Path, mode: DBRecoveryMode) -> Result<Self, rocksdb::Error> {
+    pub(crate) fn open_read_only(
+        path: &Path,
+        mode: DBRecoveryMode,
+    ) -> Result<Self, rocksdb::Error> {
         let mut options = database_options()?;
         options.set_wal_recovery_mode(mode);
         let db = DB::open_cf_descriptors_read_only(&options, path, families(), false)?;

@@ -85,7 +85,10 @@ pub(crate) struct LogMemory<C: StoredTypes> {
 impl<C: StoredTypes> LogMemory<C> {
     /// Returns a fault if truncating after `keep` would remove committed entries.
     pub(crate) fn truncation_conflict(&self, keep: Option<StoredLogId>) -> Option<StoreFault> {
-        let (index, committed) = (self.view.first_truncated_index(keep)?, self.committed?.index);
+        let (index, committed) = (
+            self.view.first_truncated_index(keep)?,
+            self.committed?.index,
+        );
         (index <= committed).then_some(StoreFault::Contradicted { index, committed })
     }
 

@@ -58,12 +58,7 @@ impl<C: StoredTypes, K: AppCodec<C>> SnapshotStore<C, K> {
     /// Fails if the snapshot conflicts with committed entries. The fault is permanent, and the
     /// process should exit.
     pub fn check_history(&self, meta: &StoredMeta<C>) -> Result<(), WriteError> {
-        match self
-            .shared
-            .log
-            .lock()
-            .snapshot_conflict(meta.last_log_id)
-        {
+        match self.shared.log.lock().snapshot_conflict(meta.last_log_id) {
             Some(fault) => Err(WriteError::Fault(self.shared.progress.fail(fault))),
             None => Ok(()),
         }

@@ -33,7 +33,10 @@ impl SyncedEndFile {
         let file_path = synced_end_path(path);
         let Some(recorded) = Self::read(path)? else {
             let file = create(&file_path, recovered).map_err(io_error(&file_path))?;
-            return Ok(Self { file, recorded: recovered });
+            return Ok(Self {
+                file,
+                recorded: recovered,
+            });
         };
         if recovered.is_behind(&recorded) {
             return Err(OpenError::LostTail {
@@ -123,7 +126,9 @@ fn create(file_path: &Path, end: SyncedEnd) -> io::Result<File> {
     file.write_all_at(&format::seal(KEY, &end.encode()), 0)?;
     file.sync_all()?;
     fs::rename(&temporary_path, file_path)?;
-    let directory = file_path.parent().filter(|path| !path.as_os_str().is_empty());
+    let directory = file_path
+        .parent()
+        .filter(|path| !path.as_os_str().is_empty());
     File::open(directory.unwrap_or(Path::new(".")))?.sync_all()?;
     Ok(file)
 }

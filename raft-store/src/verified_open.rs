@@ -34,13 +34,14 @@ pub(crate) fn open(
         let mode = DBRecoveryMode::TolerateCorruptedTailRecords;
         return Ok(Database::open(path, mode)?);
     };
-    let (read_only, damage) = match Database::open_read_only(path, DBRecoveryMode::AbsoluteConsistency) {
-        Err(damage) if damage.kind() == ErrorKind::Corruption => (
-            Database::open_read_only(path, DBRecoveryMode::PointInTime),
-            Some(damage),
-        ),
-        read_only => (read_only, None),
-    };
+    let (read_only, damage) =
+        match Database::open_read_only(path, DBRecoveryMode::AbsoluteConsistency) {
+            Err(damage) if damage.kind() == ErrorKind::Corruption => (
+                Database::open_read_only(path, DBRecoveryMode::PointInTime),
+                Some(damage),
+            ),
+            read_only => (read_only, None),
+        };
     match read_only {
         Ok(read_only) => {
             let found = read_end(&read_only)?;

@@ -105,7 +105,8 @@ impl Writer {
             && sync_end_file
             && let Err(error) = self.synced_end_file.sync()
         {
-            self.progress.fail(StoreFault::new(RECORD_SYNCED_END, error));
+            self.progress
+                .fail(StoreFault::new(RECORD_SYNCED_END, error));
         }
         // An aborted snapshot transfer also leaves chunks to delete.
         if result.is_ok() && !self.superseded.is_empty() {

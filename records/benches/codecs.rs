@@ -73,13 +73,18 @@ fn main() {
         ("zstd 3", Codec::Zstd { level: 3 }),
     ] {
         let compressed = compress(&plain, codec, &limits).expect("compresses");
-        let (mut copies, mut compress_seconds, mut decompress_seconds) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut copies, mut compress_seconds, mut decompress_seconds) =
+            (Vec::new(), Vec::new(), Vec::new());
         for _ in 0..ROUNDS {
             copies.push(timed(|| black_box(plain.bytes()).to_vec()));
             compress_seconds.push(timed(|| compress(&plain, codec, &limits)));
             decompress_seconds.push(timed(|| decompress(&compressed, &limits)));
         }
-        let (copy, compress_seconds, decompress_seconds) = (median(copies), median(compress_seconds), median(decompress_seconds));
+        let (copy, compress_seconds, decompress_seconds) = (
+            median(copies),
+            median(compress_seconds),
+            median(decompress_seconds),
+        );
         let rate = |seconds: f64| bytes as f64 / seconds / 1e6;
         println!(
             "{name:<10} {:>7.2} {:>15.0} {:>7.1} % {:>17.0} {:>7.1} %",

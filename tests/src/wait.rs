@@ -54,7 +54,10 @@ mod tests {
         .await
         .unwrap_err();
         let message = format!("{error:#}");
-        assert!(message.contains("rain") && message.contains("dry"), "{message}");
+        assert!(
+            message.contains("rain") && message.contains("dry"),
+            "{message}"
+        );
     }
 
     #[tokio::test]

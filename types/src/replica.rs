@@ -115,7 +115,8 @@ impl AbortedRange {
 
     /// Decodes what `encode` wrote. Returns `None` if `bytes` is too short.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let read_i64 = |position: usize| Some(i64::from_be_bytes(*bytes.get(position..)?.first_chunk()?));
+        let read_i64 =
+            |position: usize| Some(i64::from_be_bytes(*bytes.get(position..)?.first_chunk()?));
         Some(Self {
             producer: ProducerId(read_i64(0)?),
             first: Offset(read_i64(8)?),
@@ -208,7 +209,9 @@ impl FromStr for TimestampQuery {
             Err(_) if text == "max" => Ok(Self::Max),
             Err(_) => {
                 let truncated: String = text.chars().take(64).collect();
-                Err(format!("timestamp '{truncated}' is neither a number nor 'max'"))
+                Err(format!(
+                    "timestamp '{truncated}' is neither a number nor 'max'"
+                ))
             }
         }
     }

@@ -29,7 +29,11 @@ pub async fn call_with_headers<T: DeserializeOwned>(
     let response_headers = std::mem::take(response.headers_mut());
     let is_msgpack = response_headers
         .get(http::header::CONTENT_TYPE)
-        .is_some_and(|content_type| content_type.as_bytes().starts_with(headers::MSGPACK.as_bytes()));
+        .is_some_and(|content_type| {
+            content_type
+                .as_bytes()
+                .starts_with(headers::MSGPACK.as_bytes())
+        });
     let bytes = read_body(response, address).await?;
     let unreadable = |cause: String| CallError::Unreadable {
         address: address.to_owned(),

@@ -44,7 +44,7 @@ pub use reassignments::{ReassignRequest, ReassignResponse, ReassignedPartition, 
 pub use rebalance::{BrokerLoad, PartitionSize, RebalancePlan, RebalanceRequest};
 pub use snapshot_stream::{
     SNAPSHOT_FRAME_BYTES_MAX, SNAPSHOT_PART_BYTES, SNAPSHOT_RECORDS_MAX, SNAPSHOT_STREAM,
-    SnapshotFrames, SnapshotHeader, SnapshotFrame, SnapshotReader, SnapshotStreamError,
+    SnapshotFrame, SnapshotFrames, SnapshotHeader, SnapshotReader, SnapshotStreamError,
 };
 pub use topics::{
     AddPartitionsRequest, AlterTopicConfigsRequest, ConfigEntry, CreateTopicRequest,

@@ -201,7 +201,9 @@ impl SnapshotReader {
         let mut rest = frame.reader();
         let mut records = Vec::new();
         while rest.get_ref().has_remaining() {
-            let surplus = SnapshotStreamError::ExtraRecords { records: announced_records };
+            let surplus = SnapshotStreamError::ExtraRecords {
+                records: announced_records,
+            };
             self.missing = self.missing.checked_sub(1).ok_or(surplus)?;
             let record = rmp_serde::from_read(&mut rest).map_err(BodyError::Decode)?;
             records.push(record);
@@ -246,7 +248,11 @@ mod tests {
     }
 
     fn frames(topics: u128, part_bytes: usize) -> Vec<Bytes> {
-        let frames = SnapshotFrames::new(cluster_id(), Snapshot::from_image(&image(topics)), part_bytes);
+        let frames = SnapshotFrames::new(
+            cluster_id(),
+            Snapshot::from_image(&image(topics)),
+            part_bytes,
+        );
         frames.map(Result::unwrap).collect()
     }
 

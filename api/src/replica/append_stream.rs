@@ -217,7 +217,8 @@ fn decode_success(frame: &mut Bytes) -> AppendResponse {
 fn decode_error(frame: &mut Bytes) -> Result<ApiError, FrameError> {
     let status = frame.get_u16();
     let invalid_field = |field, value: String| FrameError::Field { field, value };
-    let status = StatusCode::from_u16(status).map_err(|_| invalid_field("status", status.to_string()))?;
+    let status =
+        StatusCode::from_u16(status).map_err(|_| invalid_field("status", status.to_string()))?;
     let body: ErrorBody =
         serde_json::from_slice(frame).map_err(|error| invalid_field("body", error.to_string()))?;
     Ok(ApiError {

@@ -25,7 +25,8 @@ use trimaran_types::{
 };
 
 use super::{
-    DivergingEpoch, FetchPartition, FetchPartitionResult, IncrementalFetchRequest, ReplicaFetchResponse,
+    DivergingEpoch, FetchPartition, FetchPartitionResult, IncrementalFetchRequest,
+    ReplicaFetchResponse,
 };
 
 /// The protocol name in the `Upgrade` headers. A change to the frame format requires a new name.
@@ -80,7 +81,10 @@ pub fn encode_request(request: &IncrementalFetchRequest, out: &mut BytesMut) {
 ///
 /// # Errors
 /// Fails if the frame is truncated or the session would exceed the partition limit.
-pub fn decode_request(mut frame: Bytes, session_partitions: usize) -> Result<IncrementalFetchRequest, FetchFrameError> {
+pub fn decode_request(
+    mut frame: Bytes,
+    session_partitions: usize,
+) -> Result<IncrementalFetchRequest, FetchFrameError> {
     let replica_id = BrokerId(frame.try_get_u32()?);
     let broker_epoch = BrokerEpoch(frame.try_get_u64()?);
     let wait_ms = frame.try_get_u64()?;
@@ -291,7 +295,10 @@ mod tests {
         encode_request(&fetch_request(&[(1, 0)], &[]), &mut wire);
         let partitions = PARTITIONS_MAX + 1;
         let rejected = decode_request(frame(&wire), PARTITIONS_MAX);
-        assert_eq!(rejected, Err(FetchFrameError::TooManyPartitions { partitions }));
+        assert_eq!(
+            rejected,
+            Err(FetchFrameError::TooManyPartitions { partitions })
+        );
     }
 
     #[test]
@@ -341,7 +348,10 @@ mod tests {
         assert_eq!(decode_response(frame.clone()), Ok(response));
         for length in 0..frame.len() {
             let truncated = decode_response(frame.slice(..length));
-            assert!(matches!(truncated, Err(FetchFrameError::TooShort(_))), "{length}");
+            assert!(
+                matches!(truncated, Err(FetchFrameError::TooShort(_))),
+                "{length}"
+            );
         }
     }
 }

@@ -13,7 +13,8 @@ pub use queries::{
 };
 pub use transaction::TransactionPartition;
 pub use trimaran_types::replica::{
-    AbortedRange, AppendResponse, DivergingEpoch, FetchPartition, FetchPartitionResult, IncrementalFetchRequest,
-    Isolation, OffsetAndTimestamp, PartitionOffsets, ReadQuery, ReplicaEnd, ReplicaFetchRequest,
-    ReplicaFetchResponse, ReplicaSize, RequiredAcks, TimestampQuery, UnknownIsolation,
+    AbortedRange, AppendResponse, DivergingEpoch, FetchPartition, FetchPartitionResult,
+    IncrementalFetchRequest, Isolation, OffsetAndTimestamp, PartitionOffsets, ReadQuery,
+    ReplicaEnd, ReplicaFetchRequest, ReplicaFetchResponse, ReplicaSize, RequiredAcks,
+    TimestampQuery, UnknownIsolation,
 };

@@ -57,20 +57,26 @@ impl ListenersConfig {
         let is_kafka_set = kafka.is_some();
         let kafka = kafka
             .map(|text| {
-                Address::parse_listen(&text, KAFKA_PORT).map_err(|error| invalid_value(KAFKA, &text, &error))
+                Address::parse_listen(&text, KAFKA_PORT)
+                    .map_err(|error| invalid_value(KAFKA, &text, &error))
             })
             .transpose()?;
         let default_address = |default: &str, port| match &kafka {
             Some(kafka) if !is_local(kafka) => kafka.with_port(port).to_string(),
             _ => default.to_owned(),
         };
-        let client = listening(CLIENT, &default_address("localhost:8082", CLIENT_PORT), CLIENT_PORT)?;
+        let client = listening(
+            CLIENT,
+            &default_address("localhost:8082", CLIENT_PORT),
+            CLIENT_PORT,
+        )?;
         let inter_node = default_address("127.0.0.1:8083", INTER_NODE_PORT);
         let inter_node = listening(INTER_NODE, &inter_node, INTER_NODE_PORT)?;
         let advertised = |key, port| {
             let text: Option<String> = settings.optional(key)?;
             let parsed = text.map(|text| {
-                Address::to_advertise(&text, port).map_err(|error| invalid_value(key, &text, &error))
+                Address::to_advertise(&text, port)
+                    .map_err(|error| invalid_value(key, &text, &error))
             });
             parsed.transpose()
         };

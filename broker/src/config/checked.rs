@@ -7,7 +7,10 @@ use trimaran_types::limits::REPLICATION_FACTOR_MAX;
 use crate::logging;
 
 /// Reads an optional replication factor and checks its range.
-pub(super) fn replication_factor(settings: &Settings, key: &str) -> Result<Option<i64>, ConfigError> {
+pub(super) fn replication_factor(
+    settings: &Settings,
+    key: &str,
+) -> Result<Option<i64>, ConfigError> {
     settings.optional_bounded(key, 1, i64::from(REPLICATION_FACTOR_MAX))
 }
 

@@ -43,7 +43,10 @@ pub(super) fn from_settings(
             name: OFFSETS_TOPIC,
             creation_timeout: request_timeout.min(CREATION_TIMEOUT),
             partitions: settings.bounded("offsets.topic.num.partitions", 50, 1, 10_000)?,
-            replication_factor: checked::replication_factor(settings, "offsets.topic.replication.factor")?,
+            replication_factor: checked::replication_factor(
+                settings,
+                "offsets.topic.replication.factor",
+            )?,
             segment_bytes: settings.limit(
                 "offsets.topic.segment.bytes",
                 100 * MIB as u64,

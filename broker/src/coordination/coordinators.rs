@@ -17,7 +17,7 @@ use trimaran_types::{
 };
 
 use super::handle::{Handle, MAILBOX_JOBS_MAX};
-use super::internal_topic::{self, InternalTopicConfig, partition_of_key, find_topic};
+use super::internal_topic::{self, InternalTopicConfig, find_topic, partition_of_key};
 use super::loading::LoadingGauge;
 use super::owner::Owner;
 use super::partition_log::PartitionLog;
@@ -191,7 +191,8 @@ impl<S: CoordinatedState> Coordinators<S> {
     pub fn all_local(&self) -> Vec<Handle<S>> {
         self.sync_with_image();
         let active = self.active.lock();
-        active.by_partition
+        active
+            .by_partition
             .values()
             .map(|coordinator| coordinator.handle.clone())
             .collect()
@@ -231,12 +232,15 @@ impl<S: CoordinatedState> Coordinators<S> {
         partition: TopicIdPartition,
     ) -> Result<CoordinatorLocation<S>, ApiError> {
         match locate(image, partition, self.broker_id)? {
-            Location::Remote { broker_id, address } => Ok(CoordinatorLocation::Remote { broker_id, address }),
+            Location::Remote { broker_id, address } => {
+                Ok(CoordinatorLocation::Remote { broker_id, address })
+            }
             Location::Local => {
                 self.sync_with_image();
                 let active = self.active.lock();
                 let coordinator = active.by_partition.get(&partition.partition);
-                let coordinator = coordinator.map(|coordinator| CoordinatorLocation::Local(coordinator.handle.clone()));
+                let coordinator = coordinator
+                    .map(|coordinator| CoordinatorLocation::Local(coordinator.handle.clone()));
                 coordinator.ok_or_else(|| {
                     let topic = self.topic().name;
                     let message = format!(
@@ -267,7 +271,11 @@ impl<S: CoordinatedState> Coordinators<S> {
         let mut active = self.active.lock();
         // Read the image under the lock, so that no caller can apply an older one afterwards.
         let image = Arc::clone(&self.images.borrow());
-        if active.image.as_ref().is_some_and(|it| Arc::ptr_eq(it, &image)) {
+        if active
+            .image
+            .as_ref()
+            .is_some_and(|it| Arc::ptr_eq(it, &image))
+        {
             return;
         }
         let mut led_partitions = BTreeMap::new();
@@ -279,7 +287,9 @@ impl<S: CoordinatedState> Coordinators<S> {
             }
         }
         let running = &mut active.by_partition;
-        running.retain(|index, coordinator| led_partitions.get(index) == Some(&(coordinator.topic_id, coordinator.epoch)));
+        running.retain(|index, coordinator| {
+            led_partitions.get(index) == Some(&(coordinator.topic_id, coordinator.epoch))
+        });
         for (partition, (topic_id, epoch)) in led_partitions {
             running.entry(partition).or_insert_with(|| {
                 let id = TopicIdPartition {

@@ -69,7 +69,10 @@ pub(super) fn batch_bytes_max(image: &MetadataImage, name: &str) -> usize {
 ///
 /// # Errors
 /// Returns `COORDINATOR_NOT_AVAILABLE` if some brokers may still run the first release.
-pub(super) fn check_metadata_version(state_name: &str, level: MetadataVersion) -> Result<(), ApiError> {
+pub(super) fn check_metadata_version(
+    state_name: &str,
+    level: MetadataVersion,
+) -> Result<(), ApiError> {
     if level >= MetadataVersion::V2 {
         return Ok(());
     }

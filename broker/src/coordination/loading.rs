@@ -58,7 +58,12 @@ mod tests {
         let slow = loading.begin();
         tokio::time::advance(SLOW_LOAD_THRESHOLD * 2).await;
         let _recent = loading.begin();
-        let counts = || (loading.count(), loading.count_longer_than(SLOW_LOAD_THRESHOLD));
+        let counts = || {
+            (
+                loading.count(),
+                loading.count_longer_than(SLOW_LOAD_THRESHOLD),
+            )
+        };
         assert_eq!(counts(), (2, 1));
         drop(slow);
         assert_eq!(counts(), (1, 0));

@@ -17,7 +17,7 @@ use trimaran_types::Backoff;
 use super::error::CoordinationError;
 use super::handle::{Handle, Job, MAILBOX_JOBS_MAX, Reply};
 use super::internal_topic::batch_bytes_max;
-use super::loading::{SLOW_LOAD_THRESHOLD, LoadingGauge};
+use super::loading::{LoadingGauge, SLOW_LOAD_THRESHOLD};
 use super::partition_log::{PartitionLog, PendingWrite};
 use super::state::{CoordinatedState, ShardContext};
 
@@ -120,7 +120,9 @@ impl<S: CoordinatedState> Owner<S> {
             if let Err(failure) = committed {
                 return failure;
             }
-            let deadline = shard.next_deadline().map(|instant| self.clock.instant(instant));
+            let deadline = shard
+                .next_deadline()
+                .map(|instant| self.clock.instant(instant));
             let timer = async move {
                 match deadline {
                     Some(instant) => tokio::time::sleep_until(instant).await,
@@ -179,7 +181,10 @@ impl<S: CoordinatedState> Owner<S> {
             Ok(())
         };
         shard.set_time(self.clock.now(), Clock::wall());
-        shard.on_round_finished(&committed, (!writes.is_empty()).then(|| started_at.elapsed()));
+        shard.on_round_finished(
+            &committed,
+            (!writes.is_empty()).then(|| started_at.elapsed()),
+        );
         for reply in replies {
             reply(committed.clone());
         }
@@ -246,11 +251,20 @@ mod tests {
     #[tokio::test]
     async fn oversized_write_fails_only_its_own_request_permanently() {
         let broker = TestBroker::coordinating();
-        let groups = broker.app.service().unwrap().groups().local_for_key("g").unwrap();
+        let groups = broker
+            .app
+            .service()
+            .unwrap()
+            .groups()
+            .local_for_key("g")
+            .unwrap();
         let large = "x".repeat(BATCH_BYTES_DEFAULT);
         let (large, small) =
             tokio::join!(join(&groups, "a", large), join(&groups, "b", String::new()));
-        assert_eq!(large.unwrap_err().kafka_error(), KafkaError::MessageTooLarge);
+        assert_eq!(
+            large.unwrap_err().kafka_error(),
+            KafkaError::MessageTooLarge
+        );
         // The other request fails with a retriable error, and its retry succeeds.
         assert_eq!(small.unwrap_err().kafka_error(), KafkaError::NotCoordinator);
         assert_eq!(join(&groups, "b", String::new()).await, Ok(()));
@@ -259,7 +273,13 @@ mod tests {
     #[tokio::test]
     async fn groups_are_served_and_loaded_without_the_controllers() {
         let broker = TestBroker::coordinating();
-        let groups = broker.app.service().unwrap().groups().local_for_key("g").unwrap();
+        let groups = broker
+            .app
+            .service()
+            .unwrap()
+            .groups()
+            .local_for_key("g")
+            .unwrap();
         assert_eq!(join(&groups, "a", String::new()).await, Ok(()));
         let are_silent = &broker.partitions.controllers_unreachable;
         are_silent.store(true, Ordering::Relaxed);
@@ -267,7 +287,10 @@ mod tests {
         assert_eq!(count().await, Ok(1));
         // An oversized write forces a reload of the state.
         let large = join(&groups, "b", "x".repeat(BATCH_BYTES_DEFAULT)).await;
-        assert_eq!(large.unwrap_err().kafka_error(), KafkaError::MessageTooLarge);
+        assert_eq!(
+            large.unwrap_err().kafka_error(),
+            KafkaError::MessageTooLarge
+        );
         assert_eq!(count().await, Ok(1));
     }
 }

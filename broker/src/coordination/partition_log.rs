@@ -173,7 +173,10 @@ impl PartitionLog {
         now: Timestamp,
     ) -> Result<(), CoordinationError> {
         let batches = batches(writes, bytes_max, now)?;
-        let (author, acks) = (AppendOrigin::Coordinator(Some(self.epoch)), RequiredAcks::All);
+        let (author, acks) = (
+            AppendOrigin::Coordinator(Some(self.epoch)),
+            RequiredAcks::All,
+        );
         let appended = self
             .local
             .append_from(author, self.id, batches, acks, WRITE_TIMEOUT);
@@ -226,7 +229,10 @@ impl PartitionLog {
         }
     }
 
-    async fn prove_leadership_after(&self, wait: Duration) -> Result<PartitionOffsets, CoordinationError> {
+    async fn prove_leadership_after(
+        &self,
+        wait: Duration,
+    ) -> Result<PartitionOffsets, CoordinationError> {
         tokio::time::sleep(wait).await;
         let no_op = EncodedRecord {
             key: NO_OP_KEY.to_vec(),
@@ -301,7 +307,11 @@ fn batches(
                 };
                 let mut transactional_batch = new_batch().producer(producer).transactional();
                 push(&mut transactional_batch, records, now)?;
-                batches.extend(finish_batch(&mut open).into_iter().chain(transactional_batch.build()));
+                batches.extend(
+                    finish_batch(&mut open)
+                        .into_iter()
+                        .chain(transactional_batch.build()),
+                );
             }
             PendingWrite::Marker(writer, marker) => {
                 let marker = marker.to_batch(writer.producer, writer.epoch);
@@ -385,7 +395,10 @@ mod tests {
             // After a proof by writing, the next confirmation does not wait for the controllers.
             let started_at = Instant::now();
             assert_eq!(log.confirm().await, *expected);
-            assert_eq!(started_at.elapsed() >= CONFIRM_TIMEOUT, unreachable && fail_append);
+            assert_eq!(
+                started_at.elapsed() >= CONFIRM_TIMEOUT,
+                unreachable && fail_append
+            );
         }
     }
 }

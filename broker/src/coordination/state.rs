@@ -57,7 +57,11 @@ pub trait CoordinatedState: Sized + Send + 'static {
 
     /// Reports the outcome of a round, with the duration of its append if it had one. `Ok` means
     /// that all its writes are committed. After an error the owner discards this state.
-    fn on_round_finished(&mut self, outcome: &Result<(), CoordinationError>, write_duration: Option<Duration>);
+    fn on_round_finished(
+        &mut self,
+        outcome: &Result<(), CoordinationError>,
+        write_duration: Option<Duration>,
+    );
 }
 
 /// What a partition's state needs at its creation.

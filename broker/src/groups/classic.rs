@@ -5,8 +5,8 @@ use std::collections::HashMap;
 
 use tokio::sync::oneshot;
 use trimaran_coordinator::{
-    ClassicResponse, ClassicJoin, ClassicLeave, ClassicSender, ClassicSync, CommitOptions,
-    GroupError, GroupId, Join, OffsetCommit, RejectedOffset, Sync, WaiterId, Completion,
+    ClassicJoin, ClassicLeave, ClassicResponse, ClassicSender, ClassicSync, CommitOptions,
+    Completion, GroupError, GroupId, Join, OffsetCommit, RejectedOffset, Sync, WaiterId,
 };
 
 use super::CoordinatorHandle;
@@ -43,7 +43,9 @@ impl Waiters {
     }
 
     /// Removes and returns the completed requests, each with its result.
-    pub(super) fn take_completions(&mut self) -> Vec<(oneshot::Sender<WaiterResult>, WaiterResult)> {
+    pub(super) fn take_completions(
+        &mut self,
+    ) -> Vec<(oneshot::Sender<WaiterResult>, WaiterResult)> {
         let completions = std::mem::take(&mut self.completions);
         let responses = completions.into_iter().filter_map(|it| {
             let sender = self.waiting.remove(&it.waiter)?;

@@ -66,7 +66,9 @@ impl Shard {
     ) -> BTreeMap<TopicPartition, CommittedOffset> {
         let offsets = self.groups.stored_offsets(&self.image, group);
         offsets
-            .filter(|(partition, _)| requested.is_none_or(|requested| requested.contains(partition)))
+            .filter(|(partition, _)| {
+                requested.is_none_or(|requested| requested.contains(partition))
+            })
             .map(|(partition, offset)| (partition.clone(), offset.clone()))
             .collect()
     }

@@ -44,7 +44,8 @@ impl Shard {
                 owned: None,
                 ..request
             };
-            let second_reply = self.try_decide(|groups, context| groups.heartbeat(context, &follow_up))?;
+            let second_reply =
+                self.try_decide(|groups, context| groups.heartbeat(context, &follow_up))?;
             let assignment_changed = reply.assignment_changed || second_reply.assignment_changed;
             reply = HeartbeatReply {
                 assignment_changed,

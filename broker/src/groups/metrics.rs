@@ -178,9 +178,11 @@ impl GroupMetrics {
         let help = "Records that the group has not consumed yet; omitted if the leader does not respond \
              within a second";
         registry.register("kafka_consumergroup_lag", help, self.lags);
-        let help = "Age in seconds of the next record that the group has to consume; 0 if it has no lag";
+        let help =
+            "Age in seconds of the next record that the group has to consume; 0 if it has no lag";
         registry.register("kafka_consumergroup_lag_seconds", help, self.ages);
-        let help = "Records that the group has not consumed yet, summed over the topic's partitions";
+        let help =
+            "Records that the group has not consumed yet, summed over the topic's partitions";
         registry.register("kafka_consumergroup_lag_sum", help, self.lag_sums);
         let broker_registry = registry.sub_registry_with_prefix("trimaran_broker");
         let help = "Groups that this broker coordinates, by state";

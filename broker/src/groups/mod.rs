@@ -29,13 +29,13 @@ pub use config::GroupsConfig;
 pub use coordination::{CoordinationError, partition_of_key as partition_of_group};
 pub(crate) use http_consumers::HTTP_HOST;
 pub use http_consumers::{
-    CommittedPosition, ConsumerName, ConsumerSettings, ConsumerSubscription, PositionAdvance, OffsetReset,
-    PositionToCommit, ReadPlan, ReadPosition, ReaderId, RecordFormat, AssignmentStatus,
+    AssignmentStatus, CommittedPosition, ConsumerName, ConsumerSettings, ConsumerSubscription,
+    OffsetReset, PositionAdvance, PositionToCommit, ReadPlan, ReadPosition, ReaderId, RecordFormat,
 };
 pub use inspection::GroupSnapshot;
 pub use members::SubscriptionChange;
 pub use metrics::{ConsumerLag, GroupCounts, GroupMetrics};
-pub use shard::{Shard, GroupsContext};
+pub use shard::{GroupsContext, Shard};
 pub use transactional::TransactionalCommit;
 
 /// The name of the internal topic that stores groups and committed offsets.

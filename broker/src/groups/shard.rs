@@ -14,7 +14,7 @@ use super::http_consumers::{HttpConsumers, stored};
 use super::metrics::GroupCounts;
 use super::transactional::EndCounters;
 use crate::coordination::{
-    CoordinatedState, CoordinationError, InternalTopicConfig, LogRecord, ShardContext, PendingWrite,
+    CoordinatedState, CoordinationError, InternalTopicConfig, LogRecord, PendingWrite, ShardContext,
 };
 
 /// The configuration and counters that the shards of all partitions share.
@@ -140,7 +140,11 @@ impl CoordinatedState for Shard {
         self.waiters.has_completions()
     }
 
-    fn on_round_finished(&mut self, outcome: &Result<(), CoordinationError>, write_duration: Option<Duration>) {
+    fn on_round_finished(
+        &mut self,
+        outcome: &Result<(), CoordinationError>,
+        write_duration: Option<Duration>,
+    ) {
         if outcome.is_ok() {
             let rebalances = std::mem::take(&mut self.rebalances);
             self.counts.add_rebalances(rebalances);

@@ -107,7 +107,8 @@ impl Shard {
             None => Ok(()),
             Some(open) if writer.epoch < open.epoch => Err(CoordinationError::StaleMarker),
             Some(_) => {
-                self.pending_writes.push(PendingWrite::Marker(writer, marker));
+                self.pending_writes
+                    .push(PendingWrite::Marker(writer, marker));
                 self.groups.end_transaction(writer.producer, marker.end);
                 Ok(())
             }

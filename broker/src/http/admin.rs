@@ -61,14 +61,20 @@ pub(super) async fn send_change<T: DeserializeOwned>(
             }
             _ => false,
         };
-        let remaining = deadline.saturating_duration_since(Instant::now());
+        attempts += 1;
+        let ends_round = attempts.is_multiple_of(service.controllers().addresses().len().max(1));
+        let delay = if ends_round {
+            backoff.next_delay()
+        } else {
+            Duration::ZERO
+        };
+        let remaining = deadline.saturating_duration_since(Instant::now() + delay);
         let is_too_late = remaining < service.request_timeout() / ATTEMPT_TIME_DIVISOR;
         if !may_retry || is_too_late || started.elapsed() >= timeout {
             return Err(call_error_to_api_error(error));
         }
-        attempts += 1;
-        if attempts.is_multiple_of(service.controllers().addresses().len().max(1)) {
-            tokio::time::sleep(backoff.next_delay()).await;
+        if ends_round {
+            tokio::time::sleep(delay).await;
         }
     }
 }
@@ -173,6 +179,10 @@ mod tests {
         assert_eq!(error.body.error_code, 50003);
         assert!(error.body.message.contains("may have been made"));
         let unknown = ApiError::kafka(KafkaError::UnknownTopicOrPartition, "no topic");
-        assert!(!call_error_to_api_error(CallError::Refused(unknown)).body.retriable);
+        assert!(
+            !call_error_to_api_error(CallError::Refused(unknown))
+                .body
+                .retriable
+        );
     }
 }

@@ -102,7 +102,8 @@ fn detect_encoding(declared: &'static Encoding, body: &[u8]) -> (&'static Encodi
 /// accept and a few more that clients use.
 fn declared_encoding(headers: &HeaderMap) -> Result<&'static Encoding, ApiError> {
     let content_type = headers.get(header::CONTENT_TYPE);
-    let parameters = content_type.and_then(|content_type_value| content_type_value.to_str().ok()?.split_once(';'));
+    let parameters = content_type
+        .and_then(|content_type_value| content_type_value.to_str().ok()?.split_once(';'));
     let charset = parameters.and_then(|(_, parameters)| {
         parameters.split(';').find_map(|parameter| {
             let (name, value) = parameter.split_once('=')?;
@@ -133,8 +134,12 @@ mod tests {
     const TEXT: &str = "{\"a\":\"Müller \u{1f980}\"}";
 
     fn decoder(charset: &str) -> Result<TextDecoder, ApiError> {
-        let content_type_value = HeaderValue::try_from(format!("application/json; Charset={charset}")).unwrap();
-        TextDecoder::from_headers(&HeaderMap::from_iter([(header::CONTENT_TYPE, content_type_value)]))
+        let content_type_value =
+            HeaderValue::try_from(format!("application/json; Charset={charset}")).unwrap();
+        TextDecoder::from_headers(&HeaderMap::from_iter([(
+            header::CONTENT_TYPE,
+            content_type_value,
+        )]))
     }
 
     /// Decodes `body` in chunks of `size` bytes.
@@ -200,10 +205,7 @@ mod tests {
             b"\xff\xfe\x00\xdc",
         ] {
             let error = decode_in_chunks("", body, 1_000).unwrap_err();
-            assert!(
-                error.body.message.contains("UTF-16"),
-                "{body:?}: {error}"
-            );
+            assert!(error.body.message.contains("UTF-16"), "{body:?}: {error}");
         }
     }
 }

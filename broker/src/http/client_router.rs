@@ -6,10 +6,10 @@ use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::{delete, get, post};
 use trimaran_api::paths;
 
-use super::common_routes::{self, with_common_routes};
 use super::client_routes::{ClientRoutes, TOPIC};
+use super::common_routes::{self, with_common_routes};
 use super::compat::with_default_compat;
-use super::content_type::{with_v2_middleware, require_supported_accept};
+use super::content_type::{require_supported_accept, with_v2_middleware};
 use super::group_forwarding::{self, GroupRoutesState};
 use super::openapi::{self, Routes};
 use super::trailing_slash::allow_trailing_slash;
@@ -86,7 +86,10 @@ fn coordinated_v2_routes() -> Routes {
             get(consumers::assignments).post(consumers::assign),
         )
         .route(&subpath("/records"), get(consumers::records))
-        .route(&subpath("/topics/{topic}"), get(consumers::records_of_topic))
+        .route(
+            &subpath("/topics/{topic}"),
+            get(consumers::records_of_topic),
+        )
         .route(
             &subpath("/offsets"),
             get(consumers::committed).post(consumers::commit),
@@ -192,7 +195,10 @@ fn v3_broker_routes(cluster: &str) -> Routes {
     Routes::new()
         .route(&subpath("/brokers"), get(v3::brokers))
         .route(&subpath("/brokers/{broker}"), get(v3::broker))
-        .route(&subpath("/brokers/{broker}/configs"), get(v3::broker_configs))
+        .route(
+            &subpath("/brokers/{broker}/configs"),
+            get(v3::broker_configs),
+        )
         .route(
             &subpath("/brokers/{broker}/configs/{name}"),
             get(v3::broker_config)
@@ -215,7 +221,10 @@ fn v3_broker_routes(cluster: &str) -> Routes {
                 .put(v3::set_cluster_config)
                 .delete(v3::reset_cluster_config),
         )
-        .route(&subpath("/broker-configs:alter"), post(v3::batch_alter_cluster_configs))
+        .route(
+            &subpath("/broker-configs:alter"),
+            post(v3::batch_alter_cluster_configs),
+        )
 }
 
 /// Returns the v3 routes under a single topic.
@@ -249,13 +258,21 @@ fn v3_topic_routes(topic: &str) -> Routes {
                 .post(v3::begin_reassignment)
                 .delete(v3::cancel_reassignment),
         )
-        .route(&subpath("/partitions/{partition}/election"), post(v3::elect))
+        .route(
+            &subpath("/partitions/{partition}/election"),
+            post(v3::elect),
+        )
         .route(&subpath("/configs"), get(v3::configs))
         .route(
             &subpath("/configs/{name}"),
-            get(v3::config).put(v3::set_topic_config).delete(v3::reset_topic_config),
+            get(v3::config)
+                .put(v3::set_topic_config)
+                .delete(v3::reset_topic_config),
         )
-        .route(&subpath("/configs:alter"), post(v3::batch_alter_topic_configs))
+        .route(
+            &subpath("/configs:alter"),
+            post(v3::batch_alter_topic_configs),
+        )
         .route(&subpath("/records"), post(v3::produce::open))
         .route(&subpath("/records:batch"), post(v3::produce::batch))
 }
@@ -276,7 +293,10 @@ fn view_routes() -> Routes {
         )
         .route(paths::BROKERS, get(views::view))
         .route(paths::BROKER_PROBLEMS, get(super::problems::of_all_brokers))
-        .route(paths::BROKER_REMOVE, post(cluster_changes::handle_remove_broker))
+        .route(
+            paths::BROKER_REMOVE,
+            post(cluster_changes::handle_remove_broker),
+        )
         .route(
             paths::FEATURES,
             get(views::view).post(cluster_changes::update_features),

@@ -47,7 +47,10 @@ async fn produced_records_can_be_read_in_every_format() {
         r#"[{"topic":"t","key":"k","value":{"a": 1.0},"partition":1,"offset":0,"timestamp":5}"#
     ));
     assert_eq!(read.headers["content-type"], JSON);
-    let read = broker.get(&records_path("/topics/t/partitions/1")).await.json();
+    let read = broker
+        .get(&records_path("/topics/t/partitions/1"))
+        .await
+        .json();
     assert_eq!(read[0]["key"], "Imsi");
     assert_eq!(read[1]["value"], Value::Null);
     let offsets = broker.get("/topics/t/partitions/1/offsets").await.json();
@@ -64,14 +67,22 @@ async fn rejected_produce_reports_nothing_written() {
     let body = r#"{"records":[{"value":1}]}"#;
     // Partition 2 has no leader.
     let response = broker.post("/topics/t/partitions/2", JSON, body).await;
-    assert_eq!((response.status.as_u16(), response.error_code()), (503, 50302));
+    assert_eq!(
+        (response.status.as_u16(), response.error_code()),
+        (503, 50302)
+    );
     assert_eq!(response.json()["kafka_error"], "LEADER_NOT_AVAILABLE");
     assert_eq!(response.json()["details"]["outcome"], "nothing-written");
     assert_eq!(response.headers["retry-after"], "1");
     let not_enough_replicas = not_serving("t-0", KafkaError::NotEnoughReplicas);
-    broker.partitions.fail_appends(partition(1, 0), not_enough_replicas);
+    broker
+        .partitions
+        .fail_appends(partition(1, 0), not_enough_replicas);
     let response = broker.post("/topics/t/partitions/0", JSON, body).await;
-    assert_eq!((response.status.as_u16(), response.error_code()), (503, 50302));
+    assert_eq!(
+        (response.status.as_u16(), response.error_code()),
+        (503, 50302)
+    );
     // One partition accepts its record, so the request partially succeeds.
     let body = r#"{"records":[{"value":1,"partition":0},{"value":1,"partition":1}]}"#;
     let response = broker.post("/topics/t", JSON, body).await;
@@ -226,12 +237,18 @@ async fn spawn_failing_controller(error: ApiError) -> String {
 async fn unknown_topic_is_retriable_until_the_controllers_confirm_it() {
     let broker = TestBroker::serving();
     let response = broker.get("/topics/nowhere").await;
-    assert_eq!((response.status.as_u16(), response.error_code()), (404, 40403));
+    assert_eq!(
+        (response.status.as_u16(), response.error_code()),
+        (404, 40403)
+    );
     assert_eq!(response.json()["retriable"], true);
     let error = ApiError::kafka(KafkaError::UnknownTopicOrPartition, "no such topic");
     let broker = TestBroker::serving_with_controller(spawn_failing_controller(error).await);
     let response = broker.get("/topics/nowhere").await;
-    assert_eq!((response.status.as_u16(), response.error_code()), (404, 40403));
+    assert_eq!(
+        (response.status.as_u16(), response.error_code()),
+        (404, 40403)
+    );
     assert_eq!(response.json()["retriable"], false);
 }
 
@@ -285,9 +302,13 @@ async fn inter_node_listener_checks_cluster_id_and_target_node() {
         request.body(Body::empty()).unwrap()
     };
     let own_cluster_id = Some(cluster_id().to_string());
-    let response = broker.request_as_node(build_request(own_cluster_id.clone(), "broker-2")).await;
+    let response = broker
+        .request_as_node(build_request(own_cluster_id.clone(), "broker-2"))
+        .await;
     assert_eq!(response.error_code(), 409);
-    let response = broker.request_as_node(build_request(None, "broker-1")).await;
+    let response = broker
+        .request_as_node(build_request(None, "broker-1"))
+        .await;
     assert_eq!(response.error_code(), 409);
     let response = broker
         .request_as_node(build_request(Some("other".to_owned()), "broker-1"))
@@ -313,7 +334,11 @@ async fn client_request_on_the_inter_node_port_names_the_client_listener() {
         let request = request.body(axum::body::Body::empty()).unwrap();
         let response = broker.request_as_node(request).await;
         assert_eq!(response.status, 404);
-        assert!(response.text.contains("listeners.client"), "{}", response.text);
+        assert!(
+            response.text.contains("listeners.client"),
+            "{}",
+            response.text
+        );
     }
 }
 

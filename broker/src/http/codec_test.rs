@@ -140,9 +140,14 @@ async fn broker_with_batches(batches: Vec<RecordBatch>) -> TestBroker {
 
 #[tokio::test]
 async fn decompression_bomb_is_reported_and_can_be_skipped() {
-    let zeros = vec![0; 12 * 1024 * 1024];
-    let bomb = Codec::Gzip { level: 6 }.compress_bytes(&zeros).unwrap();
-    let broker = broker_with_batches(vec![uncompressed_batch(b"1"), forged_gzip_batch(&bomb), uncompressed_batch(b"3")]).await;
+    let zeros = vec![0; trimaran_types::limits::DECOMPRESSED_BYTES_MAX + 1];
+    let bomb = Codec::Gzip { level: 1 }.compress_bytes(&zeros).unwrap();
+    let broker = broker_with_batches(vec![
+        uncompressed_batch(b"1"),
+        forged_gzip_batch(&bomb),
+        uncompressed_batch(b"3"),
+    ])
+    .await;
     let (status, before) = read(&broker, 0).await;
     assert_eq!((status, before.as_array().unwrap().len()), (200, 1));
     let (status, error) = read(&broker, 1).await;
@@ -157,7 +162,12 @@ async fn decompression_bomb_is_reported_and_can_be_skipped() {
 #[tokio::test]
 async fn undecodable_batch_is_reported_and_can_be_skipped() {
     let poison = forged_gzip_batch(b"this was never gzip");
-    let broker = broker_with_batches(vec![uncompressed_batch(b"1"), poison, uncompressed_batch(b"3")]).await;
+    let broker = broker_with_batches(vec![
+        uncompressed_batch(b"1"),
+        poison,
+        uncompressed_batch(b"3"),
+    ])
+    .await;
     let (status, before) = read(&broker, 0).await;
     assert_eq!((status, before.as_array().unwrap().len()), (200, 1));
     let (status, error) = read(&broker, 1).await;

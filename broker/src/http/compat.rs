@@ -152,7 +152,9 @@ pub(super) fn with_default_compat(router: Router, default: RestCompat) -> Router
 /// Replaces the `error_code` of an error response with its HTTP status.
 pub(super) async fn with_status_as_code(response: Response) -> Response {
     let (mut parts, body) = response.into_parts();
-    let bytes = to_bytes(body, ERROR_BODY_BYTES_MAX).await.unwrap_or_default();
+    let bytes = to_bytes(body, ERROR_BODY_BYTES_MAX)
+        .await
+        .unwrap_or_default();
     let Ok(mut error_body) = serde_json::from_slice::<ErrorBody>(&bytes) else {
         return Response::from_parts(parts, Body::from(bytes));
     };
@@ -168,7 +170,10 @@ mod tests {
 
     #[test]
     fn compat_header_selects_the_proxy_and_defaults_to_confluent() {
-        assert_eq!(RestCompat::from_headers(&HeaderMap::new()), Ok(RestCompat::Confluent));
+        assert_eq!(
+            RestCompat::from_headers(&HeaderMap::new()),
+            Ok(RestCompat::Confluent)
+        );
         for proxy in RestCompat::ALL {
             assert_eq!(proxy.to_string().parse(), Ok(proxy));
         }

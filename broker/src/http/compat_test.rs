@@ -5,7 +5,7 @@ use axum::http::{Method, Request};
 use serde_json::{Value, json};
 use trimaran_types::KafkaError;
 
-use super::test_client::{TestResponse, TestBroker};
+use super::test_client::{TestBroker, TestResponse};
 use super::{RestCompat, compat};
 use crate::routing::fake::partition;
 use trimaran_data_plane::partition::not_serving;
@@ -14,7 +14,13 @@ const PROXIES: [&str; 4] = ["confluent", "redpanda", "karapace", "strimzi"];
 const JSON: &str = "application/vnd.kafka.json.v2+json";
 
 impl TestBroker {
-    async fn send_as_proxy(&self, proxy: &str, method: Method, path: &str, body: Value) -> TestResponse {
+    async fn send_as_proxy(
+        &self,
+        proxy: &str,
+        method: Method,
+        path: &str,
+        body: Value,
+    ) -> TestResponse {
         let request = Request::builder()
             .method(method)
             .uri(path)
@@ -42,9 +48,18 @@ async fn commit_semantics_follow_the_selected_proxy() {
         let committed = broker.send_as_proxy(proxy, Method::POST, &path, body).await;
         assert_eq!(committed.status.as_u16(), status, "{proxy}: {committed:?}");
         let response = broker.get(&path).await.json();
-        assert_eq!(response["offsets"][0]["offset"], next_offset, "{proxy}: {response}");
-        let commit_all = broker.send_as_proxy(proxy, Method::POST, &path, json!({})).await;
-        assert_eq!(commit_all.status.as_u16(), status, "{proxy}: {commit_all:?}");
+        assert_eq!(
+            response["offsets"][0]["offset"], next_offset,
+            "{proxy}: {response}"
+        );
+        let commit_all = broker
+            .send_as_proxy(proxy, Method::POST, &path, json!({}))
+            .await;
+        assert_eq!(
+            commit_all.status.as_u16(),
+            status,
+            "{proxy}: {commit_all:?}"
+        );
         broker.send(Method::DELETE, &consumer, Value::Null).await;
     }
 }
@@ -56,7 +71,9 @@ async fn default_offset_reset_follows_the_selected_proxy() {
     for (proxy, count) in PROXIES.into_iter().zip([0, 2, 2, 0]) {
         let group = format!("/consumers/of-{proxy}");
         let body = json!({ "name": "a", "format": "json" });
-        let created = broker.send_as_proxy(proxy, Method::POST, &group, body).await;
+        let created = broker
+            .send_as_proxy(proxy, Method::POST, &group, body)
+            .await;
         assert_eq!(created.status, 200, "{created:?}");
         let consumer = format!("{group}/instances/a");
         let topics = json!({ "topics": ["t"] });
@@ -72,7 +89,9 @@ async fn strimzi_subscription_response_includes_assigned_partitions() {
     let consumer = broker.create_consumer("a", Value::Null).await;
     let path = format!("{consumer}/subscription");
     for proxy in PROXIES {
-        let response = broker.send_as_proxy(proxy, Method::GET, &path, Value::Null).await;
+        let response = broker
+            .send_as_proxy(proxy, Method::GET, &path, Value::Null)
+            .await;
         let expected = match proxy {
             "strimzi" => json!({ "topics": ["t"], "partitions": [{ "t": [0, 1, 2] }] }),
             _ => json!({ "topics": ["t"] }),
@@ -99,7 +118,9 @@ async fn error_status_and_code_follow_the_selected_proxy() {
     }
     for (proxy, code) in PROXIES.into_iter().zip([40403, 40403, 40403, 404]) {
         for path in ["/topics/none", "/consumers/g/instances/none/records"] {
-            let response = broker.send_as_proxy(proxy, Method::GET, path, Value::Null).await;
+            let response = broker
+                .send_as_proxy(proxy, Method::GET, path, Value::Null)
+                .await;
             let status_and_code = (response.status.as_u16(), response.error_code());
             assert_eq!(status_and_code, (404, code), "{proxy}: {response:?}");
             assert_eq!(

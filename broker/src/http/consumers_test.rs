@@ -8,7 +8,7 @@ use axum::http::{Method, Request, StatusCode};
 use serde_json::{Value, json};
 use trimaran_types::BrokerId;
 
-use super::test_client::{TestResponse, TestBroker, cluster_id};
+use super::test_client::{TestBroker, TestResponse, cluster_id};
 use crate::groups::OFFSETS_TOPIC;
 use crate::routing::fake::{image, with_address, with_topic};
 
@@ -88,7 +88,10 @@ async fn consumers_share_a_topic_and_take_over_unprocessed_records() {
         broker.assigned_partition_count(&b).await,
     ];
     assert_eq!(partition_counts.iter().sum::<usize>(), 3);
-    assert!(partition_counts.iter().all(|count| *count > 0), "{partition_counts:?}");
+    assert!(
+        partition_counts.iter().all(|count| *count > 0),
+        "{partition_counts:?}"
+    );
     broker.produce_values(0, 6..8).await;
     broker.produce_values(1, 8..9).await;
     let mut read = broker.poll_values(&a).await;
@@ -101,7 +104,10 @@ async fn consumers_share_a_topic_and_take_over_unprocessed_records() {
     assert_eq!(broker.assigned_partition_count(&b).await, 3);
     assert!(broker.poll_values(&b).await.is_empty());
     let not_found = broker.get(&format!("{a}/records")).await;
-    assert_eq!((not_found.status.as_u16(), not_found.error_code()), (404, 40403));
+    assert_eq!(
+        (not_found.status.as_u16(), not_found.error_code()),
+        (404, 40403)
+    );
 }
 
 #[tokio::test]
@@ -124,8 +130,16 @@ async fn committed_offsets_follow_rest_proxy_conventions() {
     for (body, status, expected) in [
         (json!({ "offsets": offsets_at(1) }), StatusCode::OK, 2),
         (json!({ "offsets": offsets_at(-1) }), StatusCode::OK, 0),
-        (json!({ "offsets": offsets_at(-2) }), StatusCode::BAD_REQUEST, 0),
-        (json!({ "partitions": offsets_at(1) }), StatusCode::NO_CONTENT, 1),
+        (
+            json!({ "offsets": offsets_at(-2) }),
+            StatusCode::BAD_REQUEST,
+            0,
+        ),
+        (
+            json!({ "partitions": offsets_at(1) }),
+            StatusCode::NO_CONTENT,
+            1,
+        ),
         (Value::Null, StatusCode::OK, 5),
         (json!({}), StatusCode::OK, 5),
     ] {
@@ -250,7 +264,11 @@ async fn consumer_resumes_at_the_seek_position() {
     let position = json!({ "offsets": [{ "topic": "t", "partition": 0, "offset": 3 }] });
     for (path, body, expected) in [
         ("positions", position, vec![3, 4]),
-        ("positions/beginning", first_partition.clone(), vec![0, 1, 2, 3, 4]),
+        (
+            "positions/beginning",
+            first_partition.clone(),
+            vec![0, 1, 2, 3, 4],
+        ),
         ("positions/end", first_partition, vec![]),
     ] {
         let response = broker
@@ -266,7 +284,10 @@ async fn create_consumer_rejects_a_json_array() {
     let broker = TestBroker::coordinating();
     for body in [json!([]), json!([null, "a"])] {
         let rejected = broker.send(Method::POST, "/consumers/g", body).await;
-        assert_eq!((rejected.status.as_u16(), rejected.error_code()), (400, 400));
+        assert_eq!(
+            (rejected.status.as_u16(), rejected.error_code()),
+            (400, 400)
+        );
     }
 }
 
@@ -298,7 +319,12 @@ async fn base_uri_resolves_for_unicode_and_long_consumer_names() {
     for name in ["", ".", "..", &too_long, &too_long_encoded] {
         let rejected = broker.send(Method::POST, "/consumers/g", json!({ "name": name }));
         let rejected = rejected.await;
-        assert_eq!(rejected.status.as_u16(), 422, "{}: {rejected:?}", name.len());
+        assert_eq!(
+            rejected.status.as_u16(),
+            422,
+            "{}: {rejected:?}",
+            name.len()
+        );
     }
 }
 

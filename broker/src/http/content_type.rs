@@ -76,7 +76,9 @@ pub(super) fn set_v2_error_content_type(mut response: Response) -> Response {
     let status = response.status();
     if status.is_client_error() || status.is_server_error() {
         let content_type = HeaderValue::from_static(V2);
-        response.headers_mut().insert(header::CONTENT_TYPE, content_type);
+        response
+            .headers_mut()
+            .insert(header::CONTENT_TYPE, content_type);
     }
     response
 }
@@ -159,10 +161,12 @@ impl EmbeddedFormat {
         let Some(accepted) = accepted_media_types(headers) else {
             return true;
         };
-        accepted.iter().any(|range| match classify_media_type(range) {
-            MediaTypeClass::Format(format) => format == self || is_generic_media_type(range),
-            MediaTypeClass::Schema | MediaTypeClass::Unknown => false,
-        })
+        accepted
+            .iter()
+            .any(|range| match classify_media_type(range) {
+                MediaTypeClass::Format(format) => format == self || is_generic_media_type(range),
+                MediaTypeClass::Schema | MediaTypeClass::Unknown => false,
+            })
     }
 
     /// Returns the v2 media type of a response with records in this format.

@@ -4,7 +4,7 @@ use axum::body::Body;
 use axum::http::Request;
 use serde_json::{Value, json};
 
-use super::test_client::{TestResponse, TestBroker, cluster_id};
+use super::test_client::{TestBroker, TestResponse, cluster_id};
 
 const V2: &str = "application/vnd.kafka.v2+json";
 const JSON: &str = "application/vnd.kafka.json.v2+json";
@@ -14,7 +14,12 @@ async fn get_with_header(broker: &TestBroker, path: &str, header: (&str, &str)) 
     broker.request(request.body(Body::empty()).unwrap()).await
 }
 
-async fn post(broker: &TestBroker, path: &str, content_type: &str, body: impl Into<Body>) -> TestResponse {
+async fn post(
+    broker: &TestBroker,
+    path: &str,
+    content_type: &str,
+    body: impl Into<Body>,
+) -> TestResponse {
     let request = Request::post(path).header("content-type", content_type);
     broker.request(request.body(body.into()).unwrap()).await
 }
@@ -155,7 +160,9 @@ async fn bodies_in_common_encodings_produce_the_same_records() {
     let records = format!("/v3/clusters/{}/topics/t/records", cluster_id());
     let record = b"{\"partition_id\":1,\"value\":{\"type\":\"STRING\",\"data\":\"M\xfcller\"}}";
     let content_type = "application/json; charset=latin1";
-    let receipt = post(&broker, &records, content_type, record.to_vec()).await.json();
+    let receipt = post(&broker, &records, content_type, record.to_vec())
+        .await
+        .json();
     assert_eq!(receipt["value"]["size"], "M\u{fc}ller".len());
 
     for path in [
@@ -168,7 +175,13 @@ async fn bodies_in_common_encodings_produce_the_same_records() {
         } else {
             "application/json"
         };
-        let response = post(&broker, path, &format!("{content_type}; charset=utf-32"), "{}").await;
+        let response = post(
+            &broker,
+            path,
+            &format!("{content_type}; charset=utf-32"),
+            "{}",
+        )
+        .await;
         assert_eq!(response.error_code(), 400, "{path}");
         assert!(response.text.contains("utf-32"), "{}", response.text);
     }
@@ -212,7 +225,11 @@ async fn fields_without_a_value_are_serialised_as_null() {
         ("/topics/t/configs/flush.ms", "value"),
     ] {
         let response = broker.get(&format!("{v3}{path}")).await.json();
-        assert_eq!(response.get(field), Some(&Value::Null), "{path}: {response}");
+        assert_eq!(
+            response.get(field),
+            Some(&Value::Null),
+            "{path}: {response}"
+        );
     }
 }
 
@@ -236,7 +253,10 @@ async fn metrics_format_follows_the_accept_header() {
     );
     let open_metrics = get_with_header(&broker, "/metrics", accept).await;
     let content_type = open_metrics.headers["content-type"].to_str().unwrap();
-    assert!(content_type.starts_with("application/openmetrics-text"), "{content_type}");
+    assert!(
+        content_type.starts_with("application/openmetrics-text"),
+        "{content_type}"
+    );
     assert!(open_metrics.text.ends_with("# EOF\n"));
 }
 
@@ -246,7 +266,9 @@ async fn v1_client_reads_messages_by_offset_and_count() {
     let content_type = "application/vnd.kafka.binary.v1+json";
     for value in ["AA==", "AQ==", "Ag=="] {
         let body = format!(r#"{{"records":[{{"value":"{value}","key":null}}]}}"#);
-        let response = broker.post("/topics/t/partitions/0", content_type, &body).await;
+        let response = broker
+            .post("/topics/t/partitions/0", content_type, &body)
+            .await;
         assert_eq!(response.status, 200, "{}", response.text);
     }
     let message = |offset: usize| {
@@ -262,7 +284,8 @@ async fn v1_client_reads_messages_by_offset_and_count() {
         ("offset=0&count=2", json!([message(0), message(1)])),
         ("offset=3&count=2", json!([])),
     ] {
-        let response = get_with_header(&broker, &format!("{messages}?{query}"), ("accept", accept)).await;
+        let response =
+            get_with_header(&broker, &format!("{messages}?{query}"), ("accept", accept)).await;
         assert_eq!(response.json(), expected, "{query}");
         assert_eq!(response.headers["content-type"], content_type);
     }

@@ -33,7 +33,8 @@ pub(super) async fn collect(service: &Service) -> CoordinatorMetrics {
     let (groups, transactions) = (service.groups(), service.transactions());
     let coordinators = transactions.all_local();
     let queries = coordinators.iter().map(|coordinator| {
-        let states = coordinator.call(|shard| Ok(shard.filter_map(|_, transaction| Some(transaction.state))));
+        let states = coordinator
+            .call(|shard| Ok(shard.filter_map(|_, transaction| Some(transaction.state))));
         timeout(TIMEOUT, states)
     });
     let results = join_all(queries).await.into_iter();

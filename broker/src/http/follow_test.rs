@@ -145,7 +145,10 @@ async fn consumer_that_stops_reading_its_stream_loses_its_partitions() {
         }
     };
     let waited = tokio::time::timeout(TIMEOUT, taken_over).await;
-    assert!(waited.is_ok(), "the stuck consumer still owns the partitions");
+    assert!(
+        waited.is_ok(),
+        "the stuck consumer still owns the partitions"
+    );
     assert_eq!(broker.poll_values(&other).await, [0, 1, 2]);
     assert_eq!(stream.json().await["error_code"], 40403);
 }

@@ -79,7 +79,8 @@ pub(super) async fn route_to_coordinator(
     let group = group_param(&params);
     let (mut parts, body) = request.into_parts();
     let result = async {
-        let ClientService(service) = ClientService::from_request_parts(&mut parts, &routes.app).await?;
+        let ClientService(service) =
+            ClientService::from_request_parts(&mut parts, &routes.app).await?;
         path_params::validate(&service, &params)?;
         let body = request_body::read(&routes.app.body_budget, &parts.headers, body).await?;
         reset_headers_for_utf8(&mut parts.headers);
@@ -173,7 +174,8 @@ impl GroupRequest<'_> {
                 }
                 Coordinator::Remote { broker_id, address } => {
                     let forwarded = self.forward(broker_id, &address);
-                    let coordinator_moved = self.service.groups().wait_until_moved(group, broker_id);
+                    let coordinator_moved =
+                        self.service.groups().wait_until_moved(group, broker_id);
                     let result = tokio::select! {
                         result = forwarded => result,
                         () = coordinator_moved => Err(CallError::TimedOut { address: address.clone() }),
@@ -186,7 +188,9 @@ impl GroupRequest<'_> {
             };
             if !retry.should_retry(attempt_start, Instant::now()) {
                 let mut error_response = error_response;
-                error_response.headers_mut().remove(headers::NOT_COORDINATOR);
+                error_response
+                    .headers_mut()
+                    .remove(headers::NOT_COORDINATOR);
                 return Ok(error_response);
             }
             tokio::time::sleep(backoff.next_delay()).await;

@@ -12,7 +12,7 @@ use trimaran_types::{BrokerId, Offset, Timestamp, TopicIdPartition, TopicPartiti
 
 use super::Service;
 use super::v3::consumer_groups::{age_seconds, lag_in_records, leadership, record_timestamp};
-use crate::groups::{ConsumerLag, GroupSnapshot, GroupMetrics};
+use crate::groups::{ConsumerLag, GroupMetrics, GroupSnapshot};
 
 /// Timeout for each round of queries to the coordinators or the leaders. Prometheus allows 10 s for
 /// a scrape.
@@ -52,7 +52,9 @@ pub(super) async fn collect(service: &Service) -> GroupMetrics {
             let records = lag_in_records(bounds.high_watermark, next);
             let seconds = match first_unconsumed_offset(bounds, next) {
                 None => Some(0.0),
-                Some(offset) => timestamps.get(&(partition.clone(), offset)).map(|at| age_seconds(*at)),
+                Some(offset) => timestamps
+                    .get(&(partition.clone(), offset))
+                    .map(|at| age_seconds(*at)),
             };
             Some(ConsumerLag { records, seconds })
         });
@@ -85,14 +87,18 @@ async fn log_bounds(
     service: &Service,
     groups: &[GroupSnapshot],
 ) -> BTreeMap<TopicPartition, PartitionOffsets> {
-    let partitions: BTreeSet<_> = groups.iter().flat_map(|group| group.offsets.keys()).collect();
+    let partitions: BTreeSet<_> = groups
+        .iter()
+        .flat_map(|group| group.offsets.keys())
+        .collect();
     let requests = partitions
         .into_iter()
         .cloned()
         .map(|partition| (partition, ()));
     let query = |id, ()| async move { service.router().offsets(id, None).await.ok() };
     let responses = query_leaders(service, requests, query).await;
-    responses.into_iter()
+    responses
+        .into_iter()
         .map(|((partition, ()), bounds)| (partition, bounds))
         .collect()
 }
@@ -113,7 +119,8 @@ async fn next_record_timestamps(
     let mut cached = service.next_record_timestamps.lock().clone();
     cached.retain(|key, _| required.contains(key));
     let missing = required.into_iter().filter(|key| !cached.contains_key(key));
-    let query = |id, offset| async move { record_timestamp(service, id, offset).await.ok().flatten() };
+    let query =
+        |id, offset| async move { record_timestamp(service, id, offset).await.ok().flatten() };
     let responses = query_leaders(service, missing.collect::<Vec<_>>(), query).await;
     cached.extend(responses);
     service.next_record_timestamps.lock().clone_from(&cached);
@@ -147,7 +154,9 @@ where
             .map(|(partition, id, request)| async move {
                 Some(((partition, request), query(id, request).await?))
             });
-        stream::iter(queries).buffer_unordered(CONCURRENCY_PER_LEADER).boxed()
+        stream::iter(queries)
+            .buffer_unordered(CONCURRENCY_PER_LEADER)
+            .boxed()
     });
     let results = stream::select_all(queues).take_until(sleep(TIMEOUT));
     results.filter_map(std::future::ready).collect().await

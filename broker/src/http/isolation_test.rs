@@ -14,10 +14,14 @@ async fn read_committed_consumer_waits_for_an_open_transaction() {
     let broker = TestBroker::coordinating();
     broker.produce_values(0, 0..2).await;
     broker.produce_values(0, 2..4).await;
-    broker.partitions.set_open_transaction(partition(1, 0), Some(Offset(2)));
+    broker
+        .partitions
+        .set_open_transaction(partition(1, 0), Some(Offset(2)));
     let uncommitted_reader = broker.create_consumer("all", Value::Null).await;
     assert_eq!(broker.poll_values(&uncommitted_reader).await, [0, 1, 2, 3]);
-    broker.send(Method::DELETE, &uncommitted_reader, Value::Null).await;
+    broker
+        .send(Method::DELETE, &uncommitted_reader, Value::Null)
+        .await;
 
     let committed = json!({ "isolation.level": "read_committed" });
     let committed_reader = broker.create_consumer("careful", committed).await;
@@ -32,11 +36,18 @@ async fn read_committed_consumer_waits_for_an_open_transaction() {
     assert!(broker.poll_values(&committed_reader).await.is_empty());
     // Seeking to the end or to a timestamp never moves past the last stable offset.
     let late = json!({ "topic": "t", "partition": 0, "timestamp": "2100-01-01T00:00:00Z" });
-    for (to, body) in [("/end", first_partition), ("", json!({ "timestamps": [late] }))] {
-        broker.partitions.set_open_transaction(partition(1, 0), Some(Offset(2)));
+    for (to, body) in [
+        ("/end", first_partition),
+        ("", json!({ "timestamps": [late] })),
+    ] {
+        broker
+            .partitions
+            .set_open_transaction(partition(1, 0), Some(Offset(2)));
         seek(to, body).await;
         assert!(broker.poll_values(&committed_reader).await.is_empty());
-        broker.partitions.set_open_transaction(partition(1, 0), None);
+        broker
+            .partitions
+            .set_open_transaction(partition(1, 0), None);
         assert_eq!(broker.poll_values(&committed_reader).await, [2, 3]);
     }
 }
@@ -52,7 +63,9 @@ async fn offsets_and_reads_stop_at_the_last_stable_offset() {
         let response = broker.post("/topics/t/partitions/0", JSON, &body).await;
         assert_eq!(response.status, 200, "{response:?}");
     }
-    broker.partitions.set_open_transaction(partition(1, 0), Some(Offset(2)));
+    broker
+        .partitions
+        .set_open_transaction(partition(1, 0), Some(Offset(2)));
     for (level, end) in [("read_uncommitted", 4), ("read_committed", 2)] {
         let partition_path = "/topics/t/partitions/0";
         let bounds = format!("{partition_path}/offsets?isolation_level={level}");

@@ -28,7 +28,9 @@ fn collect_links(value: &Value, pending_paths: &mut VecDeque<String>) {
                 }
             }
         }
-        Value::Array(items) => items.iter().for_each(|item| collect_links(item, pending_paths)),
+        Value::Array(items) => items
+            .iter()
+            .for_each(|item| collect_links(item, pending_paths)),
         _ => {}
     }
 }
@@ -114,7 +116,10 @@ async fn linked_resources_match_the_metadata() {
     };
     let reassignments = get("/topics/-/partitions/-/reassignment").await;
     assert_eq!(reassignments["data"].as_array().unwrap().len(), 1);
-    assert_eq!(reassignments["data"][0]["partition_id"], json!(PartitionIndex(1)));
+    assert_eq!(
+        reassignments["data"][0]["partition_id"],
+        json!(PartitionIndex(1))
+    );
     assert_eq!(reassignments["data"][0]["adding_replicas"], json!([3]));
     assert_eq!(
         reassignments["data"],
@@ -122,7 +127,10 @@ async fn linked_resources_match_the_metadata() {
     );
     let not_reassigned = get("/topics/t/partitions/0/reassignment").await;
     assert_eq!(
-        (&not_reassigned["adding_replicas"], &not_reassigned["removing_replicas"]),
+        (
+            &not_reassigned["adding_replicas"],
+            &not_reassigned["removing_replicas"]
+        ),
         (&json!([]), &json!([]))
     );
     let hosted = get("/brokers/2/partition-replicas").await;

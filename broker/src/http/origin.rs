@@ -18,7 +18,8 @@ pub(super) fn origin(request: &Parts) -> Option<String> {
         .or_else(|| request.uri.authority().map(Authority::as_str))
         .or_else(|| headers.get(header::HOST)?.to_str().ok())
         .filter(|host| is_host(host))?;
-    let scheme = forwarded_param(headers, "proto").or_else(|| first_header_item(headers, "x-forwarded-proto"));
+    let scheme = forwarded_param(headers, "proto")
+        .or_else(|| first_header_item(headers, "x-forwarded-proto"));
     let is_secure = scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case("https"));
     let scheme = if is_secure { "https" } else { "http" };
     Some(format!("{scheme}://{host}"))
@@ -97,9 +98,16 @@ mod tests {
                 "http://a.example:8082",
             ),
         ] {
-            assert_eq!(origin_of("/", headers).as_deref(), Some(expected), "{headers:?}");
+            assert_eq!(
+                origin_of("/", headers).as_deref(),
+                Some(expected),
+                "{headers:?}"
+            );
         }
-        assert_eq!(origin_of("http://f:1/", &[host]).as_deref(), Some("http://f:1"));
+        assert_eq!(
+            origin_of("http://f:1/", &[host]).as_deref(),
+            Some("http://f:1")
+        );
         assert_eq!(origin_of("/", &[]), None);
         assert_eq!(origin_of("/", &[("host", "")]), None);
     }

@@ -10,7 +10,7 @@ use trimaran_api::controller::{PartitionSize, RebalancePlan, RebalanceRequest};
 use trimaran_api::paths;
 use trimaran_types::{BrokerId, TopicIdPartition};
 
-use super::app::{InterNodeService, ClientService};
+use super::app::{ClientService, InterNodeService};
 use super::broker_query::query_broker;
 use super::cluster_changes::forward_change;
 use super::query::{QueryArgs, bad_request};
@@ -24,11 +24,9 @@ const REPORTED_REPLICAS_MAX: usize = 1_000;
 pub(super) async fn plan(ClientService(service): ClientService, query: QueryArgs) -> HttpResult {
     let without = match query.number("without")? {
         None => None,
-        Some(id) => {
-            Some(BrokerId(u32::try_from(id).map_err(|_| {
-                bad_request(format!("'without' = '{id}' is not a broker id"))
-            })?))
-        }
+        Some(id) => Some(BrokerId(u32::try_from(id).map_err(|_| {
+            bad_request(format!("'without' = '{id}' is not a broker id"))
+        })?)),
     };
     let request = RebalanceRequest {
         without,
@@ -38,7 +36,9 @@ pub(super) async fn plan(ClientService(service): ClientService, query: QueryArgs
 }
 
 /// Returns this broker's largest replicas to another broker.
-pub(super) async fn large_replicas(InterNodeService(service): InterNodeService) -> Json<Vec<PartitionSize>> {
+pub(super) async fn large_replicas(
+    InterNodeService(service): InterNodeService,
+) -> Json<Vec<PartitionSize>> {
     Json(largest_local_replicas(&service))
 }
 
@@ -50,8 +50,8 @@ async fn large_partitions(service: &Service) -> Vec<PartitionSize> {
         .brokers
         .iter()
         .filter(|broker| broker.is_active() && broker.broker_id != service.broker_id());
-    let queries =
-        others.map(|broker| query_broker::<Vec<PartitionSize>>(service, broker, paths::LARGE_REPLICAS));
+    let queries = others
+        .map(|broker| query_broker::<Vec<PartitionSize>>(service, broker, paths::LARGE_REPLICAS));
     let remote_replicas = join_all(queries).await.into_iter().flatten().flatten();
     let mut sizes: BTreeMap<TopicIdPartition, u64> = BTreeMap::new();
     for replica in remote_replicas.chain(largest_local_replicas(service)) {

@@ -24,11 +24,13 @@ impl StreamFormat {
 
     /// Returns the client's most preferred media type, if that is a stream format.
     pub(super) fn from_accept(headers: &HeaderMap) -> Option<Self> {
-        accepted_media_types(headers)?.first().and_then(|preferred| {
-            [Self::Lines, Self::Events]
-                .into_iter()
-                .find(|format| format.content_type() == preferred)
-        })
+        accepted_media_types(headers)?
+            .first()
+            .and_then(|preferred| {
+                [Self::Lines, Self::Events]
+                    .into_iter()
+                    .find(|format| format.content_type() == preferred)
+            })
     }
 
     /// Returns the media type of this format.
@@ -41,8 +43,12 @@ impl StreamFormat {
 
     /// Encodes each element of a JSON array as a separate stream item.
     pub(super) fn encode_records(self, array: &[u8]) -> Result<Vec<u8>, ApiError> {
-        let records: Vec<&RawValue> = serde_json::from_slice(array)
-            .map_err(|error| ApiError::new(500, format!("the encoded records are not valid JSON: {error}")))?;
+        let records: Vec<&RawValue> = serde_json::from_slice(array).map_err(|error| {
+            ApiError::new(
+                500,
+                format!("the encoded records are not valid JSON: {error}"),
+            )
+        })?;
         let mut out = Vec::with_capacity(array.len() + records.len() * 24);
         for record in records {
             self.push(&mut out, "record", record.get());

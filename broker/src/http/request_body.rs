@@ -220,7 +220,10 @@ mod tests {
         assert!(check_content_encoding(&with_encoding(b"Identity")).is_ok());
         for coding in [&b"gzip"[..], b"br", b"identity, gzip", b"\xff", b""] {
             assert_eq!(
-                check_content_encoding(&with_encoding(coding)).unwrap_err().body.error_code,
+                check_content_encoding(&with_encoding(coding))
+                    .unwrap_err()
+                    .body
+                    .error_code,
                 415
             );
         }

@@ -96,7 +96,10 @@ mod tests {
         assert!(reserve_response(&budget, bytes.len()).is_err());
         drop(body);
         assert_eq!(budget.used_bytes(), 0);
-        let collected = budgeted_body(bytes.clone(), share()).collect().await.unwrap();
+        let collected = budgeted_body(bytes.clone(), share())
+            .collect()
+            .await
+            .unwrap();
         assert_eq!(collected.to_bytes(), bytes);
         assert_eq!(budget.used_bytes(), 0);
     }

@@ -180,7 +180,8 @@ impl Service {
                 .map_or(BrokerEpoch(0), epoch),
         };
         let ids = &self.producer_ids;
-        ids.next(self.controllers(), self.cluster_id(), &request).await
+        ids.next(self.controllers(), self.cluster_id(), &request)
+            .await
     }
 
     #[cfg(test)]

@@ -45,7 +45,10 @@ pub(crate) async fn alter_broker_configs(
     Ok(())
 }
 
-fn dynamic_broker_configs(image: &MetadataImage, broker: Option<BrokerId>) -> BTreeMap<String, String> {
+fn dynamic_broker_configs(
+    image: &MetadataImage,
+    broker: Option<BrokerId>,
+) -> BTreeMap<String, String> {
     match broker {
         Some(id) => to_owned_map(image.configs.broker(id)),
         None => to_owned_map(image.configs.cluster()),
@@ -53,6 +56,7 @@ fn dynamic_broker_configs(image: &MetadataImage, broker: Option<BrokerId>) -> BT
 }
 
 fn to_owned_map<'a>(configs: impl Iterator<Item = (&'a str, &'a str)>) -> BTreeMap<String, String> {
-    configs.map(|(name, value)| (name.to_owned(), value.to_owned()))
+    configs
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .collect()
 }

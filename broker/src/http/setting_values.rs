@@ -112,7 +112,11 @@ pub(crate) fn describe_broker(
     }
     for setting in broker_settings() {
         if let Some(topic_level) = setting.topic_setting {
-            values.add(setting.name, topic_level.default, ConfigSource::DefaultConfig);
+            values.add(
+                setting.name,
+                topic_level.default,
+                ConfigSource::DefaultConfig,
+            );
         }
     }
     for (name, value) in defaults {
@@ -222,7 +226,11 @@ impl BrokerSettingValues {
             let definition = broker_setting(&name);
             let topic_level = definition.and_then(|definition| definition.topic_setting);
             let honoured = topic_level.and_then(|topic_level| {
-                let lookup = |key: &str| effective_value.as_deref().filter(|_| key == topic_level.name);
+                let lookup = |key: &str| {
+                    effective_value
+                        .as_deref()
+                        .filter(|_| key == topic_level.name)
+                };
                 honoured_value(lookup, topic_level.name)
             });
             SettingData {

@@ -75,16 +75,14 @@ async fn topic_broker_and_cluster_config_changes_are_parsed_alike() {
                 r#"{"data":[{"name":"a","value":true}],"validate_only":null}"#,
                 PARSED_OK,
             ),
-            (
-                r#"{"data":[{"name":"a","operation":"DELETE"}]}"#,
-                PARSED_OK,
-            ),
+            (r#"{"data":[{"name":"a","operation":"DELETE"}]}"#, PARSED_OK),
             (r#"{"data":[{"name":"a"}]}"#, 40002),
             (r#"{"data":[{"name":"a","vaule":"1"}]}"#, 422),
             (r#"{"data":null}"#, 400),
             ("", 42206),
         ] {
-            let code = error_code_of(&broker, Method::POST, &format!("{resource}:alter"), body).await;
+            let code =
+                error_code_of(&broker, Method::POST, &format!("{resource}:alter"), body).await;
             assert_eq!(code, expected, "{resource} {body}");
         }
         let config_path = format!("{resource}/a");
@@ -97,7 +95,10 @@ async fn topic_broker_and_cluster_config_changes_are_parsed_alike() {
             let code = error_code_of(&broker, Method::PUT, &config_path, body).await;
             assert_eq!(code, expected, "{config_path} {body}");
         }
-        assert_eq!(error_code_of(&broker, Method::DELETE, &config_path, "").await, PARSED_OK);
+        assert_eq!(
+            error_code_of(&broker, Method::DELETE, &config_path, "").await,
+            PARSED_OK
+        );
     }
 }
 
@@ -166,7 +167,10 @@ async fn wildcard_paths_list_the_configs_of_all_topics_and_brokers() {
         (&json!("1"), &json!(true))
     );
     let all = all["data"].as_array().unwrap();
-    assert!(all.contains(&broker_two_config) && all.contains(&static_config), "{all:?}");
+    assert!(
+        all.contains(&broker_two_config) && all.contains(&static_config),
+        "{all:?}"
+    );
 }
 
 #[tokio::test]

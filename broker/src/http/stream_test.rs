@@ -28,7 +28,12 @@ impl Connection {
         let listener = bind("127.0.0.1:0", false).await.unwrap();
         let address = listener.local_addr().unwrap();
         let stop = CancellationToken::new();
-        tokio::spawn(serve(listener, broker.client_routes(), Limits::default(), stop));
+        tokio::spawn(serve(
+            listener,
+            broker.client_routes(),
+            Limits::default(),
+            stop,
+        ));
         let mut stream = TcpStream::connect(address).await.unwrap();
         let head = format!(
             "POST /v3/clusters/{}/topics/t/records HTTP/1.1\r\nhost: x\r\n\
@@ -58,7 +63,11 @@ impl Connection {
             }
         };
         let waited = tokio::time::timeout(Duration::from_secs(20), reading).await;
-        assert!(waited.is_ok(), "timed out after receiving {}", self.received);
+        assert!(
+            waited.is_ok(),
+            "timed out after receiving {}",
+            self.received
+        );
     }
 }
 
@@ -117,16 +126,31 @@ async fn invalid_record_fails_alone_and_malformed_json_ends_the_stream() {
     );
     for (body, expected) in [
         (format!("{VALID_RECORD}\n{VALID_RECORD}"), vec![200, 200]),
-        (format!("{VALID_RECORD}{bad_base64} {VALID_RECORD}"), vec![200, 400, 200]),
+        (
+            format!("{VALID_RECORD}{bad_base64} {VALID_RECORD}"),
+            vec![200, 400, 200],
+        ),
         (format!("{bad_partition}{VALID_RECORD}"), vec![40402, 200]),
         (
             format!(r#"{VALID_RECORD}{{"partition_id":0,"Value":{{}}}}{VALID_RECORD}"#),
             vec![200, 400, 200],
         ),
-        (format!("{VALID_RECORD} no JSON {VALID_RECORD}"), vec![200, 400]),
-        (format!("{VALID_RECORD}{}", &VALID_RECORD[..20]), vec![200, 400]),
-        (format!("{VALID_RECORD}{{\"a\":]}}{VALID_RECORD}"), vec![200, 400]),
-        (format!("{VALID_RECORD}{too_large}{VALID_RECORD}"), vec![200, 413, 200]),
+        (
+            format!("{VALID_RECORD} no JSON {VALID_RECORD}"),
+            vec![200, 400],
+        ),
+        (
+            format!("{VALID_RECORD}{}", &VALID_RECORD[..20]),
+            vec![200, 400],
+        ),
+        (
+            format!("{VALID_RECORD}{{\"a\":]}}{VALID_RECORD}"),
+            vec![200, 400],
+        ),
+        (
+            format!("{VALID_RECORD}{too_large}{VALID_RECORD}"),
+            vec![200, 413, 200],
+        ),
         ("  ".to_owned(), vec![42206]),
     ] {
         let (status, text, end) = produce_stream(&body).await;
@@ -171,7 +195,10 @@ async fn body_of_a_rejected_stream_is_drained() {
         assert!(response.status.is_client_error(), "{response:?}");
         for _ in 0..10 {
             let chunk = sender.send(VALID_RECORD);
-            assert!(chunk.await.is_ok(), "the body was not drained: {response:?}");
+            assert!(
+                chunk.await.is_ok(),
+                "the body was not drained: {response:?}"
+            );
         }
     }
 }

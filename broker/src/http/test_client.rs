@@ -28,8 +28,8 @@ use crate::readiness::{Phase, Readiness};
 use crate::routing::fake::{FakePartitions, image, uuid, with_topic};
 use crate::routing::{PartitionRouter, Remote};
 use crate::transactions::{
-    MarkerWriter, TransactionsContext, TRANSACTIONS_TOPIC, TransactionCoordinators,
-    TransactionsConfig,
+    MarkerWriter, TRANSACTIONS_TOPIC, TransactionCoordinators, TransactionsConfig,
+    TransactionsContext,
 };
 
 const TOPIC_DEFAULTS: TopicDefaults = TopicDefaults {
@@ -136,7 +136,8 @@ impl TestBroker {
             rest_compat: RestCompat::default(),
         };
         let app = Arc::new(App::new(readiness, metrics, &requests));
-        let (images, image_receiver) = watch::channel(Arc::new(image("t", &[Some(1), Some(1), None])));
+        let (images, image_receiver) =
+            watch::channel(Arc::new(image("t", &[Some(1), Some(1), None])));
         let partitions = Arc::new(FakePartitions::default());
         let http = reqwest::Client::builder().no_proxy().build().unwrap();
         let router = PartitionRouter::new(

@@ -68,7 +68,10 @@ impl HttpBody for TextBody {
                     // Ignore trailers.
                     Err(_) => continue,
                 },
-                Some(Err(error)) => Err(ApiError::new(400, format!("failed to read the request body: {error}"))),
+                Some(Err(error)) => Err(ApiError::new(
+                    400,
+                    format!("failed to read the request body: {error}"),
+                )),
                 None => {
                     text.is_finished = true;
                     text.decoder.finish()

@@ -100,7 +100,8 @@ async fn wait_for_leaders(service: &Service, topic_id: TopicId, new_partitions: 
     let has_leaders = |image: &Arc<MetadataImage>| {
         image.topics.get(topic_id).is_some_and(|topic| {
             let mut states = topic.partitions().skip(new_partitions.start);
-            topic.partition_count() >= new_partitions.end && states.all(|(_, state)| state.leader.is_some())
+            topic.partition_count() >= new_partitions.end
+                && states.all(|(_, state)| state.leader.is_some())
         })
     };
     let mut images = service.images();

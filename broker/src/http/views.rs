@@ -21,7 +21,7 @@ use trimaran_listener::Peer;
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::{Backoff, KafkaError};
 
-use super::admin::{to_client_error, json_bytes};
+use super::admin::{json_bytes, to_client_error};
 use super::app::ClientService;
 use super::path_params::{PathParams, topic_name};
 use super::{HttpResult, Service};
@@ -119,7 +119,11 @@ fn other_leader_address(response_headers: &HeaderMap, address: &str) -> Option<S
 }
 
 /// Proxies a view whose path has no parameters that could escape its route.
-pub(super) async fn view(ClientService(service): ClientService, uri: Uri, headers: HeaderMap) -> HttpResult {
+pub(super) async fn view(
+    ClientService(service): ClientService,
+    uri: Uri,
+    headers: HeaderMap,
+) -> HttpResult {
     Ok(proxy(&service, &uri, &headers).await?)
 }
 
@@ -139,7 +143,9 @@ pub(super) async fn log(
 /// Removes `wait_ms` from the query, so that the controller responds immediately.
 fn without_wait(uri: &Uri) -> Uri {
     let query = uri.query().unwrap_or_default().split('&');
-    let rest: Vec<&str> = query.filter(|param| !param.starts_with("wait_ms=")).collect();
+    let rest: Vec<&str> = query
+        .filter(|param| !param.starts_with("wait_ms="))
+        .collect();
     let stripped = format!("{}?{}", uri.path(), rest.join("&"));
     stripped
         .parse()

@@ -9,9 +9,13 @@ use super::apis::{API_VERSIONS, APIS, Api, PRODUCE, find_api};
 use super::features::write_feature_tags;
 use super::request::RequestHeader;
 use super::wire::Response;
-use super::{HandlerResult, Context, DecodeError, Reader, Request, Writer};
+use super::{Context, DecodeError, HandlerResult, Reader, Request, Writer};
 
-pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(super) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     if request.read(has_valid_software_names)? {
         write_response(reply, None, request.version, APIS);
         write_feature_tags(reply, &context.service.image());

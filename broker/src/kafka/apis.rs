@@ -20,7 +20,7 @@ use super::transactions::{
     describe_producers, end, list as list_transactions, write_markers,
 };
 use super::{
-    HandlerResult, Context, Request, Writer, api_versions, create_topics, delete_topics, fetch,
+    Context, HandlerResult, Request, Writer, api_versions, create_topics, delete_topics, fetch,
     init_producer_id, list_offsets, metadata, offset_for_leader_epoch, produce, sasl_handshake,
 };
 

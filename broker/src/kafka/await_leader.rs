@@ -37,7 +37,11 @@ pub(super) async fn wait_for_image(
 
 /// Waits until the local replica leads the partition, if the metadata names this broker as its
 /// leader.
-pub(super) async fn wait_for_leadership(context: &Context, partition: TopicIdPartition, deadline: Instant) {
+pub(super) async fn wait_for_leadership(
+    context: &Context,
+    partition: TopicIdPartition,
+    deadline: Instant,
+) {
     let local = context.service.router().local();
     if local.leads(partition) {
         return;

@@ -17,8 +17,8 @@ use trimaran_listener::ClientStream;
 
 use super::apis::{API_VERSIONS, Api, PRODUCE, find_api};
 use super::context::Context;
-use super::frame_reader::{FrameReader, FrameError};
-use super::request::{RequestHeader, ParsedRequest, Request, parse};
+use super::frame_reader::{FrameError, FrameReader};
+use super::request::{ParsedRequest, Request, RequestHeader, parse};
 use super::wire::{DecodeError, Response};
 use super::{NoResponse, api_versions};
 use crate::http::App;
@@ -28,7 +28,11 @@ use crate::http::App;
 const IN_FLIGHT_PRODUCES_MAX: usize = 8;
 
 /// Handles requests until the client disconnects, a request is invalid, or `stop` is cancelled.
-pub(super) async fn handle_connection(mut stream: ClientStream, app: Arc<App>, stop: CancellationToken) {
+pub(super) async fn handle_connection(
+    mut stream: ClientStream,
+    app: Arc<App>,
+    stop: CancellationToken,
+) {
     let address = stream.address();
     // Close connections until the broker is ready, so that clients try another broker.
     let Some(service) = app.service().cloned() else {
@@ -116,7 +120,9 @@ async fn dispatch_unpipelined(
     incoming: Result<ParsedRequest, DecodeError>,
 ) -> Result<Response, NoResponse> {
     match incoming? {
-        ParsedRequest::Supported(api, header, request) => dispatch(context, api, &header, request).await,
+        ParsedRequest::Supported(api, header, request) => {
+            dispatch(context, api, &header, request).await
+        }
         ParsedRequest::Unsupported(header) if header.key == API_VERSIONS => {
             Ok(api_versions::unsupported_version_response(&header))
         }

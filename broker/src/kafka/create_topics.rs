@@ -9,7 +9,10 @@ use trimaran_types::limits::TOPIC_PARTITIONS_MAX;
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex};
 
 use super::admin::describe_configs::{source_id, topic_value};
-use super::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
+use super::{
+    Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
+    error_code_and_message,
+};
 use crate::http::setting_values::TopicInheritance;
 use crate::http::{Service, create_topic};
 
@@ -37,7 +40,11 @@ fn read_topic(body: &mut Reader) -> Result<NewTopic, DecodeError> {
     })
 }
 
-pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(super) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let (version, body) = (request.version, &mut request.body);
     let topics = body.structs(read_topic)?;
     let _timeout_ms = body.i32()?;

@@ -8,7 +8,10 @@ use futures_util::future::join_all;
 use trimaran_types::{KafkaError, TopicId, TopicName};
 use uuid::Uuid;
 
-use super::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
+use super::{
+    Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
+    error_code_and_message,
+};
 use crate::http::{Service, delete_topic};
 
 /// The first version whose clients know `TOPIC_DELETION_DISABLED`.
@@ -41,7 +44,11 @@ fn read(body: &mut Reader, version: i16) -> Result<Vec<TopicRef>, DecodeError> {
     Ok(topics)
 }
 
-pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(super) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let (topics, version) = (request.read(read)?, request.version);
     let results = if context.service.topic_defaults().delete_enabled {
         delete_all(&context.service, topics).await

@@ -20,7 +20,10 @@ pub(super) const fn to_kafka_error(error: &PartitionError) -> KafkaError {
 
 /// Replaces `KAFKA_STORAGE_ERROR` (KIP-112) with `NOT_LEADER_OR_FOLLOWER` for old clients, so that
 /// they look up the new leader. They do not know the storage error and would retry on this broker.
-pub(super) const fn downgrade_storage_error(error: KafkaError, supports_storage_error: bool) -> KafkaError {
+pub(super) const fn downgrade_storage_error(
+    error: KafkaError,
+    supports_storage_error: bool,
+) -> KafkaError {
     match error {
         KafkaError::KafkaStorageError if !supports_storage_error => KafkaError::NotLeaderOrFollower,
         error => error,

@@ -42,14 +42,21 @@ fn features_at(level: MetadataVersion) -> Vec<Feature> {
     let mut features = vec![fixed_feature(ELIGIBLE_LEADER_REPLICAS, 1), metadata];
     if level >= MetadataVersion::V2 {
         features.insert(1, fixed_feature(GROUPS, 1));
-        features.push(fixed_feature(TRANSACTIONS, TransactionVersion::V2.0.unsigned_abs()));
+        features.push(fixed_feature(
+            TRANSACTIONS,
+            TransactionVersion::V2.0.unsigned_abs(),
+        ));
     }
     features
 }
 
 const fn fixed_feature(name: &'static str, level: u16) -> Feature {
     let supported = (level, level);
-    Feature { name, supported, level }
+    Feature {
+        name,
+        supported,
+        level,
+    }
 }
 
 /// Writes the feature fields of an `ApiVersions` response. All three tagged fields are written in
@@ -73,7 +80,11 @@ pub(super) fn write_feature_tags(reply: &mut Writer, image: &MetadataImage) {
         reply.i16(wire_level(feature.level));
         reply.tags();
     });
-    reply.tagged(&[supported.into_bytes(), epoch.into_bytes(), levels.into_bytes()]);
+    reply.tagged(&[
+        supported.into_bytes(),
+        epoch.into_bytes(),
+        levels.into_bytes(),
+    ]);
 }
 
 fn wire_level(level: u16) -> i16 {
@@ -86,8 +97,15 @@ mod tests {
 
     #[test]
     fn transaction_version_is_reported_from_metadata_version_2() {
-        let transaction_feature = |level| features_at(level).into_iter().find(|it| it.name == TRANSACTIONS);
+        let transaction_feature = |level| {
+            features_at(level)
+                .into_iter()
+                .find(|it| it.name == TRANSACTIONS)
+        };
         assert_eq!(transaction_feature(MetadataVersion::V1), None);
-        assert_eq!(transaction_feature(MetadataVersion::V2).map(|it| it.level), Some(2));
+        assert_eq!(
+            transaction_feature(MetadataVersion::V2).map(|it| it.level),
+            Some(2)
+        );
     }
 }

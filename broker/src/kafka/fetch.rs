@@ -3,8 +3,8 @@
 //! Batches are always sent whole, and the client skips the records before its fetch offset.
 
 mod admission;
-mod request;
 mod partition_data;
+mod request;
 mod response;
 mod session;
 
@@ -20,15 +20,15 @@ use trimaran_types::{KafkaError, Offset, TopicIdPartition};
 
 use super::HandlerResult;
 use super::context::Context;
-use super::leader_epoch::check_epoch;
 use super::error::to_kafka_error;
+use super::leader_epoch::check_epoch;
 use super::request::Request;
 use super::topics::TopicRef;
 use super::wire::Writer;
 use admission::{DivergingEpoch, admit_all, out_of_range_error};
+use partition_data::FetchedPartition;
 pub(super) use request::{CONSUMER_ID, decode_isolation};
 use request::{Fetch, FetchPosition};
-use partition_data::FetchedPartition;
 pub(super) use session::Session;
 
 /// A response may use at most the free response memory divided by this. A slow client holds its
@@ -75,7 +75,11 @@ impl PartitionFetch {
     }
 }
 
-pub(super) async fn handle(context: &Context, request: Request, reply: &mut Writer) -> HandlerResult {
+pub(super) async fn handle(
+    context: &Context,
+    request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let mut fetch = request::read(request)?;
     if !fetch.has_valid_isolation {
         response::write_invalid_isolation(reply, &fetch);
@@ -94,7 +98,9 @@ pub(super) async fn handle(context: &Context, request: Request, reply: &mut Writ
     let mut topics: Vec<(TopicRef, Vec<PartitionFetch>)> = std::mem::take(&mut fetch.topics)
         .into_iter()
         .map(|(topic, partitions)| {
-            let partition_fetches = partitions.iter().map(|params| new_partition_fetch(&image, &topic, params));
+            let partition_fetches = partitions
+                .iter()
+                .map(|params| new_partition_fetch(&image, &topic, params));
             let partition_fetches = partition_fetches.collect();
             (topic, partition_fetches)
         })
@@ -131,7 +137,10 @@ pub(super) async fn handle(context: &Context, request: Request, reply: &mut Writ
     }
     for partition_fetch in topics.iter().flat_map(|topic| &topic.1) {
         if let Ok(result) = &partition_fetch.result {
-            context.app.metrics.fetched(result.record_count(), result.bytes());
+            context
+                .app
+                .metrics
+                .fetched(result.record_count(), result.bytes());
         }
     }
     if let Some(session) = &mut session {
@@ -145,7 +154,11 @@ pub(super) async fn handle(context: &Context, request: Request, reply: &mut Writ
     Ok(())
 }
 
-fn new_partition_fetch(image: &MetadataImage, topic: &TopicRef, params: &FetchPosition) -> PartitionFetch {
+fn new_partition_fetch(
+    image: &MetadataImage,
+    topic: &TopicRef,
+    params: &FetchPosition,
+) -> PartitionFetch {
     let id = topic.partition(image, params.partition);
     PartitionFetch {
         id,
@@ -217,7 +230,8 @@ async fn read_all(
         }
         bytes += result.bytes();
         is_complete |= result.has_more_records(fetch.isolation)
-            || !has_capacity && result.is_visible(Offset(partition_fetch.params.offset), fetch.isolation);
+            || !has_capacity
+                && result.is_visible(Offset(partition_fetch.params.offset), fetch.isolation);
     }
     is_complete || bytes >= fetch.bytes_min
 }
@@ -251,13 +265,21 @@ fn immediate_query(params: &FetchPosition, bytes_max: usize, isolation: Isolatio
 }
 
 /// Fails a read whose client knows a different leader epoch (KIP-320).
-fn check_read_epoch(result: FetchedPartition, current_epoch: i32) -> Result<FetchedPartition, KafkaError> {
+fn check_read_epoch(
+    result: FetchedPartition,
+    current_epoch: i32,
+) -> Result<FetchedPartition, KafkaError> {
     check_epoch(current_epoch, result.bounds.leader_epoch).map(|()| result)
 }
 
 /// Waits until a partition has records beyond those already read, a replica's role changes, or the
 /// deadline passes.
-async fn wait_for_records(context: &Context, partition_fetches: &[&mut PartitionFetch], isolation: Isolation, deadline: Instant) {
+async fn wait_for_records(
+    context: &Context,
+    partition_fetches: &[&mut PartitionFetch],
+    isolation: Isolation,
+    deadline: Instant,
+) {
     let wait = deadline.saturating_duration_since(Instant::now());
     let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(LONG_POLL_MS_MAX) + 1;
     let local = context.service.router().local();
@@ -274,7 +296,10 @@ async fn wait_for_records(context: &Context, partition_fetches: &[&mut Partition
         Some(local.read_replica(id, query))
     });
     let waits: Vec<_> = waits.collect();
-    let until = if partition_fetches.iter().any(|partition_fetch| partition_fetch.is_stalled) {
+    let until = if partition_fetches
+        .iter()
+        .any(|partition_fetch| partition_fetch.is_stalled)
+    {
         deadline.min(Instant::now() + STALLED_PAUSE)
     } else {
         deadline

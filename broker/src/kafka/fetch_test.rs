@@ -32,7 +32,9 @@ async fn fetch_does_not_wait_for_more_than_its_size_limits_allow() {
             .call(9, &produce(9, index, records.clone(), -1))
             .await;
     }
-    let full = fetch(12, 0).with_max_bytes(batch_bytes).with_min_bytes(batch_bytes + 1);
+    let full = fetch(12, 0)
+        .with_max_bytes(batch_bytes)
+        .with_min_bytes(batch_bytes + 1);
     let response = fetch_expecting_no_wait(&mut client, full).await;
     let fetched = response.responses[0].partitions[0].records.as_ref();
     assert_eq!(fetched.map(|it| it.len()), Some(records.len()));
@@ -84,7 +86,10 @@ async fn fetch_limits_its_memory_and_holds_no_records_while_waiting() {
     }
     other_share.shrink_to(memory / 2);
     assert!(client.read_frame().await.len() > records.len());
-    assert!(reads() > 1, "the fetch held its records while it waited for memory");
+    assert!(
+        reads() > 1,
+        "the fetch held its records while it waited for memory"
+    );
 
     // Two batches fit into the response's share of the free memory, and three do not.
     client.send(12, &request).await;
@@ -130,7 +135,10 @@ async fn read_with_wrong_epoch_releases_its_memory() {
     // The memory suffices for only one of the two batches.
     assert!(other_share.grow(memory - records.len()));
     let response = fetch_expecting_no_wait(&mut client, both).await;
-    let errors = response.responses[0].partitions.iter().map(|it| it.error_code);
+    let errors = response.responses[0]
+        .partitions
+        .iter()
+        .map(|it| it.error_code);
     let expected = KafkaError::UnknownLeaderEpoch.code();
     assert_eq!(errors.collect::<Vec<_>>(), [expected; 2]);
 }
@@ -165,7 +173,9 @@ async fn epoch_error_takes_precedence_over_offset_out_of_range() {
         (0, KafkaError::OffsetOutOfRange),
         (5, KafkaError::UnknownLeaderEpoch),
     ] {
-        let response = client.call(12, &with_leader_epoch(fetch(12, 99), epoch)).await;
+        let response = client
+            .call(12, &with_leader_epoch(fetch(12, 99), epoch))
+            .await;
         let fetched = &response.responses[0].partitions[0];
         assert_eq!(fetched.error_code, expected.code(), "epoch {epoch}");
     }

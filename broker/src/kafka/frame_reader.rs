@@ -37,7 +37,9 @@ pub(super) enum FrameError {
     )]
     Tls,
     /// The connection starts with an HTTP request.
-    #[error("the client sent HTTP to the Kafka listener: use the HTTP listener (`listeners.client`)")]
+    #[error(
+        "the client sent HTTP to the Kafka listener: use the HTTP listener (`listeners.client`)"
+    )]
     Http,
     /// The length prefix is negative or exceeds the limit.
     #[error(
@@ -87,7 +89,8 @@ impl FrameReader {
     ) -> Result<Bytes, FrameError> {
         if self.bytes.is_empty() {
             self.bytes.reserve(INITIAL_BUFFER_BYTES);
-            let read_result = tokio::time::timeout(IDLE_MAX, stream.read_buf(&mut self.bytes)).await;
+            let read_result =
+                tokio::time::timeout(IDLE_MAX, stream.read_buf(&mut self.bytes)).await;
             if read_result.map_err(|_| FrameError::Idle)?? == 0 {
                 return Err(FrameError::Closed);
             }

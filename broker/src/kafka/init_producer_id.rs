@@ -4,8 +4,10 @@
 use trimaran_coordinator::{Initialize, ProducerIdentity};
 use trimaran_types::{KafkaError, ProducerEpoch, ProducerId};
 
-use super::transactions::{downgrade_fenced_error, local_coordinator, read_identity, with_producer_id};
-use super::{HandlerResult, Context, DecodeError, Reader, Request, Writer, error_code};
+use super::transactions::{
+    downgrade_fenced_error, local_coordinator, read_identity, with_producer_id,
+};
+use super::{Context, DecodeError, HandlerResult, Reader, Request, Writer, error_code};
 
 struct InitProducerId {
     transactional_id: Option<String>,
@@ -30,7 +32,11 @@ fn read(body: &mut Reader, version: i16) -> Result<InitProducerId, DecodeError> 
     })
 }
 
-pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(super) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let result = initialize(context, request.read(read)?).await;
     let result = result.map_err(|error| downgrade_fenced_error(error, request.version >= 4));
     reply.i32(0);
@@ -60,19 +66,25 @@ async fn initialize(
         timeout_ms: request.timeout_ms,
         current: has_id.then_some(request.current),
     };
-    let result = with_producer_id(context, &coordinator_handle, move |shard, new_producer_id| {
-        shard.init_producer_id(&request, new_producer_id)
-    });
+    let result = with_producer_id(
+        context,
+        &coordinator_handle,
+        move |shard, new_producer_id| shard.init_producer_id(&request, new_producer_id),
+    );
     result.await
 }
 
 async fn allocate_producer_id(context: &Context) -> Result<ProducerId, KafkaError> {
-    context.service.allocate_producer_id().await.map_err(|error| {
-        tracing::warn!(
-            %error,
-            "cannot allocate producer ids from the controllers; idempotent producers will retry"
-        );
-        // Kafka returns this error while it has no producer ids, and every client retries it.
-        KafkaError::CoordinatorLoadInProgress
-    })
+    context
+        .service
+        .allocate_producer_id()
+        .await
+        .map_err(|error| {
+            tracing::warn!(
+                %error,
+                "cannot allocate producer ids from the controllers; idempotent producers will retry"
+            );
+            // Kafka returns this error while it has no producer ids, and every client retries it.
+            KafkaError::CoordinatorLoadInProgress
+        })
 }

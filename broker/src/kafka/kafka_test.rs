@@ -96,7 +96,11 @@ impl Client {
         let header = ResponseHeader::decode(&mut response_frame, header_version).unwrap();
         assert_eq!(header.correlation_id, 700 + i32::from(version));
         let response = R::Response::decode(&mut response_frame, version).unwrap();
-        assert!(response_frame.is_empty(), "key {} version {version}", R::KEY);
+        assert!(
+            response_frame.is_empty(),
+            "key {} version {version}",
+            R::KEY
+        );
         response
     }
 }
@@ -159,7 +163,11 @@ async fn api_versions_responds_to_supported_and_newer_versions() {
         let response = client.call(version, &request).await;
         assert_eq!(response.error_code, 0);
         let range = |key| {
-            let api = response.api_keys.iter().find(|api| api.api_key == key).unwrap();
+            let api = response
+                .api_keys
+                .iter()
+                .find(|api| api.api_key == key)
+                .unwrap();
             (api.min_version, api.max_version)
         };
         assert_eq!((range(18), range(0)), ((0, 4), (0, 13)));
@@ -169,7 +177,10 @@ async fn api_versions_responds_to_supported_and_newer_versions() {
     client.stream.write_all(newer).await.unwrap();
     let mut response_frame = client.read_frame().await;
     assert_eq!(response_frame.get_i32(), 7);
-    assert_eq!(response_frame.get_i16(), KafkaError::UnsupportedVersion.code());
+    assert_eq!(
+        response_frame.get_i16(),
+        KafkaError::UnsupportedVersion.code()
+    );
     assert!(response_frame.get_i32() > 0);
 }
 
@@ -181,7 +192,13 @@ async fn produced_batches_are_stored_and_fetched_unchanged() {
         let request = produce(version, 0, batch.bytes().clone(), -1);
         let response = client.call(version, &request).await;
         let partition_response = &response.responses[0].partition_responses[0];
-        assert_eq!((partition_response.error_code, partition_response.base_offset), (0, offset));
+        assert_eq!(
+            (
+                partition_response.error_code,
+                partition_response.base_offset
+            ),
+            (0, offset)
+        );
         offset += 3;
     }
     let stored = client.broker.partitions.stored(partition(1, 0));
@@ -190,7 +207,10 @@ async fn produced_batches_are_stored_and_fetched_unchanged() {
         // Offset 4 is inside the second batch, which is returned whole.
         let response = client.call(version, &fetch(version, 4)).await;
         let partition_data = &response.responses[0].partitions[0];
-        assert_eq!((partition_data.error_code, partition_data.high_watermark), (0, offset));
+        assert_eq!(
+            (partition_data.error_code, partition_data.high_watermark),
+            (0, offset)
+        );
         assert_eq!(response.session_id, 0);
         let records = partition_data.records.clone().unwrap();
         assert!(records.starts_with(stored[1].bytes()), "version {version}");
@@ -202,18 +222,25 @@ async fn fetch_combines_several_reads_up_to_its_size_limit() {
     let mut client = Client::connected().await;
     let single_batch = batch(&["abc"]).into_bytes();
     for _ in 0..7 {
-        client.call(9, &produce(9, 0, single_batch.clone(), -1)).await;
+        client
+            .call(9, &produce(9, 0, single_batch.clone(), -1))
+            .await;
     }
     let log = client.broker.partitions.stored(partition(1, 0));
     let log: Vec<Bytes> = log.into_iter().map(RecordBatch::into_bytes).collect();
-    for (batches_max, batch_limit, expected) in [(2, 7, 1..7), (1, 4, 1..5), (2, 4, 1..5), (3, 0, 1..2)] {
+    for (batches_max, batch_limit, expected) in
+        [(2, 7, 1..7), (1, 4, 1..5), (2, 4, 1..5), (3, 0, 1..2)]
+    {
         let batches = &client.broker.partitions.batches_max;
         batches.store(batches_max, Ordering::Relaxed);
         let bytes_max = i32::try_from(batch_limit * single_batch.len() + 5).unwrap();
         let request = fetch(12, 1).with_max_bytes(bytes_max);
         let response = client.call(12, &request).await;
         let records = response.responses[0].partitions[0].records.clone().unwrap();
-        assert!(records == log[expected].concat(), "{batches_max}, {batch_limit}");
+        assert!(
+            records == log[expected].concat(),
+            "{batches_max}, {batch_limit}"
+        );
     }
 }
 
@@ -264,8 +291,18 @@ async fn invalid_produce_and_fetch_return_kafka_error_codes() {
         (0, -1, damaged.into(), KafkaError::CorruptMessage),
         (0, -1, two_batches.into(), KafkaError::InvalidRecord),
         (0, 7, valid_batch.clone(), KafkaError::InvalidRequiredAcks),
-        (9, -1, valid_batch.clone(), KafkaError::UnknownTopicOrPartition),
-        (-1, -1, valid_batch.clone(), KafkaError::UnknownTopicOrPartition),
+        (
+            9,
+            -1,
+            valid_batch.clone(),
+            KafkaError::UnknownTopicOrPartition,
+        ),
+        (
+            -1,
+            -1,
+            valid_batch.clone(),
+            KafkaError::UnknownTopicOrPartition,
+        ),
     ] {
         let response = client.call(9, &produce(9, index, records, acks)).await;
         let partition_response = &response.responses[0].partition_responses[0];
@@ -274,14 +311,20 @@ async fn invalid_produce_and_fetch_return_kafka_error_codes() {
     }
     let response = client.call(12, &fetch(12, 99)).await;
     let partition_data = &response.responses[0].partitions[0];
-    assert_eq!(partition_data.error_code, KafkaError::OffsetOutOfRange.code());
+    assert_eq!(
+        partition_data.error_code,
+        KafkaError::OffsetOutOfRange.code()
+    );
 }
 
 #[tokio::test]
 async fn storage_error_becomes_not_leader_in_old_versions() {
     let mut client = Client::connected().await;
     let failed = not_serving("t-0", KafkaError::KafkaStorageError);
-    client.broker.partitions.fail_appends(partition(1, 0), failed);
+    client
+        .broker
+        .partitions
+        .fail_appends(partition(1, 0), failed);
     let gives_no_records = &client.broker.partitions.fails_reads;
     gives_no_records.store(true, Ordering::Relaxed);
     let expected = |supports_storage_error| match supports_storage_error {
@@ -344,7 +387,11 @@ async fn metadata_lists_brokers_and_leaders_in_every_version() {
         let leaders = response.topics[0].partitions.iter();
         let leaders: Vec<_> = leaders.map(|it| (it.leader_id.0, it.error_code)).collect();
         let no_leader = KafkaError::LeaderNotAvailable.code();
-        assert_eq!(leaders, [(1, 0), (1, 0), (-1, no_leader)], "version {version}");
+        assert_eq!(
+            leaders,
+            [(1, 0), (1, 0), (-1, no_leader)],
+            "version {version}"
+        );
         let all = if version > 0 { None } else { Some(Vec::new()) };
         let response = client
             .call(version, &MetadataRequest::default().with_topics(all))
@@ -437,7 +484,11 @@ async fn list_offsets_resolves_timestamps_and_special_values() {
             let response = client.call(version, &list_offsets(timestamp)).await;
             let partition_data = &response.topics[0].partitions[0];
             assert_eq!(
-                (partition_data.error_code, partition_data.offset, partition_data.timestamp),
+                (
+                    partition_data.error_code,
+                    partition_data.offset,
+                    partition_data.timestamp
+                ),
                 (error, offset, expected_timestamp),
                 "version {version}, {timestamp}"
             );
@@ -456,7 +507,10 @@ async fn topic_changes_fail_without_controllers() {
             .with_replication_factor(-1);
         let request = CreateTopicsRequest::default().with_topics(vec![topic]);
         let response = client.call(version, &request).await;
-        assert_eq!(response.topics[0].error_code, unavailable, "version {version}");
+        assert_eq!(
+            response.topics[0].error_code, unavailable,
+            "version {version}"
+        );
     }
     for version in versions::<DeleteTopicsRequest>() {
         let request = match version {
@@ -467,7 +521,10 @@ async fn topic_changes_fail_without_controllers() {
             _ => DeleteTopicsRequest::default().with_topic_names(vec![name("t")]),
         };
         let response = client.call(version, &request).await;
-        assert_eq!(response.responses[0].error_code, unavailable, "version {version}");
+        assert_eq!(
+            response.responses[0].error_code, unavailable,
+            "version {version}"
+        );
     }
 }
 
@@ -491,7 +548,10 @@ async fn pipelined_produce_requests_keep_their_order() {
         let mut response_frame = client.read_frame().await;
         ResponseHeader::decode(&mut response_frame, 1).unwrap();
         let response = ProduceResponse::decode(&mut response_frame, 9).unwrap();
-        assert_eq!(response.responses[0].partition_responses[0].base_offset, offset);
+        assert_eq!(
+            response.responses[0].partition_responses[0].base_offset,
+            offset
+        );
     }
     client.read_frame().await;
     let stored = client.broker.partitions.stored(partition(1, 0));

@@ -16,7 +16,9 @@ use super::await_leader;
 use super::fetch::{CONSUMER_ID, decode_isolation};
 use super::leader_epoch::{NO_EPOCH, replica_in_epoch};
 use super::topics::TopicRef;
-use super::{HandlerResult, Context, DecodeError, Reader, Request, Writer, error_code, to_kafka_error};
+use super::{
+    Context, DecodeError, HandlerResult, Reader, Request, Writer, error_code, to_kafka_error,
+};
 
 /// The replica id of tools that compare replicas.
 const DEBUGGING_ID: i32 = -2;
@@ -103,7 +105,11 @@ struct ListedOffset {
 /// `None` if no record matches.
 type Listed = Result<Option<ListedOffset>, KafkaError>;
 
-pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(super) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let version = request.version;
     let request = request.read(read)?;
     let mut pending = Vec::new();

@@ -9,7 +9,7 @@ use trimaran_types::{BrokerId, KafkaError, PartitionIndex, Timestamp, TopicId, T
 use uuid::Uuid;
 
 use super::topics::{TopicRef, wire_partition_index};
-use super::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer};
+use super::{Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer};
 use crate::coordination::internal_topic_kind;
 use crate::http::{create_topic, topic_exists};
 use crate::wall_clock;
@@ -64,7 +64,11 @@ pub(super) const fn operations_if(is_requested: bool, operations: i32) -> i32 {
     }
 }
 
-pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(super) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let version = request.version;
     let request = request.read(read)?;
     let selected = request
@@ -141,7 +145,10 @@ async fn await_or_create_topic(context: &Context, name: &str, may_create: bool) 
     if topic_exists(service, &name).await {
         return;
     }
-    if !may_create || !service.topic_defaults().auto_create || internal_topic_kind(name.as_str()).is_some() {
+    if !may_create
+        || !service.topic_defaults().auto_create
+        || internal_topic_kind(name.as_str()).is_some()
+    {
         return;
     }
     let default = service.default_topic_counts();
@@ -153,8 +160,13 @@ async fn await_or_create_topic(context: &Context, name: &str, may_create: bool) 
         configs: Vec::new(),
         validate_only: false,
     };
-    match create_topic(service, &request).await.map_err(ResponseError::from) {
-        Ok(_) => tracing::info!(topic = %name, "created a topic automatically for a metadata request"),
+    match create_topic(service, &request)
+        .await
+        .map_err(ResponseError::from)
+    {
+        Ok(_) => {
+            tracing::info!(topic = %name, "created a topic automatically for a metadata request")
+        }
         // Another request created the topic first.
         Err(rejection) if rejection.error == KafkaError::TopicAlreadyExists => {}
         Err(rejection) => {

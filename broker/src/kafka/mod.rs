@@ -11,15 +11,16 @@
 mod admin;
 mod api_versions;
 mod apis;
+mod await_leader;
 mod connection;
 mod context;
 mod create_topics;
 mod delete_topics;
-mod await_leader;
+mod error;
 mod features;
 mod fetch;
-mod groups;
 mod frame_reader;
+mod groups;
 mod init_producer_id;
 mod leader_epoch;
 mod leader_hint;
@@ -28,7 +29,6 @@ mod listener;
 mod metadata;
 mod offset_for_leader_epoch;
 mod produce;
-mod error;
 mod request;
 mod sasl_handshake;
 mod topics;
@@ -39,7 +39,7 @@ pub(crate) use groups::decode_classic_assignment;
 pub use listener::serve;
 
 use context::Context;
-use error::{ResponseError, error_code, to_kafka_error, error_code_and_message};
+use error::{ResponseError, error_code, error_code_and_message, to_kafka_error};
 use request::Request;
 use wire::{DecodeError, Reader, Writer};
 

@@ -7,7 +7,9 @@ use trimaran_types::{KafkaError, LeaderEpoch};
 
 use super::leader_epoch::{NO_EPOCH, replica_in_epoch};
 use super::topics::TopicRef;
-use super::{HandlerResult, Context, DecodeError, Reader, Request, Writer, error_code, to_kafka_error};
+use super::{
+    Context, DecodeError, HandlerResult, Reader, Request, Writer, error_code, to_kafka_error,
+};
 
 #[derive(Debug, Clone, Copy)]
 struct EpochQuery {
@@ -25,7 +27,11 @@ fn read(body: &mut Reader) -> Result<EpochQuery, DecodeError> {
     Ok(query)
 }
 
-pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(super) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let (version, body) = (request.version, &mut request.body);
     if version >= 3 {
         let _replica_id = body.i32()?;
@@ -42,7 +48,10 @@ pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut 
         topic.write(reply);
         reply.structs(partitions, |reply, query| {
             let result = result.next().unwrap_or(Err(KafkaError::UnknownServerError));
-            let (epoch, end) = result.ok().flatten().map_or((-1, -1), |it| (it.0.0, it.1.0));
+            let (epoch, end) = result
+                .ok()
+                .flatten()
+                .map_or((-1, -1), |it| (it.0.0, it.1.0));
             reply.i16(error_code(&result));
             reply.i32(query.partition);
             reply.i32(epoch);

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::Instant;
 use trimaran_api::replica::RequiredAcks;
-use trimaran_data_plane::partition::{PartitionError, AppendOrder};
+use trimaran_data_plane::partition::{AppendOrder, PartitionError};
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_records::{Attributes, Compression, ProducedBatch, RecordBatch, ValidationError};
 use trimaran_types::{KafkaError, PartitionIndex, TopicIdPartition, TopicPartition};
@@ -20,7 +20,10 @@ use self::response::{Appended, Failure, PartitionResult, RECORD_ERRORS_MAX};
 use self::topic_rules::TopicRules;
 use super::topics::TopicRef;
 use super::transactions::produce::Transaction;
-use super::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, NoResponse, Writer, await_leader};
+use super::{
+    Context, DecodeError, HandlerResult, NoResponse, Reader, Request, ResponseError, Writer,
+    await_leader,
+};
 use crate::coordination::internal_topic_kind;
 use crate::produce::compress;
 use crate::wall_clock;
@@ -85,7 +88,11 @@ struct PendingAppend {
     acks: RequiredAcks,
 }
 
-pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(super) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let (version, turn) = (request.version, std::mem::take(&mut request.turn));
     let produce = request.read(read)?;
     let acks = required_acks(&produce);
@@ -97,7 +104,14 @@ pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut 
     let deadline = Instant::now() + timeout;
     let has_all_partitions = |image: &MetadataImage| {
         let mut topics = produce.topics.iter();
-        topics.all(|(topic, partition_records)| topic.has_partitions(image, partition_records.iter().map(|partition_records| partition_records.partition)))
+        topics.all(|(topic, partition_records)| {
+            topic.has_partitions(
+                image,
+                partition_records
+                    .iter()
+                    .map(|partition_records| partition_records.partition),
+            )
+        })
     };
     let image = await_leader::wait_for_image(context, has_all_partitions).await;
     let request_check = check_transactional_batches(&produce);
@@ -118,8 +132,9 @@ pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut 
         let indexes: Vec<i32> = partitions.iter().map(|to| to.partition).collect();
         let topic = request_check.clone().and_then(|()| {
             let topic = named.find(&image);
-            let topic =
-                topic.map_err(|error| ResponseError::new(error, "the topic does not exist in this broker's metadata"))?;
+            let topic = topic.map_err(|error| {
+                ResponseError::new(error, "the topic does not exist in this broker's metadata")
+            })?;
             Ok((
                 topic,
                 TopicRules::of(&image, context.service.broker_id(), &topic.name),
@@ -127,8 +142,9 @@ pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut 
         });
         for partition_records in partitions {
             let topic = topic.clone();
-            let pending =
-                topic.and_then(|(topic, rules)| prepare(topic, rules, partition_records, version, &acks));
+            let pending = topic.and_then(|(topic, rules)| {
+                prepare(topic, rules, partition_records, version, &acks)
+            });
             results.push(appends.run(pending, turn.clone()));
         }
         topics.push((named, indexes));
@@ -177,7 +193,10 @@ fn check_transactional_batches(produce: &ProduceRequest) -> Result<(), ResponseE
     if producers.any(|other| Some(other) != first) {
         let message =
             "all transactional batches of a request must have the same producer id and epoch";
-        return Err(ResponseError::new(KafkaError::InvalidProducerIdMapping, message));
+        return Err(ResponseError::new(
+            KafkaError::InvalidProducerIdMapping,
+            message,
+        ));
     }
     Ok(())
 }
@@ -218,7 +237,10 @@ fn prepare(
             "{} holds the {content}: only their coordinators write to it",
             topic.name
         );
-        return Err(ResponseError::new(KafkaError::InvalidTopicException, message));
+        return Err(ResponseError::new(
+            KafkaError::InvalidTopicException,
+            message,
+        ));
     }
     Ok(PendingAppend {
         id: TopicIdPartition {
@@ -236,7 +258,11 @@ fn prepare(
 }
 
 impl Appends<'_> {
-    async fn run(&self, pending: Result<PendingAppend, ResponseError>, turn: AppendOrder) -> PartitionResult {
+    async fn run(
+        &self,
+        pending: Result<PendingAppend, ResponseError>,
+        turn: AppendOrder,
+    ) -> PartitionResult {
         let partition = pending.as_ref().ok().map(|pending| pending.id);
         let outcome = match pending {
             Ok(pending) => self.append(pending, turn).await,
@@ -304,7 +330,8 @@ impl Appends<'_> {
         let (effort, rules) = (batch.validation_effort(), rules.records);
         let validate = move || batch.validate(&rules, wall_clock::now());
         let validated = self.context.service.codecs().run(effort, validate).await;
-        let validated = validated.map_err(|error| ResponseError::from(PartitionError::from(error)))?;
+        let validated =
+            validated.map_err(|error| ResponseError::from(PartitionError::from(error)))?;
         validated.map_err(|error| Failure::of_validation(error, &self.record_errors_left))
     }
 }

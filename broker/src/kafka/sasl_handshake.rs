@@ -3,12 +3,16 @@
 
 use trimaran_types::KafkaError;
 
-use super::{HandlerResult, Context, Request, Writer};
+use super::{Context, HandlerResult, Request, Writer};
 
 /// Client ids and mechanism names are truncated to this length in the log.
 const NAME_BYTES_MAX: usize = 100;
 
-pub(super) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(super) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let mechanism = request.body.string()?;
     request.body.tags()?;
     let client = request.client_id.as_deref().unwrap_or_default();

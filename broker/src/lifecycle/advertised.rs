@@ -34,7 +34,11 @@ pub(super) async fn advertised_address(
 
 /// Returns the advertised address that follows from the configuration, or `None` for a wildcard
 /// listener. A host name is preferred to the IP address that it currently resolves to.
-fn resolve(configured: Option<&Address>, listening: &Address, bound: SocketAddr) -> Option<Address> {
+fn resolve(
+    configured: Option<&Address>,
+    listening: &Address,
+    bound: SocketAddr,
+) -> Option<Address> {
     match configured {
         Some(address) => Some(address.clone()),
         None if listening.is_wildcard() => None,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::session::{SessionState, SessionIntent};
+use crate::session::{SessionIntent, SessionState};
 
 /// After this many session timeouts without a heartbeat response, the broker is fenced and has
 /// nothing left to hand over.
@@ -85,7 +85,10 @@ mod tests {
         let (state, intent) = channels();
         let mut intent_receiver = intent.subscribe();
         let controller = async {
-            intent_receiver.wait_for(|intent| intent.shutdown).await.unwrap();
+            intent_receiver
+                .wait_for(|intent| intent.shutdown)
+                .await
+                .unwrap();
             tokio::time::sleep(Duration::from_millis(70)).await;
             state.send_modify(|state| state.should_shut_down = true);
         };

@@ -12,7 +12,7 @@ use crate::coordination::ReplicaGrowth;
 use crate::groups::Coordinators;
 use crate::problems::Problems;
 use crate::routing::PartitionRouter;
-use crate::transactions::{MarkerWriter, TransactionsContext, TransactionCoordinators};
+use crate::transactions::{MarkerWriter, TransactionCoordinators, TransactionsContext};
 
 pub(super) fn start(
     config: &BrokerConfig,

@@ -39,13 +39,14 @@ pub(super) async fn open(
     let client = bind_listener("listeners.client", &config.client, config).await?;
     let inter_node = bind_listener("listeners.inter_node", &config.inter_node, config).await?;
     let kafka_listener = bind_kafka_listener(config).await?;
-    let resolve_advertised = async |configured: &Option<Address>, listening, listener: &Listener| {
-        let bound = listener.local_addr().map_err(|cause| Fatal::System {
-            what: "the address of a listener",
-            cause,
-        })?;
-        advertised_address(configured.as_ref(), listening, bound, controllers).await
-    };
+    let resolve_advertised =
+        async |configured: &Option<Address>, listening, listener: &Listener| {
+            let bound = listener.local_addr().map_err(|cause| Fatal::System {
+                what: "the address of a listener",
+                cause,
+            })?;
+            advertised_address(configured.as_ref(), listening, bound, controllers).await
+        };
     let addresses = Addresses {
         client: resolve_advertised(&config.advertised_client, &config.client, &client).await?,
         inter_node: resolve_advertised(

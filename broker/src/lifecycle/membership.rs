@@ -22,7 +22,7 @@ use crate::metadata_follower::{
 };
 use crate::readiness::{Phase, Readiness};
 use crate::session::{
-    BrokerIdentity, DamageReport, Lease, Session, SessionStart, SessionState, SessionIntent,
+    BrokerIdentity, DamageReport, Lease, Session, SessionIntent, SessionStart, SessionState,
     register,
 };
 
@@ -66,7 +66,8 @@ pub(super) async fn join(
     let stored_cluster = directory::stored_cluster_id(log_dirs)?;
     // Lock initialised directories before reading or writing anything else in them.
     let journal = config.logs.journal;
-    let lock_dirs = |cluster_id| directory::lock_directories(log_dirs, cluster_id, config.broker_id, journal);
+    let lock_dirs =
+        |cluster_id| directory::lock_directories(log_dirs, cluster_id, config.broker_id, journal);
     let locked_dirs = match stored_cluster {
         Some(cluster_id) => Some(lock_dirs(cluster_id).await?),
         None => None,
@@ -213,7 +214,10 @@ pub(super) async fn wait_for_own_registration(
         let registration = image.brokers.get(config.broker_id);
         registration.is_some_and(|registration| registration.broker_epoch >= epoch)
     };
-    let result = image.wait_for(has_registration).await.map(|image| Arc::clone(&image));
+    let result = image
+        .wait_for(has_registration)
+        .await
+        .map(|image| Arc::clone(&image));
     result.map_err(|_| Fatal::TaskEnded {
         task: "metadata follower",
     })

@@ -20,7 +20,7 @@ use crate::http::{App, Service, ServiceParts};
 use crate::metrics::Metrics;
 use crate::readiness::{Phase, Readiness};
 use crate::routing::{PartitionRouter, Remote};
-use crate::session::{SessionState, SessionIntent};
+use crate::session::{SessionIntent, SessionState};
 
 /// How long accepted appends may take to be acknowledged before the leaderships move.
 const RESIGN_TIMEOUT: Duration = Duration::from_secs(1);

@@ -63,7 +63,8 @@ pub(super) async fn fetch_page(
             .header(ACCEPT, headers::MSGPACK);
         with_cluster_id(request, cluster_id)
     });
-    let (address, response) = with_timeout(PAGE_TIMEOUT, opening, (link, &controller_address)).await?;
+    let (address, response) =
+        with_timeout(PAGE_TIMEOUT, opening, (link, &controller_address)).await?;
     let has_quorum = active_controller(response.headers()).is_some();
     let timeout = page_timeout(response.content_length().unwrap_or_default());
     let reading = link.read(response, &address);

@@ -12,8 +12,8 @@ use trimaran_api::controller::SnapshotPointer;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{Backoff, ClusterId, KafkaError};
 
-use super::verified_controller::VerifiedController;
 use super::replay::{Fork, ReplayOutcome, next_index, replay_page};
+use super::verified_controller::VerifiedController;
 use super::{Checkpoint, FeedStatus, FollowerError, RemovedTopics, feed, snapshot};
 use crate::controller_link::ControllerLink;
 
@@ -145,7 +145,9 @@ impl MetadataFollower {
         } else {
             feed::PollMode::Immediate
         };
-        let from = self.verified.first_index(&image, &self.start.link.address());
+        let from = self
+            .verified
+            .first_index(&image, &self.start.link.address());
         let result = feed::fetch_page(&self.start.link, self.cluster_id(), from, poll).await;
         let feed::FetchedPage {
             address,
@@ -179,14 +181,20 @@ impl MetadataFollower {
                 self.on_success(&address, page.applied_end, Some(*image));
             }
             Ok(ReplayOutcome::LoadSnapshot(pointer)) => {
-                return self.load_snapshot(&address, &pointer, page.applied_end).await;
+                return self
+                    .load_snapshot(&address, &pointer, page.applied_end)
+                    .await;
             }
-            Ok(ReplayOutcome::ControllerLagging) => self.on_lagging_controller(&address, page.applied_end).await,
+            Ok(ReplayOutcome::ControllerLagging) => {
+                self.on_lagging_controller(&address, page.applied_end).await
+            }
             Ok(ReplayOutcome::Forked(fork)) => self.on_fork(&address, fork).await,
             Err(error) => {
                 let cause = error.to_string();
                 self.start.link.mark_failed(&address);
-                return self.on_failure(&CallError::Unreadable { address, cause }).await;
+                return self
+                    .on_failure(&CallError::Unreadable { address, cause })
+                    .await;
             }
         }
         Ok(())
@@ -289,7 +297,12 @@ impl MetadataFollower {
     /// was missing entries.
     async fn detect_shorter_fork(&self, address: &str, applied_end: u64) -> Option<Fork> {
         let (last, ours) = (applied_end.checked_sub(1)?, self.current().position.term);
-        let fetch = feed::fetch_page(&self.start.link, self.cluster_id(), last, feed::PollMode::Immediate);
+        let fetch = feed::fetch_page(
+            &self.start.link,
+            self.cluster_id(),
+            last,
+            feed::PollMode::Immediate,
+        );
         let feed::FetchedPage { page, .. } = fetch.await.ok().filter(|it| it.address == address)?;
         let snapshot_end = page.snapshot.map(|pointer| (pointer.index, pointer.term));
         let entry = page.entries.last().map(|entry| (entry.index, entry.term));
@@ -309,8 +322,10 @@ impl MetadataFollower {
         let resets_image = is_theirs_newer && !self.status.borrow().is_caught_up;
         let remedy = match (resets_image, is_theirs_newer) {
             (true, _) => "this broker discards its own metadata and loads the controller's",
-            (false, true) => "restart this broker to load the controller's metadata; logs that it does not \
-                 list are kept as strays",
+            (false, true) => {
+                "restart this broker to load the controller's metadata; logs that it does not \
+                 list are kept as strays"
+            }
             (false, false) => "trying another controller; restart or repair that one",
         };
         let problem = format!(
@@ -370,7 +385,11 @@ impl MetadataFollower {
     }
 
     fn checkpoint_if_due(&mut self) {
-        if self.checkpoint_task.as_ref().is_some_and(JoinHandle::is_finished) {
+        if self
+            .checkpoint_task
+            .as_ref()
+            .is_some_and(JoinHandle::is_finished)
+        {
             self.checkpoint_task = None;
         }
         if self.checkpoint_task.is_none() && Instant::now() >= self.next_checkpoint_at {

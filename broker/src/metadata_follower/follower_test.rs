@@ -278,7 +278,10 @@ async fn snapshot_replaces_purged_entries() {
     assert_eq!(script.requested_indexes.lock().unwrap()[..3], [1, 1, 51]);
     assert_eq!(script.snapshots.load(Ordering::Relaxed), 2);
     let checkpointed = Checkpoint::in_log_dir(directory.path()).load(cluster(1));
-    assert_eq!(checkpointed.unwrap().unwrap().topics, large_image(51).topics);
+    assert_eq!(
+        checkpointed.unwrap().unwrap().topics,
+        large_image(51).topics
+    );
 }
 
 #[tokio::test]
@@ -332,6 +335,9 @@ async fn empty_directory_adopts_the_controllers_cluster_id() {
     let mut status = follower.status();
     tokio::spawn(follower.run());
     let adopted = status.wait_for(|status| status.cluster_id == Some(cluster(1)));
-    tokio::time::timeout(TIMEOUT, adopted).await.unwrap().unwrap();
+    tokio::time::timeout(TIMEOUT, adopted)
+        .await
+        .unwrap()
+        .unwrap();
     stop.cancel();
 }

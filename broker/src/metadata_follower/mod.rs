@@ -12,11 +12,11 @@ mod checkpoint;
 mod error;
 mod feed;
 mod follower;
-mod verified_controller;
 mod removed_topics;
 mod replay;
 mod snapshot;
 mod status;
+mod verified_controller;
 
 pub use checkpoint::{Checkpoint, CheckpointError};
 pub use error::FollowerError;

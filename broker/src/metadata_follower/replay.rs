@@ -35,8 +35,10 @@ pub(super) enum Fork {
         ours: u64,
     },
     /// An entry that the controller applied does not apply to this broker's image.
-    #[error("entry {index} was applied on the controller, but cannot be applied on this broker: \
-         {cause}")]
+    #[error(
+        "entry {index} was applied on the controller, but cannot be applied on this broker: \
+         {cause}"
+    )]
     Rejected {
         /// The entry's index.
         index: u64,
@@ -87,7 +89,9 @@ pub(super) fn replay_page(
         return Ok(match pointer.index.cmp(&position.index) {
             Ordering::Greater => ReplayOutcome::LoadSnapshot(pointer.clone()),
             Ordering::Less => ReplayOutcome::ControllerLagging,
-            Ordering::Equal => term_fork(position, pointer.term).map_or(ReplayOutcome::Idle, ReplayOutcome::Forked),
+            Ordering::Equal => {
+                term_fork(position, pointer.term).map_or(ReplayOutcome::Idle, ReplayOutcome::Forked)
+            }
         });
     }
     if page.applied_end < next_index(image) && image.position.index > 0 {
@@ -116,7 +120,9 @@ pub(super) fn replay_page(
             Err(fork) => return Ok(ReplayOutcome::Forked(fork)),
         }
     }
-    Ok(newer.map_or(ReplayOutcome::Idle, |image| ReplayOutcome::Advanced(Box::new(image))))
+    Ok(newer.map_or(ReplayOutcome::Idle, |image| {
+        ReplayOutcome::Advanced(Box::new(image))
+    }))
 }
 
 /// Returns a fork if the controller's term for the entry at `position` differs. An empty image is
@@ -143,10 +149,12 @@ fn replay_entry(image: &MetadataImage, entry: &FeedEntry) -> Result<MetadataImag
     let (image, outcome) = image.apply(entry.index, entry.term, &metadata_entry);
     tracing::debug!(index = entry.index, ?outcome, "metadata entry");
     match outcome {
-        ApplyOutcome::Rejected(rejection) if rejection.indicates_divergence() => Err(Fork::Rejected {
-            index: entry.index,
-            cause: rejection.to_string(),
-        }),
+        ApplyOutcome::Rejected(rejection) if rejection.indicates_divergence() => {
+            Err(Fork::Rejected {
+                index: entry.index,
+                cause: rejection.to_string(),
+            })
+        }
         _ => Ok(image),
     }
 }
@@ -268,7 +276,9 @@ mod tests {
             });
             replay_page(&image, &page).unwrap()
         };
-        assert!(matches!(with_snapshot_at(50), ReplayOutcome::LoadSnapshot(pointer) if pointer.index == 50));
+        assert!(
+            matches!(with_snapshot_at(50), ReplayOutcome::LoadSnapshot(pointer) if pointer.index == 50)
+        );
         assert_eq!(with_snapshot_at(2), ReplayOutcome::Idle);
         assert_eq!(with_snapshot_at(1), ReplayOutcome::ControllerLagging);
         assert_eq!(

@@ -106,7 +106,10 @@ impl PartialSnapshot {
     }
 }
 
-async fn with_idle_timeout<T>(future: impl Future<Output = T>, address: &str) -> Result<T, CallError> {
+async fn with_idle_timeout<T>(
+    future: impl Future<Output = T>,
+    address: &str,
+) -> Result<T, CallError> {
     let result = tokio::time::timeout(IDLE_TIMEOUT, future).await;
     result.map_err(|_| CallError::TimedOut {
         address: address.to_owned(),

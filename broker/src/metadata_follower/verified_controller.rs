@@ -63,7 +63,10 @@ mod tests {
         assert_eq!(verified.first_index(&image, "a:1"), 8);
         assert!(verified.may_replay(&image, "a:1", 8));
         assert_eq!(verified.first_index(&image, "b:2"), 7);
-        assert!(!verified.may_replay(&image, "b:2", 8), "a different controller responded");
+        assert!(
+            !verified.may_replay(&image, "b:2", 8),
+            "a different controller responded"
+        );
         verified.clear();
         assert_eq!(verified.first_index(&image, "a:1"), 7);
     }

@@ -24,7 +24,9 @@ pub struct SyncTimes(Family<SyncLabels, Histogram, fn() -> Histogram>);
 
 impl Default for SyncTimes {
     fn default() -> Self {
-        Self(Family::new_with_constructor(|| Histogram::new(LATENCY_BUCKETS)))
+        Self(Family::new_with_constructor(|| {
+            Histogram::new(LATENCY_BUCKETS)
+        }))
     }
 }
 

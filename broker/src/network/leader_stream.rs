@@ -8,7 +8,7 @@ use reqwest::{Client, StatusCode, Upgraded};
 use tokio::io::AsyncWriteExt as _;
 use trimaran_api::client::CallError;
 use trimaran_api::paths;
-use trimaran_api::replica::fetch_stream::{INTERRUPT, PROTOCOL, encode_request, decode_response};
+use trimaran_api::replica::fetch_stream::{INTERRUPT, PROTOCOL, decode_response, encode_request};
 use trimaran_api::replica::{
     FetchPartition, IncrementalFetchRequest, REPLICA_FETCH_PROTOCOL, ReplicaFetchRequest,
     ReplicaFetchResponse,
@@ -153,7 +153,8 @@ impl LegacyStream {
             self.positions.remove(partition);
         }
         let mut partitions: Vec<FetchPartition> = self.positions.values().cloned().collect();
-        let first = partitions.partition_point(|position| Some(position.partition) < fetch.first_partition);
+        let first =
+            partitions.partition_point(|position| Some(position.partition) < fetch.first_partition);
         partitions.rotate_left(first);
         ReplicaFetchRequest {
             replica_id: fetch.replica_id,

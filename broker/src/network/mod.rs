@@ -14,7 +14,7 @@ use trimaran_api::controller::{
 use trimaran_api::replica::{LeadershipsQuery, LeadershipsResponse};
 use trimaran_api::{body, headers, paths};
 use trimaran_data_plane::network::{FetchStream, FollowerView, Leadership, Network, RpcError};
-use trimaran_replication::leader::{IsrResponse, IsrProposal, ProposedMember};
+use trimaran_replication::leader::{IsrProposal, IsrResponse, ProposedMember};
 use trimaran_types::{
     BrokerEpoch, BrokerId, ClusterId, MetadataOffset, TopicIdPartition, TopicPartition,
 };

@@ -172,7 +172,9 @@ mod tests {
         let (mut sender, mut receiver) = tokio::io::duplex(7);
         let writing = async move {
             let buffers = [&b""[..], b"0123456789", b"", b"abc", b"defghijklmnop", b""];
-            write_buffers(&mut sender, buffers.into_iter()).await.unwrap();
+            write_buffers(&mut sender, buffers.into_iter())
+                .await
+                .unwrap();
         };
         let mut read = String::new();
         let ((), length) = tokio::join!(writing, receiver.read_to_string(&mut read));

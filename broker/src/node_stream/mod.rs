@@ -12,6 +12,6 @@ mod open;
 pub(crate) use accept::{accept, requests_upgrade};
 pub(crate) use input::reserve_input;
 pub(crate) use message::{
-    MessageError, read_frame, read_frame_with_progress, read_message, write_message, write_buffers,
+    MessageError, read_frame, read_frame_with_progress, read_message, write_buffers, write_message,
 };
 pub(crate) use open::{StreamTarget, open};

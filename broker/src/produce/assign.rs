@@ -289,7 +289,10 @@ mod tests {
             let api_error = error.to_api_error(Some(index));
             assert_eq!(api_error.status.as_u16(), 400);
             assert_eq!(api_error.body.error_code, 40002);
-            assert_eq!(api_error.body.kafka_error, Some(KafkaError::InvalidTimestamp));
+            assert_eq!(
+                api_error.body.kafka_error,
+                Some(KafkaError::InvalidTimestamp)
+            );
         }
     }
 

@@ -68,9 +68,8 @@ pub(crate) async fn compress(
 const fn kafka_error(error: &CompressError) -> KafkaError {
     match error {
         CompressError::Unreadable(DecompressError::Malformed { .. }) => KafkaError::CorruptMessage,
-        CompressError::Unreadable(DecompressError::TooLarge { .. }) | CompressError::InvalidBatch(_) => {
-            KafkaError::MessageTooLarge
-        }
+        CompressError::Unreadable(DecompressError::TooLarge { .. })
+        | CompressError::InvalidBatch(_) => KafkaError::MessageTooLarge,
         CompressError::Failed { .. } => KafkaError::UnknownServerError,
     }
 }

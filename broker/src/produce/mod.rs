@@ -17,7 +17,7 @@ mod size_limits;
 mod sticky;
 mod timestamps;
 
-pub use assign::{PartitionBatches, DeliveryMode, assign, validate_for_topic};
+pub use assign::{DeliveryMode, PartitionBatches, assign, validate_for_topic};
 pub use base64_text::decode as decode_base64;
 pub use compression::topic_compression;
 pub use draft::{Draft, DraftHeader};

@@ -111,21 +111,31 @@ async fn send_partition(target: ProduceTarget<'_>, assigned: PartitionBatches) -
         Ok(batches) => batches,
         Err(error) => {
             let responses = vec![(records, Err(error))];
-            return PartitionOutcome { partition, responses };
+            return PartitionOutcome {
+                partition,
+                responses,
+            };
         }
     };
     let partition_id = TopicIdPartition {
         topic_id: target.topic_id,
         partition,
     };
-    let append = |batches| target.router.append(partition_id, batches, target.acks, target.deadline);
+    let append = |batches| {
+        target
+            .router
+            .append(partition_id, batches, target.acks, target.deadline)
+    };
     let is_keyed = batches
         .iter()
         .any(|batch| batch.header().producer.is_some());
     if !is_keyed || batches.len() == 1 {
         let response = append(batches).await.map_err(map_sequence_error);
         let responses = vec![(records, response)];
-        return PartitionOutcome { partition, responses };
+        return PartitionOutcome {
+            partition,
+            responses,
+        };
     }
     // An earlier attempt may have stored some batches at non-adjacent offsets, so append them one
     // at a time.
@@ -142,7 +152,10 @@ async fn send_partition(target: ProduceTarget<'_>, assigned: PartitionBatches) -
             break;
         }
     }
-    PartitionOutcome { partition, responses }
+    PartitionOutcome {
+        partition,
+        responses,
+    }
 }
 
 /// Reports a sequence error as reuse of the idempotency key, because the client does not use

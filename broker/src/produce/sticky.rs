@@ -80,7 +80,12 @@ impl std::fmt::Debug for LocalBroker<'_> {
 impl Sticky {
     /// Returns the partition for a request of `bytes` bytes, preferring partitions that have a
     /// leader.
-    pub fn partition(&self, topic: &TopicImage, bytes: usize, local: &LocalBroker<'_>) -> PartitionIndex {
+    pub fn partition(
+        &self,
+        topic: &TopicImage,
+        bytes: usize,
+        local: &LocalBroker<'_>,
+    ) -> PartitionIndex {
         let mut shared = self.0.lock();
         let window = Window::advance(shared.window, bytes, Instant::now(), rand::random);
         shared.window = Some(window);
@@ -90,13 +95,19 @@ impl Sticky {
 
 impl Window {
     /// Adds a request to the current window, first starting a new window if that one has ended.
-    fn advance(last: Option<Self>, bytes: usize, now: Instant, next_random: impl FnOnce() -> u32) -> Self {
+    fn advance(
+        last: Option<Self>,
+        bytes: usize,
+        now: Instant,
+        next_random: impl FnOnce() -> u32,
+    ) -> Self {
         let is_active = |window: &Self| window.bytes_left > 0 && now < window.until;
         let mut window = last.filter(is_active).unwrap_or_else(|| Self {
             number: last.map_or(0, |last| last.number + 1),
             random_value: next_random(),
-            is_busy: last
-                .is_some_and(|last| last.requests >= BUSY_REQUESTS && now < last.until + WINDOW_DURATION),
+            is_busy: last.is_some_and(|last| {
+                last.requests >= BUSY_REQUESTS && now < last.until + WINDOW_DURATION
+            }),
             requests: 0,
             bytes_left: WINDOW_BYTES,
             until: now + WINDOW_DURATION,
@@ -108,7 +119,12 @@ impl Window {
 }
 
 impl Shared {
-    fn partition(&mut self, topic: &TopicImage, window: Window, local: &LocalBroker<'_>) -> PartitionIndex {
+    fn partition(
+        &mut self,
+        topic: &TopicImage,
+        window: Window,
+        local: &LocalBroker<'_>,
+    ) -> PartitionIndex {
         let cached = self.topics.get(&topic.topic_id);
         if let Some(chosen) = cached.filter(|chosen| chosen.window == window.number) {
             return chosen.partition;
@@ -116,11 +132,14 @@ impl Shared {
         if cached.is_none() && self.topics.len() >= TOPICS_MAX {
             self.topics.clear();
         }
-        let chosen = self.topics.entry(topic.topic_id).or_insert_with(|| TopicChoice {
-            window: window.number,
-            partition: PartitionIndex(0),
-            load: LoadTracker::default(),
-        });
+        let chosen = self
+            .topics
+            .entry(topic.topic_id)
+            .or_insert_with(|| TopicChoice {
+                window: window.number,
+                partition: PartitionIndex(0),
+                load: LoadTracker::default(),
+            });
         chosen.window = window.number;
         chosen.partition = choose(topic, window, local, &mut chosen.load);
         chosen.partition
@@ -134,19 +153,31 @@ struct Candidate {
     is_local: bool,
 }
 
-fn choose(topic: &TopicImage, window: Window, local: &LocalBroker<'_>, load: &mut LoadTracker) -> PartitionIndex {
+fn choose(
+    topic: &TopicImage,
+    window: Window,
+    local: &LocalBroker<'_>,
+    load: &mut LoadTracker,
+) -> PartitionIndex {
     let candidates: Vec<Candidate> = topic
         .partitions()
         .filter_map(|(partition, state)| {
             let is_local = state.leader? == local.broker_id;
-            Some(Candidate { partition, is_local })
+            Some(Candidate {
+                partition,
+                is_local,
+            })
         })
         .collect();
     let eligible = match window.is_busy && candidates.len() <= COUNTED_PARTITIONS_MAX {
         true => load.eligible_partitions(&candidates, local.log_end),
         false => Vec::new(),
     };
-    let pool = if eligible.is_empty() { &candidates } else { &eligible };
+    let pool = if eligible.is_empty() {
+        &candidates
+    } else {
+        &eligible
+    };
     match (window.random_value as usize).checked_rem(pool.len()) {
         Some(index) => pool[index].partition,
         None => {
@@ -180,7 +211,8 @@ impl LoadTracker {
         if ends.len() != self.0.len() || !ends.iter().all(is_tracked) {
             self.0 = ends.iter().map(|(it, end)| (it.partition, *end)).collect();
         }
-        let received = |(it, end): &(Candidate, i64)| (end - self.0.get(&it.partition).unwrap_or(end)).max(0);
+        let received =
+            |(it, end): &(Candidate, i64)| (end - self.0.get(&it.partition).unwrap_or(end)).max(0);
         let received: Vec<i64> = ends.iter().map(received).collect();
         let mean = received.iter().sum::<i64>() / i64::try_from(received.len()).unwrap_or(i64::MAX);
         let limit = mean + mean / 16 + SKEW_RECORDS_MAX;
@@ -189,10 +221,18 @@ impl LoadTracker {
                 self.0.insert(it.partition, end - received / 2);
             }
         }
-        let within_limit = ends.iter().zip(&received).filter(|(_, received)| **received <= limit);
+        let within_limit = ends
+            .iter()
+            .zip(&received)
+            .filter(|(_, received)| **received <= limit);
         let eligible: Vec<Candidate> = within_limit.map(|((it, _), _)| *it).collect();
-        let led_locally: Vec<Candidate> = eligible.iter().filter(|it| it.is_local).copied().collect();
-        if led_locally.is_empty() { eligible } else { led_locally }
+        let led_locally: Vec<Candidate> =
+            eligible.iter().filter(|it| it.is_local).copied().collect();
+        if led_locally.is_empty() {
+            eligible
+        } else {
+            led_locally
+        }
     }
 }
 
@@ -245,7 +285,11 @@ mod tests {
                 let partition = shared.partition(topic, window, &local);
                 if window.is_busy && entry_brokers.len() == 3 {
                     let leader = topic.partition(partition).and_then(|state| state.leader);
-                    assert_eq!(leader, Some(local.broker_id), "a busy broker chooses a partition that it leads");
+                    assert_eq!(
+                        leader,
+                        Some(local.broker_id),
+                        "a busy broker chooses a partition that it leads"
+                    );
                 }
                 ends.borrow_mut()[partition.0 as usize] += 1;
             }
@@ -260,10 +304,18 @@ mod tests {
             let received = spread_over(entry_brokers, 60_000, busy);
             let mean = received.iter().sum::<i64>() / 6;
             let is_close_to_mean = |received: &i64| (received - mean).abs() < mean / 4;
-            assert!(received.iter().all(is_close_to_mean), "{entry_brokers:?}: {received:?}");
+            assert!(
+                received.iter().all(is_close_to_mean),
+                "{entry_brokers:?}: {received:?}"
+            );
         }
         let received = spread_over(&[1], 3_000, Duration::from_secs(1));
-        assert!(received.iter().all(|received| (400..600).contains(received)), "{received:?}");
+        assert!(
+            received
+                .iter()
+                .all(|received| (400..600).contains(received)),
+            "{received:?}"
+        );
     }
 
     #[test]

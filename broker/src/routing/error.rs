@@ -1,8 +1,8 @@
 //! [`RoutingError`]: the ways in which a routed request can fail.
 
 use trimaran_api::client::CallError;
-use trimaran_api::write_outcome;
 use trimaran_api::rest::WriteOutcome;
+use trimaran_api::write_outcome;
 use trimaran_data_plane::partition::PartitionError;
 use trimaran_metadata::ChangeReason;
 use trimaran_replication::leader::Outcome;
@@ -96,7 +96,9 @@ impl RoutingError {
         match self {
             // Report a full disk to the client immediately.
             Self::Local(PartitionError::NoSpace { .. }) => false,
-            Self::Remote(CallError::Refused(api_error)) if api_error.body.kafka_error.is_none() => false,
+            Self::Remote(CallError::Refused(api_error)) if api_error.body.kafka_error.is_none() => {
+                false
+            }
             other => matches!(
                 other.kafka_error(),
                 KafkaError::NotLeaderOrFollower

@@ -12,11 +12,13 @@ use bytes::{Bytes, BytesMut};
 use futures_util::future::{BoxFuture, FutureExt as _};
 use parking_lot::Mutex;
 use trimaran_api::replica::{
-    AppendResponse, IncrementalFetchRequest, Isolation, OffsetAndTimestamp, PartitionOffsets, ReadQuery,
-    ReplicaEnd, ReplicaFetchResponse, ReplicaSize, RequiredAcks, TimestampQuery,
+    AppendResponse, IncrementalFetchRequest, Isolation, OffsetAndTimestamp, PartitionOffsets,
+    ReadQuery, ReplicaEnd, ReplicaFetchResponse, ReplicaSize, RequiredAcks, TimestampQuery,
 };
 use trimaran_commit_log::{Sequence, SnapshotProducer};
-use trimaran_data_plane::partition::{AppendOrigin, EpochEnd, PartitionError, AppendOrder, not_serving};
+use trimaran_data_plane::partition::{
+    AppendOrder, AppendOrigin, EpochEnd, PartitionError, not_serving,
+};
 use trimaran_data_plane::replicas::{
     FollowerSession, LogDirContent, MarkerWriter, ReplicaInDir, marker_in,
 };
@@ -118,7 +120,8 @@ impl FakePartitions {
         for batch in batches {
             let is_client_batch = !author.is_coordinator() && EndMarker::read(&batch).is_none();
             let batch = match is_client_batch {
-                true => validate_forwarded_batch(batch).expect("the batch passes the leader's validation"),
+                true => validate_forwarded_batch(batch)
+                    .expect("the batch passes the leader's validation"),
                 false => batch,
             };
             let next = log_end_offset(log);
@@ -304,7 +307,10 @@ impl LocalPartitions for FakePartitions {
         std::future::ready(offsets).boxed()
     }
 
-    fn unconfirmed_offsets(&self, partition: TopicIdPartition) -> Result<PartitionOffsets, PartitionError> {
+    fn unconfirmed_offsets(
+        &self,
+        partition: TopicIdPartition,
+    ) -> Result<PartitionOffsets, PartitionError> {
         Ok(self.offsets_now(partition, None))
     }
 

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use trimaran_api::replica::{
-    AppendResponse, IncrementalFetchRequest, PartitionOffsets, ReadQuery, ReplicaEnd, ReplicaFetchResponse,
-    ReplicaSize, RequiredAcks, TimestampQuery,
+    AppendResponse, IncrementalFetchRequest, PartitionOffsets, ReadQuery, ReplicaEnd,
+    ReplicaFetchResponse, ReplicaSize, RequiredAcks, TimestampQuery,
 };
 use trimaran_commit_log::SnapshotProducer;
-use trimaran_data_plane::partition::{AppendOrigin, EpochEnd, PartitionError, AppendOrder};
+use trimaran_data_plane::partition::{AppendOrder, AppendOrigin, EpochEnd, PartitionError};
 use trimaran_data_plane::replicas::{FollowerSession, LogDirContent};
 use trimaran_records::RecordBatch;
 use trimaran_types::{LeaderEpoch, Offset, TopicIdPartition};
@@ -73,7 +73,10 @@ pub trait LocalPartitions: ReplicaReads + Send + Sync + std::fmt::Debug + 'stati
 
     /// Returns the log's offsets without confirming leadership, so they may be stale if this broker
     /// has been deposed.
-    fn unconfirmed_offsets(&self, partition: TopicIdPartition) -> Result<PartitionOffsets, PartitionError>;
+    fn unconfirmed_offsets(
+        &self,
+        partition: TopicIdPartition,
+    ) -> Result<PartitionOffsets, PartitionError>;
 
     /// Deletes the records before an offset and returns the new log start offset. Waits, for at
     /// most `timeout`, until all in-sync replicas have deleted them.

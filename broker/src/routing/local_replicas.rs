@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt as _};
 use trimaran_api::replica::{
-    AppendResponse, IncrementalFetchRequest, PartitionOffsets, ReadQuery, ReplicaEnd, ReplicaFetchResponse,
-    ReplicaSize, RequiredAcks, TimestampQuery,
+    AppendResponse, IncrementalFetchRequest, PartitionOffsets, ReadQuery, ReplicaEnd,
+    ReplicaFetchResponse, ReplicaSize, RequiredAcks, TimestampQuery,
 };
 use trimaran_commit_log::SnapshotProducer;
 use trimaran_data_plane::partition::{
-    AppendOrigin, EpochEnd, PartitionError, PartitionHandle, PartitionRole, AppendOrder,
+    AppendOrder, AppendOrigin, EpochEnd, PartitionError, PartitionHandle, PartitionRole,
 };
 use trimaran_data_plane::replicas::{FollowerSession, LogDirContent, Replicas};
 use trimaran_records::RecordBatch;
@@ -80,7 +80,10 @@ impl LocalPartitions for Replicas {
         .boxed()
     }
 
-    fn unconfirmed_offsets(&self, partition: TopicIdPartition) -> Result<PartitionOffsets, PartitionError> {
+    fn unconfirmed_offsets(
+        &self,
+        partition: TopicIdPartition,
+    ) -> Result<PartitionOffsets, PartitionError> {
         let replica = self.get(partition);
         replica
             .ok_or(PartitionError::NoReplica { partition })?

@@ -11,8 +11,8 @@
 mod append_stream;
 mod error;
 mod local;
-mod locate;
 mod local_replicas;
+mod locate;
 mod remote;
 mod replica_reads;
 mod retry;

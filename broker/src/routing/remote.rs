@@ -106,7 +106,10 @@ impl Remote {
         };
         let limit = Duration::from_millis(query.wait_ms).saturating_add(NETWORK_SLACK * 4);
         let request = self.http.get(callee.url(paths::PARTITION_READ));
-        let response = call_bytes(self.with_routing_headers(request.query(query), callee), &callee.address);
+        let response = call_bytes(
+            self.with_routing_headers(request.query(query), callee),
+            &callee.address,
+        );
         let response = tokio::time::timeout(limit, response).await;
         let response = response.map_err(timed_out)??;
         let bounds = parse_log_headers(&response).ok_or_else(|| CallError::Unreadable {
@@ -187,7 +190,10 @@ fn take_aborted(bytes: &mut Bytes, count: usize) -> Option<Vec<AbortedRange>> {
         return None;
     }
     let aborted = bytes.split_to(length);
-    aborted.chunks(AbortedRange::BYTES).map(AbortedRange::decode).collect()
+    aborted
+        .chunks(AbortedRange::BYTES)
+        .map(AbortedRange::decode)
+        .collect()
 }
 
 /// Concatenates the batches. A single batch is not copied.

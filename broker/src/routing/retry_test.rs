@@ -51,9 +51,10 @@ async fn unknown_partition_fails_immediately() {
         ),
         (partition(9, 0), RoutingError::UnknownTopic(topic_id)),
     ] {
-        let request = retry_until_deadline(&images, LOCAL_ID, target, deadline_in_5s(), |_| async {
-            unreachable!("the partition has no leader") as Result<(), Failure>
-        });
+        let request =
+            retry_until_deadline(&images, LOCAL_ID, target, deadline_in_5s(), |_| async {
+                unreachable!("the partition has no leader") as Result<(), Failure>
+            });
         assert_eq!(request.await, Err(expected));
     }
     assert_eq!(started.elapsed(), Duration::ZERO);
@@ -63,17 +64,23 @@ async fn unknown_partition_fails_immediately() {
 async fn a_request_follows_the_leader() {
     let (sender, images) = watch::channel(Arc::new(image("t", &[Some(2)])));
     let locations = RefCell::new(Vec::new());
-    let request = retry_until_deadline(&images, LOCAL_ID, partition(1, 0), deadline_in_5s(), |location| {
-        locations.borrow_mut().push(location.clone());
-        let sender = &sender;
-        async move {
-            if location == Location::Local {
-                return Ok(7);
+    let request = retry_until_deadline(
+        &images,
+        LOCAL_ID,
+        partition(1, 0),
+        deadline_in_5s(),
+        |location| {
+            locations.borrow_mut().push(location.clone());
+            let sender = &sender;
+            async move {
+                if location == Location::Local {
+                    return Ok(7);
+                }
+                sender.send_replace(Arc::new(image("t", &[Some(1)])));
+                Err(not_leader())
             }
-            sender.send_replace(Arc::new(image("t", &[Some(1)])));
-            Err(not_leader())
-        }
-    });
+        },
+    );
     assert_eq!(request.await.unwrap(), 7);
     assert_eq!(*locations.borrow(), [remote_broker(2), Location::Local]);
 }
@@ -82,9 +89,13 @@ async fn a_request_follows_the_leader() {
 async fn request_waits_for_a_leader_until_the_deadline() {
     let (sender, images) = watch::channel(Arc::new(image("t", &[None])));
     let started = Instant::now();
-    let request = retry_until_deadline(&images, LOCAL_ID, partition(1, 0), deadline_in_5s(), |_| async {
-        unreachable!("the partition has no leader") as Result<(), Failure>
-    });
+    let request = retry_until_deadline(
+        &images,
+        LOCAL_ID,
+        partition(1, 0),
+        deadline_in_5s(),
+        |_| async { unreachable!("the partition has no leader") as Result<(), Failure> },
+    );
     let error = request.await.unwrap_err();
     assert_eq!(error.kafka_error(), KafkaError::LeaderNotAvailable);
     assert_eq!(started.elapsed(), Duration::from_secs(5));
@@ -94,7 +105,13 @@ async fn request_waits_for_a_leader_until_the_deadline() {
         sender.send_replace(Arc::new(image("t", &[Some(1)])));
     };
     let started = Instant::now();
-    let request = retry_until_deadline(&images, LOCAL_ID, partition(1, 0), deadline_in_5s(), |_| async { Ok(()) });
+    let request = retry_until_deadline(
+        &images,
+        LOCAL_ID,
+        partition(1, 0),
+        deadline_in_5s(),
+        |_| async { Ok(()) },
+    );
     let (request, ()) = tokio::join!(request, elect);
     assert!(request.is_ok());
     assert_eq!(started.elapsed(), Duration::from_millis(80));
@@ -106,14 +123,15 @@ async fn request_with_unknown_outcome_is_not_retried() {
     let tries = RefCell::new(0);
     let address = "127.0.0.1:1".to_owned();
     let unknown = RoutingError::Remote(CallError::TimedOut { address });
-    let request = retry_until_deadline(&images, LOCAL_ID, partition(1, 0), deadline_in_5s(), |_| {
-        *tries.borrow_mut() += 1;
-        let failure = Failure {
-            error: unknown.clone(),
-            may_retry: false,
-        };
-        async { Err::<(), _>(failure) }
-    });
+    let request =
+        retry_until_deadline(&images, LOCAL_ID, partition(1, 0), deadline_in_5s(), |_| {
+            *tries.borrow_mut() += 1;
+            let failure = Failure {
+                error: unknown.clone(),
+                may_retry: false,
+            };
+            async { Err::<(), _>(failure) }
+        });
     assert_eq!(request.await, Err(unknown.clone()));
     assert_eq!(*tries.borrow(), 1);
 }
@@ -123,10 +141,11 @@ async fn retriable_error_is_retried_with_backoff_until_the_deadline() {
     let (_sender, images) = watch::channel(Arc::new(image("t", &[Some(2)])));
     let started = Instant::now();
     let tries = RefCell::new(0_u32);
-    let request = retry_until_deadline(&images, LOCAL_ID, partition(1, 0), deadline_in_5s(), |_| {
-        *tries.borrow_mut() += 1;
-        async { Err::<(), _>(not_leader()) }
-    });
+    let request =
+        retry_until_deadline(&images, LOCAL_ID, partition(1, 0), deadline_in_5s(), |_| {
+            *tries.borrow_mut() += 1;
+            async { Err::<(), _>(not_leader()) }
+        });
     let error = request.await.unwrap_err();
     assert_eq!(error.kafka_error(), KafkaError::NotLeaderOrFollower);
     assert_eq!(started.elapsed(), Duration::from_secs(5));
@@ -146,11 +165,17 @@ async fn backoff_resets_when_the_leader_changes() {
         sender.send_replace(Arc::new(image("t", &[Some(3)])));
     };
     let new_leader_attempts = RefCell::new(0);
-    let request = retry_until_deadline(&images, LOCAL_ID, partition(1, 0), deadline_in_5s(), |location| {
-        *new_leader_attempts.borrow_mut() += i32::from(location == remote_broker(3));
-        let is_ready = *new_leader_attempts.borrow() > 1;
-        async move { is_ready.then_some(()).ok_or_else(not_leader) }
-    });
+    let request = retry_until_deadline(
+        &images,
+        LOCAL_ID,
+        partition(1, 0),
+        deadline_in_5s(),
+        |location| {
+            *new_leader_attempts.borrow_mut() += i32::from(location == remote_broker(3));
+            let is_ready = *new_leader_attempts.borrow() > 1;
+            async move { is_ready.then_some(()).ok_or_else(not_leader) }
+        },
+    );
     let (request, ()) = tokio::join!(request, elect);
     assert!(request.is_ok());
     assert!(started.elapsed() <= outage + Duration::from_millis(5));

@@ -94,22 +94,28 @@ impl PartitionRouter {
             }
             failure => failure,
         };
-        let appended = retry_until_deadline(&self.image, self.local_id, partition, deadline, |location| async {
-            let timeout = deadline.saturating_duration_since(Instant::now());
-            let response = match callee(location, partition) {
-                None => {
-                    let appended = self.local.append(partition, batches.clone(), acks, timeout);
-                    appended.await.map_err(RoutingError::from)
-                }
-                Some(callee) => {
-                    let response = self.remote.append(&callee, batches, acks, timeout);
-                    let policy = AbandonPolicy::OnNewLeader;
-                    let response = self.unless_replaced(&callee, policy, response).await;
-                    response.map_err(RoutingError::from)
-                }
-            };
-            response.map_err(&classify)
-        })
+        let appended = retry_until_deadline(
+            &self.image,
+            self.local_id,
+            partition,
+            deadline,
+            |location| async {
+                let timeout = deadline.saturating_duration_since(Instant::now());
+                let response = match callee(location, partition) {
+                    None => {
+                        let appended = self.local.append(partition, batches.clone(), acks, timeout);
+                        appended.await.map_err(RoutingError::from)
+                    }
+                    Some(callee) => {
+                        let response = self.remote.append(&callee, batches, acks, timeout);
+                        let policy = AbandonPolicy::OnNewLeader;
+                        let response = self.unless_replaced(&callee, policy, response).await;
+                        response.map_err(RoutingError::from)
+                    }
+                };
+                response.map_err(&classify)
+            },
+        )
         .await;
         // Even if the last attempt wrote nothing, an earlier one may have.
         appended.map_err(|last| match unknown_outcome.into_inner() {
@@ -130,21 +136,27 @@ impl PartitionRouter {
     ) -> Result<Records, RoutingError> {
         let deadline = Instant::now() + READ_TIMEOUT;
         let query = &query;
-        retry_until_deadline(&self.image, self.local_id, partition, deadline, |location| async {
-            match callee(location, partition) {
-                None => {
-                    let read = self.local.read(partition, query.clone()).await;
-                    read.map_err(failed_idempotent_request)
+        retry_until_deadline(
+            &self.image,
+            self.local_id,
+            partition,
+            deadline,
+            |location| async {
+                match callee(location, partition) {
+                    None => {
+                        let read = self.local.read(partition, query.clone()).await;
+                        read.map_err(failed_idempotent_request)
+                    }
+                    Some(callee) => {
+                        let call = self.remote.read(&callee, query);
+                        let call = self
+                            .unless_replaced(&callee, AbandonPolicy::OnLeadershipLoss, call)
+                            .await;
+                        call.map_err(failed_idempotent_request)
+                    }
                 }
-                Some(callee) => {
-                    let call = self.remote.read(&callee, query);
-                    let call = self
-                        .unless_replaced(&callee, AbandonPolicy::OnLeadershipLoss, call)
-                        .await;
-                    call.map_err(failed_idempotent_request)
-                }
-            }
-        })
+            },
+        )
         .await
     }
 
@@ -178,26 +190,33 @@ impl PartitionRouter {
         query: OffsetsQuery,
     ) -> Result<PartitionOffsets, RoutingError> {
         let deadline = Instant::now() + READ_TIMEOUT;
-        retry_until_deadline(&self.image, self.local_id, partition, deadline, |location| async {
-            match callee(location, partition) {
-                None if query.log_start_only => {
-                    self.local.unconfirmed_offsets(partition).map_err(failed_idempotent_request)
+        retry_until_deadline(
+            &self.image,
+            self.local_id,
+            partition,
+            deadline,
+            |location| async {
+                match callee(location, partition) {
+                    None if query.log_start_only => self
+                        .local
+                        .unconfirmed_offsets(partition)
+                        .map_err(failed_idempotent_request),
+                    None => self
+                        .local
+                        .offsets(partition, query.timestamp)
+                        .await
+                        .map_err(failed_idempotent_request),
+                    Some(callee) => {
+                        let timeout = deadline.saturating_duration_since(Instant::now());
+                        let call = self.remote.offsets(&callee, query, timeout);
+                        let call = self
+                            .unless_replaced(&callee, AbandonPolicy::OnLeadershipLoss, call)
+                            .await;
+                        call.map_err(failed_idempotent_request)
+                    }
                 }
-                None => self
-                    .local
-                    .offsets(partition, query.timestamp)
-                    .await
-                    .map_err(failed_idempotent_request),
-                Some(callee) => {
-                    let timeout = deadline.saturating_duration_since(Instant::now());
-                    let call = self.remote.offsets(&callee, query, timeout);
-                    let call = self
-                        .unless_replaced(&callee, AbandonPolicy::OnLeadershipLoss, call)
-                        .await;
-                    call.map_err(failed_idempotent_request)
-                }
-            }
-        })
+            },
+        )
         .await
     }
 
@@ -212,24 +231,30 @@ impl PartitionRouter {
         before: Offset,
         deadline: Instant,
     ) -> Result<Offset, RoutingError> {
-        retry_until_deadline(&self.image, self.local_id, partition, deadline, |location| async {
-            let timeout = deadline.saturating_duration_since(Instant::now());
-            match callee(location, partition) {
-                None => {
-                    let deleted =
-                        Arc::clone(&self.local).delete_records(partition, before, timeout);
-                    deleted.await.map_err(failed_idempotent_request)
+        retry_until_deadline(
+            &self.image,
+            self.local_id,
+            partition,
+            deadline,
+            |location| async {
+                let timeout = deadline.saturating_duration_since(Instant::now());
+                match callee(location, partition) {
+                    None => {
+                        let deleted =
+                            Arc::clone(&self.local).delete_records(partition, before, timeout);
+                        deleted.await.map_err(failed_idempotent_request)
+                    }
+                    Some(callee) => {
+                        let call = self.remote.delete_records(&callee, before, timeout);
+                        let call = self
+                            .unless_replaced(&callee, AbandonPolicy::OnLeadershipLoss, call)
+                            .await;
+                        let deleted = call.map_err(failed_idempotent_request)?;
+                        Ok(deleted.log_start)
+                    }
                 }
-                Some(callee) => {
-                    let call = self.remote.delete_records(&callee, before, timeout);
-                    let call = self
-                        .unless_replaced(&callee, AbandonPolicy::OnLeadershipLoss, call)
-                        .await;
-                    let deleted = call.map_err(failed_idempotent_request)?;
-                    Ok(deleted.log_start)
-                }
-            }
-        })
+            },
+        )
         .await
     }
 }
@@ -249,7 +274,9 @@ impl PartitionRouter {
             let leader_changed = images.wait_for(|image| match image.partition(callee.partition) {
                 None => true,
                 Some(state) => match policy {
-                    AbandonPolicy::OnNewLeader => state.leader.is_some() && state.leader != called_leader,
+                    AbandonPolicy::OnNewLeader => {
+                        state.leader.is_some() && state.leader != called_leader
+                    }
                     AbandonPolicy::OnLeadershipLoss => state.leader != called_leader,
                 },
             });

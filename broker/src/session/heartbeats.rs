@@ -14,7 +14,7 @@ use trimaran_types::{Backoff, ClusterId, DirectoryId, KafkaError};
 
 use super::own_thread::{LastProgress, PROGRESS_SIGNALS_PER_SESSION};
 use super::{
-    BrokerIdentity, DamageReport, Lease, SessionError, SessionState, SessionIntent, connection,
+    BrokerIdentity, DamageReport, Lease, SessionError, SessionIntent, SessionState, connection,
     register,
 };
 use crate::config::SessionConfig;
@@ -122,14 +122,16 @@ impl Session {
             self.wait_for_broker_progress().await;
             let sent = Instant::now();
             let reported = *intent.borrow_and_update();
-            if reported != SessionIntent::SERVING || !self.start.offline_directories.borrow().is_empty()
+            if reported != SessionIntent::SERVING
+                || !self.start.offline_directories.borrow().is_empty()
             {
                 // This heartbeat can remove the live broker from ISRs, so give up the lease first.
                 self.lease.send_replace(None);
             }
             let pause = match self.heartbeat(reported).await {
                 Ok(response) => {
-                    self.lease.send_replace(self.lease_from(sent, reported, &response));
+                    self.lease
+                        .send_replace(self.lease_from(sent, reported, &response));
                     self.backoff.reset();
                     self.on_response(response);
                     self.register_kafka_address().await;
@@ -193,7 +195,12 @@ impl Session {
             replicas_lacking_space: damage.lacking_space.clone(),
             peers: damage.peers.clone(),
             written_partitions: damage.written.clone(),
-            metadata_problem: self.start.feed.borrow().current_problem().map(str::to_owned),
+            metadata_problem: self
+                .start
+                .feed
+                .borrow()
+                .current_problem()
+                .map(str::to_owned),
         };
         let cluster_id = self.start.cluster_id.to_string();
         // KAFKA-14392: waiting for a response longer than the session timeout gets the broker
@@ -217,7 +224,8 @@ impl Session {
         response: &HeartbeatResponse,
     ) -> Option<Lease> {
         let all_directories_online = self.start.offline_directories.borrow().is_empty();
-        let may_hold_lease = reported == SessionIntent::SERVING && all_directories_online && !response.is_fenced;
+        let may_hold_lease =
+            reported == SessionIntent::SERVING && all_directories_online && !response.is_fenced;
         let granted = response.lease.filter(|_| may_hold_lease)?;
         Some(Lease::new(sent, granted, self.start.lag_time_max))
     }

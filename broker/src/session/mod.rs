@@ -11,20 +11,20 @@ mod connection;
 mod error;
 mod heartbeats;
 mod identity;
+mod intent;
 mod kafka_address;
 mod own_thread;
 mod registration;
 mod state;
-mod intent;
 
 pub use error::SessionError;
 pub use heartbeats::{Session, SessionStart};
 pub use identity::BrokerIdentity;
+pub use intent::SessionIntent;
 pub use registration::register;
 pub use state::SessionState;
 pub use trimaran_data_plane::lease::Lease;
 pub use trimaran_data_plane::replicas::DamageReport;
-pub use intent::SessionIntent;
 
 #[cfg(test)]
 mod session_test;

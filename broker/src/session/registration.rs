@@ -77,7 +77,11 @@ fn check_cluster_id(
 }
 
 /// Returns `Ok` if the registration should be retried after `error`.
-fn check_retriable(error: &CallError, waited: Duration, timeout: Duration) -> Result<(), SessionError> {
+fn check_retriable(
+    error: &CallError,
+    waited: Duration,
+    timeout: Duration,
+) -> Result<(), SessionError> {
     let CallError::Refused(rejection) = error else {
         return Ok(());
     };
@@ -146,7 +150,9 @@ mod tests {
             check_retriable(&duplicate, minute, minute),
             Err(SessionError::Duplicate { .. })
         ));
-        assert!(check_retriable(&rejection_with(KafkaError::NotController), minute, second).is_ok());
+        assert!(
+            check_retriable(&rejection_with(KafkaError::NotController), minute, second).is_ok()
+        );
         for error in [
             KafkaError::InconsistentClusterId,
             KafkaError::InvalidRegistration,

@@ -26,7 +26,7 @@ use trimaran_types::{
 };
 
 use super::{
-    BrokerIdentity, DamageReport, Lease, Session, SessionStart, SessionState, SessionIntent,
+    BrokerIdentity, DamageReport, Lease, Session, SessionIntent, SessionStart, SessionState,
 };
 use crate::config::SessionConfig;
 use crate::controller_link::ControllerLink;
@@ -280,7 +280,10 @@ async fn losing_the_registration_drops_the_lease() {
     assert_eq!(*session.lease.borrow(), None, "fenced brokers lead nothing");
     session.intent.send_replace(SessionIntent::SERVING);
     let granted = session.lease.wait_for(Option::is_some);
-    tokio::time::timeout(TIMEOUT, granted).await.unwrap().unwrap();
+    tokio::time::timeout(TIMEOUT, granted)
+        .await
+        .unwrap()
+        .unwrap();
     // All later heartbeats fail too, so only the lost registration can clear the lease.
     let lost = [KafkaError::StaleBrokerEpoch];
     let silence = std::iter::repeat_n(KafkaError::NotController, 10_000);
@@ -335,7 +338,9 @@ async fn broker_stays_fenced_until_all_corrupt_replicas_are_reported() {
             }
         }
     };
-    tokio::time::timeout(TIMEOUT, wait_for_report(7)).await.unwrap();
+    tokio::time::timeout(TIMEOUT, wait_for_report(7))
+        .await
+        .unwrap();
     session.damage.send_replace(report(8, false));
     wait_for_state(&mut session.state, |state| !state.is_fenced).await;
     for request in controller.received.lock().unwrap().iter() {
@@ -344,7 +349,9 @@ async fn broker_stays_fenced_until_all_corrupt_replicas_are_reported() {
     }
     // An incomplete report does not fence a broker that is already unfenced.
     session.damage.send_replace(report(9, true));
-    tokio::time::timeout(TIMEOUT, wait_for_report(9)).await.unwrap();
+    tokio::time::timeout(TIMEOUT, wait_for_report(9))
+        .await
+        .unwrap();
     assert!(!session.state.borrow().is_fenced);
 }
 
@@ -364,8 +371,11 @@ async fn heartbeats_report_replicas_on_full_disks_until_space_is_freed() {
             ..DamageReport::default()
         };
         session.damage.send_replace(Arc::new(report));
-        let predicate = |request: &HeartbeatRequest| request.replicas_lacking_space == lacking_space;
-        controller.wait_for_heartbeat(heartbeat_count, predicate).await;
+        let predicate =
+            |request: &HeartbeatRequest| request.replicas_lacking_space == lacking_space;
+        controller
+            .wait_for_heartbeat(heartbeat_count, predicate)
+            .await;
     }
     assert!(!session.state.borrow().is_fenced);
     assert!(session.lease.borrow().is_some(), "it stays in every ISR");
@@ -382,7 +392,9 @@ async fn heartbeats_report_metadata_feed_problems() {
             ..FeedStatus::default()
         });
         let predicate = |request: &HeartbeatRequest| request.metadata_problem.as_deref() == problem;
-        controller.wait_for_heartbeat(heartbeat_count, predicate).await;
+        controller
+            .wait_for_heartbeat(heartbeat_count, predicate)
+            .await;
     }
 }
 
@@ -390,7 +402,10 @@ async fn heartbeats_report_metadata_feed_problems() {
 fn block_thread_until(what: &str, mut is_done: impl FnMut() -> bool) {
     let started_at = std::time::Instant::now();
     while !is_done() {
-        assert!(started_at.elapsed() < TIMEOUT, "timed out waiting for {what}");
+        assert!(
+            started_at.elapsed() < TIMEOUT,
+            "timed out waiting for {what}"
+        );
         std::thread::sleep(Duration::from_millis(1));
     }
 }

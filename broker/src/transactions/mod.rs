@@ -9,18 +9,20 @@
 mod config;
 mod connection_order;
 mod markers;
-mod verification;
 mod metrics;
 mod shard;
+mod verification;
 
 use crate::coordination;
 
 pub use config::TransactionsConfig;
 pub use connection_order::ConnectionId;
 pub use markers::MarkerWriter;
-pub(crate) use verification::{handle_verification, retry_concurrent_transactions, verify_partition};
 pub use metrics::{TransactionCounts, TransactionMetrics};
-pub use shard::{TransactionsContext, TransactionShard};
+pub use shard::{TransactionShard, TransactionsContext};
+pub(crate) use verification::{
+    handle_verification, retry_concurrent_transactions, verify_partition,
+};
 
 /// The name of the internal topic that stores the transactional ids.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 use trimaran_coordinator::{
-    EndTransaction, PendingMarkers, Initialize, ProducerIdentity, TransactionVersion, TransactionDecision, Transaction,
-    TransactionError, TransactionState, TransactionalId, Transactions,
+    EndTransaction, Initialize, PendingMarkers, ProducerIdentity, Transaction, TransactionDecision,
+    TransactionError, TransactionState, TransactionVersion, TransactionalId, Transactions,
 };
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{LeaderEpoch, MonotonicTime, ProducerId, Timestamp, TopicPartition};
@@ -17,7 +17,8 @@ use super::connection_order::{ConnectionId, ConnectionOrder};
 use super::markers::MarkerWriter;
 use super::metrics::{OutcomeCounts, TransactionCounts};
 use crate::coordination::{
-    CoordinatedState, CoordinationError, Handle, InternalTopicConfig, LogRecord, ShardContext, PendingWrite,
+    CoordinatedState, CoordinationError, Handle, InternalTopicConfig, LogRecord, PendingWrite,
+    ShardContext,
 };
 
 /// The configuration, marker writer and counters that the shards of all partitions share.
@@ -163,8 +164,13 @@ impl CoordinatedState for TransactionShard {
 }
 
 impl TransactionShard {
-    fn apply_decision<T>(&mut self, decision: TransactionDecision<T>) -> Result<T, CoordinationError> {
-        let record = decision.record.map(|record| PendingWrite::Records(vec![record]));
+    fn apply_decision<T>(
+        &mut self,
+        decision: TransactionDecision<T>,
+    ) -> Result<T, CoordinationError> {
+        let record = decision
+            .record
+            .map(|record| PendingWrite::Records(vec![record]));
         self.pending_writes.extend(record);
         if let Some(pending) = decision.markers {
             self.connections.remove(&pending.id);
@@ -180,7 +186,9 @@ impl TransactionShard {
         request: &Initialize,
         new_producer_id: Option<ProducerId>,
     ) -> Result<ProducerIdentity, CoordinationError> {
-        let decision = self.transactions.init_producer_id(self.wall_time, request, new_producer_id);
+        let decision = self
+            .transactions
+            .init_producer_id(self.wall_time, request, new_producer_id);
         self.apply_decision(decision)
     }
 
@@ -192,9 +200,9 @@ impl TransactionShard {
         partitions: BTreeSet<TopicPartition>,
         protocol: TransactionVersion,
     ) -> Result<(), CoordinationError> {
-        let decision = self
-            .transactions
-            .add_partitions(self.wall_time, id, sender, partitions, protocol);
+        let decision =
+            self.transactions
+                .add_partitions(self.wall_time, id, sender, partitions, protocol);
         self.apply_decision(decision)
     }
 
@@ -250,7 +258,9 @@ impl TransactionShard {
             tracing::info!(%error, "rejected an EndTxn request");
             return Err(error.into());
         }
-        let decision = self.transactions.end(self.wall_time, request, new_producer_id);
+        let decision = self
+            .transactions
+            .end(self.wall_time, request, new_producer_id);
         self.apply_decision(decision)
     }
 
@@ -263,7 +273,9 @@ impl TransactionShard {
         id: &TransactionalId,
         identity: ProducerIdentity,
     ) -> Result<(), CoordinationError> {
-        let decision = self.transactions.markers_written(self.wall_time, id, identity);
+        let decision = self
+            .transactions
+            .markers_written(self.wall_time, id, identity);
         self.apply_decision(decision)
     }
 
@@ -273,9 +285,13 @@ impl TransactionShard {
     }
 
     /// Applies `select` to every transactional id and collects the results that are `Some`.
-    pub fn filter_map<T>(&self, select: impl Fn(&TransactionalId, &Transaction) -> Option<T>) -> Vec<T> {
+    pub fn filter_map<T>(
+        &self,
+        select: impl Fn(&TransactionalId, &Transaction) -> Option<T>,
+    ) -> Vec<T> {
         let entries = self.transactions.iter();
-        entries.filter_map(|(id, transaction)| select(id, transaction))
+        entries
+            .filter_map(|(id, transaction)| select(id, transaction))
             .collect()
     }
 }
@@ -288,6 +304,9 @@ impl CoordinationError {
 
     /// Returns whether a retry may succeed once the previous transaction's markers are written.
     pub(crate) const fn is_concurrent_transactions(&self) -> bool {
-        matches!(self, Self::Transaction(TransactionError::ConcurrentTransactions { .. }))
+        matches!(
+            self,
+            Self::Transaction(TransactionError::ConcurrentTransactions { .. })
+        )
     }
 }

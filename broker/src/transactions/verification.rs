@@ -99,8 +99,12 @@ pub(crate) async fn handle_verification(
     request: TransactionPartition,
 ) -> Result<(), ApiError> {
     let mut images = service.images();
-    let partition_exists = images.wait_for(|image| image.resolve_partition_id(&request.partition).is_some());
-    if !matches!(tokio::time::timeout(METADATA_TIMEOUT, partition_exists).await, Ok(Ok(_))) {
+    let partition_exists =
+        images.wait_for(|image| image.resolve_partition_id(&request.partition).is_some());
+    if !matches!(
+        tokio::time::timeout(METADATA_TIMEOUT, partition_exists).await,
+        Ok(Ok(_))
+    ) {
         let message = format!(
             "the transaction's coordinator knows no partition {}; try again",
             request.partition
@@ -108,8 +112,11 @@ pub(crate) async fn handle_verification(
         let error = KafkaError::UnknownTopicOrPartition;
         return Err(ApiError::kafka(error, message));
     }
-    let to_api_error = |error: CoordinationError| ApiError::kafka(error.kafka_error(), error.to_string());
-    let handle = service.transactions().local_for_key(&request.transactional_id);
+    let to_api_error =
+        |error: CoordinationError| ApiError::kafka(error.kafka_error(), error.to_string());
+    let handle = service
+        .transactions()
+        .local_for_key(&request.transactional_id);
     let handle = handle.ok_or_else(|| to_api_error(CoordinationError::NotCoordinator))?;
     let id = TransactionalId::new(&request.transactional_id)
         .map_err(|error| ApiError::kafka(KafkaError::InvalidRequest, error.to_string()))?;
@@ -134,7 +141,9 @@ pub(crate) async fn handle_verification(
 ///
 /// # Errors
 /// Returns the last error.
-pub(crate) async fn retry_concurrent_transactions<T, F>(mut attempt: impl FnMut() -> F) -> Result<T, CoordinationError>
+pub(crate) async fn retry_concurrent_transactions<T, F>(
+    mut attempt: impl FnMut() -> F,
+) -> Result<T, CoordinationError>
 where
     F: Future<Output = Result<T, CoordinationError>>,
 {
@@ -183,7 +192,9 @@ mod tests {
             },
             adds: true,
         };
-        let error = handle_verification(service, request.clone()).await.unwrap_err();
+        let error = handle_verification(service, request.clone())
+            .await
+            .unwrap_err();
         let unknown = Some(KafkaError::UnknownTopicOrPartition);
         assert_eq!(error.body.kafka_error, unknown);
         let image = with_topic(&broker.images.borrow(), "new", 9, 1);

@@ -33,7 +33,10 @@ pub(super) async fn drain(connection: &Connection, broker: BrokerId) -> Result<u
             if earlier == 0 {
                 return Ok(moved);
             }
-            rebalance::wait_for_reassignments(connection, earlier, |reassignment| removes_broker(reassignment, broker)).await?;
+            rebalance::wait_for_reassignments(connection, earlier, |reassignment| {
+                removes_broker(reassignment, broker)
+            })
+            .await?;
             moved += earlier;
         } else {
             moved += rebalance::execute_plan(connection, &next.plan).await?;
@@ -68,7 +71,8 @@ pub(super) async fn cancel(connection: &Connection, broker: BrokerId) -> Result<
         true => outgoing_partitions(connection, broker).await?,
         false => Vec::new(),
     };
-    let (ended, failed) = for_each_partition(&moves, |it| cancel_reassignment(connection, it)).await;
+    let (ended, failed) =
+        for_each_partition(&moves, |it| cancel_reassignment(connection, it)).await;
     Ok(CancelOutcome {
         was_draining,
         moves: ended.into_iter().filter(|was_moving| *was_moving).count(),
@@ -86,7 +90,10 @@ async fn cancel_reassignment(connection: &Connection, partition: &TopicPartition
 }
 
 /// Returns the partitions that are being reassigned off a broker.
-async fn outgoing_partitions(connection: &Connection, broker: BrokerId) -> Result<Vec<TopicPartition>> {
+async fn outgoing_partitions(
+    connection: &Connection,
+    broker: BrokerId,
+) -> Result<Vec<TopicPartition>> {
     let moves = reassign::under_way(connection).await?.into_iter();
     let leaving = moves.filter(|reassignment| removes_broker(reassignment, broker));
     let partition = |reassignment: ReassignmentData| TopicPartition {

@@ -48,7 +48,11 @@ pub(crate) async fn alter_settings(
 
 /// Predicts the settings after a change. A reset setting falls back to the source with the next
 /// lower precedence.
-fn predict_settings(owner: &ConfigResource, before: &[SettingData], entries: &[ConfigEntry]) -> Vec<SettingData> {
+fn predict_settings(
+    owner: &ConfigResource,
+    before: &[SettingData],
+    entries: &[ConfigEntry],
+) -> Vec<SettingData> {
     let after = |setting: &SettingData| {
         let requested = entries.iter().find(|entry| entry.name == setting.name);
         let mut after = setting.clone();

@@ -88,7 +88,9 @@ impl ConfigCommand {
                 let owner = ConfigResource::from(owner);
                 let settings = owner.all_settings(connection).await?;
                 let mut matching = settings.into_iter().filter(|setting| setting.name == name);
-                let setting = matching.next().ok_or_else(|| unknown_setting(&owner, &name))?;
+                let setting = matching
+                    .next()
+                    .ok_or_else(|| unknown_setting(&owner, &name))?;
                 return printer.result(&setting, setting_text);
             }
             Self::Set(set) => (set.owner, set.settings, set.dry_run),
@@ -117,7 +119,9 @@ fn unknown_setting(owner: &ConfigResource, name: &str) -> Failure {
         _ => topic_setting(name).and_then(|setting| setting.cluster_name),
     };
     match equivalent {
-        Some(equivalent) => failure.try_next(format!("{equivalent}, the name of this setting at this level")),
+        Some(equivalent) => failure.try_next(format!(
+            "{equivalent}, the name of this setting at this level"
+        )),
         None => failure.try_next("trimaran config list --all   (--topic or --broker for theirs)"),
     }
 }

@@ -64,9 +64,11 @@ impl ConfigResource {
         let mut settings = self.settings(connection).await?;
         if !matches!(self, Self::Topic(_)) {
             for setting in broker_settings() {
-                if settings.iter().all(|existing| existing.name != setting.name) {
-                    let (name, default) =
-                        (setting.name.to_owned(), topic_default(setting.name));
+                if settings
+                    .iter()
+                    .all(|existing| existing.name != setting.name)
+                {
+                    let (name, default) = (setting.name.to_owned(), topic_default(setting.name));
                     settings.push(SettingData::new(name, default, false, Vec::new()));
                 }
             }
@@ -104,7 +106,9 @@ impl ConfigResource {
             data: entries.iter().map(change).collect(),
             validate_only,
         };
-        connection.send_mutation(Method::POST, &path, Some(&body)).await
+        connection
+            .send_mutation(Method::POST, &path, Some(&body))
+            .await
     }
 
     fn path(&self, cluster: ClusterId) -> String {

@@ -65,7 +65,9 @@ async fn read(
     pages: mpsc::Sender<Page>,
 ) {
     let (topic, isolation) = (&arguments.topic, arguments.isolation.into());
-    let lookup = arguments.start().resolve(connection, topic, partition, isolation);
+    let lookup = arguments
+        .start()
+        .resolve(connection, topic, partition, isolation);
     let first = match lookup.await {
         Ok((_, first)) => first,
         Err(failure) => return drop(pages.send(Err(failure)).await),

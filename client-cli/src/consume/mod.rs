@@ -224,7 +224,12 @@ impl ConsumeArguments {
                 0
             };
             if empty_reads == EMPTY_READS_MAX {
-                return Err(no_progress_error(&self.topic, partition, reader.position(), end));
+                return Err(no_progress_error(
+                    &self.topic,
+                    partition,
+                    reader.position(),
+                    end,
+                ));
             }
             sink.write(records.iter().filter(|record| record.offset < end))?;
         }
@@ -251,7 +256,12 @@ fn offset_out_of_range(
     ))
 }
 
-fn no_progress_error(topic: &TopicName, partition: PartitionIndex, at: Offset, end: Offset) -> Failure {
+fn no_progress_error(
+    topic: &TopicName,
+    partition: PartitionIndex,
+    at: Offset,
+    end: Offset,
+) -> Failure {
     Failure::failed(format!(
         "{topic}-{partition} returned no records at offset {at} in {EMPTY_READS_MAX} reads, \
          although it ends at {end}"

@@ -288,6 +288,9 @@ mod tests {
     fn acknowledged_row_is_matched_first_among_equal_rows() {
         let twice = rows(&[A, A]);
         let findings = check(&twice, &[unknown(), acked(0)], &log(&[(0, A)]));
-        assert_eq!((findings.duplicated, findings.absent.as_slice()), (0, &[0][..]));
+        assert_eq!(
+            (findings.duplicated, findings.absent.as_slice()),
+            (0, &[0][..])
+        );
     }
 }

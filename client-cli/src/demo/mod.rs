@@ -14,7 +14,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::dev::{self, Cluster, Layout, Programs, Signals, LayoutOptions};
+use crate::dev::{self, Cluster, Layout, LayoutOptions, Programs, Signals};
 use crate::failure::{Failure, Result};
 use crate::output::Printer;
 

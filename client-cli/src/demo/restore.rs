@@ -61,7 +61,11 @@ pub(super) async fn wait_until_in_sync(connection: &Connection, topic: &TopicNam
 }
 
 /// Extends `log` with the records of every partition, up to the current end offsets.
-pub(super) async fn read_remaining(connection: &Connection, topic: &TopicName, log: &mut Log) -> Result {
+pub(super) async fn read_remaining(
+    connection: &Connection,
+    topic: &TopicName,
+    log: &mut Log,
+) -> Result {
     let status = topic::describe(connection, topic).await?;
     for partition in status
         .partitions

@@ -136,7 +136,11 @@ async fn write_and_read(
 }
 
 /// Prints suggestions for using the running cluster.
-pub(super) fn print_next_steps(cluster: &Cluster, directory: &Path, printer: &mut Printer) -> Result {
+pub(super) fn print_next_steps(
+    cluster: &Cluster,
+    directory: &Path,
+    printer: &mut Printer,
+) -> Result {
     if printer.format() == OutputFormat::Json {
         return Ok(());
     }
@@ -218,7 +222,12 @@ async fn compare(
     // An acknowledged record that is absent is lost: sending it again would only hide that.
     let is_unacknowledged =
         |index: &usize| !matches!(outcomes.get(*index), Some(Outcome::Acknowledged { .. }));
-    let to_resend: Vec<usize> = first.absent.iter().copied().filter(is_unacknowledged).collect();
+    let to_resend: Vec<usize> = first
+        .absent
+        .iter()
+        .copied()
+        .filter(is_unacknowledged)
+        .collect();
     for batch in to_resend.chunks(RESEND_BATCH_ROWS) {
         let records: Vec<ProduceRecord> = batch
             .iter()
@@ -237,14 +246,21 @@ async fn compare(
 }
 
 /// Prints the quorum, the brokers, the topic and the end of the metadata log.
-async fn print_cluster_state(connection: &Connection, topic: &TopicName, printer: &mut Printer) -> Result {
+async fn print_cluster_state(
+    connection: &Connection,
+    topic: &TopicName,
+    printer: &mut Printer,
+) -> Result {
     if printer.format() == OutputFormat::Json {
         return Ok(());
     }
     let quorum: QuorumStatus = connection.get(paths::QUORUM, &[]).await?;
     let brokers: BrokersResponse = broker::fetch_brokers(connection).await?;
     let status = topic::describe(connection, topic).await?;
-    printer.line(&format!("\n$ trimaran quorum\n{}", quorum::format_status(&quorum)))?;
+    printer.line(&format!(
+        "\n$ trimaran quorum\n{}",
+        quorum::format_status(&quorum)
+    ))?;
     printer.line(&format!(
         "\n$ trimaran broker list\n{}",
         broker::format_brokers(&brokers)

@@ -26,7 +26,9 @@ pub(super) async fn run(directory: &Path, mut printer: Printer) -> Result {
         let nodes = send_request(directory, Request::Status).await?;
         let view = nodes.into_iter().find(|view| Some(view.node) == added);
         let Some(view) = view else {
-            return Err(Failure::failed("the new broker is missing from the cluster's status"));
+            return Err(Failure::failed(
+                "the new broker is missing from the cluster's status",
+            ));
         };
         progress.show(std::slice::from_ref(&view));
         match view.state {

@@ -87,7 +87,10 @@ impl Child {
     }
 }
 
-async fn wait_for_exit(process: &mut tokio::process::Child, stop_requests: &mut mpsc::Receiver<StopMode>) -> String {
+async fn wait_for_exit(
+    process: &mut tokio::process::Child,
+    stop_requests: &mut mpsc::Receiver<StopMode>,
+) -> String {
     let mut kill_at: Option<Instant> = None;
     loop {
         let deadline = kill_at.unwrap_or_else(Instant::now);

@@ -82,7 +82,8 @@ mod tests {
         };
         let layout = Layout::open_or_create(directory.path(), options).unwrap();
         assert_eq!(running_brokers(directory.path()), None);
-        let _socket = std::os::unix::net::UnixListener::bind(socket_path(directory.path())).unwrap();
+        let _socket =
+            std::os::unix::net::UnixListener::bind(socket_path(directory.path())).unwrap();
         assert_eq!(
             running_brokers(directory.path()),
             Some(layout.broker_addresses())

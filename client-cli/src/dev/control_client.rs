@@ -6,7 +6,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 use trimaran_api::describe_json_error;
 
-use super::control::{RESPONSE_TIMEOUT, LINE_BYTES_MAX, Request, Response, socket_path};
+use super::control::{LINE_BYTES_MAX, RESPONSE_TIMEOUT, Request, Response, socket_path};
 use super::node_view::NodeView;
 use crate::failure::{Failure, Result};
 
@@ -31,8 +31,10 @@ pub(super) async fn send_request(directory: &Path, request: Request) -> Result<V
         .map_err(lost)?;
     match serde_json::from_str(&line) {
         Ok(Response::Nodes(nodes)) => Ok(nodes),
-        Ok(Response::Rejected(reason)) => Err(Failure::failed(reason)
-            .try_next(format!("trimaran dev status --data {}", directory.display()))),
+        Ok(Response::Rejected(reason)) => Err(Failure::failed(reason).try_next(format!(
+            "trimaran dev status --data {}",
+            directory.display()
+        ))),
         Err(error) => Err(Failure::failed(format!(
             "invalid control response: {}",
             describe_json_error(&error)

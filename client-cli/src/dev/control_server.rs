@@ -9,7 +9,7 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::Semaphore;
 use trimaran_api::describe_json_error;
 
-use super::control::{RESPONSE_TIMEOUT, LINE_BYTES_MAX, Request, Response, socket_path};
+use super::control::{LINE_BYTES_MAX, RESPONSE_TIMEOUT, Request, Response, socket_path};
 use super::event::ActionResult;
 use super::supervisor::Nodes;
 use crate::failure::{Failure, Result};
@@ -46,7 +46,11 @@ pub(super) fn spawn(directory: &Path, nodes: Nodes) -> Result {
                     let nodes = nodes.clone();
                     tokio::spawn(async move {
                         // Errors are ignored, because a disconnected client needs no response.
-                        let _ = tokio::time::timeout(RESPONSE_TIMEOUT, handle_connection(stream, nodes)).await;
+                        let _ = tokio::time::timeout(
+                            RESPONSE_TIMEOUT,
+                            handle_connection(stream, nodes),
+                        )
+                        .await;
                         drop(permit);
                     });
                 }
@@ -66,7 +70,10 @@ async fn handle_connection(stream: UnixStream, nodes: Nodes) -> std::io::Result<
         .await?;
     let response = match serde_json::from_str::<Request>(&line) {
         Ok(request) => handle_request(request, &nodes).await,
-        Err(error) => Response::Rejected(format!("invalid control request: {}", describe_json_error(&error))),
+        Err(error) => Response::Rejected(format!(
+            "invalid control request: {}",
+            describe_json_error(&error)
+        )),
     };
     let mut bytes = serde_json::to_vec(&response)?;
     bytes.push(b'\n');

@@ -98,7 +98,8 @@ impl Layout {
         if file.format != FORMAT {
             return Err(unusable(format!("format {} is not known", file.format)));
         }
-        let directory = std::path::absolute(directory).map_err(|error| unusable(error.to_string()))?;
+        let directory =
+            std::path::absolute(directory).map_err(|error| unusable(error.to_string()))?;
         Ok(Some(Self { directory, file }))
     }
 
@@ -219,7 +220,9 @@ impl Layout {
         let initial_brokers = self.file.brokers.iter().filter(|entry| !entry.added);
         let initial_brokers = initial_brokers.count();
         let requested = (
-            options.controllers.map_or(existing.0, |count| count as usize),
+            options
+                .controllers
+                .map_or(existing.0, |count| count as usize),
             match options.brokers.map(|count| count as usize) {
                 Some(count) if count != initial_brokers => count,
                 _ => existing.1,

@@ -31,7 +31,7 @@ pub(crate) use layout::{Layout, LayoutOptions};
 pub(crate) use node_name::NodeName;
 pub(crate) use programs::{Programs, controller_program};
 pub(crate) use signals::Signals;
-pub(crate) use up::{supervise, stop};
+pub(crate) use up::{stop, supervise};
 
 use crate::failure::{Failure, Result};
 use crate::output::{Printer, table};

@@ -27,7 +27,10 @@ impl Programs {
     }
 
     fn find_in(directories: &[PathBuf]) -> Result<Self> {
-        match (find_program(directories, CONTROLLER), find_program(directories, BROKER)) {
+        match (
+            find_program(directories, CONTROLLER),
+            find_program(directories, BROKER),
+        ) {
             (Some(controller), Some(broker)) => Ok(Self { controller, broker }),
             (controller, broker) => {
                 let missing = [(CONTROLLER, controller), (BROKER, broker)];
@@ -50,7 +53,8 @@ impl Programs {
 /// Finds the controller executable with the same search as `Programs::find`.
 pub(crate) fn controller_program() -> Result<PathBuf> {
     let directories = directories();
-    find_program(&directories, CONTROLLER).ok_or_else(|| missing_programs(&[CONTROLLER], &directories))
+    find_program(&directories, CONTROLLER)
+        .ok_or_else(|| missing_programs(&[CONTROLLER], &directories))
 }
 
 /// Returns the directories to search for executables.
@@ -62,7 +66,10 @@ fn directories() -> Vec<PathBuf> {
     let own = std::env::current_exe().ok();
     let beside = own.as_deref().and_then(Path::parent).map(Path::to_owned);
     let path = std::env::var_os("PATH").unwrap_or_default();
-    beside.into_iter().chain(absolute_path_entries(&path)).collect()
+    beside
+        .into_iter()
+        .chain(absolute_path_entries(&path))
+        .collect()
 }
 
 fn find_program(directories: &[PathBuf], name: &str) -> Option<PathBuf> {
@@ -109,7 +116,10 @@ mod tests {
         }
         let found = Programs::find_in(&paths).unwrap();
         assert_eq!(found.for_role(NodeRole::Broker), &paths[0].join(BROKER));
-        assert_eq!(found.for_role(NodeRole::Controller), &paths[1].join(CONTROLLER));
+        assert_eq!(
+            found.for_role(NodeRole::Controller),
+            &paths[1].join(CONTROLLER)
+        );
     }
 
     #[test]

@@ -48,13 +48,20 @@ impl Nodes {
     }
 
     async fn act(&self, node: NodeName, action: Action) -> ActionResult {
-        self.request(|reply| Event::ActionRequested(node, action, reply)).await
+        self.request(|reply| Event::ActionRequested(node, action, reply))
+            .await
     }
 
-    async fn request(&self, make_event: impl FnOnce(oneshot::Sender<ActionResult>) -> Event) -> ActionResult {
+    async fn request(
+        &self,
+        make_event: impl FnOnce(oneshot::Sender<ActionResult>) -> Event,
+    ) -> ActionResult {
         let stopped_error = || "the supervisor has stopped".to_owned();
         let (reply, response) = oneshot::channel();
-        self.events.send(make_event(reply)).await.map_err(|_| stopped_error())?;
+        self.events
+            .send(make_event(reply))
+            .await
+            .map_err(|_| stopped_error())?;
         response.await.map_err(|_| stopped_error())?
     }
 

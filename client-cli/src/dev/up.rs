@@ -64,12 +64,19 @@ async fn raise_level(cluster: &Cluster) {
             print_status(&format!("metadata.version went from {from} to {to}"));
         }
         Ok(_) => {}
-        Err(_) => print_status("metadata.version was not upgraded; see: trimaran features describe"),
+        Err(_) => {
+            print_status("metadata.version was not upgraded; see: trimaran features describe")
+        }
     }
 }
 
 /// Prints the cluster's addresses and some example commands.
-fn print_summary(cluster: &Cluster, views: &[NodeView], data: &Path, printer: &mut Printer) -> Result {
+fn print_summary(
+    cluster: &Cluster,
+    views: &[NodeView],
+    data: &Path,
+    printer: &mut Printer,
+) -> Result {
     let took = cluster.started().elapsed();
     let result = json!({
         "data": cluster.layout().directory(),
@@ -139,7 +146,9 @@ pub(crate) async fn supervise(cluster: &Cluster, signals: &mut Signals) {
 
 /// Stops the cluster gracefully. A second signal kills it immediately.
 pub(crate) async fn stop(cluster: &Cluster, signals: &mut Signals) {
-    print_status("stopping: brokers hand over their leaderships, then the controllers stop; again to kill");
+    print_status(
+        "stopping: brokers hand over their leaderships, then the controllers stop; again to kill",
+    );
     tokio::select! {
         () = cluster.stop() => {}
         () = signals.next() => cluster.kill().await,

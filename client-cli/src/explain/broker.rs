@@ -22,9 +22,8 @@ pub(crate) fn broker(facts: &Facts, id: BrokerId) -> Option<Explanation> {
         ));
         if let Some(trouble) = metadata_problem(facts, id) {
             explanation.add_cause(trouble);
-            explanation.add_effect(
-                "it serves stale metadata: new topics and leaders have not reached it",
-            );
+            explanation
+                .add_effect("it serves stale metadata: new topics and leaders have not reached it");
             explanation.add_command(facts.restart_of_broker(id));
         }
         add_own_reports(facts, id, &mut explanation);
@@ -132,13 +131,13 @@ pub(super) fn inactive_reason(facts: &Facts, broker: &BrokerRegistration) -> Str
         }
         FenceReason::DirectoryFailed => "its log directory failed; look at the disk".to_owned(),
         FenceReason::Requested => {
-            format!("it requested fencing because it is not ready to serve; last contact \
-                 {last_contact}")
+            format!(
+                "it requested fencing because it is not ready to serve; last contact \
+                 {last_contact}"
+            )
         }
         FenceReason::Registered | FenceReason::RegistrationAmended | FenceReason::CaughtUp => {
-            format!(
-                "it has registered but has not reported ready yet; last contact {last_contact}"
-            )
+            format!("it has registered but has not reported ready yet; last contact {last_contact}")
         }
     }
 }

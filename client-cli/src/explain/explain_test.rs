@@ -22,11 +22,11 @@ fn a_replica_is_missing_because_its_process_ended() {
     let facts = facts(&dead, state, RECENT_CONTACTS);
     let explanation = explained(&facts);
     assert!(
-        explanation.state
+        explanation
+            .state
             .contains("led by broker 2, 2 of 3 replicas in sync")
     );
-    let cause =
-        "broker 1 is out of service: its process has ended: nothing is listening at \
+    let cause = "broker 1 is out of service: its process has ended: nothing is listening at \
          127.0.0.1:9001";
     assert_eq!(explanation.causes, [cause]);
     assert!(
@@ -45,7 +45,11 @@ fn a_replica_is_missing_because_its_process_ended() {
 #[test]
 fn leaderless_partition_lists_election_candidates() {
     let dead = [1, 2, 3].map(|id| (id, FenceReason::SessionTimeout));
-    let facts = facts(&dead, (None, &[], ChangeReason::BrokerFenced), RECENT_CONTACTS);
+    let facts = facts(
+        &dead,
+        (None, &[], ChangeReason::BrokerFenced),
+        RECENT_CONTACTS,
+    );
     let explanation = explained(&facts);
     assert!(explanation.state.contains("NO LEADER, 0 of 3"));
     let text = explanation.text();
@@ -67,10 +71,15 @@ fn leaderless_partition_lists_election_candidates() {
 #[test]
 fn isr_below_minimum_is_reported_as_blocking_writes() {
     let dead = [2, 3].map(|id| (id, FenceReason::ShutDown));
-    let facts = facts(&dead, (Some(1), &[1], ChangeReason::BrokerFenced), RECENT_CONTACTS);
+    let facts = facts(
+        &dead,
+        (Some(1), &[1], ChangeReason::BrokerFenced),
+        RECENT_CONTACTS,
+    );
     let explanation = explained(&facts);
     assert!(
-        explanation.causes
+        explanation
+            .causes
             .iter()
             .any(|it| it.contains("min.insync.replicas is 2"))
     );

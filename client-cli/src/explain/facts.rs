@@ -68,8 +68,10 @@ impl Facts {
             Some(_) => request.await.ok().and_then(Result::ok),
             None => None,
         };
-        let (disks, problems) =
-            tokio::join!(disks::fetch_disk_reports(&image), problems::request(connection));
+        let (disks, problems) = tokio::join!(
+            disks::fetch_disk_reports(&image),
+            problems::request(connection)
+        );
         let own = dev::running_brokers(Path::new(".")).unwrap_or_default();
         let is_dev = own.iter().any(|it| connection.addresses().contains(it));
         let now = SystemTime::now().duration_since(UNIX_EPOCH);

@@ -44,7 +44,10 @@ pub(crate) fn features(facts: &Facts) -> Vec<Explanation> {
     }
     let unresponsive = status.nodes.iter().filter(|it| it.version.is_none());
     let unresponsive: Vec<&str> = unresponsive.map(|it| it.node.as_str()).collect();
-    let unresponsive: Vec<&str> = unresponsive.into_iter().filter(|it| is_alive(facts, it)).collect();
+    let unresponsive: Vec<&str> = unresponsive
+        .into_iter()
+        .filter(|it| is_alive(facts, it))
+        .collect();
     if !unresponsive.is_empty() {
         let mut unreachable = Explanation::new(format!(
             "{} sends signs of life, and does not answer the active controller",

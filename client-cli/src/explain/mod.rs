@@ -63,7 +63,8 @@ impl ExplainCommand {
                     .try_next("trimaran broker list")
             })?,
             Self::Partition { partition: name } => {
-                let found = partition::find(&facts, &name).ok_or_else(|| unknown_partition(&name))?;
+                let found =
+                    partition::find(&facts, &name).ok_or_else(|| unknown_partition(&name))?;
                 let mut explanation = partition::of(&facts, found);
                 losses::add(connection, &facts, found.id(), &mut explanation).await?;
                 explanation
@@ -73,7 +74,8 @@ impl ExplainCommand {
                 let progress = moves
                     .iter()
                     .find(|it| it.topic_name == name.topic && it.partition_id == name.partition);
-                reassignment::reassignment(&facts, &name, progress).ok_or_else(|| unknown_partition(&name))?
+                reassignment::reassignment(&facts, &name, progress)
+                    .ok_or_else(|| unknown_partition(&name))?
             }
         };
         printer.result(&explanation, Explanation::text)

@@ -43,7 +43,12 @@ pub(crate) fn of(facts: &Facts, found: PartitionRef<'_>) -> Explanation {
 }
 
 /// Why a replica is not in sync.
-fn explain_out_of_sync(facts: &Facts, found: PartitionRef<'_>, broker: BrokerId, explanation: &mut Explanation) {
+fn explain_out_of_sync(
+    facts: &Facts,
+    found: PartitionRef<'_>,
+    broker: BrokerId,
+    explanation: &mut Explanation,
+) {
     let state = found.state;
     let Some(registration) = facts.image.brokers.get(broker) else {
         explanation.add_cause(format!(

@@ -41,7 +41,10 @@ pub(crate) fn reported_problems(facts: &Facts) -> impl Iterator<Item = (BrokerId
 pub(crate) fn has_disk_trouble(facts: &Facts, id: BrokerId) -> bool {
     let reports = facts.problems.iter().filter(|it| it.broker_id == id);
     let mut problems = reports.flat_map(|it| &it.problems);
-    facts.disks.get(&id).is_some_and(|disks| !disks.is_healthy())
+    facts
+        .disks
+        .get(&id)
+        .is_some_and(|disks| !disks.is_healthy())
         && !problems.any(|problem| problem.kind == kinds::FILE_DESCRIPTORS)
 }
 

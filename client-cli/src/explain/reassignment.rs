@@ -44,7 +44,9 @@ pub(crate) fn reassignment(
                 ));
                 explanation.add_command(facts.start_of_broker(*broker));
             }
-            None => explanation.add_cause(format!("it is STUCK: broker {broker} has left the cluster")),
+            None => {
+                explanation.add_cause(format!("it is STUCK: broker {broker} has left the cluster"))
+            }
         }
     }
     if state.leader.is_none() {

@@ -80,7 +80,11 @@ impl ResetArguments {
             .or(self.to)
             .unwrap_or(Start::Latest);
         let mut offsets = Vec::new();
-        for partitions in self.partitions(connection).await?.chunks(CONCURRENT_OFFSET_REQUESTS) {
+        for partitions in self
+            .partitions(connection)
+            .await?
+            .chunks(CONCURRENT_OFFSET_REQUESTS)
+        {
             let found = partitions.iter().map(|partition| {
                 start.resolve(connection, &self.topic, *partition, Isolation::default())
             });

@@ -184,7 +184,10 @@ fn summary(facts: &Facts, partitions: Partitions, brokers: &Brokers, reporting: 
     );
     for (count, state) in [
         (brokers.missing.len(), "missing"),
-        (brokers.stale_metadata.len(), "not following the controllers"),
+        (
+            brokers.stale_metadata.len(),
+            "not following the controllers",
+        ),
         (
             brokers.with_disk_trouble.len(),
             "with a full or failed disk",

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use trimaran_commit_log::{JournalFiles, InspectEvent};
+use trimaran_commit_log::{InspectEvent, JournalFiles};
 use trimaran_records::{DecompressLimits, decompress};
 use trimaran_types::Offset;
 
@@ -79,7 +79,9 @@ impl DumpArguments {
 
     fn wants(&self, seen: &InspectEvent<'_>) -> bool {
         match seen {
-            InspectEvent::OffsetEntry { .. } | InspectEvent::TimeEntry { .. } | InspectEvent::Producer(_) => self.indexes,
+            InspectEvent::OffsetEntry { .. }
+            | InspectEvent::TimeEntry { .. }
+            | InspectEvent::Producer(_) => self.indexes,
             InspectEvent::Batch { header, .. } => self
                 .from
                 .is_none_or(|from| header.last_offset() >= Offset(from)),

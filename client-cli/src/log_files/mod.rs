@@ -16,9 +16,9 @@ use std::time::SystemTime;
 
 use clap::Subcommand;
 use trimaran_commit_log::{
-    DirState, Disk, Finding, JournalFiles, JournalGroup, JournalSummary, OnInspectEvent, PartitionSummary,
-    InspectTargets, RealDisk, Severity, find_inspect_targets, inspect_checkpoints, inspect_journal,
-    inspect_partition, lost_partitions, parse_partition_dir,
+    DirState, Disk, Finding, InspectTargets, JournalFiles, JournalGroup, JournalSummary,
+    OnInspectEvent, PartitionSummary, RealDisk, Severity, find_inspect_targets,
+    inspect_checkpoints, inspect_journal, inspect_partition, lost_partitions, parse_partition_dir,
 };
 
 use crate::failure::{Failure, Result};

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde_json::{Value, json};
-use trimaran_commit_log::{Finding, PartitionSummary, InspectEvent, Severity};
+use trimaran_commit_log::{Finding, InspectEvent, PartitionSummary, Severity};
 
 use super::{Asked, LOOKS_MAX, journal, seen_json, seen_text, unreadable};
 use crate::failure::{Failure, Result};

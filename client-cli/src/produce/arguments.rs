@@ -6,7 +6,7 @@ use clap::Args;
 use encoding_rs::Encoding;
 use trimaran_types::TopicName;
 
-use super::input::{InputFormat, KeyFormat, KeySource, LineParts, InputOptions, TableOptions};
+use super::input::{InputFormat, InputOptions, KeyFormat, KeySource, LineParts, TableOptions};
 use super::property::Property;
 use super::{Header, ProduceRecord};
 use crate::failure::{Failure, Result};

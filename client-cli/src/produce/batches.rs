@@ -2,7 +2,7 @@
 
 use tokio::sync::mpsc;
 
-use super::input::{NumberedRecord, StopReason, RecordCallback};
+use super::input::{NumberedRecord, RecordCallback, StopReason};
 use super::{BadLine, ProduceRecord};
 use crate::failure::{Failure, Result};
 
@@ -41,7 +41,11 @@ impl Batches {
         let (sender, records) = mpsc::channel(READ_AHEAD_RECORDS);
         let (large_sender, large_record) = std::sync::mpsc::sync_channel(1);
         let read_input = move || {
-            let send = |numbered_record| sender.blocking_send(numbered_record).map_err(|_| StopReason::Cancelled);
+            let send = |numbered_record| {
+                sender
+                    .blocking_send(numbered_record)
+                    .map_err(|_| StopReason::Cancelled)
+            };
             let mut take = |numbered_record: NumberedRecord| {
                 if numbered_record.1.size() > BATCH_BYTES_MAX {
                     large_sender.send(()).map_err(|_| StopReason::Cancelled)?;
@@ -121,7 +125,10 @@ mod tests {
 
     /// Returns the line numbers in each batch of `records`, and the error that ended the input, if
     /// any.
-    async fn collect_batches(records: Vec<Datum>, end: Result<(), StopReason>) -> (Vec<Vec<u64>>, Option<BadLine>) {
+    async fn collect_batches(
+        records: Vec<Datum>,
+        end: Result<(), StopReason>,
+    ) -> (Vec<Vec<u64>>, Option<BadLine>) {
         let mut batches = Batches::start(move |take| {
             for (value, line) in records.into_iter().zip(1..) {
                 take((line, ProduceRecord::new(None, Some(value))))?;
@@ -166,20 +173,25 @@ mod tests {
     async fn records_above_the_batch_size_are_sent_alone() {
         let large = || text(&"x".repeat(BATCH_BYTES_MAX + 1));
         let records = vec![large(), large(), text("a"), large(), large()];
-        assert_eq!(collect_batches(records, Ok(())).await.0, [[1], [2], [3], [4], [5]]);
+        assert_eq!(
+            collect_batches(records, Ok(())).await.0,
+            [[1], [2], [3], [4], [5]]
+        );
     }
 
     #[tokio::test]
     async fn batches_have_one_format_and_preserve_order() {
         let json = || Datum::json("1", 1).unwrap();
-        let (batches, _) = collect_batches(vec![text("a"), json(), text("b"), json()], Ok(())).await;
+        let (batches, _) =
+            collect_batches(vec![text("a"), json(), text("b"), json()], Ok(())).await;
         assert_eq!(batches, [[1], [2], [3], [4]]);
     }
 
     #[tokio::test]
     async fn a_bad_line_comes_after_the_records_before_it() {
         let bad = BadLine::TooLong { line: 3 };
-        let (batches, error) = collect_batches(vec![text("a"), text("b")], Err(bad.clone().into())).await;
+        let (batches, error) =
+            collect_batches(vec![text("a"), text("b")], Err(bad.clone().into())).await;
         assert_eq!((batches.concat(), error), (vec![1, 2], Some(bad)));
     }
 }

@@ -51,7 +51,8 @@ impl ProduceArguments {
         let timeout = Duration::from_secs(self.timeout_s);
         let progress = Progress::start();
         let notify = |text: &str| progress.print_notice(text);
-        let sender = Sender::new(connection, &self.topic, timeout).with_progress(RETRY_NOTICE_DELAY, &notify);
+        let sender = Sender::new(connection, &self.topic, timeout)
+            .with_progress(RETRY_NOTICE_DELAY, &notify);
         let mut partition_mapper = PartitionMapper::new(connection, &self.topic);
         let mut summary = Summary::new(self.topic.clone());
         let mut signals = Signals::catch()?;
@@ -65,7 +66,8 @@ impl ProduceArguments {
                 None => break StopReason::Input,
                 Some(Err(error)) => break StopReason::BadLine(error),
                 Some(Ok(mut batch)) => {
-                    if let Err(failure) = partition_mapper.map_partitions(&mut batch.records).await {
+                    if let Err(failure) = partition_mapper.map_partitions(&mut batch.records).await
+                    {
                         break StopReason::PartitionLookupFailed(failure);
                     }
                     let interrupt = signals.next();
@@ -90,11 +92,13 @@ impl ProduceArguments {
                  not",
                 summary.sent()
             ))),
-            StopReason::BadLine(error) => Err(Failure::failed(error.to_string()).try_next(format!(
-                "{}; the records before it are counted above ({} sent)",
-                error.fix(),
-                summary.sent()
-            ))),
+            StopReason::BadLine(error) => {
+                Err(Failure::failed(error.to_string()).try_next(format!(
+                    "{}; the records before it are counted above ({} sent)",
+                    error.fix(),
+                    summary.sent()
+                )))
+            }
         }
     }
 

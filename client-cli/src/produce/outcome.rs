@@ -65,8 +65,12 @@ pub(super) fn classify_entry(entry: &ProduceOffset) -> AttemptResult {
                 .kafka_error
                 .map_or(code == 50003, trimaran_types::KafkaError::is_retriable);
             match entry.outcome {
-                Some(WriteOutcome::NothingWritten) if is_retriable => AttemptResult::Retry { reason },
-                Some(WriteOutcome::NothingWritten) => AttemptResult::Final(Outcome::Rejected { reason }),
+                Some(WriteOutcome::NothingWritten) if is_retriable => {
+                    AttemptResult::Retry { reason }
+                }
+                Some(WriteOutcome::NothingWritten) => {
+                    AttemptResult::Final(Outcome::Rejected { reason })
+                }
                 Some(WriteOutcome::Unknown) | None => AttemptResult::Unsure { reason },
             }
         }

@@ -88,7 +88,10 @@ impl<'a> Sender<'a> {
         loop {
             let verdicts = self.try_once(&request).await;
             let elapsed = started.elapsed();
-            let cause = verdicts.iter().find_map(AttemptResult::cause).map(str::to_owned);
+            let cause = verdicts
+                .iter()
+                .find_map(AttemptResult::cause)
+                .map(str::to_owned);
             for (delivery, verdict) in deliveries.iter_mut().zip(verdicts) {
                 let timeout = match verdict {
                     AttemptResult::Missing { .. } => self.timeout.min(UNKNOWN_TOPIC_TIMEOUT),
@@ -102,7 +105,9 @@ impl<'a> Sender<'a> {
             {
                 break;
             }
-            if let (Some(cause), Some((_, report))) = (cause, progress.take_if(|it| elapsed >= it.0)) {
+            if let (Some(cause), Some((_, report))) =
+                (cause, progress.take_if(|it| elapsed >= it.0))
+            {
                 let timeout = self.timeout.as_secs();
                 report(&format!(
                     "retrying for up to {timeout} s (--timeout-s): {cause}"
@@ -127,12 +132,15 @@ impl<'a> Sender<'a> {
             })
             .await;
         match response {
-            Ok(response) if response.offsets.len() == request.records => {
-                response.offsets.iter().map(outcome::classify_entry).collect()
-            }
+            Ok(response) if response.offsets.len() == request.records => response
+                .offsets
+                .iter()
+                .map(outcome::classify_entry)
+                .collect(),
             Ok(response) => {
                 let (result_count, records) = (response.offsets.len(), request.records);
-                let reason = format!("the response has {result_count} results for {records} records");
+                let reason =
+                    format!("the response has {result_count} results for {records} records");
                 vec![AttemptResult::Final(Outcome::Unknown { reason }); records]
             }
             Err(error) => vec![outcome::classify_failure(&error); request.records],
@@ -249,7 +257,11 @@ mod tests {
     #[tokio::test]
     async fn retries_identical_request_until_every_record_has_an_outcome() {
         let lost = (200, "{\"cut".to_owned());
-        let responses = vec![lost, produce_response(&[ACKED, REJECTED]), produce_response(&[ACKED, ACKED])];
+        let responses = vec![
+            lost,
+            produce_response(&[ACKED, REJECTED]),
+            produce_response(&[ACKED, ACKED]),
+        ];
         let (address, server) = spawn_mock_server(responses).await;
         let connection = Connection::open(vec![address]).unwrap();
         let topic = TopicName::new("t").unwrap();
@@ -287,7 +299,11 @@ mod tests {
 
     #[tokio::test]
     async fn retry_cause_is_reported_once() {
-        let responses = vec![produce_response(&[REJECTED]), produce_response(&[REJECTED]), produce_response(&[ACKED])];
+        let responses = vec![
+            produce_response(&[REJECTED]),
+            produce_response(&[REJECTED]),
+            produce_response(&[ACKED]),
+        ];
         let (address, _server) = spawn_mock_server(responses).await;
         let connection = Connection::open(vec![address]).unwrap();
         let topic = TopicName::new("t").unwrap();
@@ -314,7 +330,10 @@ mod tests {
         delivery.apply_verdict(AttemptResult::Unsure { reason: reason() }, true);
         delivery.apply_verdict(AttemptResult::Retry { reason: reason() }, true);
         assert!(matches!(delivery, Delivery::Pending { .. }));
-        delivery.apply_verdict(AttemptResult::Final(Outcome::Rejected { reason: reason() }), true);
+        delivery.apply_verdict(
+            AttemptResult::Final(Outcome::Rejected { reason: reason() }),
+            true,
+        );
         assert_eq!(delivery.outcome(), Outcome::Unknown { reason: reason() });
     }
 

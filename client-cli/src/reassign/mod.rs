@@ -89,12 +89,16 @@ impl StartArguments {
             replicas: self.to.into_iter().map(BrokerId).collect(),
             validate_only: self.dry_run,
         };
-        let reassignment: ReassignmentData = connection.send_mutation(Method::POST, &path, Some(&body)).await?;
+        let reassignment: ReassignmentData = connection
+            .send_mutation(Method::POST, &path, Some(&body))
+            .await?;
         let (partition, to) = (&self.partition, listed(&body.replicas));
         printer.result(&reassignment, |reassignment| {
             if self.dry_run {
                 format!("{partition} can be moved to brokers {to}; dry run, nothing was started")
-            } else if reassignment.adding_replicas.is_empty() && reassignment.removing_replicas.is_empty() {
+            } else if reassignment.adding_replicas.is_empty()
+                && reassignment.removing_replicas.is_empty()
+            {
                 format!("{partition} is on brokers {to} now")
             } else {
                 format!("{partition} moves to brokers {to}; see: trimaran reassign list")

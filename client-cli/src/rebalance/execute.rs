@@ -21,10 +21,15 @@ const POLL_RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Starts all reassignments of a plan atomically and waits for them to complete. Returns their
 /// number.
-pub(crate) async fn execute_plan(connection: &Connection, plan: &ReassignmentPlan) -> Result<usize> {
+pub(crate) async fn execute_plan(
+    connection: &Connection,
+    plan: &ReassignmentPlan,
+) -> Result<usize> {
     let cluster_id = connection.cluster_id().await?;
     let path = format!("v3/clusters/{cluster_id}/topics/-/partitions/-/reassignment");
-    let _: Value = connection.send_mutation(Method::POST, &path, Some(plan)).await?;
+    let _: Value = connection
+        .send_mutation(Method::POST, &path, Some(plan))
+        .await?;
     let is_planned = |it: &ReassignmentData| {
         let same = |planned: &trimaran_api::rest::PlannedReassignment| {
             planned.topic_name == it.topic_name && planned.partition_id == it.partition_id

@@ -8,7 +8,9 @@ use trimaran_api::rest::{PartitionsCountBody, TopicData};
 use trimaran_types::TopicName;
 
 use super::describe;
-use crate::config::{ConfigResource, SettingChange, alter_settings, changes_text, config_entry, reset_entries};
+use crate::config::{
+    ConfigResource, SettingChange, alter_settings, changes_text, config_entry, reset_entries,
+};
 use crate::connection::Connection;
 use crate::failure::Result;
 use crate::output::notice;
@@ -108,7 +110,9 @@ async fn add_partitions(
         partitions_count,
         validate_only,
     };
-    connection.send_mutation(Method::PATCH, &path, Some(&body)).await
+    connection
+        .send_mutation(Method::PATCH, &path, Some(&body))
+        .await
 }
 
 /// Formats the result as human-readable text.

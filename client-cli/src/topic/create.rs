@@ -39,7 +39,9 @@ impl CreateArguments {
             validate_only: false,
         };
         let path = format!("v3/clusters/{cluster_id}/topics");
-        connection.send_mutation(Method::POST, &path, Some(&body)).await
+        connection
+            .send_mutation(Method::POST, &path, Some(&body))
+            .await
     }
 }
 
@@ -73,7 +75,8 @@ mod tests {
             "partition_reassignments": { "related": "" },
         }))
         .unwrap();
-        let min_isr_config = |value: &str| [config_entry(&format!("min.insync.replicas={value}")).unwrap()];
+        let min_isr_config =
+            |value: &str| [config_entry(&format!("min.insync.replicas={value}")).unwrap()];
         assert_eq!(warning(&[], &created), None);
         assert_eq!(warning(&min_isr_config("3"), &created), None);
         let text = warning(&min_isr_config("4"), &created).unwrap();

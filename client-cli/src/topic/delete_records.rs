@@ -41,7 +41,9 @@ impl DeleteRecordsArguments {
             before_offset: self.before,
             timeout_ms: None,
         };
-        let done = connection.send_mutation(Method::POST, &path, Some(&body)).await;
+        let done = connection
+            .send_mutation(Method::POST, &path, Some(&body))
+            .await;
         done.map_err(with_delete_hint)
     }
 }
@@ -77,7 +79,10 @@ mod tests {
 
     #[test]
     fn before_accepts_a_non_negative_offset_or_latest() {
-        assert_eq!([parse_before_offset("0"), parse_before_offset("17")], [Ok(0), Ok(17)]);
+        assert_eq!(
+            [parse_before_offset("0"), parse_before_offset("17")],
+            [Ok(0), Ok(17)]
+        );
         assert_eq!(parse_before_offset("latest"), Ok(-1));
         for wrong in ["-1", "x", "", "earliest"] {
             assert!(parse_before_offset(wrong).is_err(), "{wrong}");

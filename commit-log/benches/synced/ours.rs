@@ -12,7 +12,7 @@ use trimaran_sim_disk::logs::log_in;
 use trimaran_sim_disk::{Call, CallAction, RuledDisk};
 
 use crate::fixture::{append, batch_bytes};
-use crate::{Load, Measurement, THREADS, FlushStrategy, p99};
+use crate::{FlushStrategy, Load, Measurement, THREADS, p99};
 
 pub(crate) fn run(load: Load, strategy: FlushStrategy) -> Measurement {
     let root = tempfile::tempdir().expect("a directory");
@@ -61,7 +61,8 @@ pub(crate) fn run(load: Load, strategy: FlushStrategy) -> Measurement {
     }
     let mut flushes = 0_u64;
     let took = loop {
-        let (number, token): (usize, FlushToken) = done.recv().expect("a flush result").expect("a sync");
+        let (number, token): (usize, FlushToken) =
+            done.recv().expect("a flush result").expect("a sync");
         logs[number].flushed(&token);
         flushes += 1;
         let now = Instant::now();

@@ -3,7 +3,10 @@
 //! [`logs`] has helpers that open and flush logs in tests and benchmarks.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-#![expect(missing_docs, reason = "undocumented items have self-explanatory names")]
+#![expect(
+    missing_docs,
+    reason = "undocumented items have self-explanatory names"
+)]
 
 pub mod logs;
 mod power_cut;
@@ -11,7 +14,7 @@ mod ruled;
 mod seeded;
 mod sim_disk;
 
-pub use power_cut::{Limits, PowerCut, Subsets, CrashOutcome, Coverage};
+pub use power_cut::{Coverage, CrashOutcome, Limits, PowerCut, Subsets};
 pub use ruled::{Call, CallAction, Rule, RuledDisk, errno};
 pub use seeded::Seeded;
 pub use sim_disk::{Fault, GateGuard, HeldCall, Names, Node, Op, SimDisk, Tree};

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use trimaran_commit_log::{
     CleanControl, CleanedSegment, DirFailed, Disk, FlushRequest, Flusher, Log, LogConfig,
-    LogContext, LogDir, LogDirError, LogOpenParams, OpenError, RecoveryReport, ReplaceError, ReplacedFiles,
-    parse_partition_dir,
+    LogContext, LogDir, LogDirError, LogOpenParams, OpenError, RecoveryReport, ReplaceError,
+    ReplacedFiles, parse_partition_dir,
 };
 use trimaran_types::{BrokerId, LeaderEpoch, Offset, TopicId};
 

@@ -12,7 +12,8 @@ use std::path::Path;
 use trimaran_types::{BrokerEpoch, Offset, TopicPartition};
 
 use super::{
-    CleanShutdown, HIGH_WATERMARKS, LogDir, LogDirError, io_error_at, checkpoint_file, clean_shutdown,
+    CleanShutdown, HIGH_WATERMARKS, LogDir, LogDirError, checkpoint_file, clean_shutdown,
+    io_error_at,
 };
 use crate::dir::context::LogContext;
 use crate::disk::change_error::{ChangeError, sync_entries};
@@ -124,7 +125,11 @@ impl LogDir {
     }
 
     /// Converts a write error, and fails the directory unless a resource is merely exhausted.
-    pub(super) fn handle_write_error(&self, path: &Path, error: impl Into<ChangeError>) -> LogDirError {
+    pub(super) fn handle_write_error(
+        &self,
+        path: &Path,
+        error: impl Into<ChangeError>,
+    ) -> LogDirError {
         self.context.handle_write_error(path, error)
     }
 
@@ -143,7 +148,8 @@ impl LogDir {
         self.write_recovery_points()?;
         let marker = CleanShutdown { broker_epoch };
         let (disk, reserve) = (self.context.disk.as_ref(), &self.context.reserve);
-        let written = reserve.with_reserve(0, || clean_shutdown::write(disk, &self.logs_dir, marker));
+        let written =
+            reserve.with_reserve(0, || clean_shutdown::write(disk, &self.logs_dir, marker));
         written.map_err(|error| self.handle_write_error(&self.logs_dir, error))
     }
 }

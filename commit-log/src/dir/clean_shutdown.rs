@@ -21,7 +21,9 @@ pub struct CleanShutdown {
 }
 
 fn format(marker: CleanShutdown) -> String {
-    let epoch = marker.broker_epoch.map_or(json!(-1), |epoch| json!(epoch.0));
+    let epoch = marker
+        .broker_epoch
+        .map_or(json!(-1), |epoch| json!(epoch.0));
     json!({ "version": 0, "brokerEpoch": epoch }).to_string()
 }
 

@@ -252,7 +252,9 @@ impl FlushedEnds {
         for (partition, topic_id) in logs {
             freed.extend(table.claimed.remove(partition).map(|slot| slot.number));
             let slot_key = topic_id.map(|topic_id| key(topic_id, partition.partition));
-            freed.extend(slot_key.and_then(|key| table.entries.remove(&key).map(|(number, _)| number)));
+            freed.extend(
+                slot_key.and_then(|key| table.entries.remove(&key).map(|(number, _)| number)),
+            );
         }
         if freed.is_empty() {
             return Ok(());
@@ -312,7 +314,12 @@ impl SlotTable {
             match decode(slot) {
                 // A log should have only one slot. If it has two, the lower offset is the safe
                 // choice.
-                Some((key, end)) if table.entries.get(&key).is_none_or(|(_, other)| end < *other) => {
+                Some((key, end))
+                    if table
+                        .entries
+                        .get(&key)
+                        .is_none_or(|(_, other)| end < *other) =>
+                {
                     if let Some((duplicate, _)) = table.entries.insert(key, (number, end)) {
                         table.free.push(duplicate);
                     }
@@ -338,7 +345,10 @@ impl SlotTable {
             return Ok((SlotAssignment::Existing(number, end), None));
         }
         let free = self.free.pop();
-        Ok((SlotAssignment::New(free.map_or_else(|| self.append(), Ok)?), None))
+        Ok((
+            SlotAssignment::New(free.map_or_else(|| self.append(), Ok)?),
+            None,
+        ))
     }
 
     /// Reverts an assignment whose slot could not be written.

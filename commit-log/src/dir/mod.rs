@@ -15,19 +15,19 @@
 mod checkpoint_file;
 mod checkpoints;
 mod clean_shutdown;
+mod coalescer;
 pub(crate) mod context;
 mod error;
 mod flushed_ends;
 pub(crate) mod flusher;
 pub(crate) mod journal;
-mod registered_logs;
 mod meta_properties;
 mod ownership;
 mod partitions;
 pub(crate) mod preallocation_budget;
 pub(crate) mod read_buffers;
 mod recovery_points;
-mod coalescer;
+mod registered_logs;
 pub(crate) mod tail_budget;
 pub(crate) mod unsynced_budget;
 
@@ -46,7 +46,7 @@ use error::io_error_at;
 pub(crate) use flushed_ends::FlushedEndSlot;
 pub use flushed_ends::StoredFlushedEnds;
 pub use meta_properties::{InvalidMetaProperties, MetaProperties};
-pub use partitions::{RetireReason, DiscoveredLog, parse_partition_dir};
+pub use partitions::{DiscoveredLog, RetireReason, parse_partition_dir};
 pub(crate) use recovery_points::RECOVERY_POINTS;
 pub use recovery_points::RecoveryPoints;
 
@@ -150,7 +150,9 @@ impl LogDir {
         let (recovery_points, was_intact) =
             RecoveryPoints::read(Arc::clone(&disk), &reserve, &logs_dir)?;
         let raised = recovery_points.raise_flushed_ends(&replayed.flushed);
-        raised.and_then(|()| replayed.empty()).map_err(to_dir_error)?;
+        raised
+            .and_then(|()| replayed.empty())
+            .map_err(to_dir_error)?;
         let clean_shutdown = clean_shutdown::take(disk.as_ref(), &logs_dir)?;
         let high_watermarks =
             checkpoint_file::read_or_warn(disk.as_ref(), &logs_dir.join(HIGH_WATERMARKS))?;

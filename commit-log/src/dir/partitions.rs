@@ -231,7 +231,8 @@ impl LogDir {
             {
                 let dir = self.logs_dir.join(&entry.name);
                 // Another thread may have removed it already.
-                let outcome = ignore_not_found(self.context.remover.remove_dir(&dir)).map_err(io_error_at(&dir))?;
+                let outcome = ignore_not_found(self.context.remover.remove_dir(&dir))
+                    .map_err(io_error_at(&dir))?;
                 removed += usize::from(outcome.is_some());
             }
         }

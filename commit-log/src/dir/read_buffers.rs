@@ -142,10 +142,18 @@ mod tests {
         let part = first.slice(5..9);
         let address = first.as_ptr();
         drop(first);
-        assert_ne!(read(&buffers, MIB).as_ptr(), address, "a part is still held");
+        assert_ne!(
+            read(&buffers, MIB).as_ptr(),
+            address,
+            "a part is still held"
+        );
         drop(part);
         assert_eq!(read(&buffers, MIB).as_ptr(), address);
-        assert_ne!(read(&buffers, MIB / 2).as_ptr(), address, "a much larger buffer is not reused");
+        assert_ne!(
+            read(&buffers, MIB / 2).as_ptr(),
+            address,
+            "a much larger buffer is not reused"
+        );
     }
 
     #[test]

@@ -81,7 +81,8 @@ impl RecoveryPoints {
         reserve: &Arc<Reserve>,
         logs_dir: &Path,
     ) -> Result<(Self, bool), LogDirError> {
-        let flushed_ends = FlushedEnds::open(disk.as_ref(), logs_dir).map_err(io_error_at(logs_dir))?;
+        let flushed_ends =
+            FlushedEnds::open(disk.as_ref(), logs_dir).map_err(io_error_at(logs_dir))?;
         let (mut points, was_intact) = Self::read_named(disk, reserve, logs_dir, RECOVERY_POINTS)?;
         points.flushed_ends = Some(flushed_ends);
         Ok((points, was_intact))

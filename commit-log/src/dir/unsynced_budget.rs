@@ -192,7 +192,10 @@ mod tests {
             }
             assert!(steps <= 1, "{steps} at once after {written} bytes each");
         }
-        assert!(logs.iter().all(|log| log.synced > 480), "every log was synced repeatedly");
+        assert!(
+            logs.iter().all(|log| log.synced > 480),
+            "every log was synced repeatedly"
+        );
     }
 
     #[test]
@@ -211,7 +214,10 @@ mod tests {
         assert!(a.needs_sync() && !a.must_throttle());
         b.record_write(15);
         assert!(a.must_throttle() && b.must_throttle());
-        assert!(!c.needs_sync() && !c.must_throttle(), "it has nothing to sync");
+        assert!(
+            !c.needs_sync() && !c.must_throttle(),
+            "it has nothing to sync"
+        );
         a.record_sync(before);
         assert_eq!(budget.bytes(), 16);
         assert!(!a.needs_sync() && !a.must_throttle() && b.needs_sync());

@@ -4,17 +4,17 @@
 //! implement them. All calls block. A completed change can still be lost on power failure until the
 //! file is synced or, for a directory entry, its directory is synced.
 
-mod io_errors;
 pub(crate) mod atomic_file;
 pub(crate) mod change_error;
 pub(crate) mod checksum_line;
-pub(crate) mod overlay;
 mod descriptor_reserve;
 mod dir_health;
+mod io_errors;
+mod non_blocking;
+pub(crate) mod overlay;
 mod real;
 mod remover;
 mod reserve;
-mod non_blocking;
 pub(crate) mod zeros;
 
 use std::fmt::Debug;
@@ -25,13 +25,13 @@ use std::sync::Arc;
 
 use trimaran_types::Timestamp;
 
+pub use dir_health::{DirFailed, DirHealth};
 pub(crate) use io_errors::{ignore_not_found, is_full, is_out_of_descriptors};
 pub use io_errors::{is_exhausted, is_unreadable};
-pub use dir_health::{DirFailed, DirHealth};
+pub use non_blocking::{check_blocking_allowed, without_blocking};
 pub use real::RealDisk;
 pub use remover::{RemovalSteps, Remover};
 pub use reserve::{RESERVE_BYTES_DEFAULT, Reserve};
-pub use non_blocking::{check_blocking_allowed, without_blocking};
 
 /// A directory entry.
 #[derive(Debug, Clone, PartialEq, Eq)]

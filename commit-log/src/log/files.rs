@@ -79,7 +79,8 @@ impl Shared {
         }
         // The rename can fail on a full disk, because a longer name may need a directory block.
         // Remove the file directly instead.
-        self.remove_segment_file(SegmentFile::Log, base).map(|()| None)
+        self.remove_segment_file(SegmentFile::Log, base)
+            .map(|()| None)
     }
 }
 

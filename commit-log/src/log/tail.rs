@@ -89,7 +89,12 @@ impl TailCache {
 
 /// Returns the complete batches in `chunks` from the one that contains `from` up to the offset
 /// `end`. The result is limited to `bytes_max`, but always includes the first batch.
-pub(crate) fn slice_batches(chunks: &[Bytes], from: Offset, end: Offset, bytes_max: usize) -> Bytes {
+pub(crate) fn slice_batches(
+    chunks: &[Bytes],
+    from: Offset,
+    end: Offset,
+    bytes_max: usize,
+) -> Bytes {
     let mut parts: Vec<Bytes> = Vec::new();
     let mut total = 0;
     for chunk in chunks {
@@ -134,7 +139,10 @@ fn batch_range(
         }
         let begin = start.unwrap_or(stop);
         let is_first = always_include_first && start.is_none();
-        if header.next_offset() > end || next > chunk.len() || (next - begin > bytes_left && !is_first) {
+        if header.next_offset() > end
+            || next > chunk.len()
+            || (next - begin > bytes_left && !is_first)
+        {
             break;
         }
         start = Some(begin);

@@ -107,7 +107,9 @@ impl<E: IndexEntry> IndexTail<E> {
     /// Encodes the pending entries in the file format.
     pub(crate) fn encode_pending(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.pending.len() * E::BYTES);
-        self.pending.iter().for_each(|entry| entry.encode(&mut bytes));
+        self.pending
+            .iter()
+            .for_each(|entry| entry.encode(&mut bytes));
         bytes
     }
 }
@@ -201,7 +203,8 @@ impl Indexer {
         Self {
             base,
             bytes_since_entry: 0,
-            largest: last_time_entry.map(|e| (e.timestamp, base.plus(i64::from(e.relative_offset)))),
+            largest: last_time_entry
+                .map(|e| (e.timestamp, base.plus(i64::from(e.relative_offset)))),
             last_time_entry: last_time_entry.map(|e| e.timestamp),
         }
     }
@@ -225,7 +228,10 @@ impl Indexer {
             && let (Some(relative_offset), Ok(position)) =
                 (self.relative(header.last_offset()), u32::try_from(position))
         {
-            offsets.push(OffsetEntry { last: relative_offset, position });
+            offsets.push(OffsetEntry {
+                last: relative_offset,
+                position,
+            });
             times.extend(self.take_time_entry());
             self.bytes_since_entry = 0;
         }
@@ -240,7 +246,10 @@ impl Indexer {
         }
         let relative_offset = self.relative(offset)?;
         self.last_time_entry = Some(timestamp);
-        Some(TimeEntry { timestamp, relative_offset })
+        Some(TimeEntry {
+            timestamp,
+            relative_offset,
+        })
     }
 
     /// Returns the largest timestamp so far, or `None` if no record has a timestamp.

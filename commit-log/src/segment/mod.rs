@@ -2,7 +2,6 @@
 //! of corruption. This layer does not depend on `Log`.
 
 pub(crate) mod aborted;
-pub(crate) mod successor;
 pub(crate) mod damage;
 pub(crate) mod epoch_file;
 pub(crate) mod epochs;
@@ -13,3 +12,4 @@ pub(crate) mod open_files;
 pub(crate) mod partition_metadata;
 pub(crate) mod producers;
 pub(crate) mod scan;
+pub(crate) mod successor;

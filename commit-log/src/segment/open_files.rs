@@ -205,7 +205,10 @@ mod tests {
         assert!(fixture.get(1));
         assert!(!fixture.get(6));
         assert!(fixture.get(1), "eviction skips recently used files");
-        assert!(!fixture.get(2) && !fixture.get(3), "the unused files were evicted");
+        assert!(
+            !fixture.get(2) && !fixture.get(3),
+            "the unused files were evicted"
+        );
     }
 
     #[test]
@@ -218,7 +221,11 @@ mod tests {
         }
         assert_eq!(fixture.files.open_count(), 3);
         fixture.files.close_idle();
-        assert_eq!(fixture.files.open_count(), 3, "the files were used since the last sweep");
+        assert_eq!(
+            fixture.files.open_count(),
+            3,
+            "the files were used since the last sweep"
+        );
         assert!(fixture.get(99));
         fixture.files.close_idle();
         assert_eq!(fixture.files.open_count(), 1);
@@ -226,7 +233,10 @@ mod tests {
         fixture.files.close_idle();
         fixture.files.close_idle();
         assert_eq!(
-            (fixture.files.open_count(), fixture.files.cache.lock().clock.len()),
+            (
+                fixture.files.open_count(),
+                fixture.files.cache.lock().clock.len()
+            ),
             (0, 0)
         );
     }

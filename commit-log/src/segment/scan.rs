@@ -74,7 +74,9 @@ impl Window<'_> {
             Some(skip) => skip,
             None => {
                 self.buffer.clear();
-                let read_bytes = need.max(WINDOW_BYTES).min(remaining_bytes(position, self.end));
+                let read_bytes = need
+                    .max(WINDOW_BYTES)
+                    .min(remaining_bytes(position, self.end));
                 self.file.read_at(position, read_bytes, &mut self.buffer)?;
                 self.at = position;
                 0
@@ -157,7 +159,11 @@ fn read_batch(
     let need = header.total_bytes();
     let have = remaining_bytes(position, bytes);
     if need > have {
-        return Ok(Err(BatchError::Truncated { actual_bytes: have, expected_bytes: need }.into()));
+        return Ok(Err(BatchError::Truncated {
+            actual_bytes: have,
+            expected_bytes: need,
+        }
+        .into()));
     }
     Ok(RecordBatch::verify_first(window.bytes_from(position, need)?).map_err(Damage::from))
 }
@@ -171,11 +177,17 @@ pub(crate) fn check_order(
 ) -> Result<(BatchHeader, LeaderEpoch), Damage> {
     let actual = header.base_offset;
     if actual < expected || (actual != expected && !compacted) {
-        return Err(Damage::OffsetOutOfOrder { expected, found: actual });
+        return Err(Damage::OffsetOutOfOrder {
+            expected,
+            found: actual,
+        });
     }
     match header.leader_epoch {
         Some(epoch) if latest.is_none_or(|latest| epoch >= latest) => Ok((header, epoch)),
-        actual => Err(Damage::EpochOutOfOrder { latest, found: actual }),
+        actual => Err(Damage::EpochOutOfOrder {
+            latest,
+            found: actual,
+        }),
     }
 }
 
@@ -183,9 +195,10 @@ pub(crate) fn check_order(
 pub(crate) fn check_epoch(header: &BatchHeader, epochs: &EpochCache) -> Result<(), Damage> {
     let actual = header.leader_epoch;
     match epochs.epoch_at(header.base_offset) {
-        Some(expected) if actual != Some(expected) => {
-            Err(Damage::EpochMismatch { expected, found: actual })
-        }
+        Some(expected) if actual != Some(expected) => Err(Damage::EpochMismatch {
+            expected,
+            found: actual,
+        }),
         _ => Ok(()),
     }
 }
@@ -207,7 +220,11 @@ pub(crate) fn has_valid_batch_after(
     let mut at = position;
     while at.saturating_add(BATCH_HEADER_BYTES as u64) <= bytes {
         buffer.clear();
-        file.read_at(at, WINDOW_BYTES.min(remaining_bytes(at, bytes)), &mut buffer)?;
+        file.read_at(
+            at,
+            WINDOW_BYTES.min(remaining_bytes(at, bytes)),
+            &mut buffer,
+        )?;
         let Some(candidates) = (buffer.len() + 1).checked_sub(BATCH_HEADER_BYTES) else {
             break;
         };

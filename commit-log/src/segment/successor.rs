@@ -41,7 +41,10 @@ impl Successor {
         if is_contiguous {
             Ok(())
         } else {
-            Err(Damage::NotContiguous { end, found: next_offset })
+            Err(Damage::NotContiguous {
+                end,
+                found: next_offset,
+            })
         }
     }
 }
@@ -67,7 +70,11 @@ mod tests {
         for (successor, expected_ok) in table {
             for (gaps_allowed, expected_ok) in [false, true].into_iter().zip(expected_ok) {
                 let result = successor.check_contiguous(Offset(10), gaps_allowed);
-                assert_eq!(result.is_ok(), expected_ok, "{successor:?}, gaps: {gaps_allowed}");
+                assert_eq!(
+                    result.is_ok(),
+                    expected_ok,
+                    "{successor:?}, gaps: {gaps_allowed}"
+                );
             }
         }
     }
@@ -75,7 +82,10 @@ mod tests {
     #[test]
     fn the_next_offset_is_read_from_eight_bytes() {
         let bytes = [0, 0, 0, 0, 0, 0, 1, 2, 0xff];
-        assert_eq!(Successor::from_bytes(&bytes), Successor::Batch(Some(Offset(258))));
+        assert_eq!(
+            Successor::from_bytes(&bytes),
+            Successor::Batch(Some(Offset(258)))
+        );
         assert_eq!(
             Successor::from_bytes(&bytes[..8]),
             Successor::Batch(Some(Offset(258)))

@@ -4,8 +4,8 @@
 //! The tests flip a bit in every byte of a small file, every 7th byte of a file up to 4 KiB, and
 //! every 97th byte of a larger file.
 
-mod fixture;
 mod all_fixtures;
+mod fixture;
 mod observed;
 
 use std::sync::Arc;
@@ -15,10 +15,10 @@ use trimaran_records::BatchHeader;
 use trimaran_sim_disk::{Node, SimDisk, Tree};
 use trimaran_types::Offset;
 
-use crate::producers::oracle::ProducerOracle;
 use crate::expectations::open_dir;
+use crate::producers::oracle::ProducerOracle;
 use fixture::{DirFixture, Stop};
-use observed::{Outcome, ObservedLog, UndetectableFields, observe};
+use observed::{ObservedLog, Outcome, UndetectableFields, observe};
 
 const SMALL_BYTES_END: usize = 97;
 const STEP_BYTES: usize = 7;
@@ -35,7 +35,7 @@ enum FlipEffect {
     Harmless,
 }
 
-use FlipEffect::{MayBeReported, Harmless};
+use FlipEffect::{Harmless, MayBeReported};
 
 /// Every kind of file in a log directory, identified by the suffix of its name.
 const KINDS: [(&str, FlipEffect); 26] = [
@@ -69,7 +69,8 @@ const KINDS: [(&str, FlipEffect); 26] = [
 
 fn effect_of(path: &str) -> FlipEffect {
     let kind = KINDS.iter().find(|(kind, _)| path.ends_with(kind));
-    kind.unwrap_or_else(|| panic!("{path} has an unknown file kind")).1
+    kind.unwrap_or_else(|| panic!("{path} has an unknown file kind"))
+        .1
 }
 
 /// Returns every file with its path.
@@ -140,7 +141,8 @@ fn undetectable(fixture: &DirFixture, path: &str, content: &[u8], at: usize) -> 
 fn expected_contents(fixture: &DirFixture) -> Vec<ObservedLog> {
     let read_logs = |tree: Tree| -> Vec<ObservedLog> {
         let dir = open_dir(&SimDisk::from_tree(tree)).unwrap();
-        let read_one = |number| observe(fixture, &dir, (number, Offset(i64::MAX)), &fixture.name).unwrap();
+        let read_one =
+            |number| observe(fixture, &dir, (number, Offset(i64::MAX)), &fixture.name).unwrap();
         (0..fixture.logs).map(read_one).collect()
     };
     // Also collect the batches below the log start offset.
@@ -156,7 +158,12 @@ fn expected_contents(fixture: &DirFixture) -> Vec<ObservedLog> {
 }
 
 /// Checks the logs that a flipped bit in this file can affect.
-fn check_logs(fixture: &DirFixture, expected_logs: &[ObservedLog], dir: &LogDir, flip: (&str, UndetectableFields)) -> Outcome {
+fn check_logs(
+    fixture: &DirFixture,
+    expected_logs: &[ObservedLog],
+    dir: &LogDir,
+    flip: (&str, UndetectableFields),
+) -> Outcome {
     let (name, undetectable) = flip;
     let numbers = match log_of(name) {
         Some(number) => number..number + 1,
@@ -207,14 +214,20 @@ fn flip_everywhere(fixture: &DirFixture) {
                 }
                 Err(_) => Outcome::Reported,
             };
-            assert!(effect == MayBeReported || outcome == Outcome::Exact, "{name}");
+            assert!(
+                effect == MayBeReported || outcome == Outcome::Exact,
+                "{name}"
+            );
             match outcome {
                 Outcome::Exact => exact += 1,
                 Outcome::Reported => reported += 1,
             }
         }
     }
-    println!("{}: {exact} flips harmless, {reported} reported", fixture.name);
+    println!(
+        "{}: {exact} flips harmless, {reported} reported",
+        fixture.name
+    );
     assert!(exact + reported > 0);
 }
 
@@ -224,7 +237,9 @@ fn check_baseline(fixture: &DirFixture) {
     for number in 0..fixture.logs {
         let mut log = fixture.open(&dir, number).unwrap();
         let batches = crate::batches::batches(&log.reader(), 1).unwrap();
-        ProducerOracle::from_batches(&batches).check(&mut log).unwrap();
+        ProducerOracle::from_batches(&batches)
+            .check(&mut log)
+            .unwrap();
         let next: Vec<_> = batches.iter().map(|it| it.header().next_offset()).collect();
         let base: Vec<_> = batches.iter().map(|it| it.header().base_offset).collect();
         assert_eq!(base[1..], next[..next.len() - 1]);

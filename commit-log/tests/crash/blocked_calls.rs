@@ -18,11 +18,11 @@ use std::time::Duration;
 use trimaran_commit_log::{
     DirFailed, FlushRequest, FlushToken, Flusher, Log, LogConfig, LogDir, LogReader,
 };
-use trimaran_sim_disk::{HeldCall, SimDisk, CrashOutcome};
+use trimaran_sim_disk::{CrashOutcome, HeldCall, SimDisk};
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use crate::expectations::{open_dir, open_dir_with, open_log, read_all};
-use crate::maintenance::{self, EPOCH, NOW, KeyedRecord};
+use crate::maintenance::{self, EPOCH, KeyedRecord, NOW};
 
 /// Determines only how long a deadlock takes to fail the test.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -123,7 +123,10 @@ impl BlockedOwner<'_> {
             ..self.log.config().clone()
         };
         self.log.set_config(config).unwrap();
-        let retained = self.log.apply_retention(self.log.flushed_end(), NOW).unwrap();
+        let retained = self
+            .log
+            .apply_retention(self.log.flushed_end(), NOW)
+            .unwrap();
         let start = retained.unwrap().log_start;
         self.dir.write_log_starts().unwrap();
         let deleted = self.log.delete_segments(start).unwrap().unwrap();

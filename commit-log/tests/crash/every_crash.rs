@@ -8,10 +8,12 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use trimaran_commit_log::Flusher;
-use trimaran_sim_disk::{Limits, Op, PowerCut, SimDisk, Subsets, Tree, Coverage as Subset, logs};
+use trimaran_sim_disk::{Coverage as Subset, Limits, Op, PowerCut, SimDisk, Subsets, Tree, logs};
 use trimaran_types::{LeaderEpoch, Timestamp};
 
-use crate::expectations::{Branch, LogExpectation, ExpectationHistory, check, open_dir_with, open_log};
+use crate::expectations::{
+    Branch, ExpectationHistory, LogExpectation, check, open_dir_with, open_log,
+};
 use crate::workload::Workload;
 
 /// One in this many recovered states is also crashed during recovery: without and with a journal.
@@ -97,7 +99,12 @@ impl Trial<'_> {
     }
 
     /// Recovers, appends and flushes, with a power cut after each of those disk operations.
-    fn crash_during_recovery(&mut self, tree: &Tree, count: usize, expectations: &[LogExpectation]) {
+    fn crash_during_recovery(
+        &mut self,
+        tree: &Tree,
+        count: usize,
+        expectations: &[LogExpectation],
+    ) {
         let disk = SimDisk::from_tree(tree.clone());
         let mut nested_history = ExpectationHistory::default();
         let mut current = expectations.to_vec();

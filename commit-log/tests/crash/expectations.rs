@@ -226,13 +226,16 @@ pub(crate) fn check(
             recovered.preallocated += usize::from(report.preallocated_bytes > 0);
             if let Some(torn_tail) = report.torn_tail {
                 recovered.truncations += 1;
-                recovered.truncations_before_valid_batches += usize::from(torn_tail.valid_batches_follow);
+                recovered.truncations_before_valid_batches +=
+                    usize::from(torn_tail.valid_batches_follow);
             }
         }
     }
     if recover_twice {
         let second = check(disk, expectations, false).map_err(|error| format!("again: {error}"))?;
-        if second.ends != recovered.ends || second.truncations + second.preallocated + second.replays > 0 {
+        if second.ends != recovered.ends
+            || second.truncations + second.preallocated + second.replays > 0
+        {
             return Err(format!("again: {second:?} after {recovered:?}"));
         }
     }
@@ -247,17 +250,26 @@ fn check_log(log: &Log, expectation: &LogExpectation) -> Result<(), String> {
         return Err(format!("offsets from {start} to {end} have a hole"));
     }
     if expectation.flushed_end.is_some_and(|flushed| end < flushed) {
-        return Err(format!("ends at {end}, promised {:?}", expectation.flushed_end));
+        return Err(format!(
+            "ends at {end}, promised {:?}",
+            expectation.flushed_end
+        ));
     }
     let fits = |branch: &Branch| {
         // A log that is being emptied may already have lost its first records.
         let skipped = usize::try_from(start - branch.start).unwrap_or(usize::MAX);
         let rest = branch.records.get(skipped..);
-        (skipped == 0 || expectation.may_be_empty) && rest.is_some_and(|rest| rest.starts_with(&records))
+        (skipped == 0 || expectation.may_be_empty)
+            && rest.is_some_and(|rest| rest.starts_with(&records))
     };
-    let is_empty = records.is_empty() && (expectation.may_be_empty || expectation.flushed_end.is_none());
+    let is_empty =
+        records.is_empty() && (expectation.may_be_empty || expectation.flushed_end.is_none());
     if !is_empty && !expectation.allowed.iter().any(fits) {
-        let ends: Vec<_> = expectation.allowed.iter().map(|b| (b.start, b.end())).collect();
+        let ends: Vec<_> = expectation
+            .allowed
+            .iter()
+            .map(|b| (b.start, b.end()))
+            .collect();
         return Err(format!(
             "offsets {start} to {end} contain records that were never written: {ends:?}"
         ));
@@ -297,6 +309,8 @@ fn check_epochs(log: &Log, records: &[Record]) -> Result<(), String> {
     if entries[..with_records] == expected && entries.len() <= with_records + 1 {
         Ok(())
     } else {
-        Err(format!("the epochs are {entries:?}, but the records imply {expected:?}"))
+        Err(format!(
+            "the epochs are {entries:?}, but the records imply {expected:?}"
+        ))
     }
 }

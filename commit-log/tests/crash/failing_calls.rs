@@ -13,7 +13,12 @@ const EMFILE: i32 = 24;
 const STEPS_BEFORE: usize = 60;
 const STEPS_AFTER: usize = 12;
 
-fn fail_call(seed: u64, call: usize, (fault, has_journal): (Fault, bool), stats: &mut FaultStats) -> bool {
+fn fail_call(
+    seed: u64,
+    call: usize,
+    (fault, has_journal): (Fault, bool),
+    stats: &mut FaultStats,
+) -> bool {
     let name = format!("seed {seed}, call {call}, {fault:?}, journal: {has_journal}");
     let disk = SimDisk::empty();
     disk.fail_at(call, fault);
@@ -82,7 +87,10 @@ fn fail_every_call_of(fault: Fault, has_journal: bool) {
         assert!(calls.count() > 150, "{stats:?}");
     }
     println!("{fault:?}, journal: {has_journal}: {stats:?}");
-    assert!(stats.offline + stats.rejected + stats.redundant > 100, "{stats:?}");
+    assert!(
+        stats.offline + stats.rejected + stats.redundant > 100,
+        "{stats:?}"
+    );
 }
 
 #[test]

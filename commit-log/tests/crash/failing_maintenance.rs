@@ -9,8 +9,8 @@ mod driver;
 
 use trimaran_sim_disk::{Fault, Op, SimDisk};
 
-use crate::sweep::{EIO, ENOSPC, FaultStats, restart_states};
 use crate::maintenance::{check, recover, visible};
+use crate::sweep::{EIO, ENOSPC, FaultStats, restart_states};
 use driver::{ACTIONS, Action, ActionError, MaintenanceDriver, read};
 
 /// Checks that after the directory has failed, reads still work, other operations fail and no data
@@ -57,7 +57,8 @@ fn fail_call(call: usize, (fault, has_journal): (Fault, bool), stats: &mut Fault
         let was_hit = disk.failed_call().is_some();
         let result = driver.perform(*action);
         let failed = disk.failed_call();
-        let name = format!("call {call}, {fault:?} ({failed:?}), journal: {has_journal}, {action:?}");
+        let name =
+            format!("call {call}, {fault:?} ({failed:?}), journal: {has_journal}, {action:?}");
         let is_hit = !was_hit && disk.failed_call().is_some();
         stats.faults += usize::from(is_hit);
         if failed.is_some_and(|failed| fault.is_plain_for(failed)) && !crate::is_long() {
@@ -85,7 +86,10 @@ fn fail_call(call: usize, (fault, has_journal): (Fault, bool), stats: &mut Fault
                 continue_after_failure(&mut driver, at, &name);
                 break;
             }
-            Err(ActionError::Rejected { error, is_unchanged }) => {
+            Err(ActionError::Rejected {
+                error,
+                is_unchanged,
+            }) => {
                 assert!(is_hit && !driver.has_failed(), "{name}: {error}");
                 stats.rejected += 1;
                 if is_unchanged && driver.log.is_some() {
@@ -115,7 +119,11 @@ fn fail_call(call: usize, (fault, has_journal): (Fault, bool), stats: &mut Fault
 
 /// Recovers from the state that the process left, with and without a subsequent power cut.
 fn recover_everywhere(disk: &SimDisk, driver: MaintenanceDriver, call: usize, name: &str) -> usize {
-    let MaintenanceDriver { written, expected: now, .. } = driver;
+    let MaintenanceDriver {
+        written,
+        expected: now,
+        ..
+    } = driver;
     let mut replays = 0;
     for (surviving, tree) in restart_states(disk, call as u64) {
         replays += recover(&SimDisk::from_tree(tree), &written, &now, false)

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use trimaran_commit_log::{Disk, OpenError, OpenMode, inspect_flushed_ends};
-use trimaran_sim_disk::{Fault, SimDisk, CrashOutcome, logs};
+use trimaran_sim_disk::{CrashOutcome, Fault, SimDisk, logs};
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use crate::expectations::{open_dir, open_log, partition, topic_id};
@@ -65,7 +65,10 @@ fn log_that_ends_below_the_flushed_end_is_corrupt() {
     let file = disk.open(LOG.as_ref(), OpenMode::Existing).unwrap();
     file.truncate(file.bytes().unwrap() / 3).unwrap();
     let result = open_log(&open_dir(&disk).unwrap(), 0, 0);
-    assert!(matches!(result, Err(OpenError::Corrupt { .. })), "{result:?}");
+    assert!(
+        matches!(result, Err(OpenError::Corrupt { .. })),
+        "{result:?}"
+    );
 }
 
 #[test]
@@ -104,7 +107,10 @@ fn without_a_flushed_end_a_later_valid_batch_implies_corruption() {
         // A second start must also report the corruption instead of truncating.
         for _ in 0..2 {
             let result = open_log(&open_dir(&disk).unwrap(), 0, 0);
-            assert!(matches!(result, Err(OpenError::Corrupt { .. })), "{result:?}");
+            assert!(
+                matches!(result, Err(OpenError::Corrupt { .. })),
+                "{result:?}"
+            );
         }
     }
 }

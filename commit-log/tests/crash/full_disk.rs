@@ -80,7 +80,10 @@ fn fill_up(log: &mut Log, flusher: &Flusher, filler: &Path) -> usize {
             Err(error) => break error,
         }
     };
-    assert!(matches!(append_error, AppendError::NoSpace { .. }), "{append_error}");
+    assert!(
+        matches!(append_error, AppendError::NoSpace { .. }),
+        "{append_error}"
+    );
     flush(log, flusher);
     let mut filler = File::options()
         .create(true)
@@ -194,7 +197,10 @@ fn child() {
         assert!(log.log_start() > before);
         // Newly created files used some of the reserve, and there is free space again.
         let remaining = reserved_bytes(&paths);
-        assert!(remaining >= RESERVE_BYTES - 4 * BLOCK_BYTES, "{round}: {remaining}");
+        assert!(
+            remaining >= RESERVE_BYTES - 4 * BLOCK_BYTES,
+            "{round}: {remaining}"
+        );
         assert_eq!(dir.fill_reserve(RESERVE_BYTES).unwrap(), RESERVE_BYTES);
     }
     assert!(dir.context().health.failure().is_none());

@@ -1,17 +1,17 @@
 //! Tests the flush journal: which flushes use it, how recovery replays it, and how recovery handles
 //! a corrupt journal.
 
-mod invalidation;
 mod full_disk;
 mod halves;
+mod invalidation;
 mod owner;
 mod replay;
 
 use std::path::Path;
 use std::sync::Arc;
 
-use trimaran_commit_log::{RetireReason, Disk, OpenError, OpenMode};
-use trimaran_sim_disk::{Fault, SimDisk, CrashOutcome, Tree};
+use trimaran_commit_log::{Disk, OpenError, OpenMode, RetireReason};
+use trimaran_sim_disk::{CrashOutcome, Fault, SimDisk, Tree};
 use trimaran_types::Offset;
 
 use crate::expectations::{open_dir, open_journalled, open_log, partition};
@@ -161,7 +161,10 @@ fn corrupt_group_is_detected_by_the_affected_log() {
             assert_eq!(open_log(&dir, other, 0).unwrap().0.log_end(), ends[other]);
             let result = open_log(&dir, own, 0);
             if group < 4 {
-                assert!(matches!(result, Err(OpenError::Corrupt { .. })), "{result:?}");
+                assert!(
+                    matches!(result, Err(OpenError::Corrupt { .. })),
+                    "{result:?}"
+                );
             } else {
                 assert_eq!(result.unwrap().0.log_end(), Offset(ends[own].0 - 1));
             }
@@ -169,7 +172,8 @@ fn corrupt_group_is_detected_by_the_affected_log() {
             disk = SimDisk::from_tree(disk.live());
         }
         let dir = open_journalled(&disk).unwrap();
-        dir.retire_logs(&[partition(own)], RetireReason::Damaged).unwrap();
+        dir.retire_logs(&[partition(own)], RetireReason::Damaged)
+            .unwrap();
         let (log, _) = open_log(&dir, own, 0).unwrap();
         assert_eq!(log.log_end(), Offset::ZERO);
     }
@@ -205,7 +209,9 @@ fn start_after_a_failed_start_makes_all_records_durable() {
     let mut syncs = 0;
     for call in 1.. {
         let mut owner = Owner::new(SimDisk::empty(), 2);
-        [0, 1, 0].into_iter().for_each(|number| owner.append_and_flush(number));
+        [0, 1, 0]
+            .into_iter()
+            .for_each(|number| owner.append_and_flush(number));
         let ends = owner.ends();
         let disk = owner.disk.clone();
         drop(owner);

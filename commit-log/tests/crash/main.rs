@@ -7,21 +7,21 @@
 #[path = "../shared/batches.rs"]
 mod batches;
 mod bit_flips;
+mod blocked_calls;
 mod every_crash;
+mod expectations;
 mod failing_calls;
 mod failing_maintenance;
 mod flushed_end;
 mod full_disk;
-mod blocked_calls;
 mod journal;
-mod producers;
-mod expectations;
-mod real_faults;
-mod sealed_during_checkpoint;
-mod sweep;
-mod rolled_back_append;
 mod maintenance;
 mod offline_verification;
+mod producers;
+mod real_faults;
+mod rolled_back_append;
+mod sealed_during_checkpoint;
+mod sweep;
 mod workload;
 
 use trimaran_sim_disk::is_long;

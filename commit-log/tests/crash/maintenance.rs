@@ -16,7 +16,7 @@ use trimaran_commit_log::{
     CompactionSettings, FlushRequest, Flusher, Log, LogConfig, LogDir,
 };
 use trimaran_records::{BatchBuilder, RecordBatch, TimestampType};
-use trimaran_sim_disk::{Limits, Op, PowerCut, Seeded, SimDisk, Subsets, Tree, Coverage, logs};
+use trimaran_sim_disk::{Coverage, Limits, Op, PowerCut, Seeded, SimDisk, Subsets, Tree, logs};
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use crate::expectations::{open_dir, open_dir_with, partition, topic_id};
@@ -284,7 +284,10 @@ impl MaintenanceWorkload {
         // Retention may advance the start this far with its first disk operation.
         self.expected.start.1 = self.log.flushed_end().0;
         self.record_expectation();
-        let retained = self.log.apply_retention(self.log.flushed_end(), NOW).unwrap();
+        let retained = self
+            .log
+            .apply_retention(self.log.flushed_end(), NOW)
+            .unwrap();
         self.expected.start.1 = self.log.log_start().0;
         self.record_expectation();
         let Some(retained) = retained else { return };
@@ -343,7 +346,11 @@ pub(crate) fn visible(log: &Log) -> Result<Vec<(i64, KeyedRecord)>, String> {
     Ok(all)
 }
 
-pub(crate) fn check(log: &Log, written: &[KeyedRecord], expected: &Expectation) -> Result<(), String> {
+pub(crate) fn check(
+    log: &Log,
+    written: &[KeyedRecord],
+    expected: &Expectation,
+) -> Result<(), String> {
     let (start, end) = (log.log_start().0, log.log_end().0);
     if !(expected.start.0..=expected.start.1).contains(&start) {
         return Err(format!("starts at {start}"));

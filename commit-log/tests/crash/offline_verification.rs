@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use trimaran_commit_log::{
-    DirState, Disk, DiskEntry, Finding, Log, LogDir, OpenError, OpenMode, PartitionSummary, Problem,
-    InspectEvent, Severity, inspect_partition, parse_partition_dir,
+    DirState, Disk, DiskEntry, Finding, InspectEvent, Log, LogDir, OpenError, OpenMode,
+    PartitionSummary, Problem, Severity, inspect_partition, parse_partition_dir,
 };
-use trimaran_sim_disk::{Op, PowerCut, Seeded, SimDisk, CrashOutcome, Tree};
+use trimaran_sim_disk::{CrashOutcome, Op, PowerCut, Seeded, SimDisk, Tree};
 use trimaran_types::Offset;
 
 use crate::expectations::{config, open_dir};
@@ -136,7 +136,10 @@ fn compare(tree: &Tree, coverage: &mut Coverage) -> Result<(), String> {
     let inspections = inspect_logs(&SimDisk::from_tree(tree.clone()));
     let disk = SimDisk::from_tree(tree.clone());
     let is_swap = |dir: &PathBuf| names(&disk, dir).iter().any(|it| it.ends_with(".swap"));
-    coverage.swaps += log_directories(&disk).iter().filter(|dir| is_swap(dir)).count();
+    coverage.swaps += log_directories(&disk)
+        .iter()
+        .filter(|dir| is_swap(dir))
+        .count();
     let dir = open_dir(&disk).map_err(|error| format!("{error:?}"))?;
     for (at, (summary, findings)) in inspections {
         let recovery = recover(&dir, &at);
@@ -170,7 +173,8 @@ fn compare(tree: &Tree, coverage: &mut Coverage) -> Result<(), String> {
         coverage.logs += 1;
         coverage.torn += usize::from(has_torn);
         coverage.preallocated += usize::from(has_preallocated);
-        coverage.journalled += usize::from(has(|it| matches!(it.problem, Problem::Journalled { .. })));
+        coverage.journalled +=
+            usize::from(has(|it| matches!(it.problem, Problem::Journalled { .. })));
         coverage.corrupt += usize::from(recovery.corruption.is_some());
         coverage.failed_opens += usize::from(recovery.open_failed);
     }
@@ -217,7 +221,12 @@ fn corrupt_random_file(tree: &Tree, random: &mut Seeded) -> (String, Tree) {
     )
 }
 
-fn compare_all(name: &str, (base, ops): &(Tree, Vec<Op>), with_corruption: bool, coverage: &mut Coverage) {
+fn compare_all(
+    name: &str,
+    (base, ops): &(Tree, Vec<Op>),
+    with_corruption: bool,
+    coverage: &mut Coverage,
+) {
     let started_at = Instant::now();
     let mut random = Seeded(1);
     let mut cut = PowerCut::from_synced(base);
@@ -232,15 +241,25 @@ fn compare_all(name: &str, (base, ops): &(Tree, Vec<Op>), with_corruption: bool,
         }
         let random_subset = CrashOutcome::Random(random.next());
         // The final state is that of a clean shutdown or a kill.
-        let times = if count == ops.len() { FINAL_STATE_ROUNDS } else { 1 };
-        let outcomes = [CrashOutcome::Nothing, CrashOutcome::Everything, random_subset];
+        let times = if count == ops.len() {
+            FINAL_STATE_ROUNDS
+        } else {
+            1
+        };
+        let outcomes = [
+            CrashOutcome::Nothing,
+            CrashOutcome::Everything,
+            random_subset,
+        ];
         for surviving in outcomes.into_iter().cycle().take(3 * times) {
             let (description, tree) = match (cut.tree_after(surviving), with_corruption) {
                 (tree, false) => ("no damage".to_owned(), tree),
                 (tree, true) => corrupt_random_file(&tree, &mut random),
             };
             if let Err(error) = compare(&tree, coverage) {
-                panic!("{name}, {count} changes, {surviving:?}, {description}: {error}\nafter {op:.200?}");
+                panic!(
+                    "{name}, {count} changes, {surviving:?}, {description}: {error}\nafter {op:.200?}"
+                );
             }
         }
     }
@@ -261,7 +280,10 @@ fn recorded() -> [(&'static str, (Tree, Vec<Op>)); 4] {
         ("appends", record_appends(1, false)),
         ("appends with a journal", record_appends(4, true)),
         ("upkeep", crate::maintenance::recorded(1, false)),
-        ("upkeep with a journal", crate::maintenance::recorded(1, true)),
+        (
+            "upkeep with a journal",
+            crate::maintenance::recorded(1, true),
+        ),
     ]
 }
 
@@ -283,6 +305,9 @@ fn verify_reports_all_corruption_that_recovery_or_reads_detect() {
     for (name, recorded) in &recorded() {
         let mut coverage = Coverage::default();
         compare_all(name, recorded, true, &mut coverage);
-        assert!(coverage.corrupt > 10 && coverage.failed_opens > 5, "{name}: {coverage:?}");
+        assert!(
+            coverage.corrupt > 10 && coverage.failed_opens > 5,
+            "{name}: {coverage:?}"
+        );
     }
 }

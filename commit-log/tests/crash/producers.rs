@@ -13,12 +13,14 @@ use std::time::Instant;
 
 use trimaran_commit_log::Log;
 use trimaran_records::RecordBatch;
-use trimaran_sim_disk::{Fault, Limits, Op, PowerCut, SimDisk, Subsets, Coverage};
+use trimaran_sim_disk::{Coverage, Fault, Limits, Op, PowerCut, SimDisk, Subsets};
 
 use crate::expectations::open_dir;
 use crate::sweep::{EIO, ENOSPC, FaultStats, restart_states};
-use oracle::{ProducerOracle, DEDUP_WINDOW};
-use workload::{NOW, Expectation, ProducerWorkload, find_batch, is_marker, assign_next_epoch, open};
+use oracle::{DEDUP_WINDOW, ProducerOracle};
+use workload::{
+    Expectation, NOW, ProducerWorkload, assign_next_epoch, find_batch, is_marker, open,
+};
 
 const STEPS: usize = 45;
 /// The number of steps with a journal, unless this is a long run.
@@ -62,7 +64,10 @@ fn is_prefix(prefix: &[RecordBatch], batches: &[RecordBatch]) -> bool {
 }
 
 /// Opens the log and checks its batches and producer state.
-fn recover_and_check(disk: &SimDisk, expected: &Expectation) -> Result<(Log, Vec<RecordBatch>), String> {
+fn recover_and_check(
+    disk: &SimDisk,
+    expected: &Expectation,
+) -> Result<(Log, Vec<RecordBatch>), String> {
     let dir = open_dir(disk).map_err(|error| format!("directory: {error:?}"))?;
     let mut log = open(&dir, expected).map_err(|error| format!("log: {error:?}"))?;
     let end = log.log_end().0;
@@ -71,14 +76,20 @@ fn recover_and_check(disk: &SimDisk, expected: &Expectation) -> Result<(Log, Vec
     }
     let batches = crate::batches::batches(&log.reader(), 700)?;
     if !expected.allowed.iter().any(|all| is_prefix(&batches, all)) {
-        return Err(format!("up to {end}, the log contains batches that were never written"));
+        return Err(format!(
+            "up to {end}, the log contains batches that were never written"
+        ));
     }
     ProducerOracle::from_batches(&batches).check(&mut log)?;
     Ok((log, batches))
 }
 
 /// Resends each producer's most recent batches, and then the lost ones.
-fn resend(log: &mut Log, batches: &[RecordBatch], expected: &Expectation) -> Result<[usize; 2], String> {
+fn resend(
+    log: &mut Log,
+    batches: &[RecordBatch],
+    expected: &Expectation,
+) -> Result<[usize; 2], String> {
     let epoch = assign_next_epoch(log);
     let mut counts = [0, 0];
     let expected_state = ProducerOracle::from_batches(batches);
@@ -90,14 +101,18 @@ fn resend(log: &mut Log, batches: &[RecordBatch], expected: &Expectation) -> Res
                 .append_as_leader(vec![batch], epoch, NOW)
                 .map_err(|error| format!("duplicate of {base}: {error}"))?
                 .batches[0];
-            let is_right = appended_batch.is_duplicate && (appended_batch.base.0, appended_batch.last.0) == (*base, *last);
+            let is_right = appended_batch.is_duplicate
+                && (appended_batch.base.0, appended_batch.last.0) == (*base, *last);
             if !is_right || log.log_end() != end {
                 return Err(format!("duplicate of {base}: {appended_batch:?}"));
             }
             counts[0] += 1;
         }
     }
-    let fitting = expected.allowed.iter().filter(|all| is_prefix(batches, all));
+    let fitting = expected
+        .allowed
+        .iter()
+        .filter(|all| is_prefix(batches, all));
     let history = fitting.max_by_key(|all| all.len()).unwrap();
     for lost in &history[batches.len()..] {
         let base = lost.header().base_offset;
@@ -124,7 +139,8 @@ fn check(disk: &SimDisk, expected: &Expectation, stop: Option<bool>) -> Result<[
     let written = disk.segment_writes();
     let first = recover_and_check(disk, expected)?.1.len();
     let replays = disk.segment_writes() - written;
-    let (mut log, batches) = recover_and_check(disk, expected).map_err(|error| format!("again: {error}"))?;
+    let (mut log, batches) =
+        recover_and_check(disk, expected).map_err(|error| format!("again: {error}"))?;
     if batches.len() != first {
         return Err(format!("again: {} batches, then {}", first, batches.len()));
     }
@@ -133,7 +149,8 @@ fn check(disk: &SimDisk, expected: &Expectation, stop: Option<bool>) -> Result<[
         None => {}
         Some(true) => {
             let end = log.close().map_err(|error| format!("close: {error}"))?;
-            let (log, _) = recover_and_check(disk, expected).map_err(|error| format!("closed: {error}"))?;
+            let (log, _) =
+                recover_and_check(disk, expected).map_err(|error| format!("closed: {error}"))?;
             if log.log_end() != end {
                 return Err(format!("closed at {end}, then {}", log.log_end()));
             }
@@ -184,7 +201,9 @@ fn crash_everywhere(seed: u64, has_journal: bool, stats: &mut CrashStats) {
             let stop = stops.then_some(stats.recovered.is_multiple_of(2));
             let result = check(&SimDisk::from_tree(tree), current, stop);
             let [duplicates, reappended, replays] = result.unwrap_or_else(|error| {
-                panic!("seed {seed}, {count} changes, {surviving:.4000?}: {error}\nafter {op:.200?}")
+                panic!(
+                    "seed {seed}, {count} changes, {surviving:.4000?}: {error}\nafter {op:.200?}"
+                )
             });
             stats.duplicates += duplicates;
             stats.reappended += reappended;
@@ -227,7 +246,12 @@ fn producer_state_matches_batches_after_a_power_cut_with_a_journal() {
 
 /// Fails one call. Afterwards, either the producer state is unchanged or the directory has failed,
 /// and synced data survives a restart.
-fn fail_call(seed: u64, call: usize, (fault, has_journal): (Fault, bool), stats: &mut FaultStats) -> bool {
+fn fail_call(
+    seed: u64,
+    call: usize,
+    (fault, has_journal): (Fault, bool),
+    stats: &mut FaultStats,
+) -> bool {
     let disk = SimDisk::empty();
     disk.fail_at(call, fault);
     let mut sender = ProducerWorkload::begin(disk.clone(), seed, has_journal);

@@ -9,8 +9,8 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use trimaran_commit_log::{
-    AppendError, RetireReason, FlushRequest, Flusher, JournalLimits, Log, LogConfig, LogDir, RealDisk,
-    parse_partition_dir,
+    AppendError, FlushRequest, Flusher, JournalLimits, Log, LogConfig, LogDir, RealDisk,
+    RetireReason, parse_partition_dir,
 };
 use trimaran_sim_disk::logs;
 use trimaran_types::{LeaderEpoch, Offset};
@@ -322,7 +322,10 @@ fn sweep_one(call: &str, errno: &str, has_journal: bool) -> usize {
         }
         let durable = last_durable_offset(&stdout);
         let (_, log) = open(&data).unwrap_or_else(|error| panic!("{call} {number}: {error}"));
-        assert!(log.log_end() >= Offset(durable), "{call} {number}:\n{stdout}");
+        assert!(
+            log.log_end() >= Offset(durable),
+            "{call} {number}:\n{stdout}"
+        );
         check_values(&log);
     }
     injected
@@ -432,6 +435,9 @@ fn grow_to_the_size_limit(has_journal: bool) {
     assert!(stdout.contains("\nrefused "), "{stdout}");
     assert!(!stdout.contains("out of service"), "{stdout}");
     let (_, log) = open(root.path()).unwrap();
-    assert!(log.log_end() >= Offset(last_durable_offset(&stdout).max(3)), "{stdout}");
+    assert!(
+        log.log_end() >= Offset(last_durable_offset(&stdout).max(3)),
+        "{stdout}"
+    );
     check_values(&log);
 }

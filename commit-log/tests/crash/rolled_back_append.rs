@@ -82,7 +82,12 @@ fn fail_append(call: usize, appends_more: bool) -> Option<bool> {
 fn rejected_append_does_not_reappear_after_a_power_cut() {
     for appends_more in [false, true] {
         let calls = 1..=CALLS_OF_APPEND_MAX;
-        let rolled_back: Vec<bool> = calls.filter_map(|call| fail_append(call, appends_more)).collect();
-        assert!(rolled_back.contains(&true), "{appends_more}: {rolled_back:?}");
+        let rolled_back: Vec<bool> = calls
+            .filter_map(|call| fail_append(call, appends_more))
+            .collect();
+        assert!(
+            rolled_back.contains(&true),
+            "{appends_more}: {rolled_back:?}"
+        );
     }
 }

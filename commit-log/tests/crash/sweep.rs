@@ -1,6 +1,6 @@
 //! Helpers for the tests that fail each disk call of a workload in turn.
 
-use trimaran_sim_disk::{Seeded, SimDisk, CrashOutcome, Tree};
+use trimaran_sim_disk::{CrashOutcome, Seeded, SimDisk, Tree};
 
 pub(crate) const EIO: i32 = 5;
 pub(crate) const ENOSPC: i32 = 28;

@@ -6,14 +6,15 @@
 use std::sync::Arc;
 
 use trimaran_commit_log::{
-    AppendError, RetireReason, FlushRequest, FlushToken, Flusher, Log, LogDir, TruncateError,
+    AppendError, FlushRequest, FlushToken, Flusher, Log, LogDir, RetireReason, TruncateError,
 };
 use trimaran_records::{BatchBuilder, RecordBatch, TimestampType};
 use trimaran_sim_disk::{Seeded, SimDisk, logs};
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use crate::expectations::{
-    Branch, LogExpectation, ExpectationHistory, Record, open_dir_with, open_log, partition, read_all,
+    Branch, ExpectationHistory, LogExpectation, Record, open_dir_with, open_log, partition,
+    read_all,
 };
 
 pub(crate) const LOGS: usize = 3;
@@ -197,7 +198,10 @@ impl Workload {
                 self.record_count += 1;
                 let bytes = [20, 200, 2000, 3500][self.random.below(4)];
                 let mut value = self.record_count.to_be_bytes().to_vec();
-                value.resize(8 + self.random.below(bytes), self.record_count.to_le_bytes()[0]);
+                value.resize(
+                    8 + self.random.below(bytes),
+                    self.record_count.to_le_bytes()[0],
+                );
                 let value: Arc<[u8]> = value.into();
                 records.push((offset, epoch.0, Arc::clone(&value)));
                 values.push(value);
@@ -350,7 +354,9 @@ impl Workload {
             0
         };
         let expectation = &mut self.expected[number];
-        expectation.flushed_end = expectation.flushed_end.map(|flushed| flushed.min(retained_end));
+        expectation.flushed_end = expectation
+            .flushed_end
+            .map(|flushed| flushed.min(retained_end));
         expectation.allowed.push(branch.clone());
         self.record_expectations();
         match change(&mut state.log) {

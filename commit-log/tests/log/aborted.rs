@@ -72,14 +72,19 @@ fn index_with_wrong_checksum_is_rebuilt_on_open() {
             let expected = all_aborted(&log.reader()).unwrap();
             assert_eq!(expected.len(), 40);
             let end = log.close().unwrap();
-            let original: Vec<_> = txn_index_files(&rig).iter().map(|it| fs::read(it).unwrap()).collect();
+            let original: Vec<_> = txn_index_files(&rig)
+                .iter()
+                .map(|it| fs::read(it).unwrap())
+                .collect();
             assert!(original.len() > 2);
             corrupt(&txn_index_files(&rig)[1]);
             for _ in 0..2 {
                 let (log, _) = rig.open(end.0, clean).unwrap();
                 assert_eq!(all_aborted(&log.reader()).unwrap(), expected);
                 log.close().unwrap();
-                let current = txn_index_files(&rig).into_iter().map(|it| fs::read(it).unwrap());
+                let current = txn_index_files(&rig)
+                    .into_iter()
+                    .map(|it| fs::read(it).unwrap());
                 assert!(current.eq(original.iter().cloned()));
             }
         }
@@ -135,7 +140,11 @@ fn index_matches_its_checksum_after_truncation() {
     let (log, _) = rig.open(0, false).unwrap();
     assert_eq!(all_aborted(&log.reader()).unwrap(), expected);
     assert_eq!(log.close().unwrap(), end);
-    let before = txn_index_files(&rig).iter().map(fs::read).map(Result::unwrap).count();
+    let before = txn_index_files(&rig)
+        .iter()
+        .map(fs::read)
+        .map(Result::unwrap)
+        .count();
     let (log, _) = rig.open(end.0, true).unwrap();
     assert_eq!(all_aborted(&log.reader()).unwrap(), expected);
     assert_eq!(txn_index_files(&rig).len(), before);
@@ -215,7 +224,10 @@ fn failed_checksum_write_on_close_does_not_advance_the_recovery_point() {
         let partition = parse_partition_dir("t-0").unwrap();
         let point = context.recovery_points.get(&partition);
         failures += usize::from(closed.is_err());
-        assert!(closed.is_ok() || point < Some(end), "{successful_renames}: {point:?}");
+        assert!(
+            closed.is_ok() || point < Some(end),
+            "{successful_renames}: {point:?}"
+        );
     }
     assert!((2..5).contains(&failures), "{failures}");
 }

@@ -30,7 +30,11 @@ fn clean(race: &Race, change: Change) -> Option<Result<CleanReport, CleanError>>
     let pass = CleanerPass::default();
     let (limit, config, ends) = {
         let log = race.log.lock();
-        (log.flushed_end(), log.config().clone(), log.producer_positions())
+        (
+            log.flushed_end(),
+            log.config().clone(),
+            log.producer_positions(),
+        )
     };
     let plan = race.reader.plan_cleaning(limit, &pass.settings, NOW)?;
     let job = CleanJob {
@@ -90,7 +94,10 @@ fn concurrent_owner_operations_are_reported_as_changed() {
             change,
             Change::Truncate(_) | Change::TruncateFully | Change::Retain
         );
-        assert!(was_interrupted || !removes_records, "{change:?} never interrupted a pass");
+        assert!(
+            was_interrupted || !removes_records,
+            "{change:?} never interrupted a pass"
+        );
     }
 }
 

@@ -48,7 +48,12 @@ pub(crate) fn with_codec(batch: &RecordBatch, number: i64) -> RecordBatch {
 }
 
 /// Builds a batch for producer `id` in epoch 0, with the given base sequence and attribute bits.
-pub(crate) fn producer_batch(id: i64, sequence: i32, bits: u8, records: &[Keyed<'_>]) -> RecordBatch {
+pub(crate) fn producer_batch(
+    id: i64,
+    sequence: i32,
+    bits: u8,
+    records: &[Keyed<'_>],
+) -> RecordBatch {
     let producer = BatchProducer {
         id: ProducerId(id),
         epoch: ProducerEpoch(0),

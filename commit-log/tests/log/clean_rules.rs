@@ -110,7 +110,10 @@ fn aborted_records_are_removed_and_supersede_nothing() {
 fn commit_marker_is_retained_while_its_records_exist() {
     let rig = rig();
     let mut log = rig.fresh();
-    append(&mut log, producer_batch(5, 0, TRANSACTIONAL, &[("k", Some("1"))]));
+    append(
+        &mut log,
+        producer_batch(5, 0, TRANSACTIONAL, &[("k", Some("1"))]),
+    );
     let end = append_marker(&mut log, COMMIT);
     fill(&mut log);
     for ms in [0, 5_000, 10_000] {
@@ -160,7 +163,11 @@ fn unflushed_batch_does_not_release_the_producers_previous_batch() {
         lose_unflushed(&rig, log);
         let (mut log, _) = rig.open(0, false).unwrap();
         let end = log.log_end();
-        assert_eq!(append(&mut log, sent), retained, "the duplicate is detected");
+        assert_eq!(
+            append(&mut log, sent),
+            retained,
+            "the duplicate is detected"
+        );
         assert_eq!(log.log_end(), end);
         // The empty batch is removed once the cleaned range contains a later batch from the
         // producer.
@@ -178,7 +185,10 @@ fn the_purged_end_follows_expired_tombstones_and_markers_and_survives_a_crash() 
     let mut log = rig.fresh();
     append(&mut log, keyed(&[("k", Some("1"))]));
     let tombstone = append(&mut log, keyed(&[("k", None)]));
-    append(&mut log, producer_batch(5, 0, TRANSACTIONAL, &[("t", Some("1"))]));
+    append(
+        &mut log,
+        producer_batch(5, 0, TRANSACTIONAL, &[("t", Some("1"))]),
+    );
     let marker = append_marker(&mut log, ABORT);
     append(&mut log, producer_batch(5, 1, 0, &[("other", Some("1"))]));
     // A superseded tombstone is not purged: the later record replaces it on every replica.

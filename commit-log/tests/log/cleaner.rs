@@ -51,7 +51,10 @@ fn gaps_must_be_allowed_before_compaction() {
     rig.config.compacted = false;
     let mut log = rig.fresh();
     append(&mut log, &["a"].repeat(40));
-    assert!(CleanerPass::default().run(&mut log).is_none(), "not compacted");
+    assert!(
+        CleanerPass::default().run(&mut log).is_none(),
+        "not compacted"
+    );
     assert!(!rig.dir().join("gaps-allowed").exists());
     log.allow_gaps().unwrap();
     assert!(rig.dir().join("gaps-allowed").exists());
@@ -121,7 +124,11 @@ fn appends_after_truncation_below_the_clean_end_are_dirty() {
     let rig = rig();
     let mut log = rig.fresh();
     append(&mut log, &["a", "b"].repeat(40));
-    let clean_end = CleanerPass::default().run(&mut log).unwrap().unwrap().clean_end;
+    let clean_end = CleanerPass::default()
+        .run(&mut log)
+        .unwrap()
+        .unwrap()
+        .clean_end;
     log.truncate_to(Offset(10)).unwrap();
     // Append past the old clean end. If the cleaner still used it, no pass would deduplicate these
     // records.

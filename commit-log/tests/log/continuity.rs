@@ -9,10 +9,11 @@ use std::fs;
 use trimaran_commit_log::{Checkpointed, Finding, OpenError, ReadError, Severity};
 use trimaran_types::{LeaderEpoch, Offset};
 
-use crate::inspect::inspect_with_checkpoints;
 use crate::continuity_rig::{
-    KilledLog, Loss, append, batches, end, files, readable_offsets, losses, batch_locations, restore, rig,
+    KilledLog, Loss, append, batch_locations, batches, end, files, losses, readable_offsets,
+    restore, rig,
 };
+use crate::inspect::inspect_with_checkpoints;
 use crate::rig::{NOW, batch_of, records_in};
 
 /// Asserts that all offsets before the suspect batch are readable.
@@ -116,7 +117,10 @@ fn discontinuity_is_not_a_torn_tail() {
         match killed.open() {
             Ok((log, report)) => {
                 assert_eq!(worst, Some(Severity::TornTail), "{loss:?}: {findings:?}");
-                assert!(loss.header_position > 8 && loss.from.base >= flushed, "{loss:?}");
+                assert!(
+                    loss.header_position > 8 && loss.from.base >= flushed,
+                    "{loss:?}"
+                );
                 assert_eq!(log.log_end(), Offset(loss.from.base), "{loss:?}");
                 assert!(report.torn_tail.is_some(), "{loss:?}");
                 let offsets = readable_offsets(&log.reader(), &loss);

@@ -6,8 +6,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use trimaran_commit_log::{
-    Checkpointed, Log, LogReader, OpenError, ReadError, RealDisk, RecoveryReport, stored_flushed_end,
-    inspect_flushed_ends, parse_partition_dir,
+    Checkpointed, Log, LogReader, OpenError, ReadError, RealDisk, RecoveryReport,
+    inspect_flushed_ends, parse_partition_dir, stored_flushed_end,
 };
 use trimaran_records::BatchHeader;
 use trimaran_sim_disk::logs::open_log;
@@ -86,7 +86,9 @@ pub(crate) struct Loss {
 impl Loss {
     pub(crate) fn apply(&self) {
         let mut rest = self.original.clone();
-        rest.drain(self.from.position + self.header_position..self.to.position + self.header_position);
+        rest.drain(
+            self.from.position + self.header_position..self.to.position + self.header_position,
+        );
         fs::write(&self.path, rest).unwrap();
     }
 
@@ -159,7 +161,10 @@ pub(crate) fn readable_offsets(reader: &LogReader, loss: &Loss) -> BTreeSet<i64>
             assert!(!records.is_empty(), "{loss:?}: nothing at {from}");
             for (offset, _, value) in records {
                 let expected = &written[usize::try_from(offset).unwrap()];
-                assert_eq!(&value, expected, "{loss:?}: offset {offset}, read from {from}");
+                assert_eq!(
+                    &value, expected,
+                    "{loss:?}: offset {offset}, read from {from}"
+                );
                 offsets.insert(offset);
             }
         }

@@ -41,7 +41,11 @@ fn tail_truncated_at_any_byte_loses_only_incomplete_batches() {
     let positions = batch_positions(&original);
     for length in positions[3]..original.len() {
         fs::write(&path, &original[..length]).unwrap();
-        let intact = positions.iter().filter(|batch_start| **batch_start <= length).count() - 1;
+        let intact = positions
+            .iter()
+            .filter(|batch_start| **batch_start <= length)
+            .count()
+            - 1;
         let (log, report) = rig.open(6, false).unwrap();
         assert_eq!(
             log.log_end(),
@@ -53,13 +57,23 @@ fn tail_truncated_at_any_byte_loses_only_incomplete_batches() {
         match report.torn_tail {
             // Trailing zeros count as preallocated space, and a batch may start with zeros.
             None => {
-                assert!(original[positions[intact]..length].iter().all(|byte| *byte == 0));
-                assert_eq!(report.preallocated_bytes, (length - positions[intact]) as u64);
+                assert!(
+                    original[positions[intact]..length]
+                        .iter()
+                        .all(|byte| *byte == 0)
+                );
+                assert_eq!(
+                    report.preallocated_bytes,
+                    (length - positions[intact]) as u64
+                );
             }
             Some(torn_tail) => {
                 assert_eq!(
                     (torn_tail.position, torn_tail.bytes),
-                    (positions[intact] as u64, (length - positions[intact]) as u64)
+                    (
+                        positions[intact] as u64,
+                        (length - positions[intact]) as u64
+                    )
                 );
                 assert!(matches!(
                     torn_tail.cause,
@@ -85,7 +99,11 @@ fn truncation_below_the_recovery_point_is_reported_and_not_repaired() {
                 offset,
                 ..
             }) => {
-                let intact = positions.iter().filter(|batch_start| **batch_start <= length).count() - 1;
+                let intact = positions
+                    .iter()
+                    .filter(|batch_start| **batch_start <= length)
+                    .count()
+                    - 1;
                 assert_eq!(file, path);
                 assert_eq!(offset, Offset(2 * i64::try_from(intact).unwrap()));
                 assert_eq!(position, positions[intact] as u64);
@@ -139,7 +157,11 @@ fn a_later_segment_with_good_batches_makes_an_earlier_torn_one_corrupt() {
     fs::write(first, &original[..positions[positions.len() - 2]]).unwrap();
     match rig.open(0, false) {
         Err(OpenError::Corrupt {
-            cause: Damage::SegmentNotContiguous { expected, found: actual },
+            cause:
+                Damage::SegmentNotContiguous {
+                    expected,
+                    found: actual,
+                },
             ..
         }) => {
             assert_eq!((expected.next(), actual), (actual, Offset(segments[1].0)));

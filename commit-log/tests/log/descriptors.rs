@@ -5,8 +5,8 @@
 use std::sync::{Arc, mpsc};
 
 use trimaran_commit_log::{
-    AppendError, RetireReason, CleanError, DeleteError, Flusher, Log, LogConfig, LogContext, OpenError,
-    TruncateError,
+    AppendError, CleanError, DeleteError, Flusher, Log, LogConfig, LogContext, OpenError,
+    RetireReason, TruncateError,
 };
 use trimaran_records::TransactionEnd;
 use trimaran_sim_disk::logs;
@@ -87,7 +87,8 @@ fn truncation_without_descriptors_leaves_the_log_unchanged() {
     ];
     for (number, truncation) in truncations.into_iter().enumerate() {
         for keeps_file in [true, false] {
-            let opens_needed = (0..OPENS_MAX).find(|opens| truncate(*opens, keeps_file, truncation));
+            let opens_needed =
+                (0..OPENS_MAX).find(|opens| truncate(*opens, keeps_file, truncation));
             assert!(
                 opens_needed.is_some_and(|opens| opens > 1),
                 "truncation {number}: {opens_needed:?}"
@@ -150,10 +151,7 @@ fn segments_are_not_deleted_until_their_renames_can_be_synced() {
     let segments = rig.segments();
     limit.allow_opens(0);
     let result = log.delete_segments(retained.log_start);
-    assert!(
-        matches!(result, Err(DeleteError::Io { .. })),
-        "{result:?}"
-    );
+    assert!(matches!(result, Err(DeleteError::Io { .. })), "{result:?}");
     assert_eq!((rig.segments(), context.health.failure()), (segments, None));
     limit.allow_opens(usize::MAX);
     let deleted = log.delete_segments(retained.log_start).unwrap().unwrap();
@@ -177,7 +175,10 @@ fn retention_retries_reading_a_segment_age() {
     limit.allow_opens(0);
     assert_eq!(log.apply_retention(end, later).unwrap(), None);
     limit.allow_opens(usize::MAX);
-    assert_eq!(log.apply_retention(end, later).unwrap().unwrap().log_start, end);
+    assert_eq!(
+        log.apply_retention(end, later).unwrap().unwrap().log_start,
+        end
+    );
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use trimaran_commit_log::{RetireReason, Log, LogDir, LogDirError, RealDisk, parse_partition_dir};
+use trimaran_commit_log::{Log, LogDir, LogDirError, RealDisk, RetireReason, parse_partition_dir};
 use trimaran_sim_disk::logs;
 use trimaran_types::{
     BrokerEpoch, BrokerId, ClusterId, DirectoryId, LeaderEpoch, Offset, TopicPartition,
@@ -152,8 +152,11 @@ fn set_aside_logs_free_their_name_and_strays_are_retained() {
     );
     assert!(partitions.iter().all(|f| f.topic_id == Some(topic_id())));
 
-    let moved = dir.retire_logs(&[partition("a-0")], RetireReason::Delete).unwrap();
-    dir.retire_logs(&[partition("b-1")], RetireReason::Stray).unwrap();
+    let moved = dir
+        .retire_logs(&[partition("a-0")], RetireReason::Delete)
+        .unwrap();
+    dir.retire_logs(&[partition("b-1")], RetireReason::Stray)
+        .unwrap();
     assert!(
         moved[0]
             .file_name()
@@ -169,7 +172,8 @@ fn set_aside_logs_free_their_name_and_strays_are_retained() {
     assert_eq!(recreated.log_end(), Offset(0));
     recreated.assign_epoch(LeaderEpoch(0), Offset(0)).unwrap();
     drop(recreated);
-    dir.retire_logs(&[partition("a-0")], RetireReason::Delete).unwrap();
+    dir.retire_logs(&[partition("a-0")], RetireReason::Delete)
+        .unwrap();
 
     assert_eq!(dir.remove_deleted().unwrap(), 2);
     let mut remaining: Vec<_> = fs::read_dir(dir.logs_dir())
@@ -211,10 +215,19 @@ fn lost_log_is_distinguished_from_one_never_registered() {
     assert_eq!(lost, [true, true, false]);
     // Once set aside, the logs may be recreated.
     let lost_partitions = [partition("a-0"), partition("b-1")];
-    assert_eq!(dir.retire_logs(&lost_partitions, RetireReason::Damaged).unwrap().len(), 1);
+    assert_eq!(
+        dir.retire_logs(&lost_partitions, RetireReason::Damaged)
+            .unwrap()
+            .len(),
+        1
+    );
     assert_eq!(dir.damaged_logs().unwrap(), 1);
     assert!(!dir.is_lost(&partition("a-0")).unwrap());
-    assert_eq!(dir.remove_deleted().unwrap(), 0, "corrupt logs are retained for the operator");
+    assert_eq!(
+        dir.remove_deleted().unwrap(),
+        0,
+        "corrupt logs are retained for the operator"
+    );
     drop(dir);
     assert_eq!(open(root.path(), 1, 1).unwrap().registered_logs(), []);
 }

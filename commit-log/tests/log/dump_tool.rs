@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::Command;
 
 use trimaran_commit_log::{
-    Checkpointed, Log, LogConfig, LogDir, PreallocationLimits, RealDisk, InspectEvent, Severity,
+    Checkpointed, InspectEvent, Log, LogConfig, LogDir, PreallocationLimits, RealDisk, Severity,
     find_inspect_targets, inspect_checkpoints, inspect_partition, parse_partition_dir,
 };
 use trimaran_records::{BatchBuilder, RecordBatch, TimestampType, TransactionEnd};

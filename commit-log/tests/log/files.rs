@@ -186,7 +186,10 @@ fn compacted_log_accepts_offset_gaps() {
         .append_as_follower(stamped(5).into_bytes(), NOW)
         .unwrap_err();
     let AppendError::Invalid {
-        cause: Damage::OffsetOutOfOrder { expected, found: actual },
+        cause: Damage::OffsetOutOfOrder {
+            expected,
+            found: actual,
+        },
         ..
     } = backwards
     else {

@@ -7,9 +7,9 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use trimaran_commit_log::{
-    Checkpointed, Finding, PartitionSummary, Problem, RealDisk, InspectEvent, Severity, find_inspect_targets,
-    inspect_checkpoints, inspect_clean_shutdown, inspect_flushed_ends, inspect_partition,
-    lost_partitions,
+    Checkpointed, Finding, InspectEvent, PartitionSummary, Problem, RealDisk, Severity,
+    find_inspect_targets, inspect_checkpoints, inspect_clean_shutdown, inspect_flushed_ends,
+    inspect_partition, lost_partitions,
 };
 use trimaran_records::TransactionEnd;
 use trimaran_sim_disk::logs::open_log;
@@ -186,7 +186,11 @@ fn missing_segment_is_corruption_even_if_gaps_are_allowed() {
     let end = Offset(base);
     let is_preceding_batch = |finding: &Finding| {
         let next_base = Some(Offset(before));
-        finding.problem == Problem::NotContiguous { end, found: next_base }
+        finding.problem
+            == Problem::NotContiguous {
+                end,
+                found: next_base,
+            }
     };
     assert!(
         findings.len() == 2 && is_preceding_batch(&findings[0]) && is_the_hole(&findings[1]),
@@ -354,7 +358,10 @@ fn producer_state_and_directory_files_are_reported() {
     log.assign_epoch(LeaderEpoch(0), Offset::ZERO).unwrap();
     append(
         &mut log,
-        vec![sequenced_batch((7, 1), 0, 3, false), sequenced_batch((8, 0), 0, 2, true)],
+        vec![
+            sequenced_batch((7, 1), 0, 3, false),
+            sequenced_batch((8, 0), 0, 2, true),
+        ],
     )
     .unwrap();
     let abort = end_marker((8, 0), TransactionEnd::Abort);
@@ -367,7 +374,9 @@ fn producer_state_and_directory_files_are_reported() {
     let (mut aborted, mut producers, mut counts) = (Vec::new(), Vec::new(), Vec::new());
     let mut on_event = |event: &InspectEvent<'_>| {
         match event {
-            InspectEvent::Aborted(entry) => aborted.push((entry.producer.0, entry.first.0, entry.last.0)),
+            InspectEvent::Aborted(entry) => {
+                aborted.push((entry.producer.0, entry.first.0, entry.last.0))
+            }
             InspectEvent::Snapshot { producers, .. } => counts.push(*producers),
             InspectEvent::Producer(producer) => producers.push(**producer),
             _ => {}
@@ -375,7 +384,13 @@ fn producer_state_and_directory_files_are_reported() {
         ControlFlow::Continue(())
     };
     let checkpointed = Checkpointed::default();
-    inspect_partition(&real_disk(), &logs.join("t-0"), &checkpointed, &mut on_event).unwrap();
+    inspect_partition(
+        &real_disk(),
+        &logs.join("t-0"),
+        &checkpointed,
+        &mut on_event,
+    )
+    .unwrap();
     assert_eq!(aborted, [(8, 3, 5)]);
     assert_eq!(counts, [2]);
     let [first, second] = producers[..] else {

@@ -7,8 +7,9 @@ use std::sync::{Arc, LazyLock, OnceLock, mpsc};
 use std::time::Duration;
 
 use trimaran_commit_log::{
-    Checkpointed, Disk, Flusher, JournalFiles, JournalGroup, JournalLimits, Log, LogContext,
-    OpenMode, Problem, ReadThroughJournal, RealDisk, InspectEvent, inspect_journal, inspect_partition,
+    Checkpointed, Disk, Flusher, InspectEvent, JournalFiles, JournalGroup, JournalLimits, Log,
+    LogContext, OpenMode, Problem, ReadThroughJournal, RealDisk, inspect_journal,
+    inspect_partition,
 };
 use trimaran_sim_disk::RuledDisk;
 use trimaran_sim_disk::logs::flush;
@@ -174,7 +175,11 @@ fn inspection_sees_the_data_that_replay_would_restore() {
         bytes: bytes / 4 * 3,
     };
     assert!(findings.contains(&expected), "{findings:?}");
-    assert_eq!(file.bytes().unwrap(), bytes / 2 + 10, "inspection must not modify the file");
+    assert_eq!(
+        file.bytes().unwrap(),
+        bytes / 2 + 10,
+        "inspection must not modify the file"
+    );
     drop(context(Arc::new(RealDisk), root.path()));
     assert_eq!(file.bytes().unwrap(), bytes);
     let view = ReadThroughJournal::open(Arc::new(RealDisk), root.path()).unwrap();

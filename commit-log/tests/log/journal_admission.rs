@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use trimaran_commit_log::{
-    RetireReason, Flusher, JournalLimits, Log, LogConfig, LogContext, LogDir, RealDisk,
+    Flusher, JournalLimits, Log, LogConfig, LogContext, LogDir, RealDisk, RetireReason,
     parse_partition_dir,
 };
 use trimaran_sim_disk::logs::{flush, open_dir, open_log};

@@ -50,7 +50,10 @@ fn flush(logs: &mut [Log], flusher: &Flusher, begin: impl Fn(&mut Log) -> Option
         let request = begin(log).unwrap();
         tokens.push(request.token());
         let sender = sender.clone();
-        flusher.submit(request, Box::new(move |result| sender.send(result).unwrap()));
+        flusher.submit(
+            request,
+            Box::new(move |result| sender.send(result).unwrap()),
+        );
     }
     flusher.run_pending();
     for (log, token) in logs.iter_mut().zip(&tokens) {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use trimaran_commit_log::{
-    Checkpointed, LogConfig, LogReader, InspectEvent, inspect_partition, parse_partition_dir,
+    Checkpointed, InspectEvent, LogConfig, LogReader, inspect_partition, parse_partition_dir,
 };
 use trimaran_records::{Compression, DecompressLimits, RecordBatch, decompress, split};
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
@@ -129,7 +129,8 @@ fn kafka_files_are_read_without_modification() {
         ControlFlow::Continue(())
     };
     let checkpointed = Checkpointed::default();
-    let summary = inspect_partition(&real_disk(), &rig.dir(), &checkpointed, &mut on_event).unwrap();
+    let summary =
+        inspect_partition(&real_disk(), &rig.dir(), &checkpointed, &mut on_event).unwrap();
     assert_eq!(findings, []);
     assert_eq!((summary.records, entries), (180, 40 + 42));
     let (log, report) = rig.open(RECORDS, true).unwrap();
@@ -204,7 +205,8 @@ fn same_appends_reproduce_the_kafka_directory_byte_for_byte() {
     let mut log = follower.open(0, false).unwrap().0;
     let fetched: Vec<Bytes> = batches().into_iter().map(RecordBatch::into_bytes).collect();
     for chunk in fetched.chunks(7) {
-        log.append_as_follower(chunk.concat().into(), LATER).unwrap();
+        log.append_as_follower(chunk.concat().into(), LATER)
+            .unwrap();
     }
     log.close().unwrap();
     assert_is_golden(&follower.dir());

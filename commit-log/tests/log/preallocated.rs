@@ -276,7 +276,10 @@ fn append_succeeds_when_preallocation_runs_out_of_space() {
     assert_eq!(preallocated_bytes(&rig, &log), 0);
     assert_eq!(log.log_end(), Offset(2));
     fill_and_flush(&rig, &mut log, 2);
-    assert!(preallocated_bytes(&rig, &log) > 0, "preallocation resumes later");
+    assert!(
+        preallocated_bytes(&rig, &log) > 0,
+        "preallocation resumes later"
+    );
     drop(log);
     let (log, report) = rig.open(0, false).unwrap();
     assert_eq!((log.log_end(), report.torn_tail), (Offset(4), None));

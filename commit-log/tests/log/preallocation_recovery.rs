@@ -45,7 +45,10 @@ fn zeros_below_the_synced_end_are_corruption() {
     let batch_bytes = usize::try_from(data / 3).unwrap();
     // Zero either the last batch and everything after it, or the second of the three batches.
     let bytes = usize::try_from(data).unwrap();
-    for hole in [2 * batch_bytes..original.len(), batch_bytes..2 * batch_bytes] {
+    for hole in [
+        2 * batch_bytes..original.len(),
+        batch_bytes..2 * batch_bytes,
+    ] {
         let mut holed = original.clone();
         holed[hole.clone()].fill(0);
         fs::write(&path, &holed).unwrap();
@@ -105,7 +108,11 @@ fn preallocated_space_in_a_finished_segment_hides_nothing_and_is_truncated() {
         file.set_len(exact + 777).unwrap();
         let reported = findings(&rig.dir(), None);
         assert_eq!(reported[0].problem, Problem::Preallocated { bytes: 777 });
-        assert!(reported.iter().all(|reported| reported.severity == Severity::Note));
+        assert!(
+            reported
+                .iter()
+                .all(|reported| reported.severity == Severity::Note)
+        );
         let recovery_point = if recovery_point_is_the_next_base {
             base
         } else {

@@ -107,10 +107,13 @@ struct Model {
 
 impl Model {
     fn push(&mut self, entry: ModelBatch) {
-        let state = self.producers.entry(entry.producer).or_insert_with(|| ProducerState {
-            epoch: entry.epoch,
-            ..ProducerState::default()
-        });
+        let state = self
+            .producers
+            .entry(entry.producer)
+            .or_insert_with(|| ProducerState {
+                epoch: entry.epoch,
+                ..ProducerState::default()
+            });
         if state.epoch != entry.epoch {
             state.epoch = entry.epoch;
             state.batches.clear();
@@ -173,10 +176,20 @@ impl Run {
     }
 
     fn producer_state(&self, producer: i64) -> ProducerState {
-        self.model.producers.get(&producer).cloned().unwrap_or_default()
+        self.model
+            .producers
+            .get(&producer)
+            .cloned()
+            .unwrap_or_default()
     }
 
-    fn send(&mut self, (producer, epoch): (i64, i16), first: i32, count: usize, transactional: bool) {
+    fn send(
+        &mut self,
+        (producer, epoch): (i64, i16),
+        first: i32,
+        count: usize,
+        transactional: bool,
+    ) {
         let end = self.log().log_end().0;
         let last = end + i64::try_from(count).unwrap() - 1;
         let batch = sequenced_batch((producer, epoch), first, count, transactional);
@@ -219,13 +232,20 @@ impl Run {
                 let state = self.producer_state(producer);
                 let identity = (producer, state.epoch);
                 if state.open.is_some() && !transactional {
-                    self.assert_rejected(sequenced_batch(identity, state.next_sequence(), count, false));
+                    self.assert_rejected(sequenced_batch(
+                        identity,
+                        state.next_sequence(),
+                        count,
+                        false,
+                    ));
                 } else {
                     self.send(identity, state.next_sequence(), count, transactional);
                 }
             }
             Step::Resend(producer) => self.resend(producer),
-            Step::SkipSequence(_) | Step::BumpEpoch(_) | Step::StaleEpoch(_) => self.step_existing_producer(step),
+            Step::SkipSequence(_) | Step::BumpEpoch(_) | Step::StaleEpoch(_) => {
+                self.step_existing_producer(step)
+            }
             Step::End { producer, abort } => self.end(producer, abort),
             Step::Truncate(share) => {
                 let log_end = self.log().log_end().0;
@@ -260,7 +280,9 @@ impl Run {
 
     /// Runs the steps that apply only to a producer with existing state.
     fn step_existing_producer(&mut self, step: &Step) {
-        let (Step::SkipSequence(producer) | Step::BumpEpoch(producer) | Step::StaleEpoch(producer)) = *step else {
+        let (Step::SkipSequence(producer) | Step::BumpEpoch(producer) | Step::StaleEpoch(producer)) =
+            *step
+        else {
             return;
         };
         let Some(state) = self.model.producers.get(&producer).cloned() else {
@@ -268,12 +290,22 @@ impl Run {
         };
         let (epoch, next_sequence) = (state.epoch, state.next_sequence());
         match step {
-            Step::SkipSequence(_) => self.assert_rejected(sequenced_batch((producer, epoch), next_sequence + 3, 1, true)),
+            Step::SkipSequence(_) => self.assert_rejected(sequenced_batch(
+                (producer, epoch),
+                next_sequence + 3,
+                1,
+                true,
+            )),
             Step::BumpEpoch(_) => {
                 self.assert_rejected(sequenced_batch((producer, epoch + 1), 1, 1, true));
                 self.send((producer, epoch + 1), 0, 2, state.open.is_some());
             }
-            _ if epoch > 0 => self.assert_rejected(sequenced_batch((producer, epoch - 1), next_sequence, 1, true)),
+            _ if epoch > 0 => self.assert_rejected(sequenced_batch(
+                (producer, epoch - 1),
+                next_sequence,
+                1,
+                true,
+            )),
             _ => {}
         }
     }
@@ -356,7 +388,13 @@ impl Run {
             .model
             .producers
             .iter()
-            .map(|(producer, state)| (*producer, state.epoch, state.batches.last().map(|batch| batch.2)))
+            .map(|(producer, state)| {
+                (
+                    *producer,
+                    state.epoch,
+                    state.batches.last().map(|batch| batch.2),
+                )
+            })
             .collect();
         assert_eq!(ends, expected);
         log.on_high_watermark(end);
@@ -382,7 +420,13 @@ impl Run {
                 .map(|entry| (entry.producer.0, entry.first.0, entry.last.0))
                 .collect();
             let overlaps = |entry: &&(i64, i64, i64)| entry.2 >= from && entry.1 < before;
-            let expected: Vec<_> = self.model.aborted.iter().filter(overlaps).copied().collect();
+            let expected: Vec<_> = self
+                .model
+                .aborted
+                .iter()
+                .filter(overlaps)
+                .copied()
+                .collect();
             assert_eq!(actual, expected, "{from}..{before}");
         }
     }

@@ -55,7 +55,9 @@ pub(crate) fn append(
     Ok(appended.batches.iter().map(offsets).collect())
 }
 
-fn expect_rejection(result: Result<Vec<(i64, i64, bool)>, AppendError>) -> (usize, ProducerStateError) {
+fn expect_rejection(
+    result: Result<Vec<(i64, i64, bool)>, AppendError>,
+) -> (usize, ProducerStateError) {
     match result {
         Err(AppendError::Producer { number, cause }) => (number, cause),
         other => panic!("expected a producer error: {other:?}"),
@@ -67,7 +69,10 @@ fn duplicate_returns_its_original_offsets_and_is_not_written() {
     let rig = Rig::new();
     let mut log = rig.fresh();
     let identity = (1, 0);
-    let first = append(&mut log, vec![batch_of(&[b"x"]), sequenced_batch(identity, 0, 3, false)]);
+    let first = append(
+        &mut log,
+        vec![batch_of(&[b"x"]), sequenced_batch(identity, 0, 3, false)],
+    );
     assert_eq!(first.unwrap(), [(0, 0, false), (1, 3, false)]);
     // The batch is not flushed yet, so the caller must wait for a duplicate's offsets as for new
     // ones.
@@ -127,13 +132,19 @@ fn rejected_batch_fails_the_whole_append_before_any_write() {
     let identity = (1, 0);
     append(&mut log, vec![sequenced_batch(identity, 0, 3, false)]).unwrap();
     let before = fs::read(&rig.segments()[&0]).unwrap();
-    let batches = vec![sequenced_batch((2, 0), 0, 1, false), sequenced_batch(identity, 4, 1, false)];
+    let batches = vec![
+        sequenced_batch((2, 0), 0, 1, false),
+        sequenced_batch(identity, 4, 1, false),
+    ];
     let groups: Vec<&[RecordBatch]> = batches.chunks(1).collect();
     let errors = log.validate_producer_batches(&groups, NOW);
     assert!(errors[0].is_none() && errors[1].is_some());
     let (number, cause) = expect_rejection(append(&mut log, batches));
     assert_eq!((number, Some(cause)), (1, errors[1]));
-    assert!(matches!(cause, ProducerStateError::OutOfOrderSequence { .. }));
+    assert!(matches!(
+        cause,
+        ProducerStateError::OutOfOrderSequence { .. }
+    ));
     assert_eq!(log.log_end(), Offset(3));
     assert_eq!(fs::read(&rig.segments()[&0]).unwrap(), before);
     // The valid batch in the rejected append must not have changed the producer state either.
@@ -150,8 +161,14 @@ fn rejected_group_does_not_affect_other_groups() {
     let identity = (1, 0);
     let groups = [
         vec![sequenced_batch(identity, 0, 2, false)],
-        vec![sequenced_batch((2, 0), 0, 1, false), sequenced_batch(identity, 9, 1, false)],
-        vec![sequenced_batch(identity, 2, 1, false), sequenced_batch((2, 0), 5, 1, false)],
+        vec![
+            sequenced_batch((2, 0), 0, 1, false),
+            sequenced_batch(identity, 9, 1, false),
+        ],
+        vec![
+            sequenced_batch(identity, 2, 1, false),
+            sequenced_batch((2, 0), 5, 1, false),
+        ],
         vec![batch_of(&[b"plain"])],
     ];
     let groups: Vec<&[RecordBatch]> = groups.iter().map(Vec::as_slice).collect();
@@ -256,7 +273,8 @@ fn roll_without_snapshot(kind: std::io::ErrorKind) -> (Rig, Log) {
 #[test]
 fn failed_snapshot_write_fails_the_directory_unless_the_disk_is_full() {
     let (_rig, log) = roll_without_snapshot(std::io::ErrorKind::StorageFull);
-    log.close().expect("a full disk does not fail the directory");
+    log.close()
+        .expect("a full disk does not fail the directory");
     let (rig, mut log) = roll_without_snapshot(std::io::ErrorKind::Other);
     let rejected = log.append_as_leader(vec![sequenced_batch((1, 0), 1, 1, false)], EPOCH, NOW);
     assert!(
@@ -315,7 +333,11 @@ fn duplicate_is_never_resolved_from_a_corrupt_batch() {
         let rig = Rig::new();
         let mut log = rig.fresh();
         for sequence in 0..4 {
-            append(&mut log, vec![sequenced_batch(identity, sequence, 1, false)]).unwrap();
+            append(
+                &mut log,
+                vec![sequenced_batch(identity, sequence, 1, false)],
+            )
+            .unwrap();
         }
         let end = log.close().unwrap();
         for is_corrupt in [false, true] {

@@ -63,7 +63,10 @@ fn deleted_segment_is_shrunk_before_it_is_unlinked() {
     deleted.sync().unwrap();
     deleted.remove().unwrap();
     assert!((1..=STEP_BYTES).contains(&open_file.metadata().unwrap().len()));
-    assert_eq!(file_names(&fixture.rig.dir(), ".deleted"), Vec::<String>::new());
+    assert_eq!(
+        file_names(&fixture.rig.dir(), ".deleted"),
+        Vec::<String>::new()
+    );
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use trimaran_commit_log::{RetireReason, Disk, parse_partition_dir};
+use trimaran_commit_log::{Disk, RetireReason, parse_partition_dir};
 use trimaran_records::TransactionEnd;
 use trimaran_sim_disk::logs::open_dir;
 use trimaran_sim_disk::{Call, CallAction, RuledDisk};

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use trimaran_commit_log::{DeleteError, Log, LogConfig, LogDir, ReadError, RealDisk, RetentionOutcome};
+use trimaran_commit_log::{
+    DeleteError, Log, LogConfig, LogDir, ReadError, RealDisk, RetentionOutcome,
+};
 use trimaran_sim_disk::{Call, CallAction, RuledDisk, errno, logs};
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
@@ -91,7 +93,11 @@ fn a_timestamp_in_the_future_does_not_keep_a_segment_for_ever() {
     }
     flush(&mut log);
     let end = log.log_end();
-    assert_eq!(log.apply_retention(end, wall_clock()).unwrap(), None, "written just now");
+    assert_eq!(
+        log.apply_retention(end, wall_clock()).unwrap(),
+        None,
+        "written just now"
+    );
     let soon = Timestamp(wall_clock().0 + WEEK_MS + 60_000);
     let retained = log.apply_retention(end, soon).unwrap();
     assert_eq!(
@@ -111,8 +117,14 @@ fn the_age_of_a_segment_without_its_index_is_read_from_its_records() {
         std::fs::write(path, b"not an index").unwrap();
     }
     let end = log.log_end();
-    assert_eq!(log.apply_retention(end, Timestamp(NOW.0 + WEEK_MS)).unwrap(), None);
-    let retained = log.apply_retention(end, Timestamp(NOW.0 + WEEK_MS + 1)).unwrap();
+    assert_eq!(
+        log.apply_retention(end, Timestamp(NOW.0 + WEEK_MS))
+            .unwrap(),
+        None
+    );
+    let retained = log
+        .apply_retention(end, Timestamp(NOW.0 + WEEK_MS + 1))
+        .unwrap();
     assert_eq!(retained.unwrap().log_start, end);
 }
 
@@ -238,10 +250,7 @@ fn segment_deletion_on_a_full_disk_can_be_retried() {
     let retained = log.apply_retention(log.log_end(), NOW).unwrap().unwrap();
     *faults.renames.lock().unwrap() = Some((ErrorKind::StorageFull, 2));
     let result = log.delete_segments(retained.log_start);
-    assert!(
-        matches!(result, Err(DeleteError::Io { .. })),
-        "{result:?}"
-    );
+    assert!(matches!(result, Err(DeleteError::Io { .. })), "{result:?}");
     *faults.renames.lock().unwrap() = None;
     let deleted = log.delete_segments(retained.log_start).unwrap().unwrap();
     assert!(deleted.is_last_round());

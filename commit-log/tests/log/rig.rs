@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use tempfile::TempDir;
 use trimaran_commit_log::{
-    Disk, FlushRequest, JournalLimits, Log, LogConfig, LogContext, LogReader, LogOpenParams, OpenError,
-    OpenMode, PreallocationBudget, PreallocationLimits, RealDisk, RecoveryReport,
+    Disk, FlushRequest, JournalLimits, Log, LogConfig, LogContext, LogOpenParams, LogReader,
+    OpenError, OpenMode, PreallocationBudget, PreallocationLimits, RealDisk, RecoveryReport,
 };
 use trimaran_records::{BatchBuilder, RecordBatch, TimestampType, split};
 pub(crate) use trimaran_sim_disk::logs::{log_in, new_log, topic_id};
@@ -279,7 +279,9 @@ impl Rule for Faults {
         };
         let extension = path.extension().and_then(|it| it.to_str());
         match (call, extension) {
-            (Call::Open(_), Some("index" | "timeindex")) => fail_with(*self.indexes.lock().unwrap())?,
+            (Call::Open(_), Some("index" | "timeindex")) => {
+                fail_with(*self.indexes.lock().unwrap())?
+            }
             (Call::Open(OpenMode::Empty), Some("snapshot")) => {
                 fail_with(*self.snapshots.lock().unwrap())?;
             }

@@ -109,7 +109,10 @@ fn truncated_or_emptied_segment_is_reported_as_corrupt() {
     for length in [bytes - 1, bytes / 2, 0] {
         file.set_len(length).unwrap();
         let result = scrub_pass(&reader, 1 << 20);
-        assert!(matches!(result, Err(ReadError::Corrupt { .. })), "{result:?}");
+        assert!(
+            matches!(result, Err(ReadError::Corrupt { .. })),
+            "{result:?}"
+        );
     }
 }
 

@@ -151,7 +151,10 @@ fn corrupt_time_index_entry_does_not_survive_a_truncation() {
         let original = std::fs::read(&path).unwrap();
         let (mut log, _) = rig.open(end.0, true).unwrap();
         let last_of = |entry: &[u8]| u32::from_be_bytes(entry[8..].try_into().unwrap());
-        let retained = original.chunks(12).filter(|entry| last_of(entry) < 30).count();
+        let retained = original
+            .chunks(12)
+            .filter(|entry| last_of(entry) < 30)
+            .count();
         assert!(retained > 3);
         if is_corrupt {
             let file = std::fs::OpenOptions::new().write(true).open(&path).unwrap();
@@ -162,7 +165,11 @@ fn corrupt_time_index_entry_does_not_survive_a_truncation() {
         log.truncate_to(Offset(30)).unwrap();
         append(&mut log, 30);
         log.close().unwrap();
-        assert_eq!(std::fs::read(&path).unwrap(), original, "damaged: {is_corrupt}");
+        assert_eq!(
+            std::fs::read(&path).unwrap(),
+            original,
+            "damaged: {is_corrupt}"
+        );
     }
 }
 

@@ -62,9 +62,14 @@ fn retention_keeps_fresh_records_behind_a_wrong_header() {
             let mut rig = Rig::new();
             let mut log = log_with(&mut rig, batch, now, is_rolled);
             let end = log.log_end();
-            assert_eq!(log.apply_retention(end, Timestamp(now + DAY_MS)).unwrap(), None);
+            assert_eq!(
+                log.apply_retention(end, Timestamp(now + DAY_MS)).unwrap(),
+                None
+            );
             assert_eq!(log.reader().pending_retention_scan(), None);
-            let retained = log.apply_retention(end, Timestamp(now + 8 * DAY_MS)).unwrap();
+            let retained = log
+                .apply_retention(end, Timestamp(now + 8 * DAY_MS))
+                .unwrap();
             assert_eq!(retained.unwrap().log_start, end);
         }
     }

@@ -15,12 +15,12 @@ use proptest::prelude::*;
 mod checks;
 mod cleaning;
 mod follow;
+mod maintenance;
 mod model;
 mod operation;
 mod replica;
-mod maintenance;
 
-use operation::{LogSetup, PowerLoss, Operation, log_setup, operations};
+use operation::{LogSetup, Operation, PowerLoss, log_setup, operations};
 use replica::Replica;
 
 /// Returns the number of cases: few by default, and thousands with `TRIMARAN_LONG=1`.

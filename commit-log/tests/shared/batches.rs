@@ -13,7 +13,9 @@ pub(crate) fn batches(reader: &LogReader, read_bytes: usize) -> Result<Vec<Recor
             .read(from, end, read_bytes)
             .map_err(|error| format!("read from {from}: {error}"))?;
         if bytes.is_empty() {
-            return Err(format!("empty read at {from}, although the log ends at {end}"));
+            return Err(format!(
+                "empty read at {from}, although the log ends at {end}"
+            ));
         }
         for batch in split(bytes) {
             let batch = batch.map_err(|error| format!("served a bad batch: {error}"))?;

@@ -107,7 +107,10 @@ fn has_lowest_id(config: &ControllerConfig) -> bool {
     other_voters(config).all(|voter| voter.controller_id > config.node_id)
 }
 
-async fn fetch_bootstrap_statuses<'a>(config: &'a ControllerConfig, http: &reqwest::Client) -> Vec<VoterResponse<'a>> {
+async fn fetch_bootstrap_statuses<'a>(
+    config: &'a ControllerConfig,
+    http: &reqwest::Client,
+) -> Vec<VoterResponse<'a>> {
     join_all(other_voters(config).map(|voter| async move {
         let url = format!("http://{}{}", voter.address, paths::BOOTSTRAP);
         let response: Result<BootstrapStatus, _> =
@@ -129,7 +132,10 @@ async fn fetch_bootstrap_statuses<'a>(config: &'a ControllerConfig, http: &reqwe
 }
 
 /// Fetches the quorum status from each other voter that is running.
-async fn fetch_quorum_statuses(config: &ControllerConfig, http: &reqwest::Client) -> Vec<QuorumStatus> {
+async fn fetch_quorum_statuses(
+    config: &ControllerConfig,
+    http: &reqwest::Client,
+) -> Vec<QuorumStatus> {
     let responses = join_all(other_voters(config).map(|voter| async move {
         let url = format!("http://{}{}", voter.address, paths::QUORUM);
         call(http.get(url).timeout(REQUEST_TIMEOUT), &voter.address).await
@@ -174,7 +180,9 @@ fn missing_voters(responses: &[VoterResponse<'_>]) -> Vec<String> {
 
 /// Returns the bootstrap record of the voters that already have one. Fails if their cluster ids
 /// differ.
-fn existing_bootstrap_record(responses: &[VoterResponse<'_>]) -> Result<Option<BootstrapRequest>, BootstrapError> {
+fn existing_bootstrap_record(
+    responses: &[VoterResponse<'_>],
+) -> Result<Option<BootstrapRequest>, BootstrapError> {
     let mut common: Option<(u64, BootstrapRequest)> = None;
     for status in responses
         .iter()
@@ -243,7 +251,11 @@ fn new_bootstrap_record(
 
 /// Sends the bootstrap record to the other voters. A voter that misses it fetches it in its next
 /// round.
-async fn broadcast_bootstrap_record(config: &ControllerConfig, http: &reqwest::Client, record: &BootstrapRequest) {
+async fn broadcast_bootstrap_record(
+    config: &ControllerConfig,
+    http: &reqwest::Client,
+    record: &BootstrapRequest,
+) {
     join_all(other_voters(config).map(|voter| async move {
         let url = format!("http://{}{}", voter.address, paths::BOOTSTRAP);
         let request = http.post(url).json(record).timeout(REQUEST_TIMEOUT);

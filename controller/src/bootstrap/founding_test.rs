@@ -35,7 +35,10 @@ fn unresponsive_and_misidentified_voters_are_missing() {
         (&three, timed_out()),
         (&four, Ok(status(9, None))),
     ];
-    assert_eq!(missing_voters(&responses), ["3 at 127.0.0.1:3", "4 at 127.0.0.1:4"]);
+    assert_eq!(
+        missing_voters(&responses),
+        ["3 at 127.0.0.1:3", "4 at 127.0.0.1:4"]
+    );
     assert!(existing_bootstrap_record(&responses).unwrap().is_none());
 }
 
@@ -44,15 +47,14 @@ fn one_bootstrapped_voter_suffices_and_two_clusters_fail() {
     let (two, three) = (voter(2), voter(3));
     let responses = [(&two, timed_out()), (&three, Ok(status(3, Some(7))))];
     let record = existing_bootstrap_record(&responses).unwrap().unwrap();
-    assert_eq!(
-        record.cluster_id,
-        ClusterId::from_uuid(Uuid::from_u128(7))
-    );
+    assert_eq!(record.cluster_id, ClusterId::from_uuid(Uuid::from_u128(7)));
     let responses = [
         (&two, Ok(status(2, Some(8)))),
         (&three, Ok(status(3, Some(7)))),
     ];
-    let error = existing_bootstrap_record(&responses).unwrap_err().to_string();
+    let error = existing_bootstrap_record(&responses)
+        .unwrap_err()
+        .to_string();
     assert!(error.contains("controller 2 belongs to cluster"), "{error}");
 }
 

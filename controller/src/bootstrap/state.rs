@@ -234,11 +234,7 @@ impl ConfiguredIdentity {
     }
 
     /// Checks that a directory with this `status` may adopt `record`.
-    fn check(
-        &self,
-        status: &BootstrapStatus,
-        record: &BootstrapRequest,
-    ) -> Result<(), AdoptError> {
+    fn check(&self, status: &BootstrapStatus, record: &BootstrapRequest) -> Result<(), AdoptError> {
         let (node, cluster) = (self.controller_id, record.cluster_id);
         self.check_cluster(status, cluster)?;
         let directory = status.directory_id;

@@ -143,7 +143,9 @@ fn downgrade_records(
     if to >= MetadataVersion::V2 {
         return Ok(Vec::new());
     }
-    let reassigning = view.partitions().find(|partition| partition.state.is_reassigning());
+    let reassigning = view
+        .partitions()
+        .find(|partition| partition.state.is_reassigning());
     if let Some(reassigning) = reassigning {
         let (topic, partition) = (&reassigning.topic.name, reassigning.partition);
         return Err(update_failed(format!(
@@ -153,7 +155,9 @@ fn downgrade_records(
     }
     let brokers = view.brokers.iter();
     let with_address = brokers.filter(|broker| broker.kafka_address.is_some());
-    Ok(with_address.map(|broker| without_kafka_address(broker).into()).collect())
+    Ok(with_address
+        .map(|broker| without_kafka_address(broker).into())
+        .collect())
 }
 
 /// Rejects the downgrade while a topic accepts batches that an earlier release cannot read.

@@ -11,16 +11,16 @@
 
 pub mod brokers;
 mod budget;
-mod recovery_snapshot;
 pub mod features;
 pub mod partitions;
 mod producer_ids;
 pub mod rebalance;
+mod recovery_snapshot;
 pub mod settings;
 pub mod topics;
 
-pub(crate) use recovery_snapshot::build_recovery_snapshot;
 pub use producer_ids::allocate_producer_ids;
+pub(crate) use recovery_snapshot::build_recovery_snapshot;
 
 use trimaran_metadata::MetadataRecord;
 use trimaran_types::KafkaError;

@@ -20,7 +20,7 @@ use trimaran_types::{
 use super::brokers::{self, HeartbeatContext, RegisterContext};
 use super::budget::encoded_bytes_max;
 use super::partitions::{Connectivity, FullReplicas};
-use super::{Decision, FollowUp, DecisionError, partitions, topics};
+use super::{Decision, DecisionError, FollowUp, partitions, topics};
 
 /// Returns an unreserved id derived from `number`.
 pub(super) fn id<T: std::str::FromStr<Err: std::fmt::Debug>>(number: u32) -> T {
@@ -137,7 +137,10 @@ impl TestCluster {
                     .unwrap()
                     .directories
                     .contains(&directory);
-                assert!(has_directory, "{member} is in the ISR but its directory is not registered: {state:?}");
+                assert!(
+                    has_directory,
+                    "{member} is in the ISR but its directory is not registered: {state:?}"
+                );
             }
             assert_eq!(state.leader.is_none(), state.isr.is_empty(), "{state:?}");
             let minimum = self.image.min_insync_replicas(&partition.topic.name, state);
@@ -279,7 +282,12 @@ impl TestCluster {
     }
 
     /// Creates a topic with the given replica assignment and settings.
-    pub(super) fn create_topic(&mut self, name: &str, replicas: &[&[u32]], settings: &[(&str, &str)]) {
+    pub(super) fn create_topic(
+        &mut self,
+        name: &str,
+        replicas: &[&[u32]],
+        settings: &[(&str, &str)],
+    ) {
         let request = CreateTopicRequest {
             name: name.to_owned(),
             partitions: None,
@@ -352,7 +360,8 @@ impl TestCluster {
             broker_epoch: self.epoch(sender),
             partitions: vec![alteration],
         };
-        let decision = partitions::alter_partitions(&self.image, &self.unresponsive, &request).unwrap();
+        let decision =
+            partitions::alter_partitions(&self.image, &self.unresponsive, &request).unwrap();
         self.commit(decision).partitions.remove(0)
     }
 
@@ -372,6 +381,8 @@ pub(super) fn setting(name: &str, value: &str) -> ConfigEntry {
 }
 
 /// Returns the error of a decision that is expected to fail.
-pub(super) fn expect_error<R: std::fmt::Debug>(decision: Result<Decision<R>, DecisionError>) -> DecisionError {
+pub(super) fn expect_error<R: std::fmt::Debug>(
+    decision: Result<Decision<R>, DecisionError>,
+) -> DecisionError {
     decision.expect_err("the request must be rejected")
 }

@@ -7,8 +7,8 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use trimaran_api::controller::BootstrapRequest;
 
-use super::codec::{encode_response, decode_body, read_body};
-use super::{HandlerResult, App};
+use super::codec::{decode_body, encode_response, read_body};
+use super::{App, HandlerResult};
 
 /// Returns this controller's identity and bootstrap record.
 pub(super) async fn status(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {

@@ -6,7 +6,7 @@ use axum::extract::{Request, State};
 use trimaran_api::controller::AlterBrokerConfigsRequest;
 
 use super::forward::{ADMIN_WAIT, on_leader};
-use super::{HandlerResult, App};
+use super::{App, HandlerResult};
 use crate::decide::settings::alter_broker_configs;
 
 /// Changes the settings of one or all brokers, and responds after the commit.

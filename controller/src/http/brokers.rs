@@ -15,7 +15,7 @@ use trimaran_types::KafkaError;
 
 use super::codec::encode_response;
 use super::forward::{ADMIN_WAIT, HEARTBEAT_WAIT, on_leader, on_leader_or_here};
-use super::{HandlerResult, App};
+use super::{App, HandlerResult};
 use crate::decide::brokers::{self, HeartbeatContext, HeartbeatOutcome, RegisterContext};
 use crate::decide::{Decision, FollowUp};
 use crate::node::Node;
@@ -58,7 +58,9 @@ pub(super) async fn remove(State(app): State<Arc<App>>, request: Request) -> Han
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: RemoveBrokerRequest = call.message()?;
         let broker = request.broker_id;
-        let decided = call.propose(Confirm::Quorum, move |view| brokers::unregister(view, broker));
+        let decided = call.propose(Confirm::Quorum, move |view| {
+            brokers::unregister(view, broker)
+        });
         decided.await?;
         tracing::info!(%broker, "a broker has left the cluster");
         let image = call.node.published().image();

@@ -8,7 +8,7 @@ use trimaran_api::controller::ClusterStatus;
 use trimaran_metadata::MetadataVersion;
 
 use super::codec::encode_response;
-use super::{HandlerResult, App};
+use super::{App, HandlerResult};
 
 /// Returns the node's status, even before bootstrap completes.
 pub(super) async fn status(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {

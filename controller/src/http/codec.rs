@@ -6,7 +6,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use trimaran_api::{ApiError, body, headers, describe_json_error};
+use trimaran_api::{ApiError, body, describe_json_error, headers};
 use trimaran_types::KafkaError;
 
 /// Largest body of a request that is not raft: a registration, a topic, a list of ISR changes.
@@ -84,7 +84,10 @@ pub(super) async fn read_body(body: Body) -> Result<Bytes, HttpError> {
 }
 
 /// Decodes a request body as JSON, or as MessagePack if the content type specifies it.
-pub(super) fn decode_body<T: DeserializeOwned>(map: &HeaderMap, bytes: &[u8]) -> Result<T, HttpError> {
+pub(super) fn decode_body<T: DeserializeOwned>(
+    map: &HeaderMap,
+    bytes: &[u8],
+) -> Result<T, HttpError> {
     let is_msgpack = map
         .get(header::CONTENT_TYPE)
         .is_some_and(|kind| kind.as_bytes().starts_with(headers::MSGPACK.as_bytes()));

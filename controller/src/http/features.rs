@@ -15,7 +15,7 @@ use trimaran_metadata::MetadataVersion;
 use trimaran_types::{BrokerEpoch, BrokerId, ControllerId};
 
 use super::forward::{ADMIN_WAIT, ensure_active, on_leader};
-use super::{HandlerResult, App};
+use super::{App, HandlerResult};
 use crate::decide::features::{SupportedLevels, highest_common_level, update_features};
 use crate::node::Node;
 use crate::proposer::Confirm;

@@ -15,7 +15,7 @@ use trimaran_api::{ApiError, ErrorBody, headers};
 use trimaran_types::{Backoff, KafkaError};
 
 use super::codec::read_body;
-use super::{HandlerResult, App, LeaderCall, HttpError};
+use super::{App, HandlerResult, HttpError, LeaderCall};
 use crate::node::{Node, PROBE_TIMEOUT};
 
 /// How long an admin call waits for an active controller.
@@ -50,7 +50,8 @@ where
     let (parts, body) = request.into_parts();
     let is_forwarded = parts.headers.contains_key(headers::FORWARDED);
     let longest = node.config().request_timeout + wait + FORWARD_MARGIN;
-    let timeout = requested_timeout(&parts.headers).map_or(longest, |timeout_hint| timeout_hint.min(longest));
+    let timeout =
+        requested_timeout(&parts.headers).map_or(longest, |timeout_hint| timeout_hint.min(longest));
     let deadline = Instant::now() + timeout;
     // Reserve time for the reachability probes in the error message.
     let retry_until = Instant::now() + wait.min(timeout.saturating_sub(PROBE_TIMEOUT));
@@ -95,7 +96,9 @@ where
     H: Fn(&Node, &HeaderMap) -> HandlerResult,
 {
     let lead = |call: LeaderCall| {
-        std::future::ready(ensure_active(&call.node).and_then(|()| handle(&call.node, &call.headers)))
+        std::future::ready(
+            ensure_active(&call.node).and_then(|()| handle(&call.node, &call.headers)),
+        )
     };
     on_leader_or(app, request, lead, &handle).await
 }

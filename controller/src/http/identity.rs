@@ -27,7 +27,11 @@ pub(super) async fn check(State(app): State<Arc<App>>, request: Request, next: N
 }
 
 /// Around the routes that only a registered broker calls.
-pub(super) async fn require_cluster_id(State(app): State<Arc<App>>, request: Request, next: Next) -> Response {
+pub(super) async fn require_cluster_id(
+    State(app): State<Arc<App>>,
+    request: Request,
+    next: Next,
+) -> Response {
     match validate(&app, request.headers(), true) {
         Ok(()) => next.run(request).await,
         Err(error) => rejection_response(error),
@@ -57,7 +61,12 @@ fn rejection_response(error: ApiError) -> Response {
 }
 
 /// Validates the identity headers of a request to controller `name` of `cluster`.
-fn check_headers(cluster: &str, name: &str, map: &HeaderMap, is_required: bool) -> Result<(), ApiError> {
+fn check_headers(
+    cluster: &str,
+    name: &str,
+    map: &HeaderMap,
+    is_required: bool,
+) -> Result<(), ApiError> {
     match sent(map, headers::CLUSTER_ID) {
         Some(theirs) if theirs == cluster => {}
         Some(theirs) => {

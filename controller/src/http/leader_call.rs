@@ -55,7 +55,9 @@ impl LeaderCall {
     pub(super) async fn propose<R: Send + 'static>(
         &self,
         confirm: Confirm,
-        decide: impl FnOnce(&MetadataImage) -> Result<Decision<R>, decide::DecisionError> + Send + 'static,
+        decide: impl FnOnce(&MetadataImage) -> Result<Decision<R>, decide::DecisionError>
+        + Send
+        + 'static,
     ) -> Result<R, ProposeError> {
         let proposer = self.node.proposer().within(self.timeout);
         proposer.propose(confirm, decide).await
@@ -68,7 +70,9 @@ impl LeaderCall {
     /// Fails if the proposal fails.
     pub(super) async fn propose_with_follow_up<R: Send + 'static>(
         &self,
-        decide: impl FnOnce(&MetadataImage) -> Result<Decision<R>, decide::DecisionError> + Send + 'static,
+        decide: impl FnOnce(&MetadataImage) -> Result<Decision<R>, decide::DecisionError>
+        + Send
+        + 'static,
         follow_up: impl FnOnce(&R) -> FollowUp + Send + 'static,
     ) -> Result<R, ProposeError> {
         let node = Arc::clone(&self.node);

@@ -15,7 +15,7 @@ use trimaran_api::{headers, paths};
 use trimaran_types::{BrokerId, TopicIdPartition};
 
 use super::forward::{ADMIN_WAIT, ensure_active, on_leader};
-use super::{HandlerResult, App, LeaderCall, HttpError};
+use super::{App, HandlerResult, HttpError, LeaderCall};
 use crate::decide::partitions::{ReplicaEnds, UncleanElectionOutcome};
 use crate::decide::{FollowUp, partitions};
 use crate::node::Node;

@@ -18,7 +18,7 @@ use trimaran_metadata::{MetadataImage, Snapshot};
 use trimaran_types::{ClusterId, KafkaError};
 
 use super::codec::encode_response;
-use super::{HandlerResult, App};
+use super::{App, HandlerResult};
 use crate::feed;
 use crate::history::image_at;
 
@@ -63,7 +63,11 @@ pub(super) async fn snapshot(
 }
 
 fn bad_query(error: &QueryRejection) -> ApiError {
-    ApiError::kafka(KafkaError::InvalidRequest, describe_query_error(&error.body_text())).with_code(400)
+    ApiError::kafka(
+        KafkaError::InvalidRequest,
+        describe_query_error(&error.body_text()),
+    )
+    .with_code(400)
 }
 
 fn accepts_stream(headers: &HeaderMap) -> bool {
@@ -75,7 +79,13 @@ fn accepts_stream(headers: &HeaderMap) -> bool {
 
 /// Streams the image as frames, encoding each when the connection is ready for it.
 fn frames_of(cluster_id: ClusterId, image: Arc<MetadataImage>) -> Response {
-    let begin = move || SnapshotFrames::new(cluster_id, Snapshot::from_image(&image), SNAPSHOT_PART_BYTES);
+    let begin = move || {
+        SnapshotFrames::new(
+            cluster_id,
+            Snapshot::from_image(&image),
+            SNAPSHOT_PART_BYTES,
+        )
+    };
     let frames = stream::once(tokio::task::spawn_blocking(begin)).flat_map(|begun| {
         stream::unfold(begun.ok(), |frames| async {
             let mut frames = frames?;

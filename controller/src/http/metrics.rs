@@ -7,7 +7,7 @@ use axum::http::{HeaderMap, header};
 use axum::response::IntoResponse;
 use trimaran_api::exposition;
 
-use super::{HandlerResult, App};
+use super::{App, HandlerResult};
 use crate::metrics;
 
 /// Read at the moment of the call; nothing is counted in between but what the node counts.

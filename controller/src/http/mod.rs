@@ -1,11 +1,11 @@
 //! The controller's HTTP API, with one file per resource.
 
-mod codec;
 mod app;
 mod bootstrap;
 mod broker_configs;
 mod brokers;
 mod cluster;
+mod codec;
 mod features;
 mod forward;
 mod health;
@@ -22,7 +22,7 @@ mod router;
 mod session;
 mod topics;
 
-pub(crate) use codec::{HandlerResult, HttpError, msgpack_response};
 pub(crate) use app::App;
+pub(crate) use codec::{HandlerResult, HttpError, msgpack_response};
 use leader_call::LeaderCall;
 pub(crate) use router::router;

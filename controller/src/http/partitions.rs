@@ -6,7 +6,7 @@ use axum::extract::{Request, State};
 use trimaran_api::controller::AlterPartitionsRequest;
 
 use super::forward::{ADMIN_WAIT, on_leader};
-use super::{HandlerResult, App};
+use super::{App, HandlerResult};
 use crate::decide::partitions::alter_partitions;
 use crate::proposer::Confirm;
 

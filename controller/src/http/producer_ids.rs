@@ -6,7 +6,7 @@ use axum::extract::{Request, State};
 use trimaran_api::controller::ProducerIdsRequest;
 
 use super::forward::{ADMIN_WAIT, on_leader};
-use super::{HandlerResult, App};
+use super::{App, HandlerResult};
 use crate::decide::allocate_producer_ids;
 use crate::proposer::Confirm;
 

@@ -12,7 +12,7 @@ use trimaran_types::KafkaError;
 
 use super::codec::encode_response;
 use super::forward::{ADMIN_WAIT, ensure_active, on_leader};
-use super::{HandlerResult, App};
+use super::{App, HandlerResult};
 use crate::handover::{LeadershipTransferError, transfer_leadership};
 use crate::{membership, quorum};
 
@@ -38,9 +38,12 @@ pub(super) async fn transfer(State(app): State<Arc<App>>, request: Request) -> H
 
 fn transfer_error(error: LeadershipTransferError) -> ApiError {
     let kind = match error {
-        LeadershipTransferError::NotLeader | LeadershipTransferError::Stopped(_) => KafkaError::NotController,
+        LeadershipTransferError::NotLeader | LeadershipTransferError::Stopped(_) => {
+            KafkaError::NotController
+        }
         LeadershipTransferError::TimedOut(_) => KafkaError::RequestTimedOut,
-        LeadershipTransferError::NoReachableVoter | LeadershipTransferError::TargetUnavailable(_) => KafkaError::InvalidRequest,
+        LeadershipTransferError::NoReachableVoter
+        | LeadershipTransferError::TargetUnavailable(_) => KafkaError::InvalidRequest,
     };
     ApiError::kafka(kind, error.to_string())
 }

@@ -7,7 +7,7 @@ use trimaran_api::ApiError;
 use trimaran_api::controller::{ReassignRequest, RebalanceRequest};
 
 use super::forward::{ADMIN_WAIT, ensure_active, on_leader};
-use super::{HandlerResult, App};
+use super::{App, HandlerResult};
 use crate::decide::{partitions, rebalance};
 use crate::proposer::Confirm;
 

@@ -11,8 +11,8 @@ use axum::routing::{get, post};
 use trimaran_api::{ApiError, headers, paths};
 
 use super::{
-    App, HttpError, bootstrap, broker_configs, brokers, cluster, features, health, identity, leaders,
-    metadata, metrics, partitions, producer_ids, quorum, reassignments, session, topics,
+    App, HttpError, bootstrap, broker_configs, brokers, cluster, features, health, identity,
+    leaders, metadata, metrics, partitions, producer_ids, quorum, reassignments, session, topics,
 };
 use crate::raft_network;
 

@@ -14,7 +14,7 @@ use trimaran_api::ApiError;
 use trimaran_types::{BrokerEpoch, KafkaError};
 
 use super::brokers::broker_id;
-use super::{HandlerResult, App};
+use super::{App, HandlerResult};
 use crate::sessions::SessionGuard;
 
 /// Interval between keep-alive line feeds, which let both sides detect a dead peer.

@@ -8,14 +8,14 @@ use serde::Deserialize;
 use trimaran_api::controller::{
     AddPartitionsRequest, AlterTopicConfigsRequest, CreateTopicRequest, TopicStatus, TopicsResponse,
 };
-use trimaran_api::{ApiError, headers, describe_query_error};
+use trimaran_api::{ApiError, describe_query_error, headers};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicName};
 use uuid::Uuid;
 
 use super::codec::encode_response;
 use super::forward::{ADMIN_WAIT, ensure_active, on_leader, on_leader_or, on_leader_or_here};
-use super::{HandlerResult, App, LeaderCall};
+use super::{App, HandlerResult, LeaderCall};
 use crate::decide::topics::{
     add_partitions as decide_partitions, alter_topic_configs, create_topic, delete_topic,
     topic_status, topic_status_with,
@@ -63,7 +63,11 @@ pub(super) async fn delete(
     request: Request,
 ) -> HandlerResult {
     let Query(DeleteQuery { topic_id }) = query.map_err(|error| {
-        ApiError::kafka(KafkaError::InvalidRequest, describe_query_error(&error.body_text())).with_code(400)
+        ApiError::kafka(
+            KafkaError::InvalidRequest,
+            describe_query_error(&error.body_text()),
+        )
+        .with_code(400)
     })?;
     about_topic(&app, &topic, request, |call, name| async move {
         if !call.node.config().delete_topic_enabled {
@@ -147,7 +151,11 @@ pub(super) async fn describe(
 ) -> HandlerResult {
     let name = topic_name(&topic)?;
     let Query(part) = part.map_err(|error| {
-        ApiError::kafka(KafkaError::InvalidRequest, describe_query_error(&error.body_text())).with_code(400)
+        ApiError::kafka(
+            KafkaError::InvalidRequest,
+            describe_query_error(&error.body_text()),
+        )
+        .with_code(400)
     })?;
     let only = part.partition.map(PartitionIndex);
     let is_linearizable = request.headers().contains_key(headers::LINEARIZABLE);

@@ -151,7 +151,10 @@ async fn guard_rejects_stale_entries_and_the_proposer_restarts() {
     let before = node.published().image();
     for (term, offset) in [(term + 1, before.position.next_offset.0), (term, 0)] {
         let outcome = foreign(term, offset).await.unwrap().data;
-        assert!(matches!(outcome, EntryOutcome::Rejected { .. }), "{outcome}");
+        assert!(
+            matches!(outcome, EntryOutcome::Rejected { .. }),
+            "{outcome}"
+        );
     }
     let after = node.published().image();
     assert_eq!(after.position.next_offset, before.position.next_offset);

@@ -4,7 +4,7 @@ use trimaran_metadata::record::NoOp;
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_types::MetadataOffset;
 
-use super::pending::{Pending, EnqueueOutcome};
+use super::pending::{EnqueueOutcome, Pending};
 
 fn records(count: usize) -> Vec<MetadataRecord> {
     vec![NoOp {}.into(); count]
@@ -43,11 +43,17 @@ fn an_empty_decision_waits_for_what_it_was_decided_on() {
         EnqueueOutcome::NothingPending("alone")
     );
     pending.enqueue(records(1), "a");
-    assert_eq!(pending.enqueue(records(0), "with the batch"), EnqueueOutcome::InBatch);
+    assert_eq!(
+        pending.enqueue(records(0), "with the batch"),
+        EnqueueOutcome::InBatch
+    );
     let batch = pending.take_batch().unwrap();
     assert_eq!(batch.waiters, ["a", "with the batch"]);
     pending.sent(batch.waiters);
-    assert_eq!(pending.enqueue(records(0), "behind"), EnqueueOutcome::BehindInFlight);
+    assert_eq!(
+        pending.enqueue(records(0), "behind"),
+        EnqueueOutcome::BehindInFlight
+    );
     assert!(pending.take_batch().is_none(), "it is no entry of its own");
     assert_eq!(pending.resolved(), ["a", "with the batch", "behind"]);
 }
@@ -93,5 +99,8 @@ fn what_older_nodes_cannot_read_is_never_proposed() {
     assert!(cause.contains("metadata.version 2"), "{cause}");
     assert!(pending.take_batch().is_none());
     let level = MetadataVersion::V2.record().into();
-    assert_eq!(pending.enqueue(vec![level, broker], "b"), EnqueueOutcome::InBatch);
+    assert_eq!(
+        pending.enqueue(vec![level, broker], "b"),
+        EnqueueOutcome::InBatch
+    );
 }

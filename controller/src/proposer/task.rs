@@ -14,7 +14,7 @@ use trimaran_types::MetadataOffset;
 
 use super::ProposeError;
 use super::handle::{Confirm, Job, MAILBOX_LENGTH, Proposer, Waiter};
-use super::pending::{Batch, Pending, EnqueueOutcome};
+use super::pending::{Batch, EnqueueOutcome, Pending};
 use crate::clock::Clock;
 use crate::leadership::Leadership;
 use crate::published::Published;

@@ -80,7 +80,11 @@ impl MessageBounds {
     }
 
     /// A log id that a leader of `vote` can have.
-    fn log_id_under(self, vote: &VoteOf<C>, log_id: Option<&LogIdOf<C>>) -> Result<(), BoundsError> {
+    fn log_id_under(
+        self,
+        vote: &VoteOf<C>,
+        log_id: Option<&LogIdOf<C>>,
+    ) -> Result<(), BoundsError> {
         self.log_id(log_id)?;
         match log_id.map(|log_id| log_id.leader_id.term) {
             Some(term) if term > vote.leader_id.term => Err(BoundsError::TermAboveVote {
@@ -144,7 +148,10 @@ impl MessageBounds {
 
     /// # Errors
     /// When the term that the follower names is out of reach.
-    pub(crate) fn check_append_response(self, response: &AppendEntriesResponse<C>) -> Result<(), BoundsError> {
+    pub(crate) fn check_append_response(
+        self,
+        response: &AppendEntriesResponse<C>,
+    ) -> Result<(), BoundsError> {
         match response {
             AppendEntriesResponse::HigherVote(vote) => self.term(vote.leader_id.term),
             _ => Ok(()),
@@ -153,7 +160,10 @@ impl MessageBounds {
 
     /// # Errors
     /// When the term that the follower names is out of reach.
-    pub(crate) fn check_snapshot_response(self, response: &SnapshotResponse<C>) -> Result<(), BoundsError> {
+    pub(crate) fn check_snapshot_response(
+        self,
+        response: &SnapshotResponse<C>,
+    ) -> Result<(), BoundsError> {
         self.term(response.vote.leader_id.term)
     }
 }

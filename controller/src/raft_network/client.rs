@@ -19,8 +19,8 @@ use trimaran_api::body::to_msgpack;
 use trimaran_api::client::{CallError, call};
 use trimaran_types::DirectoryId;
 
-use super::envelope::{Identity, mark_heartbeat};
 use super::bounds::{BoundsError, MessageBounds};
+use super::envelope::{Identity, mark_heartbeat};
 use super::snapshot_frame::{SnapshotHead, outgoing};
 use super::{APPEND, PRE_VOTE, SNAPSHOT, TRANSFER_LEADER, VOTE};
 use crate::state_machine::ImageSnapshot;
@@ -131,7 +131,11 @@ impl RaftClient {
     }
 
     /// Returns the response if it passed the bounds check.
-    fn accept_if_valid<A>(&self, response: A, validation: Result<(), BoundsError>) -> Result<A, RPCError<C>> {
+    fn accept_if_valid<A>(
+        &self,
+        response: A,
+        validation: Result<(), BoundsError>,
+    ) -> Result<A, RPCError<C>> {
         match validation {
             Ok(()) => Ok(response),
             Err(error) => {
@@ -220,7 +224,8 @@ impl RaftNetworkV2<C> for RaftClient {
             Purpose::Replication => APPEND_TIMEOUT,
         };
         let response = self.post(APPEND, &rpc, timeout).await?;
-        let validation = MessageBounds::of_call(&rpc.vote, rpc.prev_log_id.as_ref()).check_append_response(&response);
+        let validation = MessageBounds::of_call(&rpc.vote, rpc.prev_log_id.as_ref())
+            .check_append_response(&response);
         self.accept_if_valid(response, validation)
     }
 
@@ -230,7 +235,8 @@ impl RaftNetworkV2<C> for RaftClient {
         option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
         let response = self.post(VOTE, &rpc, option.hard_ttl()).await?;
-        let validation = MessageBounds::of_call(&rpc.vote, rpc.last_log_id.as_ref()).check_vote_response(&response);
+        let validation = MessageBounds::of_call(&rpc.vote, rpc.last_log_id.as_ref())
+            .check_vote_response(&response);
         self.accept_if_valid(response, validation)
     }
 
@@ -240,7 +246,8 @@ impl RaftNetworkV2<C> for RaftClient {
         option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
         let response = self.post(PRE_VOTE, &rpc, option.hard_ttl()).await?;
-        let validation = MessageBounds::of_call(&rpc.vote, rpc.last_log_id.as_ref()).check_vote_response(&response);
+        let validation = MessageBounds::of_call(&rpc.vote, rpc.last_log_id.as_ref())
+            .check_vote_response(&response);
         self.accept_if_valid(response, validation)
     }
 

@@ -4,16 +4,16 @@
 //! is rejected and logged on both sides, so nodes of different clusters, or a voter with a replaced
 //! disk, never exchange votes.
 
+mod bounds;
 mod client;
 mod envelope;
 mod heartbeat;
-mod bounds;
 mod routes;
 mod snapshot_frame;
 
+pub(crate) use bounds::MessageBounds;
 pub(crate) use client::Peers;
 pub(crate) use envelope::Identity;
-pub(crate) use bounds::MessageBounds;
 pub(crate) use routes::router;
 
 /// Appends entries; also the heartbeat.

@@ -101,6 +101,12 @@ fn transfers_and_responses_are_bounded() {
         call.check_append_response(&AppendEntriesResponse::HigherVote(far))
             .is_err()
     );
-    assert!(call.check_append_response(&AppendEntriesResponse::Success).is_ok());
-    assert!(call.check_snapshot_response(&SnapshotResponse::new(far)).is_err());
+    assert!(
+        call.check_append_response(&AppendEntriesResponse::Success)
+            .is_ok()
+    );
+    assert!(
+        call.check_snapshot_response(&SnapshotResponse::new(far))
+            .is_err()
+    );
 }

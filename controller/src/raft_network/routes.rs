@@ -21,12 +21,12 @@ use serde::de::DeserializeOwned;
 use trimaran_api::{ApiError, body};
 use trimaran_types::KafkaError;
 
+use super::bounds::BoundsError;
 use super::envelope::is_heartbeat;
 use super::heartbeat;
-use super::bounds::BoundsError;
 use super::snapshot_frame::{TransferError, incoming};
 use super::{APPEND, PRE_VOTE, PRESENCE, SNAPSHOT, TRANSFER_LEADER, VOTE};
-use crate::http::{HandlerResult, App, HttpError, msgpack_response};
+use crate::http::{App, HandlerResult, HttpError, msgpack_response};
 use crate::node::Node;
 use crate::state_machine::{ImageSnapshot, read_image};
 use crate::type_config::TypeConfig;
@@ -143,7 +143,11 @@ async fn pre_vote(State(app): State<Arc<App>>, headers: HeaderMap, request: Body
     msgpack_response(&response)
 }
 
-async fn transfer_leader(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) -> HandlerResult {
+async fn transfer_leader(
+    State(app): State<Arc<App>>,
+    headers: HeaderMap,
+    request: Body,
+) -> HandlerResult {
     let node = checked_node(&app, &headers).await?;
     let rpc: TransferLeaderRequest<C> = message(request, VOTE_BYTES_MAX).await?;
     node.message_bounds().transfer(&rpc).map_err(bounds_error)?;
@@ -170,7 +174,9 @@ async fn snapshot(State(app): State<Arc<App>>, headers: HeaderMap, request: Body
             other => ApiError::kafka(KafkaError::CorruptMessage, other.to_string()).into(),
         }
     })?;
-    node.message_bounds().snapshot(&head).map_err(bounds_error)?;
+    node.message_bounds()
+        .snapshot(&head)
+        .map_err(bounds_error)?;
     node.snapshots()
         .check_history(&head.meta)
         .map_err(stopped)?;

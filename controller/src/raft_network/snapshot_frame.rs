@@ -103,7 +103,11 @@ where
     Ok((head, staged))
 }
 
-async fn fill<S, E>(body: &mut S, buffer: &mut BytesMut, required: usize) -> Result<(), TransferError>
+async fn fill<S, E>(
+    body: &mut S,
+    buffer: &mut BytesMut,
+    required: usize,
+) -> Result<(), TransferError>
 where
     S: Stream<Item = Result<Bytes, E>> + Unpin,
     E: std::fmt::Display,

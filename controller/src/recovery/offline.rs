@@ -93,7 +93,10 @@ impl Recovery {
             return Err(RecoveryError::NothingLost(own));
         }
         let report = report(&stored, cluster_id, own.0);
-        let term = stored.term.max(stored.image.position.term).saturating_add(1);
+        let term = stored
+            .term
+            .max(stored.image.position.term)
+            .saturating_add(1);
         // Behind all that was gone on with: brokers that know so much, or less, load this as any snapshot.
         let index = stored.last.index.max(stored.image.position.index) + 1;
         let (node, last) = if is_begun {
@@ -166,7 +169,8 @@ impl Recovery {
             last_log_id: Some(self.last),
             last_membership: StoredMembership::<TypeConfig>::new(Some(self.last), membership),
         };
-        let snapshot = build_recovery_snapshot(&self.image, self.last.index, self.last.leader_id.term);
+        let snapshot =
+            build_recovery_snapshot(&self.image, self.last.index, self.last.leader_id.term);
         let bytes = snapshot.encode()?;
         self.store.snapshots().save(&meta, &bytes).await?;
         Ok(())
@@ -175,7 +179,10 @@ impl Recovery {
 
 /// Reads the snapshot and the whole log, including uncommitted entries, because some may have been
 /// acknowledged.
-async fn read_stored_state(store: &Store, directory: &MetadataDirectory) -> Result<StoredState, RecoveryError> {
+async fn read_stored_state(
+    store: &Store,
+    directory: &MetadataDirectory,
+) -> Result<StoredState, RecoveryError> {
     let (mut log, mut reader) = (store.log(), store.log().reader());
     let vote = reader.read_vote().await?;
     let current = store.snapshots().current();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use trimaran_metadata::{FenceReason, MetadataImage};
 use trimaran_types::{BrokerEpoch, BrokerId, KafkaError, TopicIdPartition};
 
-use crate::decide::{Decision, FollowUp, DecisionError, brokers, partitions};
+use crate::decide::{Decision, DecisionError, FollowUp, brokers, partitions};
 use crate::node::Node;
 use crate::proposer::{Confirm, ProposeError};
 
@@ -50,7 +50,9 @@ pub(super) async fn fence(
             registered,
             cause,
             Confirm::Nothing,
-            move |view, reason| brokers::fence_urgent_partitions(view, registered, reason, only.as_deref()),
+            move |view, reason| {
+                brokers::fence_urgent_partitions(view, registered, reason, only.as_deref())
+            },
         )
     };
     // Commit the written partitions separately, so that brokers see them first.
@@ -79,7 +81,9 @@ pub(super) async fn fence(
                 }
                 return Ok(());
             }
-            Err(ProposeError::Rejected(rejection)) if is_stale_registration(&rejection) => return Ok(()),
+            Err(ProposeError::Rejected(rejection)) if is_stale_registration(&rejection) => {
+                return Ok(());
+            }
             Err(error) => return Err(error),
         }
     }

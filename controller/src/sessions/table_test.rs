@@ -230,6 +230,12 @@ fn silent_disconnected_broker_is_probed_periodically() {
     assert_eq!(sessions.brokers_to_probe(&image, at(500), connected), first);
     assert_eq!(sessions.brokers_to_probe(&image, at(899), connected), []);
     let fourth = [(BrokerId(4), BrokerEpoch(4))];
-    assert_eq!(sessions.brokers_to_probe(&image, at(900), connected), fourth);
-    assert_eq!(sessions.brokers_to_probe(&image, at(1_000), connected), first);
+    assert_eq!(
+        sessions.brokers_to_probe(&image, at(900), connected),
+        fourth
+    );
+    assert_eq!(
+        sessions.brokers_to_probe(&image, at(1_000), connected),
+        first
+    );
 }

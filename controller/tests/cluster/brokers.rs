@@ -6,7 +6,7 @@ use futures_util::StreamExt;
 use serde_json::json;
 use tokio::net::TcpListener;
 
-use crate::support::{Cluster, send_request, broker_addresses, eventually, registration};
+use crate::support::{Cluster, broker_addresses, eventually, registration, send_request};
 
 async fn broker_state(cluster: &Cluster, index: usize, broker: u32) -> Option<(String, String)> {
     let (_, body) = cluster.get(index, "/v1/brokers").await;
@@ -123,7 +123,9 @@ async fn restarted_broker_registers_before_old_session_expires() {
     let open = || async {
         let path = format!("/v1/brokers/1/session?broker_epoch={epoch}");
         let url = format!("http://{}{path}", cluster.addresses[0]);
-        let request = cluster.with_cluster_id(crate::support::http().get(url)).send();
+        let request = cluster
+            .with_cluster_id(crate::support::http().get(url))
+            .send();
         let mut lines = request.await.unwrap().bytes_stream();
         assert_eq!(lines.next().await.unwrap().unwrap(), "\n");
         lines

@@ -3,7 +3,7 @@
 use serde_json::json;
 use trimaran_controller::Controller;
 
-use crate::support::{Cluster, addresses, send_request, config, eventually, http, listeners};
+use crate::support::{Cluster, addresses, config, eventually, http, listeners, send_request};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_empty_directories_become_one_cluster() {
@@ -54,14 +54,18 @@ async fn one_voter_is_a_quorum_and_a_lone_one_of_two_waits() {
     let lone = config(0, &addresses, folder.path(), "");
     let listener = listeners.into_iter().next().unwrap();
     let lone = Controller::start_on(lone, listener).await.unwrap();
-    let expected = format!("it is waiting for controllers 2 at {} to respond", addresses[1]);
+    let expected = format!(
+        "it is waiting for controllers 2 at {} to respond",
+        addresses[1]
+    );
     eventually("it says what it waits for", || async {
         let url = format!("http://{}/readyz", addresses[0]);
         let (status, body) = send_request(http().get(url)).await;
         (status == 503 && body.to_string().contains(&expected)).then_some(())
     })
     .await;
-    let (status, body) = send_request(http().get(format!("http://{}/v1/quorum", addresses[0]))).await;
+    let (status, body) =
+        send_request(http().get(format!("http://{}/v1/quorum", addresses[0]))).await;
     assert_eq!(
         (status, body["retriable"].as_bool()),
         (503, Some(true)),

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use trimaran_api::body::to_msgpack;
 
-use crate::support::{JsonResponse, Cluster, send_request, broker_addresses};
+use crate::support::{Cluster, JsonResponse, broker_addresses, send_request};
 
 impl Cluster {
     /// A raft call that names its target rightly.
@@ -102,7 +102,11 @@ async fn wrong_cluster_or_target_is_rejected_on_every_route() {
     }
     // Broker routes require the cluster id; other routes do not.
     for (method, path) in &routes[1..4] {
-        assert_eq!(send_request(call(leader, method, path)).await.0, 409, "{path}");
+        assert_eq!(
+            send_request(call(leader, method, path)).await.0,
+            409,
+            "{path}"
+        );
     }
     assert_eq!(send_request(call(leader, "GET", "/v1/topics")).await.0, 200);
     // By way of a follower the cluster is still named.

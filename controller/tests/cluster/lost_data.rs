@@ -108,7 +108,11 @@ async fn a_history_that_contradicts_what_was_applied_ends_a_controller() {
     let active = cluster.leader().await;
     assert_eq!(cluster.create_topic(active, "after").await.0, 200);
     cluster.restart(holder).await;
-    let ended = cluster.controllers[holder].as_mut().unwrap().wait_for_exit().await;
+    let ended = cluster.controllers[holder]
+        .as_mut()
+        .unwrap()
+        .wait_for_exit()
+        .await;
     let error = ended.unwrap_err();
     assert!(matches!(error, Fatal::Diverged(_)), "{error}");
     assert_eq!(error.exit_status(), 2);
@@ -124,7 +128,11 @@ async fn a_history_that_contradicts_what_was_applied_ends_a_controller() {
     for _ in 0..500 {
         cluster.controllers[holder] = None;
         cluster.restart(holder).await;
-        ended = cluster.controllers[holder].as_mut().unwrap().wait_for_exit().await;
+        ended = cluster.controllers[holder]
+            .as_mut()
+            .unwrap()
+            .wait_for_exit()
+            .await;
         if !format!("{ended:?}").contains("lock hold by current process") {
             break;
         }

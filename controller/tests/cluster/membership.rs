@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 use trimaran_controller::Controller;
 
 use super::support::{
-    Cluster, addresses, send_request, broker_addresses, config, eventually, http, listeners, registration,
+    Cluster, addresses, broker_addresses, config, eventually, http, listeners, registration,
+    send_request,
 };
 
 fn ids(quorum: &Value) -> Vec<u64> {
@@ -136,7 +137,10 @@ async fn of_two_changes_at_once_none_is_half_done() {
             ),
         }
     }
-    assert!(responses.0.0 == 200 || responses.1.0 == 200, "{responses:?}");
+    assert!(
+        responses.0.0 == 200 || responses.1.0 == 200,
+        "{responses:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -157,7 +161,7 @@ async fn a_downgrade_leaves_nothing_that_the_first_release_cannot_read() {
     let (status, changed) = cluster.post(leader, "/v1/features", &down).await;
     assert_eq!(
         (status, &changed["from"], &changed["to"]),
-        (200, &json!(2), &json!(1))
+        (200, &json!(3), &json!(1))
     );
     for index in 0..3 {
         let clean = || async {

@@ -22,8 +22,13 @@ fn text(output: &Output) -> String {
 /// What a controller knows, as a broker keeps it in a log directory.
 async fn write_broker_image(cluster: &Cluster, index: usize, log_dir: &Path) {
     let url = format!("http://{}/v1/metadata/snapshot", cluster.addresses[index]);
-    let response = cluster.with_cluster_id(cluster.http.get(url)).send().await.unwrap();
-    let snapshot: MetadataSnapshot = serde_json::from_slice(&response.bytes().await.unwrap()).unwrap();
+    let response = cluster
+        .with_cluster_id(cluster.http.get(url))
+        .send()
+        .await
+        .unwrap();
+    let snapshot: MetadataSnapshot =
+        serde_json::from_slice(&response.bytes().await.unwrap()).unwrap();
     let image = snapshot.snapshot.image().unwrap();
     let file = ImageFile::encode(snapshot.cluster_id, &image).unwrap();
     std::fs::create_dir_all(log_dir.join("metadata")).unwrap();

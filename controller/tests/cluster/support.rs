@@ -109,7 +109,9 @@ impl Cluster {
     }
 
     pub(crate) fn directory(&self, index: usize) -> std::path::PathBuf {
-        self.temp_dir.path().join(format!("controller-{}", index + 1))
+        self.temp_dir
+            .path()
+            .join(format!("controller-{}", index + 1))
     }
 
     pub(crate) fn config(&self, index: usize) -> ControllerConfig {
@@ -162,7 +164,10 @@ impl Cluster {
     }
 
     /// Adds the cluster id header, as nodes do, once the cluster is bootstrapped.
-    pub(crate) fn with_cluster_id(&self, request: reqwest::RequestBuilder) -> reqwest::RequestBuilder {
+    pub(crate) fn with_cluster_id(
+        &self,
+        request: reqwest::RequestBuilder,
+    ) -> reqwest::RequestBuilder {
         match self.property(0, "cluster.id") {
             Some(id) => request.header("trimaran-cluster-id", id),
             None => request,
@@ -220,7 +225,11 @@ impl Cluster {
         let epoch = registered["broker_epoch"].as_u64().unwrap();
         let (status, heartbeat_response) = self.heartbeat(index, broker, epoch).await;
         assert_eq!(status, 200, "{heartbeat_response}");
-        assert_eq!(heartbeat_response["is_fenced"], json!(false), "{heartbeat_response}");
+        assert_eq!(
+            heartbeat_response["is_fenced"],
+            json!(false),
+            "{heartbeat_response}"
+        );
         epoch
     }
 

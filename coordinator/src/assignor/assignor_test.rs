@@ -39,7 +39,11 @@ fn topics(counts: &[usize]) -> Vec<AssignedTopic<'static>> {
 }
 
 /// Runs the assignor, updates each member's target and returns the number of moved partitions.
-fn reassign(assignor: AssignorName, topics: &[AssignedTopic<'_>], specs: &mut [TestMember]) -> usize {
+fn reassign(
+    assignor: AssignorName,
+    topics: &[AssignedTopic<'_>],
+    specs: &mut [TestMember],
+) -> usize {
     let candidates: Vec<MemberSpec<'_>> = specs
         .iter()
         .map(|spec| MemberSpec {

@@ -43,7 +43,10 @@ fn ranges(partitions: usize, member_indexes: &[usize]) -> Vec<Option<usize>> {
         .iter()
         .enumerate()
         .flat_map(|(index, member_index)| {
-            std::iter::repeat_n(Some(*member_index), base_size + usize::from(index < remainder))
+            std::iter::repeat_n(
+                Some(*member_index),
+                base_size + usize::from(index < remainder),
+            )
         })
         .collect()
 }

@@ -37,7 +37,10 @@ struct AssignmentBuilder<'a> {
 }
 
 impl<'a> AssignmentBuilder<'a> {
-    fn from_previous_targets(topics: &'a [AssignedTopic<'a>], members: &'a [MemberSpec<'a>]) -> Self {
+    fn from_previous_targets(
+        topics: &'a [AssignedTopic<'a>],
+        members: &'a [MemberSpec<'a>],
+    ) -> Self {
         let mut owners: Vec<_> = topics
             .iter()
             .map(|topic| vec![None; topic.partitions.len()])
@@ -46,7 +49,8 @@ impl<'a> AssignmentBuilder<'a> {
         for (member_index, member) in members.iter().enumerate() {
             for topic in member.topics {
                 for partition in previous_partitions(member, &topics[*topic]) {
-                    let partition_index = usize::try_from(partition.partition.0).unwrap_or(usize::MAX);
+                    let partition_index =
+                        usize::try_from(partition.partition.0).unwrap_or(usize::MAX);
                     if let Some(owner @ None) = owners[*topic].get_mut(partition_index) {
                         *owner = Some(member_index);
                         loads[member_index] += 1;
@@ -71,7 +75,8 @@ impl<'a> AssignmentBuilder<'a> {
         let partitions: usize = self.topics.iter().map(|topic| topic.partitions.len()).sum();
         let fair_share = partitions.div_ceil(self.members.len());
         self.assign_unowned(|builder, topic, partition_index, member| {
-            builder.loads[member] < fair_share && builder.is_rack_local(topic, partition_index, member)
+            builder.loads[member] < fair_share
+                && builder.is_rack_local(topic, partition_index, member)
         });
     }
 
@@ -124,7 +129,9 @@ impl<'a> AssignmentBuilder<'a> {
     /// subscriber, if their loads differ by two or more.
     fn find_imbalance(&self, topic: usize, counts: &[usize]) -> Option<(usize, usize)> {
         let topic_subscribers = self.subscribers[topic].iter().copied();
-        let to = topic_subscribers.clone().min_by_key(|member| self.loads[*member])?;
+        let to = topic_subscribers
+            .clone()
+            .min_by_key(|member| self.loads[*member])?;
         let from = topic_subscribers
             .filter(|member| counts[*member] > 0)
             .max_by_key(|member| (self.loads[*member], counts[*member]))?;
@@ -165,5 +172,7 @@ fn previous_partitions<'a>(
         topic_id,
         partition: PartitionIndex(partition_index),
     };
-    member.target.range(partition_at(0)..=partition_at(u32::MAX))
+    member
+        .target
+        .range(partition_at(0)..=partition_at(u32::MAX))
 }

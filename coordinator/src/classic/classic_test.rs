@@ -87,7 +87,10 @@ fn members_join_sync_and_own_all_partitions() {
     clients.add_client("d", false);
     clients.run(6);
     assert_eq!(
-        (clients.joined("d").generation, clients.owned_partitions().len()),
+        (
+            clients.joined("d").generation,
+            clients.owned_partitions().len()
+        ),
         (2, 6)
     );
 }
@@ -185,7 +188,10 @@ fn static_member_restart_causes_no_rebalance() {
     assert_ne!(second.member, first.member);
     clients.run(2);
     assert_eq!(
-        (clients.owned_partitions().len(), clients.joined("a").generation),
+        (
+            clients.owned_partitions().len(),
+            clients.joined("a").generation
+        ),
         (6, first.generation)
     );
     let fenced = ClassicSender {

@@ -6,13 +6,17 @@ use trimaran_types::TopicPartition;
 use super::group::{ClassicGroup, ClassicMember, Phase};
 use crate::consumer::{ConsumerGroup, CurrentAssignment, MemberMetadata};
 use crate::records::{
-    Payload, GroupEpoch, MemberSubscription, Partitions, decode_assignment, encode_assignment, has_user_data,
+    GroupEpoch, MemberSubscription, Partitions, Payload, decode_assignment, encode_assignment,
+    has_user_data,
 };
 use crate::{MemberEpoch, Subscription};
 
 /// What the log has to say of a classic group's members, for the group to go on with an assignment that is
 /// computed here. `None` if they are not consumers, or if their assignor adds data that would be lost.
-pub(crate) fn upgrade_to_consumer(group: &ClassicGroup, image: &MetadataImage) -> Option<Vec<Payload>> {
+pub(crate) fn upgrade_to_consumer(
+    group: &ClassicGroup,
+    image: &MetadataImage,
+) -> Option<Vec<Payload>> {
     if group.protocol_type != "consumer" {
         return None;
     }
@@ -79,7 +83,10 @@ fn stable_assignment(assigned: Partitions, epoch: i32) -> CurrentAssignment {
 
 /// Converts a consumer group back into a classic group. Returns `None` if the group is empty or has
 /// a member that does not use the classic protocol.
-pub(crate) fn downgrade_to_classic(group: &ConsumerGroup, image: &MetadataImage) -> Option<ClassicGroup> {
+pub(crate) fn downgrade_to_classic(
+    group: &ConsumerGroup,
+    image: &MetadataImage,
+) -> Option<ClassicGroup> {
     let mut classic = ClassicGroup::new("consumer");
     for (id, member) in &group.members {
         let current = group.current.get(id);
@@ -107,7 +114,10 @@ pub(crate) fn downgrade_to_classic(group: &ConsumerGroup, image: &MetadataImage)
 
 /// Resolves topic ids to the names that classic members use. Partitions of deleted topics are
 /// omitted.
-pub(crate) fn to_topic_partitions(image: &MetadataImage, partitions: &Partitions) -> Vec<TopicPartition> {
+pub(crate) fn to_topic_partitions(
+    image: &MetadataImage,
+    partitions: &Partitions,
+) -> Vec<TopicPartition> {
     let resolved = partitions.iter().filter_map(|id| {
         Some(TopicPartition {
             topic: image.topics.get(id.topic_id)?.name.clone(),

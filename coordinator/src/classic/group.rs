@@ -161,7 +161,11 @@ impl ClassicGroup {
     /// Whether a member with these protocols can join: all current members must support one of them.
     pub(crate) fn supports(&self, protocol_type: &str, protocols: &[(String, Vec<u8>)]) -> bool {
         let has_same_type = self.members.is_empty() || self.protocol_type == protocol_type;
-        let is_shared = |name: &str| self.members.values().all(|member| member.supports_protocol(name));
+        let is_shared = |name: &str| {
+            self.members
+                .values()
+                .all(|member| member.supports_protocol(name))
+        };
         !protocol_type.is_empty()
             && has_same_type
             && protocols.iter().any(|(name, _)| is_shared(name))
@@ -182,7 +186,11 @@ impl ClassicGroup {
 
     /// Returns the protocol that most members prefer, among those that all support.
     pub(crate) fn elect_protocol(&self) -> Option<String> {
-        let supported_by_all = |name: &str| self.members.values().all(|member| member.supports_protocol(name));
+        let supported_by_all = |name: &str| {
+            self.members
+                .values()
+                .all(|member| member.supports_protocol(name))
+        };
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
         for member in self.members.values() {
             let mut names = member.protocols.iter().map(|(name, _)| name.as_str());
@@ -200,7 +208,11 @@ impl ClassicGroup {
     pub(crate) fn join_response(&self, member: &MemberId, with_members: bool) -> Join {
         let is_leader = self.leader.as_ref() == Some(member);
         let member_entry = |(id, other): (&MemberId, &ClassicMember)| {
-            (id.clone(), other.instance.clone(), self.selected_metadata(other))
+            (
+                id.clone(),
+                other.instance.clone(),
+                self.selected_metadata(other),
+            )
         };
         Join {
             member: member.clone(),

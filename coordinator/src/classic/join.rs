@@ -1,16 +1,19 @@
 //! [`join`]: JoinGroup handling for classic groups.
 
 use super::group::{ClassicMember, Phase};
-use super::messages::{ClassicResponse, ClassicJoin};
-use super::rebalance::{complete_if_all_joined, rebalance};
+use super::messages::{ClassicJoin, ClassicResponse};
 use super::operation::GroupOperation;
+use super::rebalance::{complete_if_all_joined, rebalance};
 use crate::records::MemberSubscription;
 use crate::timers::Timer;
 use crate::{CoordinatorSettings, GroupError, InstanceId, MemberId};
 
 /// Handles a JoinGroup request. Unless it is rejected, the response is sent once a generation has
 /// started.
-pub(crate) fn join(step: &mut GroupOperation<'_, '_>, request: &ClassicJoin) -> Result<(), GroupError> {
+pub(crate) fn join(
+    step: &mut GroupOperation<'_, '_>,
+    request: &ClassicJoin,
+) -> Result<(), GroupError> {
     let holder = request
         .instance
         .as_ref()
@@ -93,8 +96,12 @@ fn join_with_member_id(
     let is_leader = step.group.leader.as_ref() == Some(member);
     match step.group.phase {
         // The member may have missed the response to its previous join.
-        Phase::Syncing if subscription_unchanged => respond_immediately(step, request, member, true),
-        Phase::Stable if subscription_unchanged && !is_leader => respond_immediately(step, request, member, false),
+        Phase::Syncing if subscription_unchanged => {
+            respond_immediately(step, request, member, true)
+        }
+        Phase::Stable if subscription_unchanged && !is_leader => {
+            respond_immediately(step, request, member, false)
+        }
         _ => await_next_generation(step, request, member),
     }
     Ok(())
@@ -128,7 +135,11 @@ fn add_member(
 }
 
 /// Holds the member's join until the next generation, which starts once all members have joined.
-fn await_next_generation(step: &mut GroupOperation<'_, '_>, request: &ClassicJoin, member: &MemberId) {
+fn await_next_generation(
+    step: &mut GroupOperation<'_, '_>,
+    request: &ClassicJoin,
+    member: &MemberId,
+) {
     let is_new = !step.group.members.contains_key(member);
     let error = step.rebalance_in_progress();
     let (mut instance, mut assignment) = (request.instance.clone(), Vec::new());
@@ -158,7 +169,8 @@ fn await_next_generation(step: &mut GroupOperation<'_, '_>, request: &ClassicJoi
         if is_new && *open_until > step.now {
             let extended = step.now.plus_ms(step.settings.classic_join_delay_ms);
             *open_until = extended.min(*give_up_at);
-            step.timers.set(Timer::JoinPhase(step.id.clone()), *open_until);
+            step.timers
+                .set(Timer::JoinPhase(step.id.clone()), *open_until);
         }
         complete_if_all_joined(step);
     } else {
@@ -195,7 +207,8 @@ fn replace_static_member(
         .clear(&Timer::Session(step.id.clone(), holder.clone()));
     let previous_metadata = step.group.selected_metadata(&previous);
     previous.protocols.clone_from(&request.protocols);
-    let subscription_unchanged = same_topics(&previous_metadata, &step.group.selected_metadata(&previous));
+    let subscription_unchanged =
+        same_topics(&previous_metadata, &step.group.selected_metadata(&previous));
     let was_leader = step.group.leader.as_ref() == Some(holder);
     step.group.members.insert(member.clone(), previous);
     if was_leader {
@@ -212,7 +225,9 @@ fn replace_static_member(
         existing.rebalance_timeout_ms = request.rebalance_timeout_ms;
     }
     step.persist();
-    let mut joined = step.group.join_response(member, request.may_skip_assignment);
+    let mut joined = step
+        .group
+        .join_response(member, request.may_skip_assignment);
     joined.skips_assignment = was_leader && request.may_skip_assignment;
     if was_leader && !request.may_skip_assignment {
         // If the member learnt that it is the leader, it would compute an assignment that the

@@ -1,8 +1,8 @@
 //! [`remove`]: members of a classic group leave or time out.
 
 use super::group::Phase;
-use super::rebalance::{complete_if_all_joined, rebalance};
 use super::operation::GroupOperation;
+use super::rebalance::{complete_if_all_joined, rebalance};
 use crate::MemberId;
 use crate::timers::Timer;
 

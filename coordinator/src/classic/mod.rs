@@ -11,9 +11,9 @@ mod group;
 mod join;
 mod leave;
 mod messages;
+mod operation;
 mod rebalance;
 mod sender;
-mod operation;
 mod sync;
 
 #[cfg(test)]
@@ -24,10 +24,10 @@ pub(crate) use group::ClassicGroup;
 pub(crate) use join::{check_session_timeout, join};
 pub(crate) use leave::remove;
 pub use messages::{
-    ClassicResponse, ClassicJoin, ClassicLeave, ClassicSender, ClassicSync, Join, Sync, WaiterId,
-    Completion,
+    ClassicJoin, ClassicLeave, ClassicResponse, ClassicSender, ClassicSync, Completion, Join, Sync,
+    WaiterId,
 };
-pub(crate) use rebalance::{rebalance_after_downgrade, on_join_timeout, on_sync_timeout};
-pub(crate) use sender::{check_committer, heartbeat};
 pub(crate) use operation::GroupOperation;
+pub(crate) use rebalance::{on_join_timeout, on_sync_timeout, rebalance_after_downgrade};
+pub(crate) use sender::{check_committer, heartbeat};
 pub(crate) use sync::sync;

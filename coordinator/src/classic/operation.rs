@@ -3,7 +3,7 @@
 use trimaran_types::{MonotonicTime, Timestamp};
 
 use super::group::{ClassicGroup, ClassicMember};
-use super::messages::{ClassicResponse, WaiterId, Completion};
+use super::messages::{ClassicResponse, Completion, WaiterId};
 use crate::groups::Changes;
 use crate::records::Payload;
 use crate::timers::{Timer, Timers};
@@ -22,8 +22,15 @@ pub(crate) struct GroupOperation<'a, 'g> {
 }
 
 impl GroupOperation<'_, '_> {
-    pub(super) fn respond(&mut self, waiter: WaiterId, respond: Result<ClassicResponse, GroupError>) {
-        self.completions.push(Completion { waiter, result: respond });
+    pub(super) fn respond(
+        &mut self,
+        waiter: WaiterId,
+        respond: Result<ClassicResponse, GroupError>,
+    ) {
+        self.completions.push(Completion {
+            waiter,
+            result: respond,
+        });
     }
 
     /// Fails the member's pending JoinGroup and SyncGroup requests with `error`.

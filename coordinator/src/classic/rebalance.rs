@@ -40,7 +40,8 @@ pub(super) fn rebalance(step: &mut GroupOperation<'_, '_>) {
     };
     step.timers.clear(&Timer::SyncPhase(step.id.clone()));
     let first_deadline = if is_new { open_until } else { give_up_at };
-    step.timers.set(Timer::JoinPhase(step.id.clone()), first_deadline);
+    step.timers
+        .set(Timer::JoinPhase(step.id.clone()), first_deadline);
     complete_if_all_joined(step);
 }
 
@@ -72,14 +73,19 @@ pub(super) fn complete_if_all_joined(step: &mut GroupOperation<'_, '_>) {
 
 /// Handles the expiry of the rebalance timeout or of the initial rebalance delay.
 pub(crate) fn on_join_timeout(step: &mut GroupOperation<'_, '_>) {
-    let Phase::Joining { deadline: give_up_at, .. } = step.group.phase else {
+    let Phase::Joining {
+        deadline: give_up_at,
+        ..
+    } = step.group.phase
+    else {
         return;
     };
     if step.now >= give_up_at {
         begin_generation(step);
         return;
     }
-    step.timers.set(Timer::JoinPhase(step.id.clone()), give_up_at);
+    step.timers
+        .set(Timer::JoinPhase(step.id.clone()), give_up_at);
     complete_if_all_joined(step);
 }
 

@@ -7,7 +7,10 @@ use crate::{GroupError, GroupId, InstanceId, MemberId, instance};
 
 /// Handles a heartbeat by renewing the member's session. Returns an error if the member must
 /// rejoin.
-pub(crate) fn heartbeat(step: &mut GroupOperation<'_, '_>, sender: &ClassicSender) -> Result<(), GroupError> {
+pub(crate) fn heartbeat(
+    step: &mut GroupOperation<'_, '_>,
+    sender: &ClassicSender,
+) -> Result<(), GroupError> {
     step.check_sender(sender)?;
     step.renew_session(&sender.member);
     match step.group.phase {

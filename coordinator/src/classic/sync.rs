@@ -8,11 +8,16 @@ use crate::timers::Timer;
 
 /// Handles a SyncGroup request. Unless it is rejected, the response is sent once the leader has
 /// submitted the assignment.
-pub(crate) fn sync(step: &mut GroupOperation<'_, '_>, request: &ClassicSync) -> Result<(), GroupError> {
+pub(crate) fn sync(
+    step: &mut GroupOperation<'_, '_>,
+    request: &ClassicSync,
+) -> Result<(), GroupError> {
     let id = &request.sender.member;
     step.check_sender(&request.sender)?;
     let differs = |requested: &Option<String>, actual: Option<&String>| {
-        requested.as_ref().is_some_and(|requested| Some(requested) != actual)
+        requested
+            .as_ref()
+            .is_some_and(|requested| Some(requested) != actual)
     };
     if differs(&request.protocol_type, Some(&step.group.protocol_type))
         || differs(&request.protocol, step.group.protocol.as_ref())

@@ -68,7 +68,12 @@ fn partition_is_reassigned_only_after_it_is_released() {
     );
     assert_eq!(world.heartbeat("b").unwrap().assignment.len(), 3);
     assert_eq!(state(&world), GroupState::Stable);
-    assert!(world.coordinator.members_to_reconcile(&group("g")).is_empty());
+    assert!(
+        world
+            .coordinator
+            .members_to_reconcile(&group("g"))
+            .is_empty()
+    );
 }
 
 #[test]
@@ -242,7 +247,11 @@ fn rejoining_static_member_keeps_its_partitions() {
         world.send(&fenced),
         Err(GroupError::FencedInstance { .. })
     ));
-    assert_eq!(state(&world), GroupState::Stable, "the other member's assignment is unchanged");
+    assert_eq!(
+        state(&world),
+        GroupState::Stable,
+        "the other member's assignment is unchanged"
+    );
 }
 
 #[test]
@@ -267,7 +276,11 @@ fn assignment_follows_topic_creation_growth_and_deletion() {
     let written = world.log.len();
     world.add_partitions("__flights", 1);
     world.add_partitions("other", 1);
-    assert_eq!(world.log.len(), written, "no member subscribes to these topics");
+    assert_eq!(
+        world.log.len(),
+        written,
+        "no member subscribes to these topics"
+    );
     world.remove_topic("flights");
     world.settle();
     assert_eq!(world.owned_counts(), [4]);

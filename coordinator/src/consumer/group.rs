@@ -81,7 +81,11 @@ impl ConsumerGroup {
     }
 
     /// Returns whether a member other than `excluded` may still be consuming the partition.
-    pub(crate) fn is_held_by_another(&self, partition: &TopicIdPartition, excluded: &MemberId) -> bool {
+    pub(crate) fn is_held_by_another(
+        &self,
+        partition: &TopicIdPartition,
+        excluded: &MemberId,
+    ) -> bool {
         let mut members = self.current.iter();
         members.any(|(id, current)| id != excluded && current.holds(partition))
     }

@@ -7,7 +7,7 @@ use super::reconcile::{self, Target};
 use super::target::{assign_partitions, preferred_assignor};
 use super::{ConsumerGroup, CurrentAssignment, MemberMetadata};
 use crate::groups::Changes;
-use crate::records::{Payload, Partitions};
+use crate::records::{Partitions, Payload};
 use crate::{Context, CoordinatorSettings, GroupError, InstanceId, MemberEpoch, MemberId};
 
 /// Maximum heartbeat interval of a member that is still reconciling. It is short because released
@@ -111,7 +111,8 @@ fn reconcile_member(
             interval_ms.min(UNSETTLED_INTERVAL_MS)
         },
         assignment: current.assigned.iter().copied().collect(),
-        assignment_changed: !matches!(admission, Admission::Existing) || start.assigned != current.assigned,
+        assignment_changed: !matches!(admission, Admission::Existing)
+            || start.assigned != current.assigned,
         settled,
     };
     if previous.as_ref() != Some(&current) {
@@ -159,7 +160,9 @@ fn admit(
     let group = changes.consumer(id).unwrap_or(&empty_group);
     if let Some(instance) = &request.instance {
         match group.static_member(instance) {
-            Some(holder) if holder != member => return replace_static_member(group, request, instance, holder),
+            Some(holder) if holder != member => {
+                return replace_static_member(group, request, instance, holder);
+            }
             _ => {}
         }
     }
@@ -257,7 +260,8 @@ impl MemberUpdate {
             predecessor: predecessor
                 .zip(group)
                 .map(|(predecessor, group)| (predecessor.clone(), target(group, predecessor))),
-            subscription_changed: previous.is_none_or(|previous| previous.subscription != updated.subscription),
+            subscription_changed: previous
+                .is_none_or(|previous| previous.subscription != updated.subscription),
             metadata: (predecessor.is_some() || previous != Some(&updated)).then_some(updated),
         })
     }
@@ -302,9 +306,11 @@ fn merge_metadata(
             .clone(),
         rebalance_timeout_ms: rebalance_timeout_ms
             .ok_or_else(|| missing("its rebalance timeout"))?,
-        session_timeout_ms: request
-            .session_timeout_ms
-            .or_else(|| previous.filter(|it| it.classic_protocols.is_none())?.session_timeout_ms),
+        session_timeout_ms: request.session_timeout_ms.or_else(|| {
+            previous
+                .filter(|it| it.classic_protocols.is_none())?
+                .session_timeout_ms
+        }),
         assignor: request.assignor.or_else(|| previous?.assignor),
         classic_protocols: None,
     })

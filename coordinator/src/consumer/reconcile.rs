@@ -66,11 +66,16 @@ fn move_towards_target(
             }
         }
     }
-    for partition in next_assignment.assigned.iter().chain(&next_assignment.releasing) {
+    for partition in next_assignment
+        .assigned
+        .iter()
+        .chain(&next_assignment.releasing)
+    {
         // A partition that was released and is now assigned again counts as new.
         let is_kept = current.assigned.contains(partition);
         let since = current.assignment_epoch(partition).filter(|_| is_kept);
-        next_assignment.assignment_epochs
+        next_assignment
+            .assignment_epochs
             .insert(*partition, since.unwrap_or(next_assignment.epoch));
     }
     next_assignment

@@ -8,7 +8,7 @@ use trimaran_types::{BrokerId, TopicId};
 use super::ConsumerGroup;
 use crate::assignor::{AssignedTopic, MemberSpec, assign};
 use crate::groups::Changes;
-use crate::records::{Payload, GroupEpoch, Partitions, SubscribedTopic, SubscribedTopics};
+use crate::records::{GroupEpoch, Partitions, Payload, SubscribedTopic, SubscribedTopics};
 use crate::{AssignorName, Context, GroupId, MemberId, Subscription};
 
 /// The epoch of a group before its first member joins, as in Kafka.

@@ -148,7 +148,10 @@ impl Run {
     fn check(&mut self, label: &str) {
         let stored_group = self.world.coordinator.groups.get(&group("g"));
         let mut held = BTreeSet::new();
-        for current in stored_group.iter().flat_map(|it| it.consumer.current.values()) {
+        for current in stored_group
+            .iter()
+            .flat_map(|it| it.consumer.current.values())
+        {
             for partition in current.assigned.iter().chain(&current.releasing) {
                 assert!(
                     held.insert(*partition),
@@ -165,7 +168,10 @@ impl Run {
         }
         for (partition, acknowledged) in &mut self.acknowledged {
             let committed = self.world.committed(partition).unwrap_or_default();
-            assert!(committed >= *acknowledged, "{label}: the committed offset of {partition} decreased");
+            assert!(
+                committed >= *acknowledged,
+                "{label}: the committed offset of {partition} decreased"
+            );
             *acknowledged = committed;
         }
     }
@@ -184,9 +190,11 @@ impl Run {
         assert_eq!(described.state, GroupState::Stable);
         let (id, epoch, consumed) = self.paused.take().unwrap();
         for held in consumed {
-            let late = self
-                .world
-                .commit(Self::committer(id, epoch), partition("x", held.partition.0), 1);
+            let late = self.world.commit(
+                Self::committer(id, epoch),
+                partition("x", held.partition.0),
+                1,
+            );
             assert!(late.is_err(), "{label}: a late commit was accepted");
         }
         self.check(label);

@@ -56,7 +56,9 @@ impl History {
             6..=8 if is_client => self.commit(&id, variant),
             9 if is_client => self.leave(&id),
             10 => self.world.advance_time(u64::from(variant) * 1_000),
-            11 => self.world.add_partitions(TOPICS[usize::from(variant % 3)], 1),
+            11 => self
+                .world
+                .add_partitions(TOPICS[usize::from(variant % 3)], 1),
             12..=13 => self.world.fail_over(),
             _ => {}
         }
@@ -82,7 +84,8 @@ impl History {
     fn heartbeat(&mut self, id: &str, variant: u8) {
         let mut request = self.world.next_heartbeat(id);
         if variant % 8 == 1 {
-            request.subscription = join_heartbeat(id, &Self::subscribed_topics(variant / 8)).subscription;
+            request.subscription =
+                join_heartbeat(id, &Self::subscribed_topics(variant / 8)).subscription;
         }
         let result = if variant % 5 == 2 {
             self.world.send(&request).map(drop)
@@ -263,7 +266,11 @@ fn late_commit_of_a_paused_member_is_rejected() {
     );
     assert!(
         world
-            .commit(committer_for("slow", paused.epoch), topic_partition.clone(), 50)
+            .commit(
+                committer_for("slow", paused.epoch),
+                topic_partition.clone(),
+                50
+            )
             .is_err()
     );
     assert_eq!(world.committed(&topic_partition), Some(80));

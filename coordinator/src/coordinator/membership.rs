@@ -93,7 +93,11 @@ impl Coordinator {
         }
     }
 
-    pub(super) fn current_assignment(&self, group: &GroupId, member: &MemberId) -> Option<&CurrentAssignment> {
+    pub(super) fn current_assignment(
+        &self,
+        group: &GroupId,
+        member: &MemberId,
+    ) -> Option<&CurrentAssignment> {
         self.groups.get(group)?.consumer.current.get(member)
     }
 
@@ -106,10 +110,13 @@ impl Coordinator {
         member: &MemberId,
         previous: Option<&CurrentAssignment>,
     ) {
-        let releasing_epoch =
-            |current: &CurrentAssignment| (current.state == MemberState::Releasing).then_some(current.epoch);
+        let releasing_epoch = |current: &CurrentAssignment| {
+            (current.state == MemberState::Releasing).then_some(current.epoch)
+        };
         let timer = Timer::Revocation(group.clone(), member.clone());
-        let epoch = self.current_assignment(group, member).and_then(releasing_epoch);
+        let epoch = self
+            .current_assignment(group, member)
+            .and_then(releasing_epoch);
         if epoch.is_none() {
             self.timers.clear(&timer);
         } else if epoch != previous.and_then(releasing_epoch) {

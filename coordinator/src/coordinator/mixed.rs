@@ -11,11 +11,11 @@ use crate::classic::{self, to_topic_partitions};
 use crate::consumer::{self, ConsumerGroup, CurrentAssignment, MemberState};
 use crate::groups::Changes;
 use crate::offsets::delete_group_metadata;
-use crate::records::{Payload, MemberSubscription, assignment_for};
+use crate::records::{MemberSubscription, Payload, assignment_for};
 use crate::timers::Timer;
 use crate::{
-    ClassicResponse, ClassicJoin, ClassicSender, ClassicSync, Context, Decision, GroupError, GroupId,
-    Heartbeat, Join, MemberEpoch, MemberId, Subscription, Sync, Completion,
+    ClassicJoin, ClassicResponse, ClassicSender, ClassicSync, Completion, Context, Decision,
+    GroupError, GroupId, Heartbeat, Join, MemberEpoch, MemberId, Subscription, Sync,
 };
 
 impl Coordinator {
@@ -66,7 +66,11 @@ impl Coordinator {
 
     /// Drops the classic state of an upgraded group, and fails its pending requests so that the
     /// members rejoin.
-    pub(super) fn remove_classic_state(&mut self, now: MonotonicTime, id: &GroupId) -> Vec<Completion> {
+    pub(super) fn remove_classic_state(
+        &mut self,
+        now: MonotonicTime,
+        id: &GroupId,
+    ) -> Vec<Completion> {
         let Some(mut group) = self.classic.remove(id) else {
             return Vec::new();
         };
@@ -78,7 +82,10 @@ impl Coordinator {
         }
         let mut completions = Vec::new();
         for (member, member_state) in &mut group.members {
-            let waiting = [member_state.pending_join.take(), member_state.pending_sync.take()];
+            let waiting = [
+                member_state.pending_join.take(),
+                member_state.pending_sync.take(),
+            ];
             let error = GroupError::RebalanceInProgress { group: id.clone() };
             completions.extend(waiting.into_iter().flatten().map(|waiter| Completion {
                 waiter,
@@ -105,7 +112,11 @@ impl Coordinator {
         delete_group_metadata(&mut changes, id);
         let mut decision = changes.into_decision(());
         self.classic.insert(id.clone(), classic);
-        decision.extend(self.apply_to_classic_group(context, id, classic::rebalance_after_downgrade));
+        decision.extend(self.apply_to_classic_group(
+            context,
+            id,
+            classic::rebalance_after_downgrade,
+        ));
         decision
     }
 
@@ -123,7 +134,10 @@ impl Coordinator {
         if request.protocol_type != "consumer" || !shares_protocol(group, request) {
             return Err(no_common());
         }
-        let holder = request.instance.as_ref().and_then(|it| group.static_member(it));
+        let holder = request
+            .instance
+            .as_ref()
+            .and_then(|it| group.static_member(it));
         let member = match (&request.member, &request.instance) {
             (Some(member), instance) => {
                 group.check_instance(id, member, instance.as_ref())?;
@@ -144,8 +158,12 @@ impl Coordinator {
         let mut changes = Changes::new(&mut self.groups);
         if let Some((replaced_member, departed)) = replaced {
             // The previous instance of a static member is replaced even if it has not left.
-            changes.write(id, Payload::Current(replaced_member.clone(), Some(departed)));
-            self.timers.clear(&Timer::Session(id.clone(), replaced_member));
+            changes.write(
+                id,
+                Payload::Current(replaced_member.clone(), Some(departed)),
+            );
+            self.timers
+                .clear(&Timer::Session(id.clone(), replaced_member));
         }
         let protocols = Some(&request.protocols[..]);
         let settings = &self.settings;
@@ -178,8 +196,12 @@ impl Coordinator {
     ) -> Result<Decision<()>, GroupError> {
         let ClassicSender { group, member, .. } = &request.sender;
         let current = self.check_sender(&request.sender)?.clone();
-        let target_epoch = self.consumer_group(group).map_or(0, ConsumerGroup::target_epoch);
-        let metadata = self.consumer_group(group).and_then(|it| it.members.get(member));
+        let target_epoch = self
+            .consumer_group(group)
+            .map_or(0, ConsumerGroup::target_epoch);
+        let metadata = self
+            .consumer_group(group)
+            .and_then(|it| it.members.get(member));
         let joined_with = metadata.and_then(|it| it.classic_protocols.as_ref()?.first());
         let (protocol, subscription) = joined_with.cloned().unwrap_or_default();
         let differs =
@@ -197,7 +219,10 @@ impl Coordinator {
         let synced = Sync {
             protocol_type: request.protocol_type.clone().unwrap_or_default(),
             protocol: request.protocol.clone().unwrap_or_default(),
-            assignment: assignment_for(&subscription, &to_topic_partitions(context.image, &current.assigned)),
+            assignment: assignment_for(
+                &subscription,
+                &to_topic_partitions(context.image, &current.assigned),
+            ),
         };
         let mut decision = Decision::empty();
         decision.completions.push(Completion {
@@ -259,7 +284,12 @@ impl Coordinator {
 /// Whether all classic members support one of the request's protocols. The group needs a common protocol when
 /// it becomes a classic group again.
 fn shares_protocol(group: &ConsumerGroup, request: &ClassicJoin) -> bool {
-    let supported = || group.members.values().filter_map(|it| it.classic_protocols.as_ref());
+    let supported = || {
+        group
+            .members
+            .values()
+            .filter_map(|it| it.classic_protocols.as_ref())
+    };
     request.protocols.iter().any(|(name, _)| {
         supported().all(|protocols| protocols.iter().any(|(other, _)| other == name))
     })

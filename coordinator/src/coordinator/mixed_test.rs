@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::test_clients::{ClientState, ClassicClient, Clients};
+use crate::test_clients::{ClassicClient, ClientState, Clients};
 use crate::test_world::{group, join_heartbeat, member};
 use crate::{Committer, GroupError, GroupKind, InstanceId, Leave, MemberEpoch};
 
@@ -20,7 +20,9 @@ impl MixedGroup {
     fn settle(&mut self, expected_counts: &[usize]) {
         for _ in 0..100 {
             let is_stable = |client: &ClassicClient| matches!(client.state, ClientState::Stable(_));
-            if self.clients.classic.values().all(is_stable) && self.owned_counts() == expected_counts {
+            if self.clients.classic.values().all(is_stable)
+                && self.owned_counts() == expected_counts
+            {
                 return;
             }
             for name in self.clients.classic.keys().copied().collect::<Vec<_>>() {
@@ -97,7 +99,10 @@ fn upgrade_and_downgrade(cooperative: bool, crash_round: usize) {
     };
     let epoch = joined.generation;
     assert_eq!(
-        mixed.clients.world.commit(committer_at(epoch), owned_partition.clone(), 5),
+        mixed
+            .clients
+            .world
+            .commit(committer_at(epoch), owned_partition.clone(), 5),
         Ok(Vec::new())
     );
 
@@ -105,7 +110,10 @@ fn upgrade_and_downgrade(cooperative: bool, crash_round: usize) {
     mixed.clients.world.join("new-1", &["x"]);
     assert_eq!(mixed.kind(), GroupKind::Consumer);
     assert_eq!(
-        mixed.clients.world.commit(committer_at(epoch), owned_partition.clone(), 6),
+        mixed
+            .clients
+            .world
+            .commit(committer_at(epoch), owned_partition.clone(), 6),
         Ok(Vec::new())
     );
     mixed.settle(&[2, 2, 2]);

@@ -100,7 +100,9 @@ impl Coordinator {
             .partitions
             .iter()
             .filter(|it| it.old.is_none() || it.new.is_none());
-        let mut topics: Vec<_> = created_or_deleted.map(|partition| &partition.topic).collect();
+        let mut topics: Vec<_> = created_or_deleted
+            .map(|partition| &partition.topic)
+            .collect();
         topics.dedup();
         let is_affected = |id: &GroupId| {
             let group = self.groups.get(id);

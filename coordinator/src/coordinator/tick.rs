@@ -52,7 +52,8 @@ impl Coordinator {
             } else {
                 self.settings.offsets_check_interval_ms
             };
-            self.timers.set(Timer::OffsetExpiry, context.now.plus_ms(delay_ms));
+            self.timers
+                .set(Timer::OffsetExpiry, context.now.plus_ms(delay_ms));
             for group in self.classic.keys().cloned().collect::<Vec<_>>() {
                 self.remove_classic_if_unused(&group);
             }
@@ -66,10 +67,18 @@ impl Coordinator {
             match self.timers.pop_expired(now) {
                 None => break,
                 Some(Timer::OffsetExpiry) => expired.offset_expiry = true,
-                Some(Timer::JoinPhase(group)) => expired.rebalance_timeouts.push((group, classic::on_join_timeout)),
-                Some(Timer::SyncPhase(group)) => expired.rebalance_timeouts.push((group, classic::on_sync_timeout)),
+                Some(Timer::JoinPhase(group)) => expired
+                    .rebalance_timeouts
+                    .push((group, classic::on_join_timeout)),
+                Some(Timer::SyncPhase(group)) => expired
+                    .rebalance_timeouts
+                    .push((group, classic::on_sync_timeout)),
                 Some(Timer::Session(group, member) | Timer::Revocation(group, member)) => {
-                    expired.expired_members.entry(group).or_default().push(member);
+                    expired
+                        .expired_members
+                        .entry(group)
+                        .or_default()
+                        .push(member);
                 }
             }
         }
@@ -90,7 +99,8 @@ impl Coordinator {
                 .clear(&Timer::Revocation(group.clone(), member.clone()));
         }
         if self.classic.contains_key(group) {
-            let decision = self.apply_to_classic_group(context, group, |step| classic::remove(step, &members));
+            let decision =
+                self.apply_to_classic_group(context, group, |step| classic::remove(step, &members));
             self.remove_classic_if_unused(group);
             return decision;
         }

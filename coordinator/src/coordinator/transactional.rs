@@ -52,7 +52,8 @@ impl Coordinator {
         key: &[u8],
         value: Option<&[u8]>,
     ) -> Result<(), SkippedRecord> {
-        self.groups.apply_transactional(writer, Record::decode(key, value)?);
+        self.groups
+            .apply_transactional(writer, Record::decode(key, value)?);
         Ok(())
     }
 

@@ -17,7 +17,8 @@ pub(crate) fn commit(
     retention_ms: Option<i64>,
 ) -> Vec<RejectedOffset> {
     // The record format reserves negative times for "no expiry of its own".
-    let expires_at = retention_ms.map(|ms| Timestamp(context.wall_time.0.saturating_add(ms).max(0)));
+    let expires_at =
+        retention_ms.map(|ms| Timestamp(context.wall_time.0.saturating_add(ms).max(0)));
     let mut rejected = Vec::new();
     for (partition, offset) in &request.offsets {
         match check_offset(context, settings, partition, offset) {

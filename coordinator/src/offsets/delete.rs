@@ -82,21 +82,29 @@ pub(crate) fn delete_group_metadata(changes: &mut Changes<'_>, id: &GroupId) {
 
 /// Deletes the offsets of a deleted topic. Offsets of a newer topic with the same name are
 /// retained.
-pub(crate) fn delete_topic_offsets(changes: &mut Changes<'_>, topic_id: TopicId, topic: &TopicName) {
+pub(crate) fn delete_topic_offsets(
+    changes: &mut Changes<'_>,
+    topic_id: TopicId,
+    topic: &TopicName,
+) {
     let partition_at = |number| TopicPartition {
         topic: topic.clone(),
         partition: PartitionIndex(number),
     };
-    let is_for_deleted_topic = |offset: &CommittedOffset| offset.topic_id.is_none_or(|id| id == topic_id);
+    let is_for_deleted_topic =
+        |offset: &CommittedOffset| offset.topic_id.is_none_or(|id| id == topic_id);
     let mut to_delete: BTreeSet<OffsetKey> = BTreeSet::new();
     for (id, group) in changes.groups() {
-        let of_topic = group.offsets.range(partition_at(0)..=partition_at(u32::MAX));
+        let of_topic = group
+            .offsets
+            .range(partition_at(0)..=partition_at(u32::MAX));
         let of_topic = of_topic.filter(|(_, offset)| is_for_deleted_topic(offset));
         to_delete.extend(of_topic.map(|(partition, _)| (id.clone(), partition.clone())));
     }
     let pending_offsets = changes.pending_offsets().iter();
-    let pending_offsets =
-        pending_offsets.filter(|((_, pending_partition), offset)| pending_partition.topic == *topic && is_for_deleted_topic(offset));
+    let pending_offsets = pending_offsets.filter(|((_, pending_partition), offset)| {
+        pending_partition.topic == *topic && is_for_deleted_topic(offset)
+    });
     to_delete.extend(pending_offsets.map(|(key, _)| key.clone()));
     for (id, partition) in to_delete {
         changes.write(&id, Payload::Offset(partition, None));

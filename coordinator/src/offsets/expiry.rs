@@ -22,7 +22,9 @@ pub(crate) fn expire(
         let of_group = group
             .offsets
             .iter()
-            .filter(|(partition, offset)| has_expired(group, settings, partition, offset, wall_time))
+            .filter(|(partition, offset)| {
+                has_expired(group, settings, partition, offset, wall_time)
+            })
             .map(|(partition, _)| (id.clone(), partition.clone()))
             // The tombstone would also discard the offset that is pending in a transaction.
             .filter(|key| !changes.pending_offsets().contains(key));

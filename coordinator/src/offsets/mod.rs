@@ -1,8 +1,8 @@
 //! Validation, expiry and deletion of committed offsets.
 
 mod commit;
-mod expiry;
 mod delete;
+mod expiry;
 mod validate;
 
 #[cfg(test)]
@@ -13,6 +13,8 @@ mod transactional_test;
 mod validation_test;
 
 pub(crate) use commit::commit;
+pub(crate) use delete::{
+    delete_group, delete_group_metadata, delete_offsets, delete_topic_offsets,
+};
 pub(crate) use expiry::expire;
-pub(crate) use delete::{delete_group, delete_offsets, delete_group_metadata, delete_topic_offsets};
 pub(crate) use validate::{CommitKind, check_consumer_commit, check_epoch};

@@ -102,7 +102,10 @@ fn pending_offset_survives_expiry_but_not_group_or_topic_deletion() {
         perform(&mut world, &both, Action::End(1, Commit));
         (world.committed(&both), world.committed(&only_new))
     };
-    assert_eq!(offsets_after(|world| world.advance_time(2 * DAY)), (Some(5), Some(6)));
+    assert_eq!(
+        offsets_after(|world| world.advance_time(2 * DAY)),
+        (Some(5), Some(6))
+    );
     let group_is_deleted = |world: &mut World| {
         let deleted = world.coordinator.delete_group(&group("g")).unwrap();
         world.append(deleted);

@@ -114,7 +114,10 @@ fn a_consumer_protocol_member_needs_a_version_with_member_epochs() {
         predates_member_epochs: true,
         ..CommitOptions::default()
     };
-    let error = world.commit_error(&request(committer("a", epoch), &[&partition("t", 0)]), options);
+    let error = world.commit_error(
+        &request(committer("a", epoch), &[&partition("t", 0)]),
+        options,
+    );
     assert_eq!(error, Some(KafkaError::UnsupportedVersion));
 }
 
@@ -148,7 +151,10 @@ fn a_negative_offset_is_stored_but_is_no_position() {
     assert_eq!(world.committed(&partition), None);
     let id = group("g");
     let stored = world.coordinator.stored_offsets(&world.image, &id);
-    assert_eq!(stored.map(|(_, it)| it.next_offset.0).collect::<Vec<_>>(), [-2]);
+    assert_eq!(
+        stored.map(|(_, it)| it.next_offset.0).collect::<Vec<_>>(),
+        [-2]
+    );
 }
 
 #[test]

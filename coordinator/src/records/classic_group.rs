@@ -96,7 +96,10 @@ pub(super) fn encode(group: &ClassicGroupValue) -> Vec<u8> {
     writer.finish()
 }
 
-pub(super) fn decode(version: i16, value: &mut Reader<'_>) -> Result<ClassicGroupValue, DecodeError> {
+pub(super) fn decode(
+    version: i16,
+    value: &mut Reader<'_>,
+) -> Result<ClassicGroupValue, DecodeError> {
     if !(0..=4).contains(&version) {
         return Err(DecodeError::Version(version));
     }
@@ -124,7 +127,10 @@ pub(super) fn decode(version: i16, value: &mut Reader<'_>) -> Result<ClassicGrou
     Ok(group)
 }
 
-fn decode_member(version: i16, fields: &mut FieldReader<'_, '_>) -> Result<ClassicMemberValue, DecodeError> {
+fn decode_member(
+    version: i16,
+    fields: &mut FieldReader<'_, '_>,
+) -> Result<ClassicMemberValue, DecodeError> {
     let member = member_id(fields.string()?)?;
     let instance = if version >= 3 {
         fields.nullable_string()?
@@ -144,7 +150,9 @@ fn decode_member(version: i16, fields: &mut FieldReader<'_, '_>) -> Result<Class
     let member = ClassicMemberValue {
         member,
         instance: instance
-            .map(|instance| InstanceId::new(instance).map_err(|_| DecodeError::Field("instance id")))
+            .map(|instance| {
+                InstanceId::new(instance).map_err(|_| DecodeError::Field("instance id"))
+            })
             .transpose()?,
         client,
         rebalance_timeout_ms: rebalance_timeout_ms.unwrap_or(session_timeout_ms),

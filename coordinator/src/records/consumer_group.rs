@@ -45,7 +45,10 @@ pub(super) fn encode_epoch(value: &GroupEpoch) -> Vec<u8> {
     writer.finish()
 }
 
-pub(super) fn decode_epoch(version: i16, value: &mut Reader<'_>) -> Result<GroupEpoch, DecodeError> {
+pub(super) fn decode_epoch(
+    version: i16,
+    value: &mut Reader<'_>,
+) -> Result<GroupEpoch, DecodeError> {
     expect_version_zero(version)?;
     let epoch = value.i32()?;
     let mut empty_since = None;
@@ -72,13 +75,17 @@ pub(super) fn encode_topics(topics: &SubscribedTopics) -> Vec<u8> {
     writer.finish()
 }
 
-pub(super) fn decode_topics(version: i16, value: &mut Reader<'_>) -> Result<SubscribedTopics, DecodeError> {
+pub(super) fn decode_topics(
+    version: i16,
+    value: &mut Reader<'_>,
+) -> Result<SubscribedTopics, DecodeError> {
     expect_version_zero(version)?;
     let mut topics = SubscribedTopics::new();
     for _ in 0..value.compact_length()? {
         let topic_id = value.topic_id()?.ok_or(DecodeError::Field("topic id"))?;
         let name = topic_name(value.compact_string()?)?;
-        let partitions = u32::try_from(value.i32()?).map_err(|_| DecodeError::Field("partitions"))?;
+        let partitions =
+            u32::try_from(value.i32()?).map_err(|_| DecodeError::Field("partitions"))?;
         for _ in 0..value.compact_length()? {
             value.i32()?;
             for _ in 0..value.compact_length()? {
@@ -168,7 +175,10 @@ fn decode_classic(mut field: Reader<'_>) -> Result<Option<ClassicMember>, Decode
     Ok(Some((session_timeout_ms, protocols)))
 }
 
-pub(super) fn decode_member(version: i16, value: &mut Reader<'_>) -> Result<MemberMetadata, DecodeError> {
+pub(super) fn decode_member(
+    version: i16,
+    value: &mut Reader<'_>,
+) -> Result<MemberMetadata, DecodeError> {
     expect_version_zero(version)?;
     let instance = value.compact_nullable_string()?;
     let instance = instance
@@ -188,7 +198,9 @@ pub(super) fn decode_member(version: i16, value: &mut Reader<'_>) -> Result<Memb
     let pattern = value.compact_nullable_string()?;
     let mut heartbeat_pattern = None;
     let rebalance_timeout_ms = u32::try_from(value.i32()?).unwrap_or_default();
-    let assignor = value.compact_nullable_string()?.and_then(AssignorName::from_name);
+    let assignor = value
+        .compact_nullable_string()?
+        .and_then(AssignorName::from_name);
     let (mut session_timeout_ms, mut protocols) = (None, None);
     value.tagged_fields(|tag, mut field| {
         if tag == SESSION_TIMEOUT_TAG {
@@ -228,7 +240,10 @@ pub(super) fn encode_target_epoch(epoch: i32) -> Vec<u8> {
     writer.finish()
 }
 
-pub(super) fn decode_target_epoch(version: i16, value: &mut Reader<'_>) -> Result<i32, DecodeError> {
+pub(super) fn decode_target_epoch(
+    version: i16,
+    value: &mut Reader<'_>,
+) -> Result<i32, DecodeError> {
     expect_version_zero(version)?;
     value.i32()
 }
@@ -240,7 +255,10 @@ pub(super) fn encode_target(target: &Partitions) -> Vec<u8> {
     writer.finish()
 }
 
-pub(super) fn decode_target(version: i16, value: &mut Reader<'_>) -> Result<Partitions, DecodeError> {
+pub(super) fn decode_target(
+    version: i16,
+    value: &mut Reader<'_>,
+) -> Result<Partitions, DecodeError> {
     expect_version_zero(version)?;
     partitions(value, &mut AssignmentEpochs::new())
 }
@@ -257,7 +275,10 @@ pub(super) fn encode_current(current: &CurrentAssignment) -> Vec<u8> {
     writer.finish()
 }
 
-pub(super) fn decode_current(version: i16, value: &mut Reader<'_>) -> Result<CurrentAssignment, DecodeError> {
+pub(super) fn decode_current(
+    version: i16,
+    value: &mut Reader<'_>,
+) -> Result<CurrentAssignment, DecodeError> {
     expect_version_zero(version)?;
     let epoch = MemberEpoch(value.i32()?);
     let previous_epoch = MemberEpoch(value.i32()?);

@@ -38,7 +38,9 @@ impl MemberSubscription {
         let mut subscription = Self::default();
         for _ in 0..reader.array_length()? {
             // An illegal name is a topic that does not exist, and does not invalidate the subscription.
-            subscription.topics.extend(TopicName::new(reader.string()?).ok());
+            subscription
+                .topics
+                .extend(TopicName::new(reader.string()?).ok());
         }
         reader.nullable_bytes()?;
         if version >= 1 {
@@ -106,7 +108,8 @@ fn read_partitions(reader: &mut Reader<'_>) -> Result<Vec<TopicPartition>, Decod
     for _ in 0..reader.array_length()? {
         let topic = topic_name(reader.string()?)?;
         for _ in 0..reader.array_length()? {
-            let number = u32::try_from(reader.i32()?).map_err(|_| DecodeError::Field("partition"))?;
+            let number =
+                u32::try_from(reader.i32()?).map_err(|_| DecodeError::Field("partition"))?;
             partitions.push(TopicPartition {
                 topic: topic.clone(),
                 partition: PartitionIndex(number),
@@ -165,7 +168,10 @@ mod tests {
     #[test]
     fn assignment_round_trips() {
         let all = [partition("x", 0), partition("x", 4), partition("y", 1)];
-        assert_eq!(decode_assignment(&encode_assignment(&all)), Some(all.to_vec()));
+        assert_eq!(
+            decode_assignment(&encode_assignment(&all)),
+            Some(all.to_vec())
+        );
         assert_eq!(
             encode_assignment(&[]),
             [0, 0, 0, 0, 0, 0, 255, 255, 255, 255]

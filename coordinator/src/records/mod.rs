@@ -23,7 +23,7 @@ use trimaran_types::{Timestamp, TopicId, TopicIdPartition, TopicName, TopicParti
 
 pub(crate) use self::classic_group::{ClassicGroupValue, ClassicMemberValue};
 pub(crate) use self::consumer_protocol::{
-    MemberSubscription, decode_assignment, encode_assignment, assignment_for, has_user_data,
+    MemberSubscription, assignment_for, decode_assignment, encode_assignment, has_user_data,
 };
 use self::reader::{DecodeError, Reader};
 use crate::consumer::{CurrentAssignment, MemberMetadata};
@@ -139,7 +139,8 @@ impl Record {
             8 => "a member's assignment",
             _ => return Err(SkippedRecord::UnknownKind { version }),
         };
-        Self::decode_parts(version, reader, value.map(Reader::new)).map_err(|error| unreadable(record_type, error))
+        Self::decode_parts(version, reader, value.map(Reader::new))
+            .map_err(|error| unreadable(record_type, error))
     }
 
     fn decode_parts(
@@ -149,16 +150,29 @@ impl Record {
     ) -> Result<Self, DecodeError> {
         let group =
             GroupId::allowing_empty(key.string()?).map_err(|_| DecodeError::Field("group"))?;
-        let mut member = || MemberId::new(key.string()?).map_err(|_| DecodeError::Field("member id"));
+        let mut member =
+            || MemberId::new(key.string()?).map_err(|_| DecodeError::Field("member id"));
         let payload = match version {
-            0 | 1 => Payload::Offset(offset::decode_key_partition(&mut key)?, decode_value(value, offset::decode)?),
+            0 | 1 => Payload::Offset(
+                offset::decode_key_partition(&mut key)?,
+                decode_value(value, offset::decode)?,
+            ),
             2 => Payload::Classic(decode_value(value, classic_group::decode)?),
             3 => Payload::Epoch(decode_value(value, consumer_group::decode_epoch)?),
             4 => Payload::Topics(decode_value(value, consumer_group::decode_topics)?),
-            5 => Payload::Member(member()?, decode_value(value, consumer_group::decode_member)?),
+            5 => Payload::Member(
+                member()?,
+                decode_value(value, consumer_group::decode_member)?,
+            ),
             6 => Payload::TargetEpoch(decode_value(value, consumer_group::decode_target_epoch)?),
-            7 => Payload::Target(member()?, decode_value(value, consumer_group::decode_target)?),
-            _ => Payload::Current(member()?, decode_value(value, consumer_group::decode_current)?),
+            7 => Payload::Target(
+                member()?,
+                decode_value(value, consumer_group::decode_target)?,
+            ),
+            _ => Payload::Current(
+                member()?,
+                decode_value(value, consumer_group::decode_current)?,
+            ),
         };
         Ok(Self { group, payload })
     }

@@ -30,7 +30,10 @@ impl<'a> Reader<'a> {
     }
 
     fn take(&mut self, length: usize) -> DecodeResult<&'a [u8]> {
-        let (taken, rest) = self.0.split_at_checked(length).ok_or(DecodeError::TooShort)?;
+        let (taken, rest) = self
+            .0
+            .split_at_checked(length)
+            .ok_or(DecodeError::TooShort)?;
         self.0 = rest;
         Ok(taken)
     }
@@ -119,7 +122,8 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn compact_length(&mut self) -> DecodeResult<usize> {
-        self.compact_nullable_length()?.ok_or(DecodeError::Length(-1))
+        self.compact_nullable_length()?
+            .ok_or(DecodeError::Length(-1))
     }
 
     pub(super) fn compact_string(&mut self) -> DecodeResult<&'a str> {
@@ -141,7 +145,10 @@ impl<'a> Reader<'a> {
 
     /// Reads the tagged fields at the end of a structure and passes each to `read`, which may
     /// ignore it.
-    pub(super) fn tagged_fields(&mut self, mut read: impl FnMut(u32, Reader<'a>) -> DecodeResult<()>) -> DecodeResult<()> {
+    pub(super) fn tagged_fields(
+        &mut self,
+        mut read: impl FnMut(u32, Reader<'a>) -> DecodeResult<()>,
+    ) -> DecodeResult<()> {
         for _ in 0..self.varint()? {
             let tag = self.varint()?;
             let length = self.varint()?;

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition};
 use uuid::Uuid;
 
-use super::{ClassicGroupValue, ClassicMemberValue, Payload, GroupEpoch, Record, SubscribedTopic};
+use super::{ClassicGroupValue, ClassicMemberValue, GroupEpoch, Payload, Record, SubscribedTopic};
 use crate::consumer::{CurrentAssignment, MemberMetadata, MemberState};
 use crate::test_world::{group, member, names, partition, topic};
 use crate::{
@@ -155,9 +155,13 @@ fn expected(name: &str) -> Record {
         assigned: [partition_at(0, 0), partition_at(0, 200)].into(),
         releasing: [partition_at(1, 1)].into(),
         assignment_epochs: match name {
-            "current-epochs" => [(partition_at(0, 0), 4), (partition_at(0, 200), 9), (partition_at(1, 1), 7)]
-                .map(|(partition, epoch)| (partition, MemberEpoch(epoch)))
-                .into(),
+            "current-epochs" => [
+                (partition_at(0, 0), 4),
+                (partition_at(0, 200), 9),
+                (partition_at(1, 1), 7),
+            ]
+            .map(|(partition, epoch)| (partition, MemberEpoch(epoch)))
+            .into(),
             _ => [].into(),
         },
     };
@@ -171,7 +175,10 @@ fn expected(name: &str) -> Record {
         "epoch-empty" => epoch(10, Some(1_700_000_000_000)),
         "topics" => Payload::Topics(Some([(topic("flights"), flights)].into())),
         "target-epoch" => Payload::TargetEpoch(Some(9)),
-        "target" => Payload::Target(member("m-1"), Some([partition_at(0, 0), partition_at(0, 200), partition_at(1, 1)].into())),
+        "target" => Payload::Target(
+            member("m-1"),
+            Some([partition_at(0, 0), partition_at(0, 200), partition_at(1, 1)].into()),
+        ),
         "current" | "current-epochs" => Payload::Current(member("m-1"), Some(current)),
         _ => Payload::Member(member("m-1"), Some(metadata(name))),
     };

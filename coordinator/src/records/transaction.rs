@@ -19,7 +19,8 @@ use super::reader::{DecodeError, Reader};
 use super::unreadable;
 use super::writer::Writer;
 use crate::{
-    EncodedRecord, TransactionVersion, SkippedRecord, Transaction, TransactionState, TransactionalId,
+    EncodedRecord, SkippedRecord, Transaction, TransactionState, TransactionVersion,
+    TransactionalId,
 };
 
 const PREVIOUS_PRODUCER: u32 = 0;
@@ -87,10 +88,15 @@ pub(crate) fn decode(
     if version != 0 {
         return Err(SkippedRecord::UnknownKind { version });
     }
-    let id = key.string().map_err(|error| unreadable(record_type, error))?;
-    let id = TransactionalId::new(id).map_err(|_| unreadable(record_type, DecodeError::Field("id")))?;
+    let id = key
+        .string()
+        .map_err(|error| unreadable(record_type, error))?;
+    let id =
+        TransactionalId::new(id).map_err(|_| unreadable(record_type, DecodeError::Field("id")))?;
     let value = value.map(|value| decode_value(Reader::new(value)));
-    let value = value.transpose().map_err(|error| unreadable(record_type, error))?;
+    let value = value
+        .transpose()
+        .map_err(|error| unreadable(record_type, error))?;
     Ok((id, value))
 }
 
@@ -154,7 +160,8 @@ fn read_partitions(
             false => value.array_length()?,
         };
         for _ in 0..numbers {
-            let number = u32::try_from(value.i32()?).map_err(|_| DecodeError::Field("partition"))?;
+            let number =
+                u32::try_from(value.i32()?).map_err(|_| DecodeError::Field("partition"))?;
             partitions.insert(TopicPartition {
                 topic: topic.clone(),
                 partition: PartitionIndex(number),

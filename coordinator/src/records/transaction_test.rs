@@ -7,7 +7,7 @@ use trimaran_types::{ProducerEpoch, ProducerId, Timestamp};
 use super::records_test::records_in;
 use super::transaction::{decode, encode};
 use crate::test_world::partition;
-use crate::{TransactionVersion, SkippedRecord, Transaction, TransactionState, TransactionalId};
+use crate::{SkippedRecord, Transaction, TransactionState, TransactionVersion, TransactionalId};
 
 const GOLDEN: &str = include_str!("golden_transactions.txt");
 

@@ -13,8 +13,8 @@ use proptest::test_runner::RngSeed;
 use trimaran_records::TransactionEnd;
 use trimaran_types::{ProducerEpoch, ProducerId, Timestamp};
 
-use super::transactions_test::{World, test_partition, id};
-use super::{ProducerIdentity, TransactionVersion, TransactionError};
+use super::transactions_test::{World, id, test_partition};
+use super::{ProducerIdentity, TransactionError, TransactionVersion};
 
 const PARTITIONS: u32 = 3;
 
@@ -115,14 +115,20 @@ impl History {
             Err(TransactionError::ConcurrentTransactions { .. }) => return,
             Err(_) => return self.begin(producer_index, None),
         }
-        let checked = self
-            .world
-            .transactions
-            .check_partition(&id(), sender, &test_partition(number));
+        let checked =
+            self.world
+                .transactions
+                .check_partition(&id(), sender, &test_partition(number));
         assert_eq!(checked, Ok(()));
         let partition = &mut self.partitions[number as usize];
-        let latest = partition.epochs.entry(sender.producer).or_insert(sender.epoch);
-        assert!(*latest <= sender.epoch, "the coordinator would have fenced it");
+        let latest = partition
+            .epochs
+            .entry(sender.producer)
+            .or_insert(sender.epoch);
+        assert!(
+            *latest <= sender.epoch,
+            "the coordinator would have fenced it"
+        );
         *latest = sender.epoch;
         partition.open.push((sender.producer, attempt));
         self.written += 1;
@@ -131,14 +137,18 @@ impl History {
     fn end(&mut self, producer_index: usize, variant: u8) {
         let producer = &self.producers[producer_index];
         let (attempt, protocol) = (producer.attempt, producer.protocol);
-        let Some(sender) = producer.identity else { return };
+        let Some(sender) = producer.identity else {
+            return;
+        };
         let requested = match variant % 3 {
             0 => TransactionEnd::Abort,
             _ => TransactionEnd::Commit,
         };
         let end = producer.unacknowledged_end.unwrap_or(requested);
         match self.world.end(sender, end, protocol) {
-            Ok(_) if variant % 4 == 3 => self.producers[producer_index].unacknowledged_end = Some(end),
+            Ok(_) if variant % 4 == 3 => {
+                self.producers[producer_index].unacknowledged_end = Some(end)
+            }
             Ok(next) => {
                 self.count_acknowledged.insert(attempt, end);
                 self.begin(producer_index, Some(next));
@@ -190,7 +200,9 @@ impl History {
             .world
             .transactions
             .markers_written(now, &ending.id, ending.identity);
-        self.world.append_decision(step).expect("completing a transaction cannot fail");
+        self.world
+            .append_decision(step)
+            .expect("completing a transaction cannot fail");
     }
 
     fn finish(&mut self) {
@@ -220,10 +232,16 @@ impl History {
                 .any(|it| it.aborted.contains(&attempt))
         };
         for attempt in 0..=self.attempts {
-            assert!(!(committed(attempt) && aborted(attempt)), "{attempt} is partly committed");
+            assert!(
+                !(committed(attempt) && aborted(attempt)),
+                "{attempt} is partly committed"
+            );
             match self.count_acknowledged.get(&attempt) {
                 Some(TransactionEnd::Commit) => assert!(!aborted(attempt), "{attempt} is lost"),
-                Some(TransactionEnd::Abort) => assert!(!committed(attempt), "{attempt} is committed despite its abort"),
+                Some(TransactionEnd::Abort) => assert!(
+                    !committed(attempt),
+                    "{attempt} is committed despite its abort"
+                ),
                 None => {}
             }
         }
@@ -265,8 +283,17 @@ fn random_histories_cover_writes_commits_and_aborts() {
         let [.., a, b, c] = (random >> 24).to_be_bytes();
         history.step((a, b, c));
     }
-    let count_acknowledged = |end| history.count_acknowledged.values().filter(|count_acknowledged| **count_acknowledged == end).count();
-    let (commits, aborts) = (count_acknowledged(TransactionEnd::Commit), count_acknowledged(TransactionEnd::Abort));
+    let count_acknowledged = |end| {
+        history
+            .count_acknowledged
+            .values()
+            .filter(|count_acknowledged| **count_acknowledged == end)
+            .count()
+    };
+    let (commits, aborts) = (
+        count_acknowledged(TransactionEnd::Commit),
+        count_acknowledged(TransactionEnd::Abort),
+    );
     assert!(
         history.written > 100 && commits > 10 && aborts > 10,
         "{} written, {commits} commits, {aborts} aborts",

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use trimaran_types::{ProducerEpoch, ProducerId, Timestamp, TopicPartition};
 
 use super::{
-    PendingMarkers, ProducerIdentity, TransactionVersion, TransactionDecision, Transaction, TransactionError, TransactionSettings,
-    TransactionState,
+    PendingMarkers, ProducerIdentity, Transaction, TransactionDecision, TransactionError,
+    TransactionSettings, TransactionState, TransactionVersion,
 };
 use crate::records::transaction::{decode, encode};
 use crate::{SkippedRecord, TransactionalId};
@@ -80,7 +80,8 @@ impl Transactions {
         match transaction {
             Some(transaction) => {
                 let deadline = deadline_of(&transaction);
-                self.timeouts.extend(deadline.map(|deadline| (deadline, id.clone())));
+                self.timeouts
+                    .extend(deadline.map(|deadline| (deadline, id.clone())));
                 self.by_id.insert(id, transaction);
             }
             None => drop(self.by_id.remove(&id)),
@@ -116,7 +117,10 @@ impl Transactions {
             Ok(timeout_ms) if (1..=max).contains(&timeout_ms) => timeout_ms,
             _ => {
                 let sent = request.timeout_ms;
-                return TransactionDecision::rejected(TransactionError::InvalidTimeout { sent, max });
+                return TransactionDecision::rejected(TransactionError::InvalidTimeout {
+                    sent,
+                    max,
+                });
             }
         };
         let id = &request.id;
@@ -131,7 +135,9 @@ impl Transactions {
             return self.write(id, empty_transaction(first, timeout_ms, now), Ok(first));
         };
         let stored_identity = stored.identity();
-        let earlier = request.current.filter(|current| *current != stored_identity);
+        let earlier = request
+            .current
+            .filter(|current| *current != stored_identity);
         if let Some(earlier) = earlier
             && let Err(error) = check_last_epoch(id, stored, earlier)
         {
@@ -149,8 +155,12 @@ impl Transactions {
         }
         let (next, previous_producer) = match new_producer_id {
             // The epoch was already bumped for this producer.
-            _ if earlier.is_some() && !stored_identity.is_fencing_epoch() => (stored_identity, stored.previous_producer),
-            _ if !stored_identity.is_epoch_exhausted() => (stored_identity.bumped(), stored.previous_producer),
+            _ if earlier.is_some() && !stored_identity.is_fencing_epoch() => {
+                (stored_identity, stored.previous_producer)
+            }
+            _ if !stored_identity.is_epoch_exhausted() => {
+                (stored_identity.bumped(), stored.previous_producer)
+            }
             Some(producer) => {
                 let epoch = ProducerEpoch(0);
                 (ProducerIdentity { producer, epoch }, Some(stored.producer))
@@ -180,7 +190,9 @@ impl Transactions {
         };
         match transaction.state {
             TransactionState::PrepareCommit | TransactionState::PrepareAbort => {
-                return TransactionDecision::rejected(TransactionError::ConcurrentTransactions { id: id.clone() });
+                return TransactionDecision::rejected(TransactionError::ConcurrentTransactions {
+                    id: id.clone(),
+                });
             }
             TransactionState::Ongoing if partitions.is_subset(&transaction.partitions) => {
                 return TransactionDecision::reply(Ok(()));
@@ -278,7 +290,10 @@ pub(super) const fn empty_transaction(
     }
 }
 
-pub(super) fn producer_mismatch(id: &TransactionalId, sender: ProducerIdentity) -> TransactionError {
+pub(super) fn producer_mismatch(
+    id: &TransactionalId,
+    sender: ProducerIdentity,
+) -> TransactionError {
     TransactionError::ProducerMismatch {
         id: id.clone(),
         producer: sender.producer,

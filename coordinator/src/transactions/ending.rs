@@ -7,8 +7,8 @@ use trimaran_types::{ProducerEpoch, ProducerId, Timestamp};
 
 use super::by_id::{fenced, producer_mismatch};
 use super::{
-    PendingMarkers, ProducerIdentity, TransactionVersion, TransactionDecision, Transaction, TransactionError, TransactionState,
-    Transactions,
+    PendingMarkers, ProducerIdentity, Transaction, TransactionDecision, TransactionError,
+    TransactionState, TransactionVersion, Transactions,
 };
 use crate::TransactionalId;
 use crate::records::transaction::encode;
@@ -76,11 +76,15 @@ impl Transactions {
         let may_be_retry = epoch == BeforeBump || !bumps_epoch;
         match (stored.state, request.end, epoch) {
             (S::PrepareCommit | S::PrepareAbort, ..) => {
-                TransactionDecision::rejected(TransactionError::ConcurrentTransactions { id: id.clone() })
+                TransactionDecision::rejected(TransactionError::ConcurrentTransactions {
+                    id: id.clone(),
+                })
             }
             (S::Ongoing, _, Current) => self.prepare_end(now, request, new_producer_id),
             // `InitProducerId` made the bump, or the next transaction has begun.
-            (S::Empty | S::Ongoing, _, BeforeBump) => TransactionDecision::rejected(fenced(id, request.sender)),
+            (S::Empty | S::Ongoing, _, BeforeBump) => {
+                TransactionDecision::rejected(fenced(id, request.sender))
+            }
             (S::CompleteAbort, Abort, BeforeBump) if stored.identity().is_fencing_epoch() => {
                 let transaction = stored.clone();
                 self.rotate_producer_id(id, transaction, new_producer_id)
@@ -113,8 +117,9 @@ impl Transactions {
                 return sender.is_epoch_exhausted() && current.epoch == ProducerEpoch(0);
             }
             // A takeover that exhausts the epochs leaves nothing for the fenced producer to continue with.
-            let can_continue =
-                !current.is_fencing_epoch() || stored.next_producer.is_some() || stored.last_epoch.is_some();
+            let can_continue = !current.is_fencing_epoch()
+                || stored.next_producer.is_some()
+                || stored.last_epoch.is_some();
             *sender != current && sender.bumped() == current && can_continue
         };
         match self.by_id.get(id).filter(is_before_bump) {

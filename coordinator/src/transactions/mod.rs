@@ -8,11 +8,11 @@
 //! Reading order: `state`, `transaction`, `by_id`, `ending`.
 
 mod by_id;
+mod decision;
 mod ending;
 mod error;
 mod settings;
 mod state;
-mod decision;
 mod transaction;
 
 #[cfg(test)]
@@ -21,9 +21,9 @@ mod atomicity_test;
 mod transactions_test;
 
 pub use by_id::{Initialize, Transactions};
+pub use decision::{PendingMarkers, TransactionDecision};
 pub use ending::EndTransaction;
 pub use error::TransactionError;
 pub use settings::TransactionSettings;
 pub use state::TransactionState;
-pub use decision::{PendingMarkers, TransactionDecision};
-pub use transaction::{ProducerIdentity, TransactionVersion, Transaction};
+pub use transaction::{ProducerIdentity, Transaction, TransactionVersion};

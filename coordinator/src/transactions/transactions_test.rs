@@ -32,7 +32,10 @@ impl World {
         }
     }
 
-    pub(super) fn append_decision<T>(&mut self, step: TransactionDecision<T>) -> Result<T, TransactionError> {
+    pub(super) fn append_decision<T>(
+        &mut self,
+        step: TransactionDecision<T>,
+    ) -> Result<T, TransactionError> {
         self.log.extend(step.record);
         self.pending_markers.extend(step.markers);
         step.reply
@@ -105,7 +108,9 @@ impl World {
         let pending_markers = std::mem::take(&mut self.pending_markers);
         for ending in &pending_markers {
             let now = Timestamp(self.now);
-            let step = self.transactions.markers_written(now, &ending.id, ending.identity);
+            let step = self
+                .transactions
+                .markers_written(now, &ending.id, ending.identity);
             self.append_decision(step).unwrap();
         }
         pending_markers
@@ -160,7 +165,10 @@ fn transaction_is_prepared_once_and_completed_after_its_markers() {
     ] {
         let mut world = World::new();
         let identity = world.initialize(None).unwrap();
-        assert_eq!((identity.producer, identity.epoch), (ProducerId(1), ProducerEpoch(0)));
+        assert_eq!(
+            (identity.producer, identity.epoch),
+            (ProducerId(1), ProducerEpoch(0))
+        );
         world.add(identity, 0, protocol).unwrap();
         world.add(identity, 3, protocol).unwrap();
         let records = world.log.len();
@@ -176,8 +184,14 @@ fn transaction_is_prepared_once_and_completed_after_its_markers() {
         assert_eq!(world.initialize(None), Err(busy));
         let pending_markers = world.write_markers();
         assert_eq!(pending_markers.len(), 1);
-        assert_eq!((pending_markers[0].end, pending_markers[0].identity), (end, next));
-        assert_eq!(pending_markers[0].partitions, BTreeSet::from([test_partition(0), test_partition(3)]));
+        assert_eq!(
+            (pending_markers[0].end, pending_markers[0].identity),
+            (end, next)
+        );
+        assert_eq!(
+            pending_markers[0].partitions,
+            BTreeSet::from([test_partition(0), test_partition(3)])
+        );
         assert_eq!(world.state(), complete);
         assert_eq!(world.end(identity, end, protocol), Ok(next));
         world.add(next, 1, protocol).unwrap();
@@ -223,13 +237,19 @@ fn init_aborts_the_open_transaction_and_fences_the_old_producer() {
         assert_eq!(world.add(zombie, 0, protocol), Err(fenced.clone()));
         assert_eq!(world.end(zombie, Commit, protocol), Err(fenced.clone()));
         assert_eq!(world.initialize(Some(zombie)), Err(fenced.clone()));
-        let checked = world.transactions.check_partition(&id(), zombie, &test_partition(0));
+        let checked = world
+            .transactions
+            .check_partition(&id(), zombie, &test_partition(0));
         assert_eq!(checked, Err(fenced));
         world.add(next, 0, protocol).unwrap();
-        let checked = world.transactions.check_partition(&id(), next, &test_partition(0));
+        let checked = world
+            .transactions
+            .check_partition(&id(), next, &test_partition(0));
         assert_eq!(checked, Ok(()));
         assert!(matches!(
-            world.transactions.check_partition(&id(), next, &test_partition(1)),
+            world
+                .transactions
+                .check_partition(&id(), next, &test_partition(1)),
             Err(TransactionError::NotInTransaction { .. })
         ));
     }
@@ -245,7 +265,10 @@ fn a_transaction_that_takes_too_long_is_aborted() {
         world.tick();
         assert_eq!(world.state(), TransactionState::Ongoing);
         world.now += 1;
-        assert_eq!(world.transactions.next_deadline(), Some(Timestamp(world.now)));
+        assert_eq!(
+            world.transactions.next_deadline(),
+            Some(Timestamp(world.now))
+        );
         world.tick();
         assert_eq!(world.write_markers()[0].end, Abort);
         let committed = world.end(identity, Commit, protocol).unwrap_err();
@@ -345,13 +368,19 @@ fn init_with_the_current_identity_bumps_the_epoch_idempotently() {
     assert_eq!(next, with_epoch(identity, 1));
     assert_eq!(world.initialize(Some(identity)), Ok(next), "a retry");
     assert_eq!(world.initialize(None), Ok(with_epoch(identity, 2)));
-    assert!(world.initialize(Some(next)).is_err(), "another producer took over");
+    assert!(
+        world.initialize(Some(next)).is_err(),
+        "another producer took over"
+    );
     // With an open transaction the first request fails, and the retry is recognised.
     let identity = with_epoch(identity, 2);
     world.add(identity, 0, V1).unwrap();
     assert!(world.initialize(Some(identity)).is_err());
     world.write_markers();
-    assert_eq!(world.initialize(Some(identity)), Ok(with_epoch(identity, 3)));
+    assert_eq!(
+        world.initialize(Some(identity)),
+        Ok(with_epoch(identity, 3))
+    );
 }
 
 #[test]
@@ -382,7 +411,10 @@ fn producer_id_rotates_when_its_epochs_are_exhausted() {
         assert_eq!(world.end(next, Commit, protocol), Err(busy.clone()));
     }
     assert_eq!(world.initialize(Some(next)), Err(busy));
-    assert_eq!(world.write_markers()[0].identity, with_epoch(identity, i16::MAX));
+    assert_eq!(
+        world.write_markers()[0].identity,
+        with_epoch(identity, i16::MAX)
+    );
     assert_eq!(world.end(identity, Commit, V2), Ok(next), "a retry");
     world.add(next, 0, V2).unwrap();
 
@@ -449,10 +481,7 @@ fn invalid_requests_are_rejected_without_writing() {
     assert_eq!(world.end(unknown_producer, Abort, V2), Err(other));
     for (end, protocol) in [(Commit, V1), (Abort, V1), (Commit, V2)] {
         let result = world.end(identity, end, protocol);
-        assert!(matches!(
-            result,
-            Err(TransactionError::InvalidState { .. })
-        ));
+        assert!(matches!(result, Err(TransactionError::InvalidState { .. })));
     }
     assert_eq!(world.log.len(), records);
     // A client that does not know whether it has written anything may still abort.

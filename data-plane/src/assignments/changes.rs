@@ -44,8 +44,12 @@ pub(super) fn changes(
     if hosted_partition.have_settings_changed {
         let affected = new
             .partitions_hosted_on(local_id)
-            .filter(|hosted_partition| for_all_topics || delta.topic_configs.contains(&hosted_partition.topic.name));
-        hosted_partition.updated.extend(affected.map(|hosted_partition| hosted_partition.id()));
+            .filter(|hosted_partition| {
+                for_all_topics || delta.topic_configs.contains(&hosted_partition.topic.name)
+            });
+        hosted_partition
+            .updated
+            .extend(affected.map(|hosted_partition| hosted_partition.id()));
     }
     if !delta.brokers.is_empty() {
         let has_changed = |replica: &BrokerId| {
@@ -53,10 +57,16 @@ pub(super) fn changes(
             changed.any(|change| change.broker_id == *replica)
         };
         let led = new.partitions_led_by(local_id);
-        let affected = led.filter(|hosted_partition| hosted_partition.state.replicas.iter().any(has_changed));
+        let affected =
+            led.filter(|hosted_partition| hosted_partition.state.replicas.iter().any(has_changed));
         let affected = affected.map(|hosted_partition| hosted_partition.id());
         hosted_partition.peers_changed = affected.collect();
     }
-    debug_assert!(hosted_partition.removed.iter().all(|id| old.partition(*id).is_some()));
+    debug_assert!(
+        hosted_partition
+            .removed
+            .iter()
+            .all(|id| old.partition(*id).is_some())
+    );
     hosted_partition
 }

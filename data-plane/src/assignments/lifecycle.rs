@@ -69,7 +69,12 @@ impl ReplicaLifecycle {
         // The replica may be added and removed again during its deletion, without being opened. A
         // second deletion would finish early and let a successor use the directory that the first
         // is still removing.
-        if self.topic_ids.entry(name.clone()).or_default().insert(topic_id) {
+        if self
+            .topic_ids
+            .entry(name.clone())
+            .or_default()
+            .insert(topic_id)
+        {
             self.to_delete.insert((name, topic_id));
         }
     }
@@ -132,7 +137,8 @@ impl ReplicaLifecycle {
             let id = id_of(name, *topic_id);
             let log_dir = self.replicas.table().directory_of(id);
             if !self.is_opening(id) && !self.deleting.contains(&log_dir) {
-                batch.entry(log_dir)
+                batch
+                    .entry(log_dir)
                     .or_default()
                     .push((name.clone(), *topic_id));
             }
@@ -149,7 +155,10 @@ impl ReplicaLifecycle {
 
     fn log_dir_for(&self, image: &MetadataImage, id: TopicIdPartition) -> LogDirId {
         let current = self.replicas.table().directory_of(id);
-        current.or_else(|| self.replicas.assigned_directory(image, id, image.partition(id)?))
+        current.or_else(|| {
+            self.replicas
+                .assigned_directory(image, id, image.partition(id)?)
+        })
     }
 
     /// Starts queued opens, giving each directory an equal share of the concurrency limit.
@@ -160,7 +169,10 @@ impl ReplicaLifecycle {
         for log_dir in self.opening.values() {
             *busy.entry(*log_dir).or_default() += 1;
         }
-        let mut full = busy.values().filter(|count| **count >= per_dir_limit).count();
+        let mut full = busy
+            .values()
+            .filter(|count| **count >= per_dir_limit)
+            .count();
         let mut batch = Vec::new();
         for (partition, topic_id) in &self.to_open {
             if full >= dirs {
@@ -209,7 +221,8 @@ fn delete(
     removed: Vec<(TopicPartition, TopicId)>,
 ) -> BoxFuture<'static, Completion> {
     async move {
-        let ids: Vec<TopicIdPartition> = removed.iter().map(|(name, id)| id_of(name, *id)).collect();
+        let ids: Vec<TopicIdPartition> =
+            removed.iter().map(|(name, id)| id_of(name, *id)).collect();
         replicas.delete(&ids).await;
         Completion::Deleted(log_dir, removed)
     }
@@ -224,7 +237,9 @@ fn open(
     async move {
         let local_id = replicas.context().broker_id;
         // An offline replica may have been reassigned since its retry was queued.
-        let state = image.partition(id).filter(|state| state.replicas.contains(&local_id));
+        let state = image
+            .partition(id)
+            .filter(|state| state.replicas.contains(&local_id));
         if let (Some(topic), Some(state)) = (image.topics.get(id.topic_id), state) {
             let name = TopicPartition {
                 topic: topic.name.clone(),

@@ -140,8 +140,14 @@ impl Assignments {
         self.deferred.extend(replica_changes.peers_changed);
         for id in replica_changes.updated {
             let handle = self.replicas.table().get(id);
-            match handle.filter(|replica| !self.lifecycle.is_pending_deletion(replica.topic(), id.topic_id)) {
-                Some(handle) if !replica_changes.have_settings_changed && self.is_following_current_epoch(&handle) => {}
+            match handle.filter(|replica| {
+                !self
+                    .lifecycle
+                    .is_pending_deletion(replica.topic(), id.topic_id)
+            }) {
+                Some(handle)
+                    if !replica_changes.have_settings_changed
+                        && self.is_following_current_epoch(&handle) => {}
                 Some(handle) => open.push(handle),
                 None => self.lifecycle.open(id),
             }
@@ -213,9 +219,11 @@ impl Assignments {
         };
         // Skip replicas that await deletion: the fetchers would confuse them with a successor of
         // the same name.
-        let retained = open
-            .into_iter()
-            .filter(|replica| !self.lifecycle.is_pending_deletion(replica.topic(), replica.id().topic_id));
+        let retained = open.into_iter().filter(|replica| {
+            !self
+                .lifecycle
+                .is_pending_deletion(replica.topic(), replica.id().topic_id)
+        });
         let (leaders, others): (Vec<_>, Vec<_>) = retained.partition(leads);
         // Share the settings between a topic's partitions, of which there may be thousands.
         let mut settings = HashMap::new();
@@ -254,7 +262,12 @@ fn assignment_for(
                 &context.log_defaults,
             ))
         });
-    Some(Assignment::from_image(image, state, local_id, Arc::clone(settings)))
+    Some(Assignment::from_image(
+        image,
+        state,
+        local_id,
+        Arc::clone(settings),
+    ))
 }
 
 /// Sends the assignment to the replica's owner and updates the fetchers. A replica that
@@ -270,7 +283,9 @@ async fn assign(
         return;
     }
     match role {
-        AssignedRole::Follower { leader } if !has_handed_over => fetchers.follow(handle, leader, epoch),
+        AssignedRole::Follower { leader } if !has_handed_over => {
+            fetchers.follow(handle, leader, epoch)
+        }
         _ => fetchers.unfollow(id),
     }
 }

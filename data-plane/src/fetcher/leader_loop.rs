@@ -189,7 +189,8 @@ async fn back_off(
     failed_endpoint: Option<&LeaderEndpoint>,
     pause: Duration,
 ) {
-    let endpoint_changed = image.wait_for(|image| endpoint_of(image, leader).as_ref() != failed_endpoint);
+    let endpoint_changed =
+        image.wait_for(|image| endpoint_of(image, leader).as_ref() != failed_endpoint);
     tokio::select! {
         _ = endpoint_changed => {}
         () = tokio::time::sleep(pause) => {}

@@ -254,7 +254,12 @@ impl Positions {
         }
     }
 
-    fn on_owner_reply(&mut self, pending: &PendingReply, next: Option<NextFetch>, throttle: &Throttle) {
+    fn on_owner_reply(
+        &mut self,
+        pending: &PendingReply,
+        next: Option<NextFetch>,
+        throttle: &Throttle,
+    ) {
         let entry = self.by_id.get_mut(&pending.id);
         // Ignore a reply for an old epoch. The metadata update creates a new entry.
         let Some(entry) = entry.filter(|entry| entry.epoch == pending.epoch) else {

@@ -58,14 +58,19 @@ impl Throttle {
         }
         let rate = |broker, key| image.broker_config(broker, key)?.parse::<u64>().ok();
         let leader = state.leader?;
-        let (follower_rate, leader_rate) = (rate(local_id, FOLLOWER_RATE_KEY), rate(leader, LEADER_RATE_KEY));
+        let (follower_rate, leader_rate) = (
+            rate(local_id, FOLLOWER_RATE_KEY),
+            rate(leader, LEADER_RATE_KEY),
+        );
         if (follower_rate, leader_rate) == (None, None) {
             return None;
         }
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
         let now = Instant::now();
         let mut limits = self.limits.lock();
-        let inbound_pause = limits.inbound.pause_after(bytes, follower_rate, now.into_std());
+        let inbound_pause = limits
+            .inbound
+            .pause_after(bytes, follower_rate, now.into_std());
         let leader_limit = limits.leaders.entry(leader).or_default();
         let pause = leader_limit.pause_after(bytes, leader_rate, &image, leader, now);
         now.checked_add(pause.max(inbound_pause))

@@ -47,7 +47,9 @@ impl IsrChanges {
     fn take(&self, count_max: usize) -> BTreeMap<TopicIdPartition, IsrProposal> {
         let mut pending = self.0.proposals.lock();
         let split_key = pending.keys().nth(count_max).copied();
-        let remaining = split_key.map(|key| pending.split_off(&key)).unwrap_or_default();
+        let remaining = split_key
+            .map(|key| pending.split_off(&key))
+            .unwrap_or_default();
         let batch = std::mem::replace(&mut *pending, remaining);
         if !pending.is_empty() {
             self.0.notify.notify_one();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use trimaran_replication::leader::{IsrResponse, IsrProposal};
+use trimaran_replication::leader::{IsrProposal, IsrResponse};
 use trimaran_types::{Backoff, KafkaError, LeaderEpoch, PartitionEpoch, TopicIdPartition};
 
 use super::IsrChanges;
@@ -113,7 +113,8 @@ impl IsrWorker {
         }
         for (partition, proposal) in remaining {
             some_failed = true;
-            self.notify_owner(partition, &proposal, IsrResponse::NoResponse).await;
+            self.notify_owner(partition, &proposal, IsrResponse::NoResponse)
+                .await;
             let response = IsrResponse::Failed(KafkaError::UnknownServerError);
             self.notify_owner(partition, &proposal, response).await;
         }
@@ -125,12 +126,18 @@ impl IsrWorker {
         for (partition, proposal) in proposals {
             let epochs = (proposal.leader_epoch, proposal.partition_epoch);
             if notified.insert(*partition, epochs) != Some(epochs) {
-                self.notify_owner(*partition, proposal, IsrResponse::NoResponse).await;
+                self.notify_owner(*partition, proposal, IsrResponse::NoResponse)
+                    .await;
             }
         }
     }
 
-    async fn notify_owner(&self, partition: TopicIdPartition, proposal: &IsrProposal, response: IsrResponse) {
+    async fn notify_owner(
+        &self,
+        partition: TopicIdPartition,
+        proposal: &IsrProposal,
+        response: IsrResponse,
+    ) {
         let Some(handle) = self.table.get(partition) else {
             return;
         };

@@ -142,7 +142,8 @@ impl<L: ReplicaInstance> Queue<L> {
     /// Returns the corrupt logs that stay in service as the last in-sync replica.
     pub(super) fn last_in_sync(&self) -> Vec<L> {
         let skipped = self.instance.values();
-        skipped.filter(|(_, reason)| *reason == SkipReason::LastInSync)
+        skipped
+            .filter(|(_, reason)| *reason == SkipReason::LastInSync)
             .map(|(log, _)| log.clone())
             .collect()
     }
@@ -150,7 +151,9 @@ impl<L: ReplicaInstance> Queue<L> {
     /// Returns the number of logs that are skipped with no retry scheduled.
     pub(super) fn uncleanable_count(&self) -> usize {
         let reasons = self.instance.values();
-        reasons.filter(|(_, reason)| reason.retry_at().is_none()).count()
+        reasons
+            .filter(|(_, reason)| reason.retry_at().is_none())
+            .count()
     }
 
     /// Drops the entries of replicas that are not in `hosted`.
@@ -224,7 +227,10 @@ mod tests {
         assert!(queue.mark_suspected(&recreated, now), "another log");
         queue.mark_last_in_sync(&recreated);
         assert!(!queue.is_available(&recreated, now));
-        assert_eq!((queue.last_in_sync().len(), queue.uncleanable_count()), (1, 1));
+        assert_eq!(
+            (queue.last_in_sync().len(), queue.uncleanable_count()),
+            (1, 1)
+        );
     }
 
     #[test]

@@ -13,7 +13,11 @@ pub(super) fn compaction_settings(
     local_id: BrokerId,
     topic: &TopicName,
 ) -> CompactionSettings {
-    let setting = |key: &str| image.effective_config_on_broker(local_id, topic, key).map(str::trim);
+    let setting = |key: &str| {
+        image
+            .effective_config_on_broker(local_id, topic, key)
+            .map(str::trim)
+    };
     let number = |key: &str| -> Option<u64> { setting(key)?.parse().ok() };
     let ratio = |key: &str| -> Option<f64> {
         let ratio: f64 = setting(key)?.parse().ok()?;

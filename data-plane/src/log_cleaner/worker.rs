@@ -84,8 +84,13 @@ impl Shared {
                 return None;
             }
             let state = image.partition(handle.id())?;
-            let config =
-                TopicSettings::from_image(&image, topic, state, &self.replicas.context().log_defaults).log;
+            let config = TopicSettings::from_image(
+                &image,
+                topic,
+                state,
+                &self.replicas.context().log_defaults,
+            )
+            .log;
             let candidate = Candidate {
                 handle,
                 settings,
@@ -97,7 +102,10 @@ impl Shared {
         self.stats.set_max_dirty_ratio(ratio_max);
         let (candidate, plan) = filthiest(candidates)?;
         // If another thread won the race, this one scans again after the backoff.
-        self.queue.lock().try_acquire(&candidate.handle).then_some((candidate, plan))
+        self.queue
+            .lock()
+            .try_acquire(&candidate.handle)
+            .then_some((candidate, plan))
     }
 
     /// Compacts one log, and marks it as skipped if that fails.
@@ -138,10 +146,14 @@ impl Shared {
                         "cannot compact a log now; trying again later"
                     );
                 }
-                self.queue.lock().skip_until(&candidate.handle, self.retry_at());
+                self.queue
+                    .lock()
+                    .skip_until(&candidate.handle, self.retry_at());
                 return;
             }
-            Ok(Err(error)) if error.is_damage() => return self.on_corruption(&candidate.handle, &error),
+            Ok(Err(error)) if error.is_damage() => {
+                return self.on_corruption(&candidate.handle, &error);
+            }
             Ok(Err(error)) => error.to_string(),
             Err(_) => "the pass panicked".to_owned(),
         };
@@ -202,7 +214,9 @@ impl Shared {
         match suspected {
             CorruptionOutcome::LastInSync => self.queue.lock().mark_last_in_sync(handle),
             // Skip the log until it is removed from the replica table.
-            CorruptionOutcome::TakenOffline | CorruptionOutcome::AlreadyOffline => self.queue.lock().mark_uncleanable(handle),
+            CorruptionOutcome::TakenOffline | CorruptionOutcome::AlreadyOffline => {
+                self.queue.lock().mark_uncleanable(handle)
+            }
         }
     }
 

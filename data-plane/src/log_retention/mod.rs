@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use trimaran_commit_log::{RESERVE_BYTES_DEFAULT, RetentionOutcome};
 use trimaran_types::DirectoryId;
 
-use crate::partition::{RetentionRequests, PartitionHandle, RetentionTrigger};
+use crate::partition::{PartitionHandle, RetentionRequests, RetentionTrigger};
 use crate::replicas::{DataDir, Replicas};
 
 use removals::Removals;
@@ -131,7 +131,9 @@ impl DirRetention {
         let (replicas, dir) = (Arc::clone(&self.replicas), self.dir);
         let filled = tokio::task::spawn_blocking(move || {
             let log_dir = replicas.dirs().get(dir);
-            log_dir.filter(|log_dir| !log_dir.has_failed()).map(fill_reserve)
+            log_dir
+                .filter(|log_dir| !log_dir.has_failed())
+                .map(fill_reserve)
         });
         if let Err(error) = filled.await {
             tracing::error!(%error, "cannot reserve space: a task has panicked, please report it");

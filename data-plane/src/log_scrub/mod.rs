@@ -104,7 +104,8 @@ impl Shared {
     fn wait(&self, time: Duration) -> bool {
         let mut is_stopping = self.is_stopping.lock();
         let is_running = |is_stopping: &mut bool| !*is_stopping;
-        self.stopped.wait_while_for(&mut is_stopping, is_running, time);
+        self.stopped
+            .wait_while_for(&mut is_stopping, is_running, time);
         !*is_stopping
     }
 }

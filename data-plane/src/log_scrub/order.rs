@@ -34,8 +34,13 @@ impl ScrubOrder {
         &self,
         logs: impl Iterator<Item = TopicIdPartition>,
     ) -> Option<(TopicIdPartition, Instant)> {
-        let next = logs.min_by_key(|id| (self.last_scrubbed.get(id).copied(), self.random_key(*id)))?;
-        let since = self.last_scrubbed.get(&next).copied().unwrap_or(self.started_at);
+        let next =
+            logs.min_by_key(|id| (self.last_scrubbed.get(id).copied(), self.random_key(*id)))?;
+        let since = self
+            .last_scrubbed
+            .get(&next)
+            .copied()
+            .unwrap_or(self.started_at);
         Some((next, since))
     }
 

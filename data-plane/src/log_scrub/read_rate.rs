@@ -83,13 +83,23 @@ mod tests {
     fn rate_is_capped_at_the_configured_maximum() {
         let mut read_rate = ReadRate::new(1000, Duration::from_secs(1));
         read_rate.record_read(5000);
-        assert_eq!(read_rate.required_delay(u64::MAX), Some(Duration::from_secs(5)));
+        assert_eq!(
+            read_rate.required_delay(u64::MAX),
+            Some(Duration::from_secs(5))
+        );
         read_rate.record_wait(Duration::from_secs(2), u64::MAX);
-        assert_eq!(read_rate.required_delay(u64::MAX), Some(Duration::from_secs(3)));
+        assert_eq!(
+            read_rate.required_delay(u64::MAX),
+            Some(Duration::from_secs(3))
+        );
         read_rate.record_wait(DAY, u64::MAX);
         read_rate.record_read(1000);
         let one_second = Some(Duration::from_secs(1));
-        assert_eq!(read_rate.required_delay(u64::MAX), one_second, "excess waiting earns no credit");
+        assert_eq!(
+            read_rate.required_delay(u64::MAX),
+            one_second,
+            "excess waiting earns no credit"
+        );
     }
 
     #[test]
@@ -106,6 +116,10 @@ mod tests {
         assert!(read_rate.required_delay(0).unwrap() > 365 * DAY);
         read_rate.record_read(u64::MAX);
         read_rate.record_wait(Duration::MAX, u64::MAX);
-        assert!(ReadRate::new(0, Duration::ZERO).required_delay(u64::MAX).is_none());
+        assert!(
+            ReadRate::new(0, Duration::ZERO)
+                .required_delay(u64::MAX)
+                .is_none()
+        );
     }
 }

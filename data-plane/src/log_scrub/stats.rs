@@ -93,7 +93,11 @@ impl ScrubStats {
                 "Closed segments that were verified completely",
                 load(&self.segments),
             ),
-            ("log_scrub_logs", "Logs that were verified", load(&self.logs)),
+            (
+                "log_scrub_logs",
+                "Logs that were verified",
+                load(&self.logs),
+            ),
             (
                 "log_scrub_round_age_seconds",
                 "Time since the least recently verified log was verified. If far above \

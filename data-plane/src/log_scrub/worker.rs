@@ -196,7 +196,9 @@ impl Shared {
     /// another replica has caught up.
     fn recheck_last_in_sync(&self) {
         let mut corrupt = self.corrupt_last_in_sync.lock();
-        corrupt.retain(|_, handle| self.replicas.report_suspect(handle) == CorruptionOutcome::LastInSync);
+        corrupt.retain(|_, handle| {
+            self.replicas.report_suspect(handle) == CorruptionOutcome::LastInSync
+        });
         self.stats.set_last_in_sync(corrupt.len());
     }
 

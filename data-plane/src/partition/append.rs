@@ -181,7 +181,9 @@ impl Owner {
         let mut batches = written.batches.iter();
         for (request, size) in requests {
             let request_batches: Vec<_> = batches.by_ref().take(size.batches).collect();
-            let Some(first) = request_batches.first() else { continue };
+            let Some(first) = request_batches.first() else {
+                continue;
+            };
             // The last batch may be a duplicate with a lower offset than the others.
             let last = request_batches
                 .iter()
@@ -259,7 +261,8 @@ impl Owner {
         now: Timestamp,
     ) -> Vec<AppendRequest> {
         let requests = self.reject_unverified(requests);
-        let groups: Vec<&[RecordBatch]> = requests.iter().map(|request| &*request.batches).collect();
+        let groups: Vec<&[RecordBatch]> =
+            requests.iter().map(|request| &*request.batches).collect();
         let errors = self.log.validate_producer_batches(&groups, now);
         let mut accepted = Vec::with_capacity(requests.len());
         for (request, rejection) in requests.into_iter().zip(errors) {
@@ -294,7 +297,8 @@ impl Owner {
         };
         let producer_state = self.log.producer(producer.id);
         if let Some(producer_state) = &producer_state {
-            let is_open = producer_state.transaction_start.is_some() && producer_state.epoch == producer.epoch;
+            let is_open = producer_state.transaction_start.is_some()
+                && producer_state.epoch == producer.epoch;
             // The log itself rejects an old epoch.
             if is_open || producer.epoch < producer_state.epoch {
                 return Ok(());

@@ -109,7 +109,11 @@ impl Owner {
     /// Returns the settings for the leader state machine. The lag time is extended while followers
     /// are still being created.
     pub(super) fn leader_settings(&self) -> LeaderSettings {
-        let creation_grace_ms = if self.awaits_replicas { REPLICA_CREATION_GRACE_MS } else { 0 };
+        let creation_grace_ms = if self.awaits_replicas {
+            REPLICA_CREATION_GRACE_MS
+        } else {
+            0
+        };
         LeaderSettings {
             min_isr: self.settings.min_isr,
             durability: self.settings.durability(),

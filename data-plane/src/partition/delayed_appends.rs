@@ -229,6 +229,9 @@ impl Owner {
             _ => None,
         };
         let throttle_end = throttle_end.map(|at| self.broker.clock.instant(at));
-        [Some(earliest), throttle_end, others].into_iter().flatten().min()
+        [Some(earliest), throttle_end, others]
+            .into_iter()
+            .flatten()
+            .min()
     }
 }

@@ -32,7 +32,9 @@ impl Owner {
             Event::Checkpoint(_) | Event::ReplaceSegments(_) => true,
             // These read cold segments and rename files.
             Event::Retain(_) | Event::DeleteSegments(_) => true,
-            Event::Assign(assignment) => assignment.settings.log.compacted && !self.settings.log.compacted,
+            Event::Assign(assignment) => {
+                assignment.settings.log.compacted && !self.settings.log.compacted
+            }
             // The log is going to be truncated, or to record its purged end.
             Event::Fetched(fetched) => {
                 let result = &fetched.result;

@@ -98,9 +98,7 @@ impl Owner {
         let durable = &mut self.durable_start;
         let is_due = log_start > durable.persisted
             && durable.pending_write.is_none()
-            && durable
-                .retry_at
-                .is_none_or(|retry_at| retry_at <= now);
+            && durable.retry_at.is_none_or(|retry_at| retry_at <= now);
         if is_due && matches!(self.role, Role::Follower(_)) {
             durable.pending_write = Some(PendingWrite {
                 up_to: log_start,

@@ -45,7 +45,12 @@ impl Owner {
         let result = match &self.role {
             Role::Leader(leader) => {
                 let (epochs, log_end) = (self.log.epochs(), self.log.log_end());
-                Ok(end_offset_for_epoch(epochs, log_end, leader.leader_epoch(), epoch))
+                Ok(end_offset_for_epoch(
+                    epochs,
+                    log_end,
+                    leader.leader_epoch(),
+                    epoch,
+                ))
             }
             Role::Failed => reject(KafkaError::KafkaStorageError),
             Role::Idle(_) | Role::Follower(_) => reject(KafkaError::NotLeaderOrFollower),
@@ -88,7 +93,8 @@ mod tests {
         let mut assigned = epochs.clone();
         assigned.assign(LeaderEpoch(7), Offset(35)).unwrap();
         for epoch in 0..10 {
-            let actual = end_offset_for_epoch(&epochs, Offset(35), LeaderEpoch(7), LeaderEpoch(epoch));
+            let actual =
+                end_offset_for_epoch(&epochs, Offset(35), LeaderEpoch(7), LeaderEpoch(epoch));
             let expected = assigned.end_offset_for(LeaderEpoch(epoch), Offset(35));
             assert_eq!(actual, expected, "epoch {epoch}");
         }

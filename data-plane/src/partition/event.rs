@@ -7,8 +7,8 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use trimaran_commit_log::{
-    CleanedSegment, DeletedSegments, ProducerPosition, ReplaceError, ReplacedFiles, RetentionOutcome,
-    SnapshotProducer,
+    CleanedSegment, DeletedSegments, ProducerPosition, ReplaceError, ReplacedFiles,
+    RetentionOutcome, SnapshotProducer,
 };
 use trimaran_records::RecordBatch;
 use trimaran_replication::follower::FetchPosition;
@@ -19,7 +19,7 @@ use trimaran_types::{LeaderEpoch, Offset, PartitionEpoch};
 use super::epoch_end::EpochEnd;
 use super::error::PartitionError;
 use super::parked_fetches::FetchWaiter;
-use super::{Assignment, AppendOrigin};
+use super::{AppendOrigin, Assignment};
 use crate::byte_budget::ByteShare;
 
 /// Something that the owner must act on.

@@ -174,7 +174,11 @@ impl Owner {
 
     /// Replies to the fetcher of a replica below the high watermark, which may run several
     /// responses ahead of its disk.
-    pub(super) fn reply_while_catching_up(&mut self, reply: oneshot::Sender<NextFetch>, pause: bool) {
+    pub(super) fn reply_while_catching_up(
+        &mut self,
+        reply: oneshot::Sender<NextFetch>,
+        pause: bool,
+    ) {
         let end = self.catch_up_window.on_append(self.log.log_end());
         self.reply_when(end, reply, pause, false);
     }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use trimaran_commit_log::{AppendError, ReadError, TruncateError, is_exhausted};
 use trimaran_records::BatchHeader;
 use trimaran_replication::follower::{
-    Action, FetchPosition, FetchedRecords, Follower, LeaderResponse, LeaderBounds,
+    Action, FetchPosition, FetchedRecords, Follower, LeaderBounds, LeaderResponse,
 };
 use trimaran_types::replica::FetchPartitionResult;
 use trimaran_types::{KafkaError, LeaderEpoch, Offset};
@@ -26,7 +26,9 @@ impl Owner {
         let actions = match (&mut self.role, parse_response(&result)) {
             (Role::Follower(follower), Some(response)) => {
                 let log = &self.log;
-                follower.on_fetch_response(&position, &response, |epoch| log.end_offset_for_epoch(epoch))
+                follower.on_fetch_response(&position, &response, |epoch| {
+                    log.end_offset_for_epoch(epoch)
+                })
             }
             (Role::Follower(_), None) => {
                 self.warn_about_stall("the leader sent bytes that are not record batches");
@@ -107,7 +109,11 @@ impl Owner {
         Ok(())
     }
 
-    fn execute_follower_action(&mut self, action: Action, fetched: &FetchPartitionResult) -> Result<bool, Halt> {
+    fn execute_follower_action(
+        &mut self,
+        action: Action,
+        fetched: &FetchPartitionResult,
+    ) -> Result<bool, Halt> {
         match action {
             Action::Append => self.append_fetched(fetched)?,
             Action::CopyAgain => {

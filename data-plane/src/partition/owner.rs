@@ -15,13 +15,13 @@ use trimaran_types::{KafkaError, MonotonicTime, Offset, PartitionEpoch, TopicIdP
 
 use super::alarms::AlarmOnDrop;
 use super::catch_up_window::CatchUpWindow;
+use super::delayed_appends::DelayedAppends;
 use super::delete_records::PendingDeletion;
 use super::durable_start::DurableStart;
 use super::error::{PartitionError, append_rejected};
 use super::event::{AppendRequest, CloseMode, Event, NextFetch};
 use super::first_sequences::FirstSequences;
 use super::flush::Flushing;
-use super::delayed_appends::DelayedAppends;
 use super::mailbox::Inbox;
 use super::parked_fetches::ParkedFetches;
 use super::reported_stall::ReportedStall;

@@ -328,7 +328,11 @@ mod tests {
 
         followers.park(fetch(5, 5), true, Arc::clone(&new));
         followers.park(fetch(5, 4), true, Arc::clone(&old));
-        assert_eq!(new.take().needs_owner, [PARTITION], "its position counts again");
+        assert_eq!(
+            new.take().needs_owner,
+            [PARTITION],
+            "its position counts again"
+        );
         assert!(!followers.park_again(&fetch(5, 5), &new));
         followers.wake_all();
         assert_eq!(new.take().needs_owner, [PARTITION]);
@@ -353,7 +357,9 @@ mod tests {
         let followers = ParkedFetches::new(PARTITION);
         let waiter = Arc::new(FetchWaiter::default());
         let updates = || {
-            let WaiterUpdates { needs_owner, moved, .. } = waiter.take();
+            let WaiterUpdates {
+                needs_owner, moved, ..
+            } = waiter.take();
             (needs_owner.len(), moved.len())
         };
         followers.park(fetch(5, 5), false, Arc::clone(&waiter));
@@ -376,7 +382,12 @@ mod tests {
         let followers = ParkedFetches::new(PARTITION);
         let should_send = |at| followers.should_send(BrokerId(2), (Offset(at), Offset(0)));
         assert_eq!(
-            [should_send(1), should_send(1), should_send(2), should_send(2)],
+            [
+                should_send(1),
+                should_send(1),
+                should_send(2),
+                should_send(2)
+            ],
             [true, false, true, false]
         );
         tokio::time::advance(RESEND_BOUNDS_AFTER).await;

@@ -23,7 +23,10 @@ use trimaran_replication::leader::{FetchDecision, FollowerFetch};
 use trimaran_types::replica::{DivergingEpoch, FetchPartitionResult, RequiredAcks};
 use trimaran_types::{BrokerEpoch, KafkaError, LeaderEpoch, Offset};
 
-use fixture::{LOCAL, PEER, SHORT_TIMEOUT, assignment, batch, fixture, fixture_with, gated_fixture, code_and_outcome};
+use fixture::{
+    LOCAL, PEER, SHORT_TIMEOUT, assignment, batch, code_and_outcome, fixture, fixture_with,
+    gated_fixture,
+};
 
 use super::*;
 
@@ -158,7 +161,10 @@ async fn raised_min_isr_applies_even_if_log_settings_are_invalid() {
     Arc::make_mut(&mut raised.settings).log.segment_bytes = 0;
     assert!(fixture.handle.assign(raised).await);
     let error = fixture.append(&["a"], RequiredAcks::All).await.unwrap_err();
-    assert_eq!(code_and_outcome(&error).0, Some(KafkaError::NotEnoughReplicas));
+    assert_eq!(
+        code_and_outcome(&error).0,
+        Some(KafkaError::NotEnoughReplicas)
+    );
 }
 
 #[tokio::test]
@@ -170,8 +176,14 @@ async fn non_leader_rejects_appends_and_reads() {
     );
     let error = fixture.append(&["a"], RequiredAcks::All).await.unwrap_err();
     assert_eq!(code_and_outcome(&error), expected);
-    assert_eq!(code_and_outcome(&fixture.read(0, 0).await.unwrap_err()), expected);
-    assert_eq!(code_and_outcome(&fixture.handle.offsets().unwrap_err()), expected);
+    assert_eq!(
+        code_and_outcome(&fixture.read(0, 0).await.unwrap_err()),
+        expected
+    );
+    assert_eq!(
+        code_and_outcome(&fixture.handle.offsets().unwrap_err()),
+        expected
+    );
 }
 
 #[tokio::test]
@@ -195,11 +207,17 @@ async fn deposed_leader_rejects_pending_appends_and_truncates() {
     };
     let (appended, read, ()) = tokio::join!(append, reading, depose);
     let deposed = Some(KafkaError::NotLeaderOrFollower);
-    assert_eq!(code_and_outcome(&appended.unwrap_err()), (deposed, Some("unknown")));
+    assert_eq!(
+        code_and_outcome(&appended.unwrap_err()),
+        (deposed, Some("unknown"))
+    );
     assert_eq!(code_and_outcome(&read.unwrap_err()).0, deposed);
     // A delayed fetch from the old epoch is rejected.
     let late = fixture.peer_fetches(1, 1, 0).await.decision;
-    assert_eq!(late, FetchDecision::Rejected(KafkaError::NotLeaderOrFollower));
+    assert_eq!(
+        late,
+        FetchDecision::Rejected(KafkaError::NotLeaderOrFollower)
+    );
 
     // The new leader began its epoch at offset 0.
     let position = fixture.position().await;
@@ -218,7 +236,11 @@ async fn deposed_leader_rejects_pending_appends_and_truncates() {
     let next = fixture.fetched(position, shorter).await;
     let position = next.position.unwrap();
     assert_eq!(
-        (position.fetch_offset, position.last_fetched_epoch, next.pause),
+        (
+            position.fetch_offset,
+            position.last_fetched_epoch,
+            next.pause
+        ),
         (Offset(0), None, false)
     );
 
@@ -350,7 +372,10 @@ async fn pending_append_bytes_are_bounded() {
     assert_eq!(code_and_outcome(overloaded[0]).1, Some("nothing-written"));
     // Completed appends release their reservations.
     let again = append().await.unwrap_err();
-    assert_eq!(code_and_outcome(&again).0, Some(KafkaError::RequestTimedOut));
+    assert_eq!(
+        code_and_outcome(&again).0,
+        Some(KafkaError::RequestTimedOut)
+    );
 }
 
 #[tokio::test]
@@ -400,7 +425,12 @@ async fn busy_mailbox_does_not_delay_deadlines() {
     fixture.lead(&[LOCAL, PEER], 0, 1).await;
     let flood = (0..4).map(|_| {
         let handle = fixture.handle.clone();
-        tokio::spawn(async move { while handle.send(Event::GetFetchPosition(oneshot::channel().0)).await {} })
+        tokio::spawn(async move {
+            while handle
+                .send(Event::GetFetchPosition(oneshot::channel().0))
+                .await
+            {}
+        })
     });
     let flood: Vec<_> = flood.collect();
     let batches = vec![batch(&["a"])];
@@ -411,7 +441,10 @@ async fn busy_mailbox_does_not_delay_deadlines() {
         .await
         .unwrap_err();
     flood.iter().for_each(tokio::task::JoinHandle::abort);
-    assert_eq!(code_and_outcome(&error).0, Some(KafkaError::RequestTimedOut));
+    assert_eq!(
+        code_and_outcome(&error).0,
+        Some(KafkaError::RequestTimedOut)
+    );
     // The timeout came from the owner, not from the caller's grace period.
     assert!(started.elapsed() < std::time::Duration::from_secs(4));
 }
@@ -431,7 +464,10 @@ async fn directory_failure_takes_the_replica_offline() {
             .health
             .fail("sync", std::path::Path::new("flights-0"), &error);
         let error = fixture.append(&["b"], RequiredAcks::All).await.unwrap_err();
-        assert_eq!(code_and_outcome(&error).0, Some(KafkaError::KafkaStorageError));
+        assert_eq!(
+            code_and_outcome(&error).0,
+            Some(KafkaError::KafkaStorageError)
+        );
     };
     let (waited, ()) = tokio::join!(waiting, fail);
     let failed = (Some(KafkaError::KafkaStorageError), Some("unknown"));
@@ -445,7 +481,10 @@ async fn directory_failure_takes_the_replica_offline() {
             .await
     );
     let error = fixture.append(&["c"], RequiredAcks::All).await.unwrap_err();
-    assert_eq!(code_and_outcome(&error).0, Some(KafkaError::KafkaStorageError));
+    assert_eq!(
+        code_and_outcome(&error).0,
+        Some(KafkaError::KafkaStorageError)
+    );
 }
 
 #[tokio::test]
@@ -460,7 +499,10 @@ async fn a_replica_whose_owner_panicked_has_failed() {
     while watch.changed().await.is_ok() {}
     assert_eq!(fixture.handle.status().role, PartitionRole::Failed);
     let error = fixture.append(&["b"], RequiredAcks::All).await.unwrap_err();
-    assert_eq!(code_and_outcome(&error).0, Some(KafkaError::KafkaStorageError));
+    assert_eq!(
+        code_and_outcome(&error).0,
+        Some(KafkaError::KafkaStorageError)
+    );
 }
 
 #[tokio::test]

@@ -49,7 +49,9 @@ impl RecentWrites {
         for (_, id) in newest {
             by_topic.entry(id.topic_id).or_default().push(id.partition);
         }
-        by_topic.values_mut().for_each(|partitions| partitions.sort_unstable());
+        by_topic
+            .values_mut()
+            .for_each(|partitions| partitions.sort_unstable());
         by_topic
     }
 }

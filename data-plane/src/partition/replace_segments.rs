@@ -1,7 +1,9 @@
 //! The owner's part in compaction: it swaps cleaned segments in, and keeps the log's purged end (ADR 0030).
 
 use tokio::sync::oneshot;
-use trimaran_commit_log::{CleanedSegment, ProducerPosition, ReplaceError, ReplacedFiles, TruncateError};
+use trimaran_commit_log::{
+    CleanedSegment, ProducerPosition, ReplaceError, ReplacedFiles, TruncateError,
+};
 use trimaran_records::BatchHeader;
 use trimaran_types::Offset;
 use trimaran_types::replica::FetchPartitionResult;
@@ -26,7 +28,9 @@ impl PartitionHandle {
         if !self.send_blocking(event) {
             return Err(ReplaceError::Changed);
         }
-        receiver.blocking_recv().unwrap_or(Err(ReplaceError::Changed))
+        receiver
+            .blocking_recv()
+            .unwrap_or(Err(ReplaceError::Changed))
     }
 
     /// Returns each producer's last position, or `None` if the owner has stopped. Blocks, so do not

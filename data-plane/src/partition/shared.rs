@@ -5,7 +5,9 @@ use std::sync::Arc;
 use trimaran_commit_log::Flusher;
 use trimaran_types::{BrokerId, DirectoryId};
 
-use super::{Alarms, Clock, DiskReads, FullDiskGate, LogStartWriter, RetentionTrigger, RecentWrites};
+use super::{
+    Alarms, Clock, DiskReads, FullDiskGate, LogStartWriter, RecentWrites, RetentionTrigger,
+};
 use crate::byte_budget::ByteBudget;
 use crate::codec_work::CodecWork;
 use crate::config::ReplicationConfig;

@@ -97,7 +97,10 @@ pub fn batch_bytes_max(image: &MetadataImage, topic: &TopicName) -> usize {
 
 /// Returns the value that the log actually uses for `key` if the configured one is clamped, and
 /// `None` otherwise.
-pub fn honoured_value<'a>(setting_value: impl Fn(&str) -> Option<&'a str>, key: &str) -> Option<u64> {
+pub fn honoured_value<'a>(
+    setting_value: impl Fn(&str) -> Option<&'a str>,
+    key: &str,
+) -> Option<u64> {
     let configured = setting_value(key);
     let (log, clamped) = log_config(&LogConfig::default(), setting_value).clamped();
     if key == "max.message.bytes" {
@@ -118,14 +121,19 @@ fn largest_batch(log: &LogConfig) -> usize {
 }
 
 /// Builds a log configuration from the topic's settings and `defaults`.
-fn log_config<'a>(defaults: &LogConfig, setting_value: impl Fn(&str) -> Option<&'a str>) -> LogConfig {
+fn log_config<'a>(
+    defaults: &LogConfig,
+    setting_value: impl Fn(&str) -> Option<&'a str>,
+) -> LogConfig {
     LogConfig {
         segment_bytes: segment_bytes(&setting_value).unwrap_or(defaults.segment_bytes),
         segment_ms: number(setting_value("segment.ms")).unwrap_or(defaults.segment_ms),
         index_interval_bytes: number(setting_value("index.interval.bytes"))
             .unwrap_or(defaults.index_interval_bytes),
-        index_bytes_max: number(setting_value("segment.index.bytes")).unwrap_or(defaults.index_bytes_max),
-        batch_bytes_max: number(setting_value("max.message.bytes")).unwrap_or(defaults.batch_bytes_max),
+        index_bytes_max: number(setting_value("segment.index.bytes"))
+            .unwrap_or(defaults.index_bytes_max),
+        batch_bytes_max: number(setting_value("max.message.bytes"))
+            .unwrap_or(defaults.batch_bytes_max),
         flush_messages: number(setting_value("flush.messages")).unwrap_or(defaults.flush_messages),
         // Kafka's spelling of "never" needs no timer.
         flush_ms: number(setting_value("flush.ms")).filter(|ms| *ms < i64::MAX.unsigned_abs()),
@@ -133,11 +141,14 @@ fn log_config<'a>(defaults: &LogConfig, setting_value: impl Fn(&str) -> Option<&
             Some("LogAppendTime") => TimestampType::LogAppendTime,
             _ => TimestampType::CreateTime,
         },
-        compacted: has_policy(setting_value("cleanup.policy"), "compact").unwrap_or(defaults.compacted),
+        compacted: has_policy(setting_value("cleanup.policy"), "compact")
+            .unwrap_or(defaults.compacted),
         deletes: has_policy(setting_value("cleanup.policy"), "delete").unwrap_or(defaults.deletes),
-        segment_jitter_ms: number(setting_value("segment.jitter.ms")).unwrap_or(defaults.segment_jitter_ms),
+        segment_jitter_ms: number(setting_value("segment.jitter.ms"))
+            .unwrap_or(defaults.segment_jitter_ms),
         retention_ms: limit(setting_value("retention.ms")).unwrap_or(defaults.retention_ms),
-        retention_bytes: limit(setting_value("retention.bytes")).unwrap_or(defaults.retention_bytes),
+        retention_bytes: limit(setting_value("retention.bytes"))
+            .unwrap_or(defaults.retention_bytes),
         file_delete_delay_ms: number(setting_value("file.delete.delay.ms"))
             .unwrap_or(defaults.file_delete_delay_ms),
         compaction_lag_ms_max: number(setting_value("max.compaction.lag.ms"))
@@ -306,7 +317,10 @@ mod tests {
             honoured_value(|key| image.effective_config(&name, key), setting)
         };
         assert_eq!(honoured("max.message.bytes", "20971520"), None);
-        assert_eq!(honoured("max.message.bytes", "200000000"), Some(134_217_728));
+        assert_eq!(
+            honoured("max.message.bytes", "200000000"),
+            Some(134_217_728)
+        );
         assert_eq!(honoured("max.message.bytes", "1048588"), None);
         assert_eq!(honoured("segment.bytes", "14"), Some(1024));
         assert_eq!(honoured("segment.bytes", "1048576"), None);
@@ -323,7 +337,8 @@ mod tests {
     fn internal_segment_bytes_overrides_segment_bytes() {
         for (value, expected, honoured) in [("4096", 4096, None), ("-1", 1024, Some(1024))] {
             let key = "internal.segment.bytes";
-            let (image, name, settings) = settings_with(&[("segment.bytes", "2000000"), (key, value)]);
+            let (image, name, settings) =
+                settings_with(&[("segment.bytes", "2000000"), (key, value)]);
             assert_eq!(settings.log.segment_bytes, expected);
             assert_eq!(batch_bytes_max(&image, &name) as u64, expected);
             let set = |key: &str| image.effective_config(&name, key);

@@ -84,7 +84,11 @@ impl Replicas {
             .into_iter()
             .map(|handle| (handle.status(), handle))
             .partition(|(status, handle)| last.get(&handle.id()) == Some(status));
-        idle_logs.extend(unchanged.iter().map(|(status, idle_handle)| (idle_handle.id(), *status)));
+        idle_logs.extend(
+            unchanged
+                .iter()
+                .map(|(status, idle_handle)| (idle_handle.id(), *status)),
+        );
         let checkpoints = others
             .into_iter()
             .filter(|(status, _)| {
@@ -93,7 +97,8 @@ impl Replicas {
             .map(|(status, handle)| async move {
                 (status, reach_recovery_point(&handle).await, handle)
             });
-        let mut checkpoints = futures_util::stream::iter(checkpoints).buffer_unordered(CONCURRENT_CHECKPOINTS_MAX);
+        let mut checkpoints =
+            futures_util::stream::iter(checkpoints).buffer_unordered(CONCURRENT_CHECKPOINTS_MAX);
         while let Some((status, outcome, handle)) = checkpoints.next().await {
             match outcome {
                 CheckpointOutcome::Idle => drop(idle_logs.insert(handle.id(), status)),

@@ -10,7 +10,9 @@ use trimaran_types::{KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
 use super::Replicas;
 use super::marker_writer::marker_in;
-use crate::partition::{AppendOrigin, EpochEnd, PartitionError, PartitionHandle, Records, AppendOrder};
+use crate::partition::{
+    AppendOrder, AppendOrigin, EpochEnd, PartitionError, PartitionHandle, Records,
+};
 
 impl Replicas {
     /// Appends to a partition that this broker leads. A transaction marker is written as a
@@ -126,7 +128,12 @@ impl Replicas {
     }
 
     /// Rereads a range after a failed read, and takes the replica out of service if it is corrupt.
-    pub(super) async fn verify_corruption(&self, handle: &PartitionHandle, from: Offset, before: Offset) {
+    pub(super) async fn verify_corruption(
+        &self,
+        handle: &PartitionHandle,
+        from: Offset,
+        before: Offset,
+    ) {
         // After the read: see `Replicas::report_suspect`.
         if is_damaged(handle, from, before).await {
             self.report_suspect(handle);

@@ -6,15 +6,15 @@ use std::io;
 use std::sync::Arc;
 
 use trimaran_commit_log::{
-    RetireReason, Log, LogDir, LogDirError, OpenError, RecoveryReport, is_exhausted,
+    Log, LogDir, LogDirError, OpenError, RecoveryReport, RetireReason, is_exhausted,
 };
 use trimaran_metadata::{MetadataImage, PartitionState, directory_for};
 use trimaran_types::heartbeat::DamageCause;
 use trimaran_types::{DirectoryId, Offset, TopicIdPartition, TopicPartition};
 
 use super::damage::Damage;
-use super::startup_scan::is_spare;
 use super::open_one::damage_of;
+use super::startup_scan::is_spare;
 use super::table::{OpenFailure, Replica};
 use super::{DataDir, Replicas};
 use crate::error_chain::error_chain;
@@ -115,7 +115,8 @@ impl Replicas {
             self.table.clear_open_failure(id);
             return None;
         }
-        let failure = OpenFailure::from_error(&error, topic, self.assigned_directory(image, id, state));
+        let failure =
+            OpenFailure::from_error(&error, topic, self.assigned_directory(image, id, state));
         let reason = failure.reason.clone();
         if self.table.record_open_failure(id, failure) {
             tracing::error!(
@@ -159,11 +160,13 @@ impl Replicas {
             Some((log_dir, origin)) => (Some(log_dir), origin),
             None => (self.assigned_directory(image, id, state), LogOrigin::New),
         };
-        if directory_id.is_none_or(|log_dir| self.dirs.get(log_dir).is_none_or(DataDir::has_failed)) {
+        if directory_id.is_none_or(|log_dir| self.dirs.get(log_dir).is_none_or(DataDir::has_failed))
+        {
             return Err(CreateError::DirectoryOffline { partition: topic });
         }
         let is_spare = is_spare(state, local_id);
-        let settings = TopicSettings::from_image(image, &topic.topic, state, &self.context.log_defaults);
+        let settings =
+            TopicSettings::from_image(image, &topic.topic, state, &self.context.log_defaults);
         let replicas = Arc::clone(self);
         let (name, is_damaged) = (topic.clone(), damage.is_some());
         let opened = tokio::task::spawn_blocking(move || {
@@ -184,7 +187,8 @@ impl Replicas {
             if set_aside_stale_log(&log_dir.dir, &name, id)? {
                 replicas.dirs.count_strays();
             }
-            let log = replicas.open_and_record(log_dir, (&name, id), &settings, (origin, is_spare))?;
+            let log =
+                replicas.open_and_record(log_dir, (&name, id), &settings, (origin, is_spare))?;
             Ok((log, settings))
         });
         let opened = opened.await.map_err(|_| CreateError::Panicked {

@@ -78,7 +78,10 @@ impl Damage {
     pub(super) fn reason(&self, state: Option<&PartitionState>, local_id: BrokerId) -> String {
         let cause = self.cause.description();
         let remedy = match state {
-            Some(state) if self.must_be_reported(state, local_id) || self.stage == DamageStage::Stopping => {
+            Some(state)
+                if self.must_be_reported(state, local_id)
+                    || self.stage == DamageStage::Stopping =>
+            {
                 "the controllers are being told"
             }
             Some(state) if self.may_recreate(state, local_id) => {

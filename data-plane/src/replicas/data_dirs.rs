@@ -111,7 +111,8 @@ impl DataDirs {
     /// The threads of a directory cannot be started.
     pub fn new(mut dirs: Vec<LogDir>, unusable: Vec<(PathBuf, String)>) -> std::io::Result<Self> {
         if let Some(first) = dirs.first().map(|first| first.context().clone()) {
-            dirs.iter_mut().for_each(|dir| dir.share_limits_with(&first));
+            dirs.iter_mut()
+                .for_each(|dir| dir.share_limits_with(&first));
         }
         let has_siblings = dirs.len() > 1;
         let with_flusher = |dir: LogDir| {

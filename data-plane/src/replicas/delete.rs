@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use trimaran_commit_log::{RetireReason, LogDirError};
+use trimaran_commit_log::{LogDirError, RetireReason};
 use trimaran_types::{DirectoryId, TopicIdPartition, TopicPartition};
 
 use super::Replicas;

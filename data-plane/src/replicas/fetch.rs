@@ -96,7 +96,11 @@ async fn result_of(
             };
             // The runtime is shutting down, or a panic was already logged.
             let Ok(read) = read else {
-                return Some(error_result(handle.id(), KafkaError::UnknownServerError, bounds));
+                return Some(error_result(
+                    handle.id(),
+                    KafkaError::UnknownServerError,
+                    bounds,
+                ));
             };
             match read {
                 // Leadership ended before or during the read, so the bytes may come from a
@@ -118,7 +122,11 @@ async fn result_of(
                 )),
                 Err(error) => {
                     tracing::error!(partition = %handle.topic(), %error, "cannot read for a follower");
-                    Some(error_result(handle.id(), KafkaError::KafkaStorageError, bounds))
+                    Some(error_result(
+                        handle.id(),
+                        KafkaError::KafkaStorageError,
+                        bounds,
+                    ))
                 }
             }
         }

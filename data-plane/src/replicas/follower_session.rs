@@ -15,12 +15,16 @@ use tokio::time::Instant;
 use trimaran_replication::leader::FetchDecision;
 use trimaran_types::limits::LONG_POLL_MS_MAX;
 use trimaran_types::replica::{
-    FetchPartition, FetchPartitionResult, IncrementalFetchRequest, ReplicaFetchRequest, ReplicaFetchResponse,
+    FetchPartition, FetchPartitionResult, IncrementalFetchRequest, ReplicaFetchRequest,
+    ReplicaFetchResponse,
 };
 use trimaran_types::{BrokerEpoch, BrokerId, KafkaError, LeaderEpoch, TopicIdPartition};
 
 use super::Replicas;
-use super::fetch::{ResponseBudget, PendingRead, CheckedResult, checked_result, follower_fetch, rotate_from, error_result};
+use super::fetch::{
+    CheckedResult, PendingRead, ResponseBudget, checked_result, error_result, follower_fetch,
+    rotate_from,
+};
 use crate::partition::{
     Event, FetchReply, FetchWaiter, FollowerRequest, PartitionHandle, RESEND_BOUNDS_AFTER,
 };
@@ -108,7 +112,11 @@ impl FollowerSession {
     /// Converts a full fetch request into an incremental one relative to this session.
     #[must_use]
     pub fn to_incremental(&self, request: ReplicaFetchRequest) -> IncrementalFetchRequest {
-        let requested: HashSet<_> = request.partitions.iter().map(|entry| entry.partition).collect();
+        let requested: HashSet<_> = request
+            .partitions
+            .iter()
+            .map(|entry| entry.partition)
+            .collect();
         let removed = self.positions.keys().filter(|id| !requested.contains(id));
         let removed = removed.copied().collect();
         let first = request.partitions.first().map(|first| first.partition);
@@ -157,7 +165,8 @@ impl FollowerSession {
         let updates = self.waiter.take();
         let in_session = |id: &TopicIdPartition| self.positions.contains_key(id);
         let updated: Vec<_> = updates.needs_owner.into_iter().filter(in_session).collect();
-        self.moved.extend(updates.moved.into_iter().filter(in_session));
+        self.moved
+            .extend(updates.moved.into_iter().filter(in_session));
         self.is_interrupted |= updates.is_interrupted;
         updated.into_iter().for_each(|id| self.mark_due(id));
     }
@@ -247,7 +256,10 @@ impl Replicas {
             let handle = query.handle;
             let log_dir = handle.directory_id();
             let reads = session.reads.values();
-            let may_wait = reads.filter(|entry| entry.handle.directory_id() == log_dir).count() < READS_MAX;
+            let may_wait = reads
+                .filter(|entry| entry.handle.directory_id() == log_dir)
+                .count()
+                < READS_MAX;
             let fetch_reply = (handle.clone(), epoch, reply);
             let mut checked = checked_result(fetch_reply, budget.next_limit(), may_wait).boxed();
             if let Some(checked) = checked.as_mut().now_or_never() {
@@ -383,7 +395,8 @@ impl Replicas {
         }
         // An empty result prompts a follower with unflushed records to report its new flushed end
         // offset.
-        let may_have_synced = status.acks_require_sync && requested.flushed_end < requested.fetch_offset;
+        let may_have_synced =
+            status.acks_require_sync && requested.flushed_end < requested.fetch_offset;
         let bounds = (status.high_watermark, status.log_start);
         (parked.should_send(replica, bounds) || may_have_synced).then(|| FetchPartitionResult {
             partition: requested.partition,

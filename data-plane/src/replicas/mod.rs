@@ -8,19 +8,16 @@
 //! explain is set aside, never deleted (P-TOMBSTONE). A log whose deletion is committed is renamed
 //! immediately and removed in the background.
 
-mod timestamp_search;
 mod checkpoints;
 mod client;
 mod create;
 mod damage;
-mod take_offline;
 mod data_dirs;
 mod delete;
 mod failure_watch;
 mod fetch;
 mod follower_reads;
 mod follower_session;
-mod startup_scan;
 mod leader_proof;
 mod marker_writer;
 mod open_all;
@@ -31,7 +28,10 @@ mod report;
 mod shutdown;
 mod single_flight;
 mod space_watch;
+mod startup_scan;
 mod table;
+mod take_offline;
+mod timestamp_search;
 
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
@@ -45,15 +45,15 @@ use crate::isr_changes::IsrChanges;
 use crate::partition::BrokerShared;
 
 pub use create::CreateError;
-pub(crate) use take_offline::CorruptionOutcome;
 pub use data_dirs::{DataDir, DataDirs};
 pub use follower_reads::ReplicaState;
-pub use follower_session::{FollowerSession, FetchInterrupt};
+pub use follower_session::{FetchInterrupt, FollowerSession};
 pub use marker_writer::{MarkerWriter, marker_in};
 pub use open_all::{OpenAllError, OpenProgress, OpenReport};
 pub use overview::{DataDirStatus, LogDirContent, ReplicaInDir};
 pub use report::DamageReport;
 pub use table::ReplicaTable;
+pub(crate) use take_offline::CorruptionOutcome;
 
 /// The replicas of this broker, and what they share.
 #[derive(Debug)]

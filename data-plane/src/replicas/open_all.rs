@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use futures_util::StreamExt as _;
 use tokio::sync::watch;
-use trimaran_commit_log::{RetireReason, LogDirError};
+use trimaran_commit_log::{LogDirError, RetireReason};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::heartbeat::DamageCause;
 use trimaran_types::{DirectoryId, TopicId, TopicPartition};
 
 use super::damage::Damage;
-use super::startup_scan::{LostLog, ScanResult, LogToOpen};
+use super::startup_scan::{LogToOpen, LostLog, ScanResult};
 use super::table::Replica;
 use super::{CreateError, DataDir, Replicas};
 use crate::error_chain::error_chain;
@@ -145,20 +145,21 @@ impl Replicas {
         let total = to_open.values().map(Vec::len).sum();
         progress.send_replace(OpenProgress { done: 0, total });
         // Open all directories in parallel, each with its own concurrency limit.
-        let mut opening: futures_util::stream::SelectAll<_> = to_open
-            .into_iter()
-            .map(|(id, to_open)| {
-                let opening = to_open
-                    .into_iter()
-                    .map(move |to_open| (id, Arc::clone(self), to_open));
-                futures_util::stream::iter(opening)
-                    .map(
-                        |(id, replicas, to_open)| async move { replicas.open_one(id, to_open).await },
-                    )
-                    .buffer_unordered(concurrency.max(1))
-                    .boxed()
-            })
-            .collect();
+        let mut opening: futures_util::stream::SelectAll<_> =
+            to_open
+                .into_iter()
+                .map(|(id, to_open)| {
+                    let opening = to_open
+                        .into_iter()
+                        .map(move |to_open| (id, Arc::clone(self), to_open));
+                    futures_util::stream::iter(opening)
+                        .map(|(id, replicas, to_open)| async move {
+                            replicas.open_one(id, to_open).await
+                        })
+                        .buffer_unordered(concurrency.max(1))
+                        .boxed()
+                })
+                .collect();
         let mut logged_tenths = 0;
         for done in 1.. {
             let Some(opened) = opening.next().await else {
@@ -232,7 +233,11 @@ impl Replicas {
     }
 
     /// Marks a directory as failed, and returns `error` if it was the last working one.
-    pub(super) fn fail_directory(&self, dir: &DataDir, error: LogDirError) -> Result<(), LogDirError> {
+    pub(super) fn fail_directory(
+        &self,
+        dir: &DataDir,
+        error: LogDirError,
+    ) -> Result<(), LogDirError> {
         let health = &dir.dir.context().health;
         let cause = std::io::Error::other(error_chain(&error));
         if !dir.has_failed() {

@@ -82,7 +82,11 @@ impl Replicas {
     }
 
     /// Opens an existing log, and quarantines and recreates it if it is corrupt and spare. Blocks.
-    fn open_blocking(&self, log_dir: &DataDir, to_open: LogToOpen) -> Result<Recovered, CreateError> {
+    fn open_blocking(
+        &self,
+        log_dir: &DataDir,
+        to_open: LogToOpen,
+    ) -> Result<Recovered, CreateError> {
         let LogToOpen {
             topic,
             id,
@@ -92,7 +96,9 @@ impl Replicas {
         } = to_open;
         let opened = open_log(&log_dir.dir, &topic, id, &settings, origin);
         let damage = match &opened {
-            Err(CreateError::Open { cause, .. }) => damage_of(cause).map(|damage_cause| (damage_cause, cause)),
+            Err(CreateError::Open { cause, .. }) => {
+                damage_of(cause).map(|damage_cause| (damage_cause, cause))
+            }
             _ => None,
         };
         let Some((damage_cause, cause)) = damage else {

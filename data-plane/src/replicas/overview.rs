@@ -135,16 +135,19 @@ impl Replicas {
         let image = self.context.current_image();
         let mut damaged = self.table.damaged();
         damaged.sort_by(|(_, a), (_, b)| a.name.cmp(&b.name));
-        let reason =
-            |(id, damage): &(_, super::damage::Damage)| damage.reason(image.partition(*id), local_id);
+        let reason = |(id, damage): &(_, super::damage::Damage)| {
+            damage.reason(image.partition(*id), local_id)
+        };
         let damaged = damaged.iter().take(REASONS_MAX).map(reason);
         let failures = self.table.open_failures().into_iter();
         let mut unopened: Vec<OpenFailure> = failures.map(|(_, failure)| failure).collect();
         unopened.sort_by(|a, b| a.name.cmp(&b.name));
-        let unopened = unopened
-            .into_iter()
-            .take(REASONS_MAX)
-            .map(|entry| format!("{}: {}; it is tried again every second", entry.name, entry.reason));
+        let unopened = unopened.into_iter().take(REASONS_MAX).map(|entry| {
+            format!(
+                "{}: {}; it is tried again every second",
+                entry.name, entry.reason
+            )
+        });
         damaged.chain(unopened).collect()
     }
 
@@ -196,7 +199,9 @@ impl Replicas {
     pub fn log_dirs(&self) -> Vec<LogDirContent> {
         let handles = self.table.all();
         let usable = self.dirs.iter().map(|dir| {
-            let here = handles.iter().filter(|entry| entry.directory_id() == dir.id());
+            let here = handles
+                .iter()
+                .filter(|entry| entry.directory_id() == dir.id());
             let path = dir.dir.data_dir();
             LogDirContent {
                 path: path.to_owned(),

@@ -32,7 +32,10 @@ impl Replicas {
             let partition = topic.clone();
             return Err(CreateError::TooManyDamaged { partition, kept });
         }
-        let moved = log_dir.dir.retire_damaged(topic_id, topic).map_err(failed)?;
+        let moved = log_dir
+            .dir
+            .retire_damaged(topic_id, topic)
+            .map_err(failed)?;
         let kept = self.dirs.count_damaged();
         self.recreated_count.fetch_add(1, Ordering::Relaxed);
         tracing::warn!(

@@ -180,7 +180,11 @@ async fn follower_with_unflushed_records_gets_an_empty_result() {
         };
         leader.fetch_once(request.clone()).await;
         let again = leader.fetch_once(request).await;
-        assert_eq!(again.partitions.len(), expected_results, "{flushed_end}: {again:?}");
+        assert_eq!(
+            again.partitions.len(),
+            expected_results,
+            "{flushed_end}: {again:?}"
+        );
     }
 }
 

@@ -157,7 +157,10 @@ mod tests {
         let at = |ms| start + Duration::from_millis(ms);
         let mut watch = SpaceWatch::default();
         assert_eq!(watch.update(at(0), &[(id(1), true)]), []);
-        assert_eq!(watch.update(at(4_999), &[(id(1), true), (id(2), false)]), []);
+        assert_eq!(
+            watch.update(at(4_999), &[(id(1), true), (id(2), false)]),
+            []
+        );
         assert_eq!(watch.update(at(5_000), &[(id(1), true)]), [id(1)]);
         // Losing leadership does not end the report.
         assert_eq!(watch.update(at(6_000), &[(id(1), false)]), [id(1)]);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use trimaran_commit_log::{RetireReason, DiscoveredLog, LogDirError};
+use trimaran_commit_log::{DiscoveredLog, LogDirError, RetireReason};
 use trimaran_metadata::{MetadataImage, PartitionState};
 use trimaran_types::{BrokerId, DirectoryId, TopicId, TopicIdPartition, TopicName, TopicPartition};
 
@@ -85,14 +85,17 @@ impl Replicas {
             {
                 // A directory without a readable id is looked up by name; opening it decides.
                 let id_by_name = || Some(image.topics.by_name(&topic.topic)?.topic_id);
-                let id = topic_id.or_else(id_by_name).map(|topic_id| TopicIdPartition {
-                    topic_id,
-                    partition: topic.partition,
-                });
+                let id = topic_id
+                    .or_else(id_by_name)
+                    .map(|topic_id| TopicIdPartition {
+                        topic_id,
+                        partition: topic.partition,
+                    });
                 let state = id.and_then(|id| Some((id, assigned.get(&id)?)));
                 let Some((id, (_, state))) = state.filter(|(_, (name, _))| *name == topic.topic)
                 else {
-                    let kind = classify_unassigned((log_dir, &topic, topic_id), removed, image, local_id);
+                    let kind =
+                        classify_unassigned((log_dir, &topic, topic_id), removed, image, local_id);
                     if let Unassigned::Misnamed(id) = kind {
                         seen.insert(id, dir);
                     }
@@ -124,13 +127,16 @@ impl Replicas {
                 };
                 let defaults = &self.context.log_defaults;
                 let settings = TopicSettings::from_image(image, &topic.topic, state, defaults);
-                scan.to_open.entry(log_dir.id()).or_default().push(LogToOpen {
-                    settings,
-                    is_spare,
-                    origin,
-                    topic,
-                    id,
-                });
+                scan.to_open
+                    .entry(log_dir.id())
+                    .or_default()
+                    .push(LogToOpen {
+                        settings,
+                        is_spare,
+                        origin,
+                        topic,
+                        id,
+                    });
             }
         }
         scan.lost = self.find_lost(image, assigned, &seen)?;
@@ -180,7 +186,10 @@ impl Replicas {
     ///
     /// # Errors
     /// Fails if the last working directory fails.
-    pub(super) fn drop_stale_creation_records(&self, image: &MetadataImage) -> Result<(), LogDirError> {
+    pub(super) fn drop_stale_creation_records(
+        &self,
+        image: &MetadataImage,
+    ) -> Result<(), LogDirError> {
         for dir in self.dirs.working() {
             if let Err(error) = self.drop_stale_creation_records_in(dir, image) {
                 self.fail_directory(dir, error)?;

@@ -128,7 +128,11 @@ impl ReplicaTable {
     }
 
     /// Records a failed open, and returns whether it is the first.
-    pub(super) fn record_open_failure(&self, partition: TopicIdPartition, failure: OpenFailure) -> bool {
+    pub(super) fn record_open_failure(
+        &self,
+        partition: TopicIdPartition,
+        failure: OpenFailure,
+    ) -> bool {
         match self.replicas.write().entry(partition) {
             Entry::Vacant(log_dir) => {
                 let on_disk = None;
@@ -227,7 +231,15 @@ impl ReplicaTable {
 
     /// Returns the sorted open replicas whose logs existed at start-up.
     pub(super) fn existing_at_startup(&self) -> Vec<TopicIdPartition> {
-        let existed_at_startup = |replica: &Replica| matches!(replica, Replica::Open { existed_at_startup: true, .. });
+        let existed_at_startup = |replica: &Replica| {
+            matches!(
+                replica,
+                Replica::Open {
+                    existed_at_startup: true,
+                    ..
+                }
+            )
+        };
         let mut existing = self.select(|id, replica| existed_at_startup(replica).then_some(id));
         existing.sort_unstable();
         existing

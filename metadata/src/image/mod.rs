@@ -105,7 +105,8 @@ impl MetadataImage {
         topic: &TopicName,
         key: &str,
     ) -> Option<&str> {
-        self.configs.effective_topic_value_on_broker(broker, topic, key)
+        self.configs
+            .effective_topic_value_on_broker(broker, topic, key)
     }
 
     /// Returns the dynamic value of a broker setting: the broker's own value, or else the

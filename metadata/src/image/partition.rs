@@ -178,8 +178,14 @@ impl PartitionState {
         }
         self.check_members_are_distinct_replicas("replicas", &self.replicas)?;
         self.check_members_are_distinct_replicas("the ISR", &self.isr)?;
-        self.check_members_are_distinct_replicas("the eligible replicas", &self.eligible_leader_replicas)?;
-        self.check_members_are_distinct_replicas("the last known leaders", &self.last_known_eligible)?;
+        self.check_members_are_distinct_replicas(
+            "the eligible replicas",
+            &self.eligible_leader_replicas,
+        )?;
+        self.check_members_are_distinct_replicas(
+            "the last known leaders",
+            &self.last_known_eligible,
+        )?;
         self.check_members_are_distinct_replicas("the added replicas", &self.adding_replicas)?;
         self.check_members_are_distinct_replicas("the removed replicas", &self.removing_replicas)?;
         self.check_leader_and_disjoint_lists()
@@ -222,11 +228,19 @@ impl PartitionState {
         };
         if let Some(broker) = common_broker(&self.isr, &self.eligible_leader_replicas) {
             let (first, second) = ("the ISR", "the eligible replicas");
-            return Err(InvalidPartition::Overlap { first, second, broker });
+            return Err(InvalidPartition::Overlap {
+                first,
+                second,
+                broker,
+            });
         }
         if let Some(broker) = common_broker(&self.adding_replicas, &self.removing_replicas) {
             let (first, second) = ("the added replicas", "the removed replicas");
-            return Err(InvalidPartition::Overlap { first, second, broker });
+            return Err(InvalidPartition::Overlap {
+                first,
+                second,
+                broker,
+            });
         }
         Ok(())
     }

@@ -110,11 +110,9 @@ impl MetadataImage {
                     topic_id: *topic_id,
                 });
             }
-            let dense = topic
-                .map()
-                .keys()
-                .enumerate()
-                .all(|(position, index)| u32::try_from(position).is_ok_and(|position| position == index.0));
+            let dense = topic.map().keys().enumerate().all(|(position, index)| {
+                u32::try_from(position).is_ok_and(|position| position == index.0)
+            });
             if !dense {
                 return Err(InvalidImage::PartitionGap {
                     topic: topic.name.clone(),

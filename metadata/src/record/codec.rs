@@ -187,7 +187,9 @@ impl<'de> Deserialize<'de> for TypeTag {
             }
 
             fn visit_str<E: de::Error>(self, text: &str) -> Result<TypeTag, E> {
-                let record_type = RecordType::ALL.iter().find(|record_type| record_type.name() == text);
+                let record_type = RecordType::ALL
+                    .iter()
+                    .find(|record_type| record_type.name() == text);
                 Ok(record_type.map_or_else(
                     || TypeTag::Unknown(text.chars().take(UNKNOWN_TYPE_CHARACTERS_MAX).collect()),
                     |record_type| TypeTag::Known(*record_type),

@@ -266,7 +266,10 @@ fn record_encodings_match_golden_file() {
         let read: MetadataRecord = rmp_serde::from_slice(&unhex(golden_hex)).unwrap();
         assert_eq!(read, record, "{name}");
     }
-    assert!(missing.is_empty(), "golden.txt is missing these lines:\n{missing}");
+    assert!(
+        missing.is_empty(),
+        "golden.txt is missing these lines:\n{missing}"
+    );
     assert_eq!(
         golden.len(),
         samples().len() * 2,
@@ -303,7 +306,8 @@ const METADATA_VERSION_1_TYPES: [RecordType; 11] = [
 fn newer_records_require_a_higher_metadata_version() {
     for (name, record) in samples() {
         let json = serde_json::to_value(&record).unwrap();
-        let is_old = METADATA_VERSION_1_TYPES.contains(&record.record_type()) && json["version"] == 0;
+        let is_old =
+            METADATA_VERSION_1_TYPES.contains(&record.record_type()) && json["version"] == 0;
         let level = record.metadata_version();
         assert_eq!(level == MetadataVersion::V1, is_old, "{name} at {level}");
         assert!(level <= MetadataVersion::LATEST, "{name}");

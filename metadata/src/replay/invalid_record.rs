@@ -14,7 +14,9 @@ pub enum InvalidRecord {
         broker: BrokerId,
     },
     /// The record refers to a different registration of the broker, or would lower its epoch.
-    #[error("broker {broker} is registered under epoch {registered}, the record has {record_epoch}")]
+    #[error(
+        "broker {broker} is registered under epoch {registered}, the record has {record_epoch}"
+    )]
     BrokerEpochMismatch {
         /// The broker.
         broker: BrokerId,

@@ -146,7 +146,12 @@ impl MetadataImage {
         Ok(image)
     }
 
-    fn try_apply(&self, index: u64, term: u64, entry: &MetadataEntry) -> Result<Self, EntryRejection> {
+    fn try_apply(
+        &self,
+        index: u64,
+        term: u64,
+        entry: &MetadataEntry,
+    ) -> Result<Self, EntryRejection> {
         if entry.term != term {
             return Err(EntryRejection::Term {
                 decided: entry.term,

@@ -74,7 +74,10 @@ pub(super) fn change(
         partition_epoch,
         leader_recovery: record.leader_recovery.unwrap_or(old.leader_recovery),
         adding_replicas: updated_or_current(record.adding_replicas.as_ref(), &old.adding_replicas),
-        removing_replicas: updated_or_current(record.removing_replicas.as_ref(), &old.removing_replicas),
+        removing_replicas: updated_or_current(
+            record.removing_replicas.as_ref(),
+            &old.removing_replicas,
+        ),
         eligible_leader_replicas: updated_or_current(
             record.eligible_leader_replicas.as_ref(),
             &old.eligible_leader_replicas,

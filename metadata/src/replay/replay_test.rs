@@ -193,7 +193,10 @@ fn duplicate_entry_leaves_image_unchanged() {
         index: 5,
         at_index: 5,
     };
-    assert_eq!((image, outcome), (base(), ApplyOutcome::Rejected(rejection)));
+    assert_eq!(
+        (image, outcome),
+        (base(), ApplyOutcome::Rejected(rejection))
+    );
     assert_eq!(base().advance(4, 1), base());
 }
 

@@ -135,7 +135,9 @@ mod tests {
     fn every_setting_is_described_once() {
         let of_topics = TOPIC_SETTINGS.iter().map(|setting| setting.name);
         let of_brokers = broker_settings().map(|setting| setting.name);
-        let names = of_topics.chain(of_brokers).chain(STATIC_BROKER_SETTINGS.iter().copied());
+        let names = of_topics
+            .chain(of_brokers)
+            .chain(STATIC_BROKER_SETTINGS.iter().copied());
         for name in names {
             assert!(description(name).is_some(), "{name} has no description");
         }

@@ -16,7 +16,12 @@ pub struct BrokerSetting {
     pub topic_setting: Option<&'static TopicSetting>,
 }
 
-const fn integer_setting(name: &'static str, low: i64, high: i64, reach: SettingScope) -> BrokerSetting {
+const fn integer_setting(
+    name: &'static str,
+    low: i64,
+    high: i64,
+    reach: SettingScope,
+) -> BrokerSetting {
     BrokerSetting {
         name,
         values: Values::Integer { low, high },
@@ -146,7 +151,12 @@ pub fn broker_settings() -> impl Iterator<Item = BrokerSetting> {
 /// The setting of this name.
 pub fn broker_setting(name: &str) -> Option<BrokerSetting> {
     let default = topic_setting_by_cluster_name(name).and_then(BrokerSetting::default_of);
-    default.or_else(|| BROKER_ONLY_SETTINGS.iter().find(|setting| setting.name == name).copied())
+    default.or_else(|| {
+        BROKER_ONLY_SETTINGS
+            .iter()
+            .find(|setting| setting.name == name)
+            .copied()
+    })
 }
 
 impl BrokerSetting {

@@ -15,8 +15,8 @@ mod values;
 
 pub(crate) use broker::ALL_LOG_DIRS;
 pub use broker::{
-    STATIC_BROKER_SETTINGS, BrokerSetting, CLEANER_RATE, CORDONED, CONTROLLER_SETTINGS, broker_setting,
-    broker_settings,
+    BrokerSetting, CLEANER_RATE, CONTROLLER_SETTINGS, CORDONED, STATIC_BROKER_SETTINGS,
+    broker_setting, broker_settings,
 };
 pub use foreign::{ForeignSetting, foreign_setting};
 pub use replication_factor::{

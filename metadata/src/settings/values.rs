@@ -213,7 +213,11 @@ mod tests {
             (Values::Replicas, " * ", "*"),
             (Values::Replicas, "", ""),
         ] {
-            assert_eq!(values.normalise(written).as_deref(), Ok(normalised), "{written}");
+            assert_eq!(
+                values.normalise(written).as_deref(),
+                Ok(normalised),
+                "{written}"
+            );
         }
     }
 

@@ -62,7 +62,9 @@ fn run_and_kill(path: &Path, round: u64, progress: &mut ChildProgress) {
             words.next().and_then(|number| number.parse().ok()),
         );
         match (word, number, words.next()) {
-            (Some("acked"), Some(index), Some(".")) => progress.acked = progress.acked.max(Some(index)),
+            (Some("acked"), Some(index), Some(".")) => {
+                progress.acked = progress.acked.max(Some(index))
+            }
             // The child reports this before truncating, so later entries may be removed from now
             // on.
             (Some("truncating"), Some(index), Some(".")) => {

@@ -244,7 +244,11 @@ async fn check_history_detects_conflicting_log_ids() {
             _ => u64::MAX,
         });
         assert_eq!(conflict_index, contradicted, "{leader_log_ids:?}");
-        assert_eq!(result.is_err(), contradicted.is_some(), "{leader_log_ids:?}");
+        assert_eq!(
+            result.is_err(),
+            contradicted.is_some(),
+            "{leader_log_ids:?}"
+        );
     }
 }
 

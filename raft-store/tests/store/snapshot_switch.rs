@@ -65,7 +65,10 @@ fn an_interrupted_switch_leaves_the_old_or_the_new() {
 
 async fn check(path: &Path) -> u64 {
     let store = open(path);
-    let current = store.snapshots().current().expect("a current snapshot exists");
+    let current = store
+        .snapshots()
+        .current()
+        .expect("a current snapshot exists");
     let index = current.meta.last_log_id.unwrap().index;
     let seed = match index {
         10 => 1,

@@ -28,7 +28,11 @@ fn batch_of(values: &[Vec<u8>]) -> RecordBatch {
 }
 
 /// Wraps a raw block in a batch and decompresses it.
-fn decompress_block(codec: Codec, block: &[u8], limits: &DecompressLimits) -> Result<Bytes, DecompressError> {
+fn decompress_block(
+    codec: Codec,
+    block: &[u8],
+    limits: &DecompressLimits,
+) -> Result<Bytes, DecompressError> {
     let plain = batch_of(&[vec![1]]);
     let mut header = *plain.header();
     header.attributes = header.attributes.with_compression(codec.compression());
@@ -98,7 +102,10 @@ fn truncated_block_or_trailing_bytes_are_malformed() {
             );
         }
         let longer = [&block[..], b"\0more"].concat();
-        assert!(is_malformed(&decompress_block(codec, &longer, &limits)), "{codec:?}");
+        assert!(
+            is_malformed(&decompress_block(codec, &longer, &limits)),
+            "{codec:?}"
+        );
     }
 }
 

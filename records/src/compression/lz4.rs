@@ -83,8 +83,15 @@ impl<'a> FrameDecoder<'a> {
                 room.copy_from_slice(bytes);
                 Ok(bytes.len())
             })?,
-            Some(Block::Compressed(bytes)) => decompress_block(bytes, self.header.block_bytes_max, plain)?,
-            None => return self.check_end().map(|()| false).map_err(CodecError::malformed),
+            Some(Block::Compressed(bytes)) => {
+                decompress_block(bytes, self.header.block_bytes_max, plain)?
+            }
+            None => {
+                return self
+                    .check_end()
+                    .map(|()| false)
+                    .map_err(CodecError::malformed);
+            }
         }
         let decoded = plain.bytes().get(start..).unwrap_or_default();
         self.content_bytes += decoded.len() as u64;
@@ -200,11 +207,16 @@ fn read_array<const N: usize>(rest: &mut &[u8]) -> Result<[u8; N], &'static str>
 }
 
 /// Decompresses one block and appends it to the output.
-fn decompress_block(block: &[u8], block_bytes_max: usize, plain: &mut Output) -> Result<(), CodecError> {
+fn decompress_block(
+    block: &[u8],
+    block_bytes_max: usize,
+    plain: &mut Output,
+) -> Result<(), CodecError> {
     let mut buffer_bytes = block.len().saturating_mul(RATIO_MAX).min(block_bytes_max);
     let uncounted_max = block.len().saturating_mul(UNCOUNTED_RATIO_MAX);
     if buffer_bytes > plain.remaining() || buffer_bytes > uncounted_max.max(UNCOUNTED_BYTES_MAX) {
-        let counted = decompressed_size(block).ok_or_else(|| CodecError::malformed("a block is truncated"))?;
+        let counted = decompressed_size(block)
+            .ok_or_else(|| CodecError::malformed("a block is truncated"))?;
         if counted > block_bytes_max {
             return Err(CodecError::malformed(
                 "a decompressed block exceeds the frame's maximum block size",
@@ -297,7 +309,10 @@ mod tests {
         assert!(decompressed_size(&long).unwrap() > 4 * 1024 * 1024);
         for block in [&long[..], &[0xf0, 255, 255], &[0x10], &[0x0f, 1, 0]] {
             let decompressed = decompress(&one_block(block), usize::MAX);
-            assert!(matches!(decompressed, Err(CodecError::Malformed(_))), "{decompressed:?}");
+            assert!(
+                matches!(decompressed, Err(CodecError::Malformed(_))),
+                "{decompressed:?}"
+            );
         }
     }
 

@@ -10,7 +10,7 @@ use std::io::Read as _;
 use ::zstd::zstd_safe::DCtx;
 use flate2::bufread::MultiGzDecoder;
 
-use super::error::{DecompressError, CodecError};
+use super::error::{CodecError, DecompressError};
 use super::limits::DecompressLimits;
 use super::output::Output;
 use super::{Codec, lz4, snappy, zstd};

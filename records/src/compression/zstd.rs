@@ -30,11 +30,16 @@ pub(super) fn compress(plain: &[u8], level: i32) -> Result<Vec<u8>, String> {
 
 pub(super) fn decompress(block: &[u8], bytes_max: usize) -> Result<Vec<u8>, CodecError> {
     let context = DCtx::try_create();
-    let mut context = context.ok_or_else(|| CodecError::malformed("out of memory for the zstd context"))?;
+    let mut context =
+        context.ok_or_else(|| CodecError::malformed("out of memory for the zstd context"))?;
     decompress_in(&mut context, block, bytes_max)
 }
 
-fn decompress_in(context: &mut DCtx<'_>, block: &[u8], bytes_max: usize) -> Result<Vec<u8>, CodecError> {
+fn decompress_in(
+    context: &mut DCtx<'_>,
+    block: &[u8],
+    bytes_max: usize,
+) -> Result<Vec<u8>, CodecError> {
     if block.is_empty() {
         return Err(CodecError::malformed("there is no frame"));
     }
@@ -75,7 +80,8 @@ impl<'a> StreamDecoder<'a> {
         // The streaming decoder is more lenient about block headers than `decompress`, which readers use.
         zstd_safe::decompress_bound(input).map_err(|_| CodecError::malformed(INVALID_FRAME))?;
         let context = context.or_else(DCtx::try_create);
-        let mut context = context.ok_or_else(|| CodecError::malformed("no memory for its context"))?;
+        let mut context =
+            context.ok_or_else(|| CodecError::malformed("no memory for its context"))?;
         context
             .reset(ResetDirective::SessionOnly)
             .map_err(malformed)?;

@@ -217,7 +217,11 @@ mod tests {
         assert_eq!((header.record_count, header.max_timestamp.0), (2, 30));
         assert!(header.attributes.has_delete_horizon());
         assert_eq!(header.base_timestamp, horizon);
-        let filtered_views: Vec<_> = filtered.record_views().unwrap().map(Result::unwrap).collect();
+        let filtered_views: Vec<_> = filtered
+            .record_views()
+            .unwrap()
+            .map(Result::unwrap)
+            .collect();
         assert_eq!(filtered_views.len(), 2);
         for (filtered, source) in filtered_views.iter().zip(&views[1..]) {
             assert_eq!(

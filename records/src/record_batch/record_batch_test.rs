@@ -304,7 +304,10 @@ fn invalid_headers_are_rejected() {
         raw[at..at + bytes.len()].copy_from_slice(bytes);
         BatchHeader::parse(&raw).unwrap_err()
     };
-    assert_eq!(parse_patched(16, &[1]), BatchError::UnsupportedMagic { magic: 1 });
+    assert_eq!(
+        parse_patched(16, &[1]),
+        BatchError::UnsupportedMagic { magic: 1 }
+    );
     for length in [
         -1,
         0,

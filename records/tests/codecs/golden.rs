@@ -13,7 +13,10 @@ use crate::{CODECS, offset};
 const RECORDS: usize = 500;
 const WRITERS: [&str; 2] = ["java", "librdkafka"];
 
-#[expect(clippy::disallowed_methods, reason = "the test reads its batches from files")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the test reads its batches from files"
+)]
 fn read(writer: &str, codec: &str) -> RecordBatch {
     let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data");
     let bytes = std::fs::read(format!("{dir}/{writer}-{codec}.batch")).unwrap();

@@ -2,7 +2,7 @@
 
 use trimaran_types::{KafkaError, LeaderEpoch, Offset};
 
-use super::{Action, FetchPosition, FetchedRecords, Follower, LeaderResponse, LeaderBounds};
+use super::{Action, FetchPosition, FetchedRecords, Follower, LeaderBounds, LeaderResponse};
 use crate::COPY_AGAIN_EPOCH;
 
 impl Follower {
@@ -117,7 +117,9 @@ impl Follower {
         let new_high_watermark = self.leader_high_watermark.min(self.positions.log_end);
         if new_high_watermark > self.high_watermark {
             self.high_watermark = new_high_watermark;
-            actions.push(Action::AdvanceHighWatermark { to: new_high_watermark });
+            actions.push(Action::AdvanceHighWatermark {
+                to: new_high_watermark,
+            });
         }
     }
 }

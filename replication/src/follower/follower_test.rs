@@ -148,7 +148,10 @@ fn stale_response_is_ignored() {
         },
     ] {
         let response = records(10, 5, bounds(0, 20));
-        assert_eq!(follower.on_fetch_response(&stale, &response, |_| None), vec![]);
+        assert_eq!(
+            follower.on_fetch_response(&stale, &response, |_| None),
+            vec![]
+        );
     }
 }
 
@@ -264,7 +267,10 @@ fn fetch_errors_back_off_park_or_restart_the_log() {
         error,
         bounds: bounds(0, 0),
     };
-    assert_eq!(apply_response(&mut fenced, &rejected), vec![Action::Park { error }]);
+    assert_eq!(
+        apply_response(&mut fenced, &rejected),
+        vec![Action::Park { error }]
+    );
     assert_eq!(fenced.next_fetch(), None);
 }
 

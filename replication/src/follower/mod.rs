@@ -10,16 +10,16 @@
 //!   when the log is truncated below it, which takes an unclean election or a missed purge (ADR 0030).
 
 mod action;
-mod response;
 mod fetch_response;
 mod local;
+mod response;
 mod truncation;
 mod validate;
 
 use trimaran_types::{LeaderEpoch, Offset};
 
 pub use action::Action;
-pub use response::{FetchedRecords, LeaderResponse, LeaderBounds};
+pub use response::{FetchedRecords, LeaderBounds, LeaderResponse};
 
 use crate::LogPositions;
 

@@ -41,12 +41,18 @@ impl Leader {
     /// An append without a deadline (`acks=1`) is acknowledged immediately, and any other once the
     /// high watermark passes it. This includes duplicates, because the followers may not have the
     /// original records yet (P-ONCE and P-ACKED).
-    pub fn on_append(&mut self, now: MonotonicTime, on_append: Appended, actions: &mut Vec<Action>) {
+    pub fn on_append(
+        &mut self,
+        now: MonotonicTime,
+        on_append: Appended,
+        actions: &mut Vec<Action>,
+    ) {
         self.mark_caught_up_members(now);
         if on_append.end > self.positions.log_end {
             self.positions.log_end = on_append.end;
             let bytes_max = self.settings.lag_bytes_max;
-            self.backlog.record_append(on_append.end, on_append.bytes, bytes_max);
+            self.backlog
+                .record_append(on_append.end, on_append.bytes, bytes_max);
         }
         match on_append.deadline {
             Some(deadline) if on_append.end > self.high_watermark => {

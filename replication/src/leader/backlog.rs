@@ -77,7 +77,10 @@ mod tests {
                 let estimate = backlog.bytes_after(Some(Offset(position)));
                 assert!(estimate >= actual, "{position}: {estimate} < {actual}");
                 let is_within_tolerance = estimate <= actual + MAX / MARKS_PER_LAG_LIMIT + 600;
-                assert!(is_within_tolerance || actual > MAX, "{position}: {estimate} > {actual}");
+                assert!(
+                    is_within_tolerance || actual > MAX,
+                    "{position}: {estimate} > {actual}"
+                );
             }
         }
         assert_eq!(backlog.bytes_after(Some(Offset(2_100))), 0);

@@ -24,7 +24,8 @@ impl Leader {
             return;
         }
         let replicas = state.replicas.iter().copied();
-        self.followers.set_replicas(replicas.filter(|replica| *replica != self.local_id));
+        self.followers
+            .set_replicas(replicas.filter(|replica| *replica != self.local_id));
         self.reset_removed_members(&state.isr);
         self.start_lag_timer_for_new_members(now, &state.isr);
         self.committed = state;
@@ -62,7 +63,12 @@ impl Leader {
     ///
     /// A new registration invalidates the progress reported under the old one, because the broker
     /// may have lost its disk.
-    pub fn on_peers_changed(&mut self, now: MonotonicTime, peers: Peers, actions: &mut Vec<Action>) {
+    pub fn on_peers_changed(
+        &mut self,
+        now: MonotonicTime,
+        peers: Peers,
+        actions: &mut Vec<Action>,
+    ) {
         for (id, follower) in self.followers.iter_mut() {
             let registered = peers.get(id).map(|peer| peer.broker_epoch);
             if follower.broker_epoch().is_some() && follower.broker_epoch() < registered {

@@ -72,7 +72,9 @@ impl Leader {
         // A higher broker epoch belongs to a registration that this broker has not seen yet. The
         // follower may fetch, but joins the ISR only after the metadata shows that epoch.
         let registered_epoch = self.peers.get(&fetch.replica).map(|peer| peer.broker_epoch);
-        if Some(fetch.broker_epoch) < registered_epoch || Some(fetch.broker_epoch) < follower.broker_epoch() {
+        if Some(fetch.broker_epoch) < registered_epoch
+            || Some(fetch.broker_epoch) < follower.broker_epoch()
+        {
             return Err(KafkaError::StaleBrokerEpoch);
         }
         Ok(())

@@ -22,12 +22,16 @@ impl Followers {
 
     pub(super) fn get(&self, id: &BrokerId) -> Option<&FollowerProgress> {
         let mut followers = self.0.iter();
-        followers.find(|(follower_id, _)| follower_id == id).map(|(_, progress)| progress)
+        followers
+            .find(|(follower_id, _)| follower_id == id)
+            .map(|(_, progress)| progress)
     }
 
     pub(super) fn get_mut(&mut self, id: &BrokerId) -> Option<&mut FollowerProgress> {
         let mut followers = self.0.iter_mut();
-        followers.find(|(follower_id, _)| follower_id == id).map(|(_, progress)| progress)
+        followers
+            .find(|(follower_id, _)| follower_id == id)
+            .map(|(_, progress)| progress)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&BrokerId, &FollowerProgress)> {

@@ -67,7 +67,8 @@ impl Leader {
         let required_offset = self.high_watermark.max(self.epoch_start);
         let reached = follower.effective_end(self.settings.durability) >= Some(required_offset);
         let has_log_start = follower.log_start() >= Some(self.positions.log_start);
-        let may_join = self.is_isr_eligible(replica, follower) && self.removing_replicas_have_fetched();
+        let may_join =
+            self.is_isr_eligible(replica, follower) && self.removing_replicas_have_fetched();
         if reached && has_log_start && may_join {
             let mut members = self.committed.isr.clone();
             members.push(replica);
@@ -79,9 +80,14 @@ impl Leader {
     /// remove an in-sync replica only after a proposal from the leader.
     pub(super) fn propose_reassignment_completion(&mut self, actions: &mut Vec<Action>) {
         let state = &self.committed;
-        let is_in_sync_or_removing = |id| state.isr.contains(id) || state.removing_replicas.contains(id);
-        let is_complete = !state.removing_replicas.is_empty() && state.replicas.iter().all(is_in_sync_or_removing);
-        if is_complete && self.isr_state == IsrState::Committed && self.removing_replicas_have_fetched() {
+        let is_in_sync_or_removing =
+            |id| state.isr.contains(id) || state.removing_replicas.contains(id);
+        let is_complete = !state.removing_replicas.is_empty()
+            && state.replicas.iter().all(is_in_sync_or_removing);
+        if is_complete
+            && self.isr_state == IsrState::Committed
+            && self.removing_replicas_have_fetched()
+        {
             let members = state.isr.clone();
             self.propose(&members, IsrChange::CompleteReassignment, actions);
         }

@@ -73,7 +73,11 @@ impl Leader {
         };
         if let Some(without) = joining {
             let members = self.committed.isr.clone();
-            self.propose(&members, IsrChange::BumpEpoch { excluded: without }, actions);
+            self.propose(
+                &members,
+                IsrChange::BumpEpoch { excluded: without },
+                actions,
+            );
         } else {
             self.isr_state = IsrState::Committed;
             self.proposals_resume_at = now.plus_ms(REJECTION_BACKOFF_MS);

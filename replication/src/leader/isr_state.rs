@@ -35,7 +35,9 @@ impl Leader {
         }
         match &self.isr_state {
             IsrState::Pending { proposal, .. } => match &proposal.change {
-                IsrChange::Expand(joining) | IsrChange::BumpEpoch { excluded: joining } => *joining == id,
+                IsrChange::Expand(joining) | IsrChange::BumpEpoch { excluded: joining } => {
+                    *joining == id
+                }
                 IsrChange::Shrink(_) | IsrChange::CompleteReassignment => false,
             },
             IsrState::Committed => false,

@@ -40,7 +40,9 @@ impl Leader {
     ) -> impl Iterator<Item = &FollowerProgress> {
         let (settings, log_end) = (&self.settings, self.positions.log_end);
         self.followers.iter().filter_map(move |(id, follower)| {
-            let lag_bytes = self.backlog.bytes_after(follower.effective_end(settings.durability));
+            let lag_bytes = self
+                .backlog
+                .bytes_after(follower.effective_end(settings.durability));
             let lags = self.committed.isr.contains(id)
                 && lag_bytes.saturating_add(pending_bytes) >= settings.lag_bytes_max
                 && follower.is_caught_up(now, settings, log_end);

@@ -27,8 +27,8 @@ mod fetch_messages;
 mod flush;
 mod followers;
 mod high_watermark;
-mod isr_response;
 mod isr_proposal;
+mod isr_response;
 mod isr_state;
 mod lagging;
 mod log_start;
@@ -45,8 +45,8 @@ use trimaran_types::{BrokerId, LeaderEpoch, MonotonicTime, Offset, PartitionEpoc
 pub use action::{Action, Outcome, WaiterId};
 pub use append::Appended;
 pub use fetch_messages::{FetchDecision, FollowerFetch};
-pub use isr_response::IsrResponse;
 pub use isr_proposal::{IsrChange, IsrProposal, ProposedMember};
+pub use isr_response::IsrResponse;
 pub use settings::LeaderSettings;
 pub use suspended::Suspended;
 
@@ -109,7 +109,11 @@ impl Leader {
         Self::start_with_waiters(now, start, Waiters::default())
     }
 
-    fn start_with_waiters(now: MonotonicTime, start: LeaderStart, waiters: Waiters) -> (Self, Vec<Action>) {
+    fn start_with_waiters(
+        now: MonotonicTime,
+        start: LeaderStart,
+        waiters: Waiters,
+    ) -> (Self, Vec<Action>) {
         let LeaderStart {
             local_id,
             committed,

@@ -111,7 +111,10 @@ impl FollowerProgress {
             newest,
         });
         let newest_first = [newest, previous.newest, previous.older];
-        let caught_up_at = newest_first.into_iter().find(is_reached).map(|target| target.at);
+        let caught_up_at = newest_first
+            .into_iter()
+            .find(is_reached)
+            .map(|target| target.at);
         self.last_caught_up = self.last_caught_up.max(caught_up_at);
         let oldest_first = [previous.older, previous.newest, newest];
         let older = oldest_first.into_iter().find(|target| !is_reached(target));

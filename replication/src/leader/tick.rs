@@ -24,7 +24,8 @@ impl Leader {
     /// Returns when `tick` is next due, or `None` for an idle partition, which needs no timer.
     pub fn next_deadline(&self, now: MonotonicTime) -> Option<MonotonicTime> {
         let lag_deadlines = self.followers.iter().filter_map(|(id, follower)| {
-            let is_lagging = follower.effective_end(self.settings.durability) != Some(self.positions.log_end);
+            let is_lagging =
+                follower.effective_end(self.settings.durability) != Some(self.positions.log_end);
             let deadline = || self.lag_deadline(follower);
             let in_isr = self.committed.isr.contains(id);
             if is_lagging && in_isr && self.isr_state == IsrState::Committed {

@@ -60,9 +60,7 @@ impl Leader {
         }
         if let IsrState::Pending { proposal, .. } = &self.isr_state {
             if proposal.partition_epoch != self.committed.partition_epoch {
-                return Err(InvalidLeader::StaleProposal(
-                    proposal.partition_epoch,
-                ));
+                return Err(InvalidLeader::StaleProposal(proposal.partition_epoch));
             }
             if let IsrChange::Expand(id) | IsrChange::BumpEpoch { excluded: id } = proposal.change
                 && self.committed.isr.contains(&id)

@@ -49,7 +49,11 @@ impl Waiters {
             .queue
             .front()
             .is_some_and(|waiter| waiter.end <= high_watermark);
-        let waiter = if is_committed { self.queue.pop_front() } else { None };
+        let waiter = if is_committed {
+            self.queue.pop_front()
+        } else {
+            None
+        };
         if self.queue.is_empty() {
             self.earliest_deadline = None;
         }

@@ -6,7 +6,7 @@ use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, MonotonicTime, Offset};
 
 use super::dice::SimRng;
 use super::network::Message;
-use super::node::{Node, Role, offset, log_index};
+use super::node::{Node, Role, log_index, offset};
 use super::quorum::Quorum;
 use crate::Durability;
 use crate::leader::{Appended, LeaderSettings, WaiterId};
@@ -340,7 +340,9 @@ impl Cluster {
             for member in &self.quorum.state.isr {
                 let end = log_index(high_watermark);
                 if self.nodes[index(*member)].log.get(..end) != node.log.get(..end) {
-                    return Err(format!("ISR member {member} differs from the leader below high watermark {end}"));
+                    return Err(format!(
+                        "ISR member {member} differs from the leader below high watermark {end}"
+                    ));
                 }
             }
         }
@@ -348,7 +350,9 @@ impl Cluster {
             let node = &self.nodes[index(id)];
             for (at, value) in &self.acknowledged {
                 if node.log.get(log_index(*at)).map(|record| record.1) != Some(*value) {
-                    return Err(format!("broker {id} is electable but is missing acknowledged offset {at}"));
+                    return Err(format!(
+                        "broker {id} is electable but is missing acknowledged offset {at}"
+                    ));
                 }
             }
         }

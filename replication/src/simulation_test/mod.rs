@@ -46,7 +46,10 @@ fn acknowledged_records_survive_crashes_elections_and_message_loss() {
     // A run in which nothing happens proves nothing.
     assert!(acknowledged > 10 * SEEDS, "{acknowledged} acknowledged");
     assert!(elections > 5 * SEEDS, "{elections} elections");
-    assert!(carried_over > SEEDS, "{carried_over} appends were carried over to a later epoch");
+    assert!(
+        carried_over > SEEDS,
+        "{carried_over} appends were carried over to a later epoch"
+    );
 }
 
 #[test]

@@ -3,11 +3,11 @@
 use trimaran_types::{BrokerId, LeaderEpoch, MonotonicTime, Offset, PartitionEpoch};
 
 use super::cluster::{Cluster, Mutant, index};
-use super::node::{Record, Role, offset, log_index};
+use super::node::{Record, Role, log_index, offset};
 use crate::CommittedState;
-use crate::follower::{self, FetchPosition, FetchedRecords, LeaderResponse, LeaderBounds};
+use crate::follower::{self, FetchPosition, FetchedRecords, LeaderBounds, LeaderResponse};
 use crate::leader::{
-    Action, FetchDecision, FollowerFetch, IsrResponse, IsrChange, IsrProposal, Leader,
+    Action, FetchDecision, FollowerFetch, IsrChange, IsrProposal, IsrResponse, Leader,
 };
 
 pub(super) enum Message {
@@ -102,7 +102,11 @@ impl Cluster {
             return;
         }
         match self.network.swap_remove(at) {
-            Message::Fetch { to, position, fetch } => self.on_fetch(to, position, &fetch),
+            Message::Fetch {
+                to,
+                position,
+                fetch,
+            } => self.on_fetch(to, position, &fetch),
             Message::FetchResponse { to, .. } if self.nodes[index(to)].stall_steps > 0 => {}
             Message::FetchResponse {
                 to,
@@ -124,7 +128,8 @@ impl Cluster {
                 response,
                 state,
             } => {
-                if self.mutant == Mutant::ApplyIsrFromResponse && response == IsrResponse::Committed {
+                if self.mutant == Mutant::ApplyIsrFromResponse && response == IsrResponse::Committed
+                {
                     self.with_leader(to, epoch, |leader, now, actions| {
                         leader.on_state_committed(now, state, actions);
                     });
@@ -207,7 +212,12 @@ impl Cluster {
         let mut actions = Vec::new();
         if let Role::Leader(leader) = &mut role {
             let host = &self.nodes[node_index];
-            let response = leader.on_fetch(now, fetch, |epoch| host.end_offset_for_epoch(epoch), &mut actions);
+            let response = leader.on_fetch(
+                now,
+                fetch,
+                |epoch| host.end_offset_for_epoch(epoch),
+                &mut actions,
+            );
             let high_watermark = leader.high_watermark();
             let bounds = LeaderBounds {
                 log_start: Offset(0),
@@ -254,7 +264,9 @@ impl Cluster {
         let node = &mut self.nodes[index(to)];
         let mut role = std::mem::replace(&mut node.role, Role::IDLE);
         if let Role::Follower(follower, _) = &mut role {
-            for action in follower.on_fetch_response(position, response, |epoch| node.end_offset_for_epoch(epoch)) {
+            for action in follower
+                .on_fetch_response(position, response, |epoch| node.end_offset_for_epoch(epoch))
+            {
                 match action {
                     follower::Action::Append => {
                         records.iter().for_each(|record| node.write(*record));

@@ -3,7 +3,7 @@
 
 use trimaran_types::{BrokerEpoch, BrokerId, KafkaError, LeaderEpoch, PartitionEpoch};
 
-use crate::leader::{IsrResponse, IsrProposal};
+use crate::leader::{IsrProposal, IsrResponse};
 use crate::{CommittedState, Peer, Peers};
 
 pub(super) struct Quorum {

@@ -12,7 +12,12 @@ impl Cluster {
     /// Applies the controllers' committed state to the node.
     pub(super) fn apply_metadata(&mut self, node_index: usize) {
         let node = &mut self.nodes[node_index];
-        if !node.alive || self.feed_stall_steps > 0 || self.stale_leader.is_some_and(|(stale_index, _)| stale_index == node_index) {
+        if !node.alive
+            || self.feed_stall_steps > 0
+            || self
+                .stale_leader
+                .is_some_and(|(stale_index, _)| stale_index == node_index)
+        {
             return;
         }
         let (state, now) = (self.quorum.state.clone(), self.now);
@@ -57,7 +62,8 @@ impl Cluster {
                     positions: node.positions(),
                     high_watermark,
                 };
-                let (mut leader, mut actions) = start_or_resume_leader(now, suspended, start, &mut self.carried_over);
+                let (mut leader, mut actions) =
+                    start_or_resume_leader(now, suspended, start, &mut self.carried_over);
                 if mutant == Mutant::KeepPositionsAcrossEpochs {
                     replay_stale_fetches(&mut leader, node, epoch, &mut actions);
                 }
@@ -91,12 +97,17 @@ impl Cluster {
                     waiter,
                     base_offset,
                 } => {
-                    let value = self.waiting.remove(&waiter).expect("an append completes only once");
+                    let value = self
+                        .waiting
+                        .remove(&waiter)
+                        .expect("an append completes only once");
                     let before = self.acknowledged.insert(base_offset, value);
                     assert_eq!(before, None, "two acknowledgements for one offset");
                 }
                 Action::Reject { waiter, .. } => {
-                    self.waiting.remove(&waiter).expect("an append completes only once");
+                    self.waiting
+                        .remove(&waiter)
+                        .expect("an append completes only once");
                 }
                 Action::ProposeIsr(proposal) => {
                     self.network.push(Message::AlterPartition {

@@ -162,7 +162,11 @@ impl Anomaly {
                 second,
                 ..
             } => {
-                format!("{offset} held {} and {}", DisplayValue(*first), DisplayValue(*second))
+                format!(
+                    "{offset} held {} and {}",
+                    DisplayValue(*first),
+                    DisplayValue(*second)
+                )
             }
             Self::OutOfOrder { earlier, later, .. } => format!(
                 "value {} began after {} was acknowledged at {} and went to {}",
@@ -190,7 +194,10 @@ impl Anomaly {
                 format!("consumer {consumer} was at {position}, which was rejected: {message}")
             }
             Self::NeverWritten { offset, value, .. } => {
-                format!("{offset} holds {}, which was never accepted", DisplayValue(*value))
+                format!(
+                    "{offset} holds {}, which was never accepted",
+                    DisplayValue(*value)
+                )
             }
             Self::Duplicated { value, offsets, .. } => {
                 let offsets: Vec<i64> = offsets.iter().map(|offset| offset.0).collect();

@@ -6,7 +6,7 @@ use trimaran_types::{Offset, PartitionIndex};
 
 use super::{Anomaly, check};
 use crate::history::{
-    Attempt, AttemptOutcome, FinalRead, History, RejectedPosition, Read, ObservedRecord, ValueId,
+    Attempt, AttemptOutcome, FinalRead, History, ObservedRecord, Read, RejectedPosition, ValueId,
 };
 
 const P: PartitionIndex = PartitionIndex(0);
@@ -113,7 +113,10 @@ fn name(anomaly: &Anomaly) -> &'static str {
 #[test]
 fn valid_history_passes_with_correct_counts() {
     let verdict = check(&valid_history()).into_result().unwrap();
-    assert_eq!((verdict.acked, verdict.rejected, verdict.unknown), (3, 1, 1));
+    assert_eq!(
+        (verdict.acked, verdict.rejected, verdict.unknown),
+        (3, 1, 1)
+    );
     assert_eq!(
         (verdict.unknown_and_stored, verdict.duplicates_allowed),
         (1, 0)

@@ -52,7 +52,9 @@ fn defect(read: &FinalRead) -> Option<String> {
 
 /// Returns the offsets of each value in the first final read of its partition. Another rule
 /// compares the final reads.
-pub(super) fn offsets_by_value(history: &History) -> BTreeMap<(PartitionIndex, ValueId), Vec<Offset>> {
+pub(super) fn offsets_by_value(
+    history: &History,
+) -> BTreeMap<(PartitionIndex, ValueId), Vec<Offset>> {
     let mut places: BTreeMap<_, Vec<Offset>> = BTreeMap::new();
     for (partition, records) in final_records(history) {
         for record in records {

@@ -11,17 +11,14 @@ use crate::history::{History, Read};
 pub(super) fn unseen_or_vanished(history: &History) -> Vec<Anomaly> {
     let mut anomalies: Vec<Anomaly> = history.reads.iter().filter_map(skipped).collect();
     anomalies.extend(vanished(history));
-    anomalies.extend(
-        history
-            .rejected_positions
-            .iter()
-            .map(|rejection| Anomaly::PositionRejected {
-                consumer: rejection.consumer,
-                partition: rejection.partition,
-                position: rejection.position,
-                message: rejection.message.clone(),
-            }),
-    );
+    anomalies.extend(history.rejected_positions.iter().map(|rejection| {
+        Anomaly::PositionRejected {
+            consumer: rejection.consumer,
+            partition: rejection.partition,
+            position: rejection.position,
+            message: rejection.message.clone(),
+        }
+    }));
     anomalies
 }
 

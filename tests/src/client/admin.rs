@@ -122,7 +122,10 @@ impl Admin {
         let below = format!("topics/{topic}/partitions/{partition}/reassignment");
         let path = format!("/v3/clusters/{cluster_id}/{below}");
         let response = self.rest.post(&path, &json!({ "replicas": to })).await?;
-        ensure!(response.status == 200, "moving {topic}-{partition}: {response}");
+        ensure!(
+            response.status == 200,
+            "moving {topic}-{partition}: {response}"
+        );
         Ok(())
     }
 
@@ -169,7 +172,11 @@ impl Admin {
     }
 
     /// Waits until a controller other than `previous` is active, and returns its id.
-    pub async fn active_controller_other_than(&self, previous: u32, timeout: Duration) -> Result<u32> {
+    pub async fn active_controller_other_than(
+        &self,
+        previous: u32,
+        timeout: Duration,
+    ) -> Result<u32> {
         crate::until("another active controller", timeout, async || {
             let active = self.active_controller().await?;
             Ok((active != previous).then_some(active))

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use trimaran_types::{Offset, PartitionIndex};
 
 use super::{JsonResponse, Rest};
-use crate::history::{RejectedPosition, Read, Recorder, ObservedRecord, ValueId};
+use crate::history::{ObservedRecord, Read, Recorder, RejectedPosition, ValueId};
 
 /// How long the cluster may hold a read that finds nothing.
 const LONG_POLL: Duration = Duration::from_millis(500);

@@ -94,7 +94,9 @@ impl ProduceRequest<'_> {
                 .iter()
                 .map(|entry| classify_entry(entry, self.partition))
                 .collect(),
-            _ => self.all(&RecordOutcome::Unknown(format!("unexpected response {reply}"))),
+            _ => self.all(&RecordOutcome::Unknown(format!(
+                "unexpected response {reply}"
+            ))),
         }
     }
 

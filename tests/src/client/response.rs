@@ -55,7 +55,8 @@ impl JsonResponse {
             bail!("{self}");
         }
         let description = self.to_string();
-        serde_json::from_value(self.body).with_context(|| format!("unexpected response {description}"))
+        serde_json::from_value(self.body)
+            .with_context(|| format!("unexpected response {description}"))
     }
 }
 

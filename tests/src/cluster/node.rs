@@ -23,7 +23,11 @@ pub struct Node {
 }
 
 impl Node {
-    pub(super) fn new(name: NodeName, layout: NodeLayout, environment: Vec<(String, OsString)>) -> Self {
+    pub(super) fn new(
+        name: NodeName,
+        layout: NodeLayout,
+        environment: Vec<(String, OsString)>,
+    ) -> Self {
         Self {
             name,
             layout,

@@ -25,7 +25,9 @@ impl Cluster {
         let url = format!("http://{}{}", self.node(broker)?.address(), paths::READYZ);
         let text = self.http().get(url).send().await?.text().await?;
         let page: Value = serde_json::from_str(&text)?;
-        let names = page.get("replicas_out_of_service").context("the response has no replicas_out_of_service field")?;
+        let names = page
+            .get("replicas_out_of_service")
+            .context("the response has no replicas_out_of_service field")?;
         Ok(serde_json::from_value(names.clone())?)
     }
 }

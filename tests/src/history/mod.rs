@@ -8,6 +8,6 @@ mod value_id;
 
 pub use attempt::{Attempt, AttemptOutcome};
 pub use gaps::{Gap, longest_gap};
-pub use read::{FinalRead, RejectedPosition, Read, ObservedRecord};
+pub use read::{FinalRead, ObservedRecord, Read, RejectedPosition};
 pub use recorder::{History, Recorder};
 pub use value_id::ValueId;

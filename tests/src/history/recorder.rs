@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::{Attempt, FinalRead, RejectedPosition, Read};
+use super::{Attempt, FinalRead, Read, RejectedPosition};
 
 /// All that the clients of one topic did and saw.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -159,7 +159,10 @@ async fn create_and_compare(cluster: &mut Cluster) -> Result<()> {
     let (rest, admin) = cluster.clients()?;
     admin.create_topic("orders", 1, 1, TOPIC).await?;
     let response = rest.get("/topics/orders").await?;
-    let configs = response.body.get("configs").context("the response has no configs")?;
+    let configs = response
+        .body
+        .get("configs")
+        .context("the response has no configs")?;
     for (name, value) in TOPIC {
         let actual = configs.get(name).and_then(Value::as_str);
         ensure!(

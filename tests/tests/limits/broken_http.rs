@@ -35,8 +35,16 @@ fn first_lines() -> Vec<Case> {
     vec![
         Case::protocol("no HTTP at all", Request::raw("hello?\r\n\r\n"), BAD),
         Case::protocol("TLS", Request::raw(tls), BAD),
-        Case::protocol("HTTP/2 without negotiation", Request::raw(http2), &[400, 505]),
-        Case::protocol("an invalid HTTP version", Request::raw(version), &[400, 505]),
+        Case::protocol(
+            "HTTP/2 without negotiation",
+            Request::raw(http2),
+            &[400, 505],
+        ),
+        Case::protocol(
+            "an invalid HTTP version",
+            Request::raw(version),
+            &[400, 505],
+        ),
         Case::protocol("a path with a NUL", Request::raw(nul), BAD),
         Case::protocol("a path with a line end", Request::raw(line_end), BAD),
         Case::protocol("a path of 1 MiB", long, TOO_LARGE),

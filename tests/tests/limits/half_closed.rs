@@ -31,7 +31,10 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let path = format!("/topics/{TOPIC}/partitions/0");
     let produce = Request::post(&path, JSON_V2, r#"{"records":[{"value":1}]}"#);
     let metadata_log: Value = rest.get("/v1/metadata/log").await?.success()?;
-    let log = format!("/v1/metadata/log?from={}&wait_ms=60000", metadata_log["next"]);
+    let log = format!(
+        "/v1/metadata/log?from={}&wait_ms=60000",
+        metadata_log["next"]
+    );
     // The second and third requests wait for data that never arrives.
     let read = |offset| Request::get(&format!("{path}/records?offset={offset}&timeout=60000"));
     for (request, expected) in [
@@ -43,7 +46,9 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         let mut response = String::new();
         let mut stream = half_closed(rest.any_broker(), &request).await?;
         let read = stream.read_to_string(&mut response);
-        timeout(RESPONSE_TIMEOUT, read).await.context("no response")??;
+        timeout(RESPONSE_TIMEOUT, read)
+            .await
+            .context("no response")??;
         ensure!(response.starts_with("HTTP/1.1 200"), "{response:?}");
         ensure!(response.contains(expected), "{response:?}");
     }

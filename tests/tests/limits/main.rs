@@ -6,13 +6,13 @@
 mod broken_http;
 mod case;
 mod configuration;
-mod wildcard_listeners;
 mod half_closed;
 mod json_bodies;
-mod unavailable;
 mod node_only_paths;
 mod paths_and_names;
 mod request;
 mod sizes;
 mod table;
 mod topic_admin;
+mod unavailable;
+mod wildcard_listeners;

@@ -77,7 +77,9 @@ fn unknown(cluster_id: &str) -> Vec<Case> {
         ),
     ];
     rows.into_iter()
-        .map(|(what, path, codes, fragment)| Case::rejected(what, Request::get(&path), codes, fragment))
+        .map(|(what, path, codes, fragment)| {
+            Case::rejected(what, Request::get(&path), codes, fragment)
+        })
         .collect()
 }
 
@@ -154,8 +156,9 @@ fn illegal_names() -> Vec<Case> {
 
 fn offsets() -> Vec<Case> {
     let read = |query: &str| Request::get(&format!("/topics/{TOPIC}/partitions/0/records?{query}"));
-    let rejected =
-        |name: &str, query: &str, fragment| Case::rejected(name, read(query), (400, 40002), fragment);
+    let rejected = |name: &str, query: &str, fragment| {
+        Case::rejected(name, read(query), (400, 40002), fragment)
+    };
     vec![
         rejected(
             "an offset beyond the end",

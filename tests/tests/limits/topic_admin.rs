@@ -138,7 +138,9 @@ fn creations(cluster_id: &str) -> Vec<Case> {
     ];
     let mut cases: Vec<Case> = rows
         .into_iter()
-        .map(|(what, body, fragment)| Case::rejected(what, create(cluster_id, &body), BAD_REQUEST, fragment))
+        .map(|(what, body, fragment)| {
+            Case::rejected(what, create(cluster_id, &body), BAD_REQUEST, fragment)
+        })
         .collect();
     cases.extend(bodies(cluster_id));
     cases

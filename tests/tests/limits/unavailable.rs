@@ -80,7 +80,10 @@ fn write_without_leader_is_rejected_and_not_stored() {
         let view = admin_at(cluster, survivor)?;
         view.wait_for_broker(killed, BrokerState::Fenced, TIMEOUT)
             .await?;
-        let address = cluster.node(NodeName::Broker(survivor))?.address().to_owned();
+        let address = cluster
+            .node(NodeName::Broker(survivor))?
+            .address()
+            .to_owned();
         let case = Case::rejected_write("no leader", produce("alone", 0), UNAVAILABLE, "leader");
         case.run(&address).await.context(case.name)?;
         let read =
@@ -112,8 +115,7 @@ fn quorum_loss_rejects_metadata_changes_but_not_produce() {
             let create = Request::post(&path, "application/json", r#"{"topic_name":"new"}"#);
             let case = Case::retriable_error("no quorum", create, UNAVAILABLE, "controller");
             // One broker is enough, because it tries every controller, which is slow.
-            case
-                .run(workload.rest().any_broker())
+            case.run(workload.rest().any_broker())
                 .await
                 .context(case.name)?;
             workload.wait_for_progress(20).await?;

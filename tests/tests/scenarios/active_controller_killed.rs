@@ -93,7 +93,10 @@ async fn create_topics(
         let response = admin
             .try_create(&cluster_id, &name, PARTITIONS, 3, &[])
             .await;
-        if response.as_ref().is_ok_and(|response| response.status == 201) {
+        if response
+            .as_ref()
+            .is_ok_and(|response| response.status == 201)
+        {
             created.fetch_add(1, Ordering::Relaxed);
         } else {
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -146,10 +149,16 @@ fn check_creations(topics: &BTreeMap<String, TopicStatus>, creations: &Creations
         let exists = topics.contains_key(name);
         match response {
             Ok(response) if response.status == 201 => {
-                ensure!(exists, "creating {name} returned 201, but it does not exist");
+                ensure!(
+                    exists,
+                    "creating {name} returned 201, but it does not exist"
+                );
             }
             Ok(response) if matches!(response.status, 400..=499) => {
-                ensure!(!exists, "creating {name} returned {response}, but it exists");
+                ensure!(
+                    !exists,
+                    "creating {name} returned {response}, but it exists"
+                );
             }
             // Whether it was done, its client cannot know.
             Ok(_) | Err(_) => {}

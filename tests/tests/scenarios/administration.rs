@@ -123,7 +123,12 @@ async fn wait_for_setting(rest: &Rest, broker: &str, base: &str) -> Result<()> {
     .await
 }
 
-async fn assert_rejects_old_records(rest: &Rest, broker: &str, path: &str, old: &Value) -> Result<()> {
+async fn assert_rejects_old_records(
+    rest: &Rest,
+    broker: &str,
+    path: &str,
+    old: &Value,
+) -> Result<()> {
     let url = format!("http://{broker}{path}");
     let response = rest.http().post(url).json(old).send().await?;
     let body: Value = response.json().await?;

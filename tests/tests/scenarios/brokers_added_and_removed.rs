@@ -88,7 +88,10 @@ async fn assert_rejects_stale_plan(cluster: &Cluster, plan: &str) -> Result<()> 
     let file = file.display().to_string();
     let rejected = cluster.trimaran(&["rebalance", "--execute", &file]).await;
     let rejected = rejected.err().context("an old plan was executed")?;
-    ensure!(rejected.to_string().contains("make a new plan"), "{rejected}");
+    ensure!(
+        rejected.to_string().contains("make a new plan"),
+        "{rejected}"
+    );
     Ok(())
 }
 

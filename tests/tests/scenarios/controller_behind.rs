@@ -32,7 +32,10 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     cluster.kill(NodeName::Controller(active))?;
     cluster.node_mut(NodeName::Controller(lagging))?.resume()?;
     let next = admin.active_controller_other_than(active, TIMEOUT).await?;
-    ensure!(next != lagging, "{lagging} leads without the missed entries");
+    ensure!(
+        next != lagging,
+        "{lagging} leads without the missed entries"
+    );
     admin.create_topic("after", 1, 3, &[]).await?;
     cluster.restart(NodeName::Controller(active)).await?;
     Ok(())

@@ -82,10 +82,7 @@ async fn write_entries(admin: &Admin, goal: u64) -> Result<()> {
                     bail!("creating {topic} returned {created}");
                 }
                 let deleted = admin.try_delete(&cluster_id, &topic).await?;
-                ensure!(
-                    deleted.is_success(),
-                    "deleting {topic} returned {deleted}"
-                );
+                ensure!(deleted.is_success(), "deleting {topic} returned {deleted}");
                 if number % 20 == 0 && admin.quorum().await?.high_watermark >= goal {
                     return Ok(());
                 }

@@ -80,8 +80,15 @@ async fn elect_and_detect_corruption(
     replica: &CorruptReplica,
 ) -> Result<()> {
     let admin = workload.admin();
-    let status = cluster.node_mut(replica.broker_to_stop)?.terminate(TIMEOUT).await?;
-    ensure!(status.success(), "{} ended with {status}", replica.broker_to_stop);
+    let status = cluster
+        .node_mut(replica.broker_to_stop)?
+        .terminate(TIMEOUT)
+        .await?;
+    ensure!(
+        status.success(),
+        "{} ended with {status}",
+        replica.broker_to_stop
+    );
     let what = format!("broker {damaged} to lead {TOPIC}-{}", replica.partition);
     trimaran_tests::until(&what, TIMEOUT, async || {
         let leader = admin.partition(TOPIC, replica.partition).await?.leader;

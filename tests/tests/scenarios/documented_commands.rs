@@ -38,7 +38,9 @@ fn every_command_of_the_docs_works() {
 /// The scripts in the README's part for users and in the pages, then the commands in their tables and
 /// sentences, in order.
 fn commands() -> Vec<String> {
-    let (_, used) = README.split_once("## Use\n").expect("the README has a Use section");
+    let (_, used) = README
+        .split_once("## Use\n")
+        .expect("the README has a Use section");
     let (used, _) = used.split_once("\n## ").expect("another section follows");
     let scripts_in = |text: &'static str| {
         let begun = text.split("```sh\n").skip(1);

@@ -85,7 +85,12 @@ impl<'a> Member<'a> {
         let history = self.history;
         let is_enough = || {
             let history = history.borrow();
-            (0..PARTITIONS).all(|it| history.acknowledged.get(&it).is_some_and(|at| *at >= offset))
+            (0..PARTITIONS).all(|it| {
+                history
+                    .acknowledged
+                    .get(&it)
+                    .is_some_and(|at| *at >= offset)
+            })
         };
         until("the group's commits", TIMEOUT, async || {
             if self.positions.len() == partitions && is_enough() {
@@ -190,7 +195,8 @@ impl<'a> Member<'a> {
             );
             let acknowledged_offset = before.get(&number).copied().unwrap_or(-1);
             if found < acknowledged_offset {
-                let message = format!("partition {number}: committed {acknowledged_offset}, then {found}");
+                let message =
+                    format!("partition {number}: committed {acknowledged_offset}, then {found}");
                 self.history.borrow_mut().regressions.push(message);
             }
             self.positions.insert(number, found.max(0));
@@ -248,7 +254,10 @@ fn assign_round_robin(joined: &JoinGroupResponse) -> Vec<SyncGroupRequestAssignm
 async fn check_group_commits(cluster: &mut Cluster) -> Result<()> {
     let servers = cluster.bootstrap_servers();
     let history = RefCell::default();
-    let (mut a, mut b) = (Member::new(&servers, &history), Member::new(&servers, &history));
+    let (mut a, mut b) = (
+        Member::new(&servers, &history),
+        Member::new(&servers, &history),
+    );
     tokio::try_join!(a.run_until(2, 20), b.run_until(2, 20))?;
     let (coordinator, _) = KafkaConnection::to_coordinator(&servers, GROUP).await?;
     let coordinator = NodeName::Broker(coordinator);
@@ -298,8 +307,14 @@ async fn produce(leader: &mut KafkaConnection, records: Bytes) -> Result<(i16, i
         .with_timeout_ms(10_000)
         .with_topic_data(vec![topic]);
     let response = leader.call(9, &request).await?;
-    let topic = response.responses.first().context("no topic in the response")?;
-    let done = topic.partition_responses.first().context("no partition in the response")?;
+    let topic = response
+        .responses
+        .first()
+        .context("no topic in the response")?;
+    let done = topic
+        .partition_responses
+        .first()
+        .context("no partition in the response")?;
     Ok((done.error_code, done.base_offset))
 }
 

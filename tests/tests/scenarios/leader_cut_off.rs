@@ -145,7 +145,11 @@ async fn committed(coordinator: &mut KafkaConnection) -> Result<i64> {
         .with_group_id(text(GROUP).into())
         .with_topics(Some(vec![topic]));
     let response = coordinator.call(7, &request).await?;
-    ensure!(response.error_code == 0, "rejected with error code {}", response.error_code);
+    ensure!(
+        response.error_code == 0,
+        "rejected with error code {}",
+        response.error_code
+    );
     Ok(response.topics[0].partitions[0].committed_offset)
 }
 

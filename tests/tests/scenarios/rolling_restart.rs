@@ -17,7 +17,10 @@ fn rolling_restart_loses_nothing_and_exits_cleanly() {
 
 #[test]
 fn a_rolling_restart_of_the_brokers_leaves_no_append_in_doubt() {
-    scenario(&ClusterSpec::three_and_three(), restart_brokers_and_check_outcomes);
+    scenario(
+        &ClusterSpec::three_and_three(),
+        restart_brokers_and_check_outcomes,
+    );
 }
 
 async fn restart_brokers_and_check_outcomes(cluster: &mut Cluster) -> Result<()> {

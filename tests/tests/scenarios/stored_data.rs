@@ -92,10 +92,16 @@ async fn read_and_write(cluster: &mut Cluster, archive: &str, format: u16) -> Re
         let end = expected.last().map_or(0, |record| record.offset + 1);
         let (topic, partition) = topic_partition;
         let what = format!("{topic}-{partition} to be readable up to {end}");
-        let found = until(&what, TIMEOUT, async || read(&rest, topic_partition, end).await).await?;
+        let found = until(&what, TIMEOUT, async || {
+            read(&rest, topic_partition, end).await
+        })
+        .await?;
         missing.extend(differences(expected, &found));
         let what = format!("a new record in {topic}-{partition}");
-        until(&what, TIMEOUT, async || append(&rest, topic_partition, end).await).await?;
+        until(&what, TIMEOUT, async || {
+            append(&rest, topic_partition, end).await
+        })
+        .await?;
     }
     let reported = &missing[..missing.len().min(REPORTED_MAX)];
     ensure!(

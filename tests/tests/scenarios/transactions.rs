@@ -228,7 +228,9 @@ impl TransactionalProducer {
             .with_producer_epoch(identity.1)
             .with_topics(vec![topic]);
         let (_, mut group) = KafkaConnection::to_coordinator(&self.servers, self.name).await?;
-        let response = group.call(if self.uses_kip_890 { 5 } else { 3 }, &request).await?;
+        let response = group
+            .call(if self.uses_kip_890 { 5 } else { 3 }, &request)
+            .await?;
         ensure_no_error(response.topics[0].partitions[0].error_code)
     }
 
@@ -415,8 +417,14 @@ async fn check_transaction_timeout(cluster: &Cluster) -> Result<()> {
     late.timeout_ms = 2_000;
     let identity = late.initialise().await?;
     late.write(identity, 0, vec![0]).await?;
-    let (stable, end) = (latest_offset(cluster, 1).await?, latest_offset(cluster, 0).await?);
-    ensure!(stable < end, "the open transaction does not hold back the last stable offset");
+    let (stable, end) = (
+        latest_offset(cluster, 1).await?,
+        latest_offset(cluster, 0).await?,
+    );
+    ensure!(
+        stable < end,
+        "the open transaction does not hold back the last stable offset"
+    );
     until("the end of the transaction", TIMEOUT, async || {
         Ok((latest_offset(cluster, 1).await? > end).then_some(()))
     })

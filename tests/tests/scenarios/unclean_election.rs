@@ -76,7 +76,10 @@ async fn by_command(cluster: &Cluster, admin: &Admin) -> Result<()> {
         let done = command.args(flags).stdin(Stdio::null()).output()?;
         ensure!(done.status.success() == succeeds, "{flags:?}: {done:?}");
         let elected: Value = serde_json::from_slice(&done.stdout)?;
-        elected.get(0).cloned().context("the output lists no election")
+        elected
+            .get(0)
+            .cloned()
+            .context("the output lists no election")
     };
     let expected = |elected: &Value| {
         let loss = &elected["possible_loss"];
@@ -85,14 +88,20 @@ async fn by_command(cluster: &Cluster, admin: &Admin) -> Result<()> {
     let dry_run = elect(&["--unclean", "--dry-run"], true)?;
     ensure!(expected(&dry_run), "{dry_run}");
     let status = admin.partition(BY_COMMAND, 0).await?;
-    ensure!(status.leader.is_none(), "the dry run elected a leader: {status:?}");
+    ensure!(
+        status.leader.is_none(),
+        "the dry run elected a leader: {status:?}"
+    );
     // The partition is listed twice, so its second election fails. The possible loss must still be
     // reported.
     let election = elect(&["--unclean", &partition], false)?;
     ensure!(expected(&election), "{election}");
     leads_alone(admin, BY_COMMAND, &[2]).await?;
     let other = admin.partition(BY_SETTING, 0).await?;
-    ensure!(other.leader.is_none(), "an unlisted partition got a leader: {other:?}");
+    ensure!(
+        other.leader.is_none(),
+        "an unlisted partition got a leader: {other:?}"
+    );
     let explained = Command::new(find_binary("trimaran")?)
         .args(["--server", &server, "explain", "partition", &partition])
         .output()?;

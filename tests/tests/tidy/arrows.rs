@@ -29,7 +29,14 @@ const RULES: &[Rule] = &[
     Rule {
         name: "types",
         internal: &[],
-        external: ExternalCrates::Only(&["bytes", "serde", "thiserror", "uuid", "base64", "schemars"]),
+        external: ExternalCrates::Only(&[
+            "bytes",
+            "serde",
+            "thiserror",
+            "uuid",
+            "base64",
+            "schemars",
+        ]),
     },
     Rule {
         name: "records",
@@ -64,7 +71,9 @@ const RULES: &[Rule] = &[
     Rule {
         name: "commit-log",
         internal: &["types", "records"],
-        external: ExternalCrates::AnyExcept(&["openraft", "rocksdb", "tokio", "axum", "reqwest", "hyper"]),
+        external: ExternalCrates::AnyExcept(&[
+            "openraft", "rocksdb", "tokio", "axum", "reqwest", "hyper",
+        ]),
     },
     Rule {
         name: "sim-disk",
@@ -74,7 +83,9 @@ const RULES: &[Rule] = &[
     Rule {
         name: "data-plane",
         internal: &["types", "records", "metadata", "replication", "commit-log"],
-        external: ExternalCrates::AnyExcept(&["openraft", "rocksdb", "axum", "reqwest", "hyper", "http"]),
+        external: ExternalCrates::AnyExcept(&[
+            "openraft", "rocksdb", "axum", "reqwest", "hyper", "http",
+        ]),
     },
     Rule {
         name: "raft-store",
@@ -182,16 +193,17 @@ fn crates_have_only_allowed_dependencies() {
     for package in members {
         match RULES.iter().find(|rule| rule.name == short_name(package)) {
             Some(rule) => violations.extend(forbidden_dependencies(package, rule, &internal)),
-            None => violations.push(format!(
-                "{} has no entry in RULES",
-                package.name
-            )),
+            None => violations.push(format!("{} has no entry in RULES", package.name)),
         }
     }
     assert!(violations.is_empty(), "{}", violations.join("\n"));
 }
 
-fn forbidden_dependencies(package: &Package, rule: &Rule, internal: &BTreeSet<&str>) -> Vec<String> {
+fn forbidden_dependencies(
+    package: &Package,
+    rule: &Rule,
+    internal: &BTreeSet<&str>,
+) -> Vec<String> {
     let mut violations = Vec::new();
     for dependency in &package.dependencies {
         let name = dependency.name.as_str();
@@ -219,7 +231,10 @@ fn forbidden_dependencies(package: &Package, rule: &Rule, internal: &BTreeSet<&s
 
 #[test]
 fn dependency_rules_have_no_cycle() {
-    let graph: BTreeMap<&str, &[&str]> = RULES.iter().map(|rule| (rule.name, rule.internal)).collect();
+    let graph: BTreeMap<&str, &[&str]> = RULES
+        .iter()
+        .map(|rule| (rule.name, rule.internal))
+        .collect();
     for rule in RULES {
         let mut reached = BTreeSet::new();
         let mut waiting: Vec<&str> = rule.internal.to_vec();

@@ -123,7 +123,10 @@ fn messages_quoted_in_the_guide_exist_in_the_source() {
         .flat_map(|cell| cell.split('"').skip(1).step_by(2))
         .collect();
     assert!(!messages.is_empty(), "the table quotes no message");
-    let sources: Vec<String> = sources().into_iter().map(|it| join_continued_lines(&it.text)).collect();
+    let sources: Vec<String> = sources()
+        .into_iter()
+        .map(|it| join_continued_lines(&it.text))
+        .collect();
     let missing: Vec<_> = messages
         .into_iter()
         .filter(|message| {
@@ -147,10 +150,7 @@ fn metadata_log_open_errors_are_documented() {
     assert!(errors.len() > 1, "only {errors:?} were found");
     let guide = page("docs/operations.md");
     let is_explained = |error: &str| guide.contains(&format!("\"the metadata log {error}\""));
-    let unexplained: Vec<_> = errors
-        .into_iter()
-        .filter(|it| !is_explained(it))
-        .collect();
+    let unexplained: Vec<_> = errors.into_iter().filter(|it| !is_explained(it)).collect();
     assert!(unexplained.is_empty(), "the guide lacks {unexplained:?}");
 }
 

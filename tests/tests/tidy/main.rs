@@ -7,9 +7,9 @@
 mod arrows;
 mod dependencies;
 mod docs;
-mod layers;
 mod function_lengths;
 mod hazards;
+mod layers;
 mod manifests;
 mod sources;
 mod texts;

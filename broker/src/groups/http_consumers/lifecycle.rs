@@ -6,7 +6,7 @@ use tokio::sync::watch;
 use trimaran_coordinator::Subscription;
 use trimaran_types::{TopicIdPartition, TopicPartition};
 
-use super::consumer::{HttpConsumer, ConsumerSubscription, ReaderKind};
+use super::consumer::{ConsumerSubscription, HttpConsumer, ReaderKind};
 use super::settings::ConsumerSettings;
 use super::{ConsumerName, stored};
 use crate::coordination::CoordinationError;
@@ -72,7 +72,9 @@ impl Shard {
         let conflicts = match &previous {
             ConsumerSubscription::Unsubscribed => false,
             ConsumerSubscription::Partitions(_) => true,
-            ConsumerSubscription::Topics(existing) => existing.pattern.is_some() != subscription.pattern.is_some(),
+            ConsumerSubscription::Topics(existing) => {
+                existing.pattern.is_some() != subscription.pattern.is_some()
+            }
         };
         if subscription == Subscription::default() {
             self.unsubscribe(name)?;
@@ -110,7 +112,10 @@ impl Shard {
         name: &ConsumerName,
         partitions: BTreeSet<TopicIdPartition>,
     ) -> Result<(), CoordinationError> {
-        if matches!(self.touch_consumer(name)?.subscription, ConsumerSubscription::Topics(_)) {
+        if matches!(
+            self.touch_consumer(name)?.subscription,
+            ConsumerSubscription::Topics(_)
+        ) {
             return Err(CoordinationError::ConflictingSubscription);
         }
         self.auto_commit(name, &|_| true);
@@ -128,7 +133,10 @@ impl Shard {
     }
 
     /// Returns a consumer's subscription or manual assignment.
-    pub fn consumer_subscription(&mut self, name: &ConsumerName) -> Result<ConsumerSubscription, CoordinationError> {
+    pub fn consumer_subscription(
+        &mut self,
+        name: &ConsumerName,
+    ) -> Result<ConsumerSubscription, CoordinationError> {
         Ok(self.touch_consumer(name)?.subscription.clone())
     }
 
@@ -142,12 +150,23 @@ impl Shard {
         &mut self,
         name: &ConsumerName,
     ) -> Result<Vec<TopicPartition>, CoordinationError> {
-        let assigned: Vec<_> = self.touch_consumer(name)?.positions.keys().copied().collect();
-        Ok(assigned.into_iter().filter_map(|id| self.resolve_partition(id)).collect())
+        let assigned: Vec<_> = self
+            .touch_consumer(name)?
+            .positions
+            .keys()
+            .copied()
+            .collect();
+        Ok(assigned
+            .into_iter()
+            .filter_map(|id| self.resolve_partition(id))
+            .collect())
     }
 
     /// Returns whether a consumer has reached its target assignment.
-    pub fn assignment_status(&mut self, name: &ConsumerName) -> Result<AssignmentStatus, CoordinationError> {
+    pub fn assignment_status(
+        &mut self,
+        name: &ConsumerName,
+    ) -> Result<AssignmentStatus, CoordinationError> {
         let consumer = self.touch_consumer(name)?;
         Ok(AssignmentStatus {
             is_settled: consumer.is_settled,
@@ -183,7 +202,11 @@ impl Shard {
         Ok(consumer)
     }
 
-    fn set_subscription(&mut self, name: &ConsumerName, subscription: ConsumerSubscription) -> Result<(), CoordinationError> {
+    fn set_subscription(
+        &mut self,
+        name: &ConsumerName,
+        subscription: ConsumerSubscription,
+    ) -> Result<(), CoordinationError> {
         self.touch_consumer(name)?.subscription = subscription;
         Ok(())
     }
@@ -246,7 +269,11 @@ impl Shard {
             let Some(consumer) = self.consumers.get_mut(&name) else {
                 continue;
             };
-            (consumer.used_at, consumer.last_heartbeat_at, consumer.persisted_at) = (now, now, now);
+            (
+                consumer.used_at,
+                consumer.last_heartbeat_at,
+                consumer.persisted_at,
+            ) = (now, now, now);
             if let ConsumerSubscription::Partitions(partitions) = &consumer.subscription {
                 let partitions = partitions.clone();
                 self.add_partitions(&name, &partitions);
@@ -261,7 +288,9 @@ impl Shard {
             }
         }
         let groups: Vec<_> = self.consumers.groups().cloned().collect();
-        groups.iter().for_each(|group| self.reconcile_http_consumers(group));
+        groups
+            .iter()
+            .for_each(|group| self.reconcile_http_consumers(group));
     }
 
     /// Resolves a partition's topic id to its name. Returns `None` if the topic was deleted.

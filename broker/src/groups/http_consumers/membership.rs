@@ -118,7 +118,9 @@ impl Shard {
         let Some(consumer) = self.consumers.get_mut(name) else {
             return false;
         };
-        if let (ConsumerSubscription::Topics(own), Some(shared)) = (&mut consumer.subscription, subscription) {
+        if let (ConsumerSubscription::Topics(own), Some(shared)) =
+            (&mut consumer.subscription, subscription)
+        {
             *own = shared;
         }
         consumer.epoch = Some(reply.epoch);

@@ -14,8 +14,8 @@ use trimaran_coordinator::{EncodedRecord, GroupId, Subscription};
 use trimaran_types::{KafkaError, MonotonicTime, Offset, Timestamp, TopicIdPartition, TopicName};
 
 use super::{
-    ConsumerName, ConsumerSettings, PositionAdvance, OffsetReset, PositionToCommit, ReadPlan, ReaderId,
-    RecordFormat,
+    ConsumerName, ConsumerSettings, OffsetReset, PositionAdvance, PositionToCommit, ReadPlan,
+    ReaderId, RecordFormat,
 };
 use crate::coordination::{CoordinatedState, LogRecord, PendingWrite};
 use crate::groups::{GroupsConfig, Shard};
@@ -203,7 +203,10 @@ impl World {
 
     fn group_offsets(&self) -> Offsets {
         let committed = self.shard.committed_by_id(&name(0).group);
-        committed.iter().map(|(id, it)| (*id, it.next_offset.0)).collect()
+        committed
+            .iter()
+            .map(|(id, it)| (*id, it.next_offset.0))
+            .collect()
     }
 
     fn append_to_log(&mut self) {
@@ -245,7 +248,10 @@ impl World {
     fn follow_assignments(&mut self) {
         let consumers = &self.shard.consumers;
         for (consumer, client) in &mut self.clients {
-            let held = &consumers.get(&name(*consumer)).expect("it exists").positions;
+            let held = &consumers
+                .get(&name(*consumer))
+                .expect("it exists")
+                .positions;
             for (id, progress) in std::mem::take(&mut client.partitions) {
                 if held.contains_key(&id) {
                     client.partitions.insert(id, progress);
@@ -365,7 +371,10 @@ impl World {
         let name = name(consumer);
         let mut moved = Vec::new();
         for position in &plan.positions {
-            let (id, from) = (position.id, position.next_offset.unwrap_or(Offset(LOG_START)));
+            let (id, from) = (
+                position.id,
+                position.next_offset.unwrap_or(Offset(LOG_START)),
+            );
             if position.next_offset.is_none() {
                 self.shard.set_start_offsets(&name, &[(id, from)]).unwrap();
                 let start = Some(Progress::at(LOG_START));
@@ -373,7 +382,11 @@ impl World {
             }
             if self.rng.random_bool(0.6) {
                 let next = from.plus(self.rng.random_range(1..10));
-                moved.push(PositionAdvance { id, from, next_offset: next });
+                moved.push(PositionAdvance {
+                    id,
+                    from,
+                    next_offset: next,
+                });
             }
         }
         let advanced = self.shard.advance(&name, &plan.reader, &moved);
@@ -489,7 +502,11 @@ impl World {
         let client = self.client(consumer);
         client.has_committed_all |= !client.may_lose_deliveries;
         if let Err(error) = &result {
-            assert_eq!(error.kafka_error(), KafkaError::IllegalGeneration, "{error}");
+            assert_eq!(
+                error.kafka_error(),
+                KafkaError::IllegalGeneration,
+                "{error}"
+            );
             if error.to_string().contains("coordinator changed") {
                 assert!(client.may_lose_deliveries, "{error}");
                 return;

@@ -49,7 +49,11 @@ impl Shard {
     pub fn commit_delivered(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
         let consumer = self.touch_consumer(name)?;
         consumer.commits_manually = true;
-        let assigned: Vec<_> = consumer.positions.iter().map(|(id, it)| (*id, *it)).collect();
+        let assigned: Vec<_> = consumer
+            .positions
+            .iter()
+            .map(|(id, it)| (*id, *it))
+            .collect();
         let mut uncertain = assigned.iter().filter(|(_, it)| it.is_position_uncertain);
         if let Some(partition) = uncertain.find_map(|(id, _)| self.resolve_partition(*id)) {
             return Err(incomplete_commit(partition, POSITION_UNCERTAIN));
@@ -114,7 +118,9 @@ impl Shard {
     ) -> BTreeMap<TopicIdPartition, CommittedOffset> {
         let offsets = self.groups.offsets(&self.image, group);
         offsets
-            .filter_map(|(partition, offset)| Some((self.image.resolve_partition_id(partition)?, offset.clone())))
+            .filter_map(|(partition, offset)| {
+                Some((self.image.resolve_partition_id(partition)?, offset.clone()))
+            })
             .collect()
     }
 
@@ -191,7 +197,9 @@ impl Shard {
         let changed = consumer
             .positions
             .iter()
-            .filter(|(id, assigned)| is_selected(id) && assigned.processed_offset != assigned.committed_offset)
+            .filter(|(id, assigned)| {
+                is_selected(id) && assigned.processed_offset != assigned.committed_offset
+            })
             .filter_map(|(id, assigned)| self.position_to_commit(*id, assigned.processed_offset?));
         let changed: Vec<_> = changed.collect();
         if changed.is_empty() {
@@ -321,13 +329,18 @@ mod tests {
             };
             shard.commit_positions(&name, &[position]).unwrap();
         };
-        let next = |shard: &mut Shard| shard.plan_read(&name, None).unwrap().positions[0].next_offset;
+        let next =
+            |shard: &mut Shard| shard.plan_read(&name, None).unwrap().positions[0].next_offset;
         assert_eq!(next(&mut shard), None);
         commit(&mut shard, 5);
         assert_eq!(next(&mut shard), Some(Offset(5)));
         // Records that were delivered but not yet processed are not redelivered.
         let (from, to) = (Offset(5), Offset(9));
-        let advanced = PositionAdvance { id, from, next_offset: to };
+        let advanced = PositionAdvance {
+            id,
+            from,
+            next_offset: to,
+        };
         let reader = shard.plan_read(&name, None).unwrap().reader;
         assert_eq!(shard.advance(&name, &reader, &[advanced]), Ok(vec![true]));
         commit(&mut shard, 7);

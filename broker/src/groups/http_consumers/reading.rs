@@ -7,7 +7,7 @@ use tokio::sync::{Mutex, watch};
 use trimaran_types::{Offset, TopicIdPartition, TopicName};
 
 use super::ConsumerName;
-use super::consumer::{HttpConsumer, ConsumerSubscription, ReaderId, ReaderKind};
+use super::consumer::{ConsumerSubscription, HttpConsumer, ReaderId, ReaderKind};
 use super::position::HeldPosition;
 use super::settings::{ConsumerSettings, OffsetReset};
 use crate::coordination::CoordinationError;
@@ -116,7 +116,12 @@ impl Shard {
 
     /// Acknowledges the records of the previous poll, or rewinds if they may not have reached the client: after
     /// a stream, after a failover, and on a retry.
-    pub(super) fn begin_read(&mut self, name: &ConsumerName, kind: ReaderKind, poll_number: Option<u64>) {
+    pub(super) fn begin_read(
+        &mut self,
+        name: &ConsumerName,
+        kind: ReaderKind,
+        poll_number: Option<u64>,
+    ) {
         let Some(consumer) = self.consumers.get_mut(name) else {
             return;
         };
@@ -155,7 +160,10 @@ impl Shard {
         };
         let checkpointed_deliveries = consumer.checkpoints_deliveries();
         consumer.reader = Some(ReaderId::new(kind));
-        consumer.positions.values_mut().for_each(HeldPosition::rewind);
+        consumer
+            .positions
+            .values_mut()
+            .for_each(HeldPosition::rewind);
         consumer.notify_changed();
         // The last checkpoint must not claim deliveries that were undone, or that a stream will outrun.
         if checkpointed_deliveries || consumer.checkpoints_deliveries() {
@@ -184,12 +192,19 @@ impl Shard {
                 .clone()
                 .ok_or(CoordinationError::NotCoordinator)?,
         };
-        let held = consumer.positions.iter().map(|(id, held)| (*id, held.position));
+        let held = consumer
+            .positions
+            .iter()
+            .map(|(id, held)| (*id, held.position));
         let held: Vec<_> = held.collect();
         plan.positions
             .extend(held.into_iter().filter_map(|(id, next)| {
                 let topic = self.resolve_partition(id)?.topic;
-                Some(ReadPosition { id, topic, next_offset: next })
+                Some(ReadPosition {
+                    id,
+                    topic,
+                    next_offset: next,
+                })
             }));
         Ok(plan)
     }

@@ -10,7 +10,7 @@ use trimaran_types::{
     MonotonicTime, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition, TopicName,
 };
 
-use super::consumer::{Checkpoint, HttpConsumer, ConsumerSubscription};
+use super::consumer::{Checkpoint, ConsumerSubscription, HttpConsumer};
 use super::settings::ConsumerSettings;
 use super::{ConsumerName, HttpConsumers};
 use crate::coordination::LogRecord;
@@ -208,7 +208,9 @@ mod tests {
         let value: Value = serde_json::from_str(&stored).unwrap();
         let checkpoint = value.into_consumer(Timestamp(5)).restored.unwrap();
         let processed = checkpoint.processed.iter();
-        let processed: Vec<_> = processed.map(|(id, position)| (id.partition.0, position.0)).collect();
+        let processed: Vec<_> = processed
+            .map(|(id, position)| (id.partition.0, position.0))
+            .collect();
         assert_eq!(processed, [(2, 7)]);
         assert_eq!(checkpoint.delivered, None);
     }

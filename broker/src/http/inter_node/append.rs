@@ -55,7 +55,10 @@ pub(super) async fn append(
         .map_err(|_| nothing_written(ApiError::new(408, "the batches did not arrive in time")))?
         .map_err(nothing_written)?;
     let effort = bytes.len() / BYTES_PER_EFFORT;
-    let batches = service.codecs().run(effort, move || parse_batches(bytes)).await;
+    let batches = service
+        .codecs()
+        .run(effort, move || parse_batches(bytes))
+        .await;
     let batches = batches
         .map_err(work_failed)
         .flatten()
@@ -63,7 +66,9 @@ pub(super) async fn append(
     let partition_id = parse_partition(&path).map_err(nothing_written)?;
     let timeout = Duration::from_millis(query.timeout_ms).min(TIMEOUT_MAX);
     let local = service.router().local();
-    let appended = local.append(partition_id, batches, query.acks, timeout).await;
+    let appended = local
+        .append(partition_id, batches, query.acks, timeout)
+        .await;
     let appended = appended.map_err(|error| append_error(error.into()))?;
     let content_type = [(axum::http::header::CONTENT_TYPE, headers::MSGPACK)];
     Ok((content_type, msgpack_bytes(&appended)?).into_response())
@@ -90,7 +95,10 @@ async fn read_body(
     let mut buffer = BytesMut::new();
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| {
-            ApiError::kafka(KafkaError::NetworkException, format!("failed to read the batches: {error}"))
+            ApiError::kafka(
+                KafkaError::NetworkException,
+                format!("failed to read the batches: {error}"),
+            )
         })?;
         let Ok(chunk) = frame.into_data() else {
             continue;

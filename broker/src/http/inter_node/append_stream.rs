@@ -13,9 +13,9 @@ use futures_util::FutureExt as _;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use trimaran_api::replica::append_stream::{AppendResponseFrame, AppendFrame, PROTOCOL};
+use trimaran_api::replica::append_stream::{AppendFrame, AppendResponseFrame, PROTOCOL};
 
-use super::append::{TIMEOUT_MAX, parse_batches, nothing_written};
+use super::append::{TIMEOUT_MAX, nothing_written, parse_batches};
 use crate::http::HttpResult;
 use crate::http::app::{App, InterNodeService};
 use crate::http::partition_errors::append_error;

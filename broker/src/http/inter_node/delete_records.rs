@@ -35,5 +35,9 @@ pub(super) async fn delete_records(
         .await;
     let log_start = log_start.map_err(RoutingError::Local)?;
     let content_type = [(CONTENT_TYPE, headers::MSGPACK)];
-    Ok((content_type, msgpack_bytes(&DeleteRecordsResponse { log_start })?).into_response())
+    Ok((
+        content_type,
+        msgpack_bytes(&DeleteRecordsResponse { log_start })?,
+    )
+        .into_response())
 }

@@ -9,15 +9,17 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
-use trimaran_api::replica::fetch_stream::{INTERRUPT, PROTOCOL, encode_response_header, decode_request};
+use trimaran_api::replica::fetch_stream::{
+    INTERRUPT, PROTOCOL, decode_request, encode_response_header,
+};
 use trimaran_api::replica::{REPLICA_FETCH_PROTOCOL, ReplicaFetchResponse};
-use trimaran_data_plane::replicas::{FollowerSession, FetchInterrupt};
+use trimaran_data_plane::replicas::{FetchInterrupt, FollowerSession};
 
 use crate::http::HttpResult;
 use crate::http::app::{App, InterNodeService};
 use crate::node_stream::{
-    MessageError, accept, requests_upgrade, read_frame, read_message, reserve_input, write_message,
-    write_buffers,
+    MessageError, accept, read_frame, read_message, requests_upgrade, reserve_input, write_buffers,
+    write_message,
 };
 use crate::routing::LocalPartitions;
 

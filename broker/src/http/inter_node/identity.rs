@@ -55,7 +55,9 @@ fn check_identity_headers(service: &Service, request: &Request) -> Result<(), Ap
     match header(headers::TARGET_NODE) {
         Some(target) if target != node_name => {
             let target: String = target.chars().take(64).collect();
-            reject(format!("this is {node_name}, but the request is meant for {target}"))
+            reject(format!(
+                "this is {node_name}, but the request is meant for {target}"
+            ))
         }
         _ => Ok(()),
     }

@@ -11,10 +11,10 @@ mod fetch;
 mod file_settings;
 mod identity;
 mod leaderships;
-mod reassignment_progress;
 mod offsets;
 mod partition_path;
 mod read;
+mod reassignment_progress;
 mod replica_ends;
 mod transactions;
 
@@ -27,8 +27,8 @@ use axum::routing::{get, post};
 use trimaran_api::paths;
 use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
 
-use super::common_routes::with_common_routes;
 use super::client_router::coordinated_routes;
+use super::common_routes::with_common_routes;
 use super::v3::consumer_groups;
 use super::{App, group_forwarding, rebalance, route_errors, views};
 
@@ -36,7 +36,10 @@ use super::{App, group_forwarding, rebalance, route_errors, views};
 pub fn inter_node_router(app: Arc<App>) -> Router {
     let node_routes = Router::new()
         .route(paths::REPLICA_FETCH, get(fetch::open))
-        .route(paths::MOVING_REPLICAS, get(reassignment_progress::replica_sizes))
+        .route(
+            paths::MOVING_REPLICAS,
+            get(reassignment_progress::replica_sizes),
+        )
         .route(paths::LARGE_REPLICAS, get(rebalance::large_replicas))
         .route(
             paths::REPLICA_ENDS,
@@ -55,7 +58,10 @@ pub fn inter_node_router(app: Arc<App>) -> Router {
             paths::COORDINATED_GROUPS,
             get(consumer_groups::list_local_groups),
         )
-        .route(paths::TRANSACTION_PARTITION, post(transactions::verify_partition))
+        .route(
+            paths::TRANSACTION_PARTITION,
+            post(transactions::verify_partition),
+        )
         .nest(paths::COORDINATOR, group_routes(&app))
         .route(paths::FILE_SETTINGS, get(file_settings::file_settings))
         .route_layer(middleware::from_fn_with_state(
@@ -71,6 +77,9 @@ pub fn inter_node_router(app: Arc<App>) -> Router {
 
 /// Returns the routes for forwarded client requests about groups that this broker coordinates.
 fn group_routes(app: &Arc<App>) -> Router<Arc<App>> {
-    let local_only = middleware::from_fn_with_state(Arc::clone(app), group_forwarding::require_local_coordinator);
+    let local_only = middleware::from_fn_with_state(
+        Arc::clone(app),
+        group_forwarding::require_local_coordinator,
+    );
     coordinated_routes().into_router().route_layer(local_only)
 }

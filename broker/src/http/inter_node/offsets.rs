@@ -26,7 +26,9 @@ pub(super) async fn offsets(
     let offsets = if query.log_start_only {
         local.unconfirmed_offsets(parse_partition(&path)?)
     } else {
-        local.offsets(parse_partition(&path)?, query.timestamp).await
+        local
+            .offsets(parse_partition(&path)?, query.timestamp)
+            .await
     };
     let offsets = offsets.map_err(RoutingError::Local)?;
     let content_type = [(CONTENT_TYPE, headers::MSGPACK)];

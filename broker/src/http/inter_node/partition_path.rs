@@ -23,5 +23,8 @@ pub(super) fn parse_partition(path: &PathParams) -> Result<TopicIdPartition, Api
 
 /// Converts a failure to parse an inter-node query string into an API error.
 pub(super) fn bad_query(error: &axum::extract::rejection::QueryRejection) -> ApiError {
-    ApiError::kafka(KafkaError::InvalidRequest, describe_query_error(&error.body_text()))
+    ApiError::kafka(
+        KafkaError::InvalidRequest,
+        describe_query_error(&error.body_text()),
+    )
 }

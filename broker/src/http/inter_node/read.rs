@@ -16,9 +16,9 @@ use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 
 use super::partition_path::{bad_query, parse_partition};
 use crate::http::HttpResult;
-use crate::http::response_body::{budgeted_body, reserve_response};
 use crate::http::app::{App, InterNodeService};
 use crate::http::path_params::PathParams;
+use crate::http::response_body::{budgeted_body, reserve_response};
 use crate::routing::RoutingError;
 
 /// Returns record batches as they are stored in the log, with the log's offsets in the response

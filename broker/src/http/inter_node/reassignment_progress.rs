@@ -7,6 +7,8 @@ use trimaran_api::replica::ReplicaSize;
 use crate::http::app::InterNodeService;
 
 /// Returns the sizes of the local replicas of partitions that are being reassigned.
-pub(super) async fn replica_sizes(InterNodeService(service): InterNodeService) -> Json<Vec<ReplicaSize>> {
+pub(super) async fn replica_sizes(
+    InterNodeService(service): InterNodeService,
+) -> Json<Vec<ReplicaSize>> {
     Json(service.router().local().reassigning_replicas())
 }

@@ -16,7 +16,9 @@ pub(super) async fn ends(
     partitions: Result<Json<Vec<TopicIdPartition>>, JsonRejection>,
 ) -> Result<Json<Vec<ReplicaEnd>>, HttpError> {
     let Json(partitions) = partitions.map_err(|error| ApiError::new(400, error.body_text()))?;
-    Ok(Json(service.router().local().replica_ends(partitions).await))
+    Ok(Json(
+        service.router().local().replica_ends(partitions).await,
+    ))
 }
 
 #[cfg(test)]
@@ -43,7 +45,9 @@ mod tests {
             .body(Body::from(
                 serde_json::to_vec(&vec![partition; 100_000]).unwrap(),
             ));
-        let response = TestBroker::serving().request_as_node(request.unwrap()).await;
+        let response = TestBroker::serving()
+            .request_as_node(request.unwrap())
+            .await;
         assert_eq!(response.status, 200, "{response:?}");
     }
 }

@@ -7,7 +7,7 @@ use schemars::generate::{SchemaGenerator, SchemaSettings};
 use serde_json::{Map, Value, json};
 use trimaran_api::ErrorBody;
 
-use super::operation::{ResponseSpec, RequestBodySpec, Operation, Parameter};
+use super::operation::{Operation, Parameter, RequestBodySpec, ResponseSpec};
 use super::path_params;
 
 /// Some routes are also served under this prefix, as on other servers of this API.
@@ -75,7 +75,9 @@ impl Schemas {
 
     fn operation(&mut self, operation: &Operation) -> Value {
         let path = operation.path();
-        let mut parameters: Vec<Value> = path_params::param_names(&path).map(path_parameter).collect();
+        let mut parameters: Vec<Value> = path_params::param_names(&path)
+            .map(path_parameter)
+            .collect();
         parameters.extend(operation.parameters.iter().map(query_or_header_parameter));
         let mut description = json!({
             "operationId": operation_id(operation),
@@ -107,7 +109,10 @@ impl Schemas {
         for response in &operation.responses {
             let description = self.response(response);
             let existing = responses.entry(response.status.to_string());
-            add_media(existing.or_insert_with(|| description.clone()), &description);
+            add_media(
+                existing.or_insert_with(|| description.clone()),
+                &description,
+            );
         }
         let media = operation.group.error_media;
         for status in error_statuses(operation) {
@@ -214,8 +219,10 @@ fn status_description(status: u16) -> &'static str {
         422 => "The request is well-formed but contains a value that is not allowed.",
         429 => "A broker limit has been reached; try again in a moment.",
         500 => "The request failed or its outcome is unknown. For records, see `details.outcome`.",
-        503 => "The responsible node is unreachable or cannot serve the request now; nothing was \
-             changed.",
+        503 => {
+            "The responsible node is unreachable or cannot serve the request now; nothing was \
+             changed."
+        }
         _ => StatusCode::from_u16(status)
             .ok()
             .and_then(|status| status.canonical_reason())

@@ -120,15 +120,25 @@ fn example_requests(operation: &Operation, path: &str) -> Vec<Request<Body>> {
 }
 
 /// Sends the request, and panics unless the operation documents its response.
-async fn assert_documented_response(broker: &TestBroker, operation: &Operation, request: Request<Body>) {
+async fn assert_documented_response(
+    broker: &TestBroker,
+    operation: &Operation,
+    request: Request<Body>,
+) {
     let label = format!("{} {}", request.method(), request.uri());
     let response = broker.request(request).await;
     let status = response.status.as_u16();
-    let documented = operation.responses.iter().find(|documented| documented.status == status);
+    let documented = operation
+        .responses
+        .iter()
+        .find(|documented| documented.status == status);
     let media = documented.map_or(operation.group.error_media, |documented| documented.media);
     // No controller is running, so changes and views fail with 5xx. Any other error would mean that
     // the description's example is invalid.
-    assert!(documented.is_some() || status >= 500, "{label}: {response:?}");
+    assert!(
+        documented.is_some() || status >= 500,
+        "{label}: {response:?}"
+    );
     assert!(
         documented.is_some() || error_statuses(operation).contains(&status),
         "{label}: {status}"
@@ -136,7 +146,8 @@ async fn assert_documented_response(broker: &TestBroker, operation: &Operation, 
     let content_type = response.headers.get(header::CONTENT_TYPE);
     let content_type = content_type.map(|value| value.to_str().unwrap().split(';').next().unwrap());
     assert!(
-        content_type.map_or(media.is_empty(), |content_type| media.contains(&content_type)),
+        content_type.map_or(media.is_empty(), |content_type| media
+            .contains(&content_type)),
         "{label}: {content_type:?}"
     );
 }
@@ -199,7 +210,10 @@ async fn invalid_header_values_are_rejected_as_described() {
                 let status = broker.request(request).await.status.as_u16();
                 // The handler may detect the missing consumer before it checks the header.
                 assert!(matches!(status, 400 | 404), "{label}: {status}");
-                assert!(error_statuses(&operation).contains(&status), "{label}: {status}");
+                assert!(
+                    error_statuses(&operation).contains(&status),
+                    "{label}: {status}"
+                );
                 rejected += usize::from(status == 400);
             }
         }

@@ -103,7 +103,12 @@ impl Operation {
     }
 
     /// Adds an optional query parameter.
-    pub(super) fn query(mut self, name: &'static str, schema: Value, description: &'static str) -> Self {
+    pub(super) fn query(
+        mut self,
+        name: &'static str,
+        schema: Value,
+        description: &'static str,
+    ) -> Self {
         self.parameters.push(Parameter {
             location: "query",
             name,
@@ -114,7 +119,12 @@ impl Operation {
     }
 
     /// Adds an optional header.
-    pub(super) fn header(mut self, name: &'static str, schema: Value, description: &'static str) -> Self {
+    pub(super) fn header(
+        mut self,
+        name: &'static str,
+        schema: Value,
+        description: &'static str,
+    ) -> Self {
         self.parameters.push(Parameter {
             location: "header",
             name,

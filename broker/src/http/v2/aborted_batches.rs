@@ -13,7 +13,9 @@ pub(super) struct AbortedBatches(BTreeMap<(ProducerId, Offset), Offset>);
 
 impl AbortedBatches {
     pub(super) fn new(aborted: &[AbortedRange]) -> Self {
-        let ranges = aborted.iter().map(|transaction| ((transaction.producer, transaction.first), transaction.last));
+        let ranges = aborted
+            .iter()
+            .map(|transaction| ((transaction.producer, transaction.first), transaction.last));
         Self(ranges.collect())
     }
 

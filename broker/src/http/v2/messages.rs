@@ -10,7 +10,7 @@ use axum::http::HeaderMap;
 use trimaran_api::ApiError;
 use trimaran_types::limits::{READ_BYTES_MAX, REQUEST_RECORDS_MAX};
 
-use super::records::{ReadLimits, PartitionReader, append_json_array};
+use super::records::{PartitionReader, ReadLimits, append_json_array};
 use crate::http::HttpResult;
 use crate::http::app::{App, ClientService};
 use crate::http::path_params::PathParams;
@@ -30,7 +30,8 @@ pub(in crate::http) async fn messages(
     headers: HeaderMap,
 ) -> HttpResult {
     let count = parse_count(&query)?;
-    let (mut reader, mut offset) = PartitionReader::open(&app, &service, &path, &query, &headers).await?;
+    let (mut reader, mut offset) =
+        PartitionReader::open(&app, &service, &path, &query, &headers).await?;
     reader.is_v1 = true;
     let (mut json, mut remaining) = (b"[]".to_vec(), count);
     while remaining > 0 && json.len() < READ_BYTES_MAX {

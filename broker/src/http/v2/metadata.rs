@@ -12,7 +12,7 @@ use crate::http::app::ClientService;
 use crate::http::content_type::V2;
 use crate::http::path_params::{PathParams, partition_index, topic_name};
 use crate::http::topic_lookup::{self, ResolvedTopic, UNKNOWN_TOPIC};
-use crate::http::{HttpResult, HttpError, setting_values};
+use crate::http::{HttpError, HttpResult, setting_values};
 
 /// Lists the names of all topics except the internal ones, which Kafka also omits.
 pub(in crate::http) async fn topics(ClientService(service): ClientService) -> Response {
@@ -25,7 +25,10 @@ pub(in crate::http) async fn topics(ClientService(service): ClientService) -> Re
 }
 
 /// Returns a topic with its settings and partitions.
-pub(in crate::http) async fn topic(ClientService(service): ClientService, path: PathParams) -> HttpResult {
+pub(in crate::http) async fn topic(
+    ClientService(service): ClientService,
+    path: PathParams,
+) -> HttpResult {
     let name = topic_name(path.at(0))?;
     let resolved = topic_lookup::resolve_topic(&service, &name, UNKNOWN_TOPIC).await?;
     let settings = setting_values::describe_topic(&service, resolved.image(), &name).into_iter();
@@ -54,13 +57,18 @@ fn describe_partitions(resolved: &ResolvedTopic) -> Vec<PartitionV2> {
 }
 
 /// Returns one partition.
-pub(in crate::http) async fn partition(ClientService(service): ClientService, path: PathParams) -> HttpResult {
+pub(in crate::http) async fn partition(
+    ClientService(service): ClientService,
+    path: PathParams,
+) -> HttpResult {
     let name = topic_name(path.at(0))?;
     let index = partition_index(path.at(1))?;
     let resolved = topic_lookup::resolve_topic(&service, &name, UNKNOWN_TOPIC).await?;
     resolved.partition(index)?;
     let state = resolved.topic().partition(index);
-    Ok(v2_response(&state.map(|state| describe_partition(index, state))))
+    Ok(v2_response(
+        &state.map(|state| describe_partition(index, state)),
+    ))
 }
 
 /// Lists the ids of the brokers in service.
@@ -89,6 +97,8 @@ fn describe_partition(partition: PartitionIndex, state: &PartitionState) -> Part
 fn v2_response<T: Serialize>(value: &T) -> Response {
     match serde_json::to_vec(value) {
         Ok(bytes) => ([(CONTENT_TYPE, V2)], bytes).into_response(),
-        Err(error) => HttpError(trimaran_api::ApiError::new(500, error.to_string())).into_response(),
+        Err(error) => {
+            HttpError(trimaran_api::ApiError::new(500, error.to_string())).into_response()
+        }
     }
 }

@@ -13,7 +13,7 @@ use trimaran_api::{ApiError, headers};
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_types::{KafkaError, PartitionIndex, TopicName};
 
-use super::{produce_response, produce_body};
+use super::{produce_body, produce_response};
 use crate::http::app::{App, ProduceService};
 use crate::http::content_type::{EmbeddedFormat, V2};
 use crate::http::idempotency_key::{idempotency_key, replayed_header};
@@ -22,8 +22,8 @@ use crate::http::path_params::{PathParams, partition_index, topic_name};
 use crate::http::topic_lookup::{self, ResolvedTopic, UNKNOWN_TOPIC_ON_PRODUCE};
 use crate::http::{HttpResult, RestCompat, Service, request_body};
 use crate::produce::{
-    PartitionBatches, Draft, ProduceTarget, RecordResult, RequestKey, DeliveryMode, are_all_duplicates, assign, send,
-    topic_compression,
+    DeliveryMode, Draft, PartitionBatches, ProduceTarget, RecordResult, RequestKey,
+    are_all_duplicates, assign, send, topic_compression,
 };
 use crate::wall_clock;
 
@@ -85,7 +85,9 @@ pub(in crate::http) async fn produce(
     let key = key.map(|key| RequestKey::new(key, &body));
     let sticky = service.sticky_partition(resolved.topic(), body.len());
     let build = move || {
-        let sent_as = key.as_ref().map_or(DeliveryMode::Once { sticky }, DeliveryMode::Keyed);
+        let sent_as = key
+            .as_ref()
+            .map_or(DeliveryMode::Once { sticky }, DeliveryMode::Keyed);
         build_batches(&body, format, partition, (&target_topic, sent_as))
     };
     let (assigned, count) = service
@@ -163,16 +165,20 @@ fn parse_params<'a>(
 
 /// Assigns every record to the partition in the path, if there is one. A record that names a
 /// different partition is an error.
-fn apply_path_partition(drafts: &mut [Draft<'_>], partition: Option<PartitionIndex>) -> Result<(), ApiError> {
+fn apply_path_partition(
+    drafts: &mut [Draft<'_>],
+    partition: Option<PartitionIndex>,
+) -> Result<(), ApiError> {
     let Some(partition) = partition else {
         return Ok(());
     };
     for (index, draft) in drafts.iter_mut().enumerate() {
         match draft.partition {
             Some(other) if other != partition => {
-                let message =
-                    format!("record {index} names partition {other}, but the path names partition \
-                         {partition}");
+                let message = format!(
+                    "record {index} names partition {other}, but the path names partition \
+                         {partition}"
+                );
                 return Err(ApiError::new(422, message));
             }
             _ => draft.partition = Some(partition),

@@ -27,8 +27,10 @@ use crate::produce::{Draft, DraftHeader, RecordError, canonical_json_key, decode
 pub(super) fn parse(body: &[u8], format: EmbeddedFormat) -> Result<Vec<Draft<'_>>, ApiError> {
     json_error::require_non_empty(body)?;
     let body: Body<'_> = serde_json::from_slice(body).map_err(|error| {
-        RecordError::from_unknown_field(&error)
-            .map_or_else(|| json_error::invalid_json(&error), |record_error| record_error.to_api_error(None))
+        RecordError::from_unknown_field(&error).map_or_else(
+            || json_error::invalid_json(&error),
+            |record_error| record_error.to_api_error(None),
+        )
     })?;
     let BoundedList { items: kept, count } = body.records;
     if count == 0 {
@@ -194,7 +196,11 @@ impl<'a> RecordJson<'a> {
                 .transpose()?,
             key: decode_key(self.key, format)?,
             value: decode_embedded("value", self.value, format)?,
-            headers: self.headers.map(parse_headers).transpose()?.unwrap_or_default(),
+            headers: self
+                .headers
+                .map(parse_headers)
+                .transpose()?
+                .unwrap_or_default(),
             timestamp: self.timestamp.map(timestamp).transpose()?,
         };
         draft.check()?;

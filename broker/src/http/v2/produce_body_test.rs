@@ -215,7 +215,10 @@ fn each_invalid_body_has_its_error_code_and_message() {
         let truncated: String = body.chars().take(80).collect();
         let error = parse(body.as_bytes(), format).expect_err(&truncated);
         assert_eq!(error.body.error_code, code, "{truncated}: {error}");
-        assert!(error.body.message.contains(fragment), "{truncated}: {error}");
+        assert!(
+            error.body.message.contains(fragment),
+            "{truncated}: {error}"
+        );
     }
 }
 

@@ -150,11 +150,20 @@ mod tests {
 
     #[test]
     fn request_fails_as_a_whole_only_if_nothing_was_written() {
-        let rejected = encode(vec![result(0, Err(nothing_written_error())), result(1, Err(nothing_written_error()))]);
+        let rejected = encode(vec![
+            result(0, Err(nothing_written_error())),
+            result(1, Err(nothing_written_error())),
+        ]);
         let rejected = rejected.unwrap_err();
         assert_eq!(rejected.body.error_code, 50302);
         assert!(rejected.body.retriable);
-        assert!(encode(vec![result(0, Err(nothing_written_error())), result(1, Err(unknown_outcome_error()))]).is_ok());
+        assert!(
+            encode(vec![
+                result(0, Err(nothing_written_error())),
+                result(1, Err(unknown_outcome_error()))
+            ])
+            .is_ok()
+        );
         assert!(encode(vec![result(0, Err(unknown_outcome_error()))]).is_ok());
     }
 }

@@ -83,10 +83,18 @@ pub(super) fn write_records(
             Ok(decompressed) => decompressed,
             Err(_) if array.count > 0 => break,
             Err(error @ DecompressError::TooLarge { .. }) => {
-                return Err(array.unreadable_batch_error(&batch, KafkaError::MessageTooLarge, &error));
+                return Err(array.unreadable_batch_error(
+                    &batch,
+                    KafkaError::MessageTooLarge,
+                    &error,
+                ));
             }
             Err(error) => {
-                return Err(array.unreadable_batch_error(&batch, KafkaError::CorruptMessage, &error));
+                return Err(array.unreadable_batch_error(
+                    &batch,
+                    KafkaError::CorruptMessage,
+                    &error,
+                ));
             }
         };
         for view in decompressed.views() {
@@ -94,7 +102,11 @@ pub(super) fn write_records(
                 Ok(view) => view,
                 Err(_) if array.count > 0 => return Ok(array.finish()),
                 Err(error) => {
-                    return Err(array.unreadable_batch_error(&batch, KafkaError::CorruptMessage, &error));
+                    return Err(array.unreadable_batch_error(
+                        &batch,
+                        KafkaError::CorruptMessage,
+                        &error,
+                    ));
                 }
             };
             let is_in_range = view.offset >= params.offset && view.offset < records.high_watermark;
@@ -212,7 +224,9 @@ impl ArrayWriter<'_> {
             EmbeddedFormat::Binary => self.write_base64(bytes),
             EmbeddedFormat::Text => {
                 let text = std::str::from_utf8(bytes);
-                self.write_string(text.map_err(|_| self.format_mismatch_error(what, offset, "UTF-8 text"))?)?;
+                self.write_string(
+                    text.map_err(|_| self.format_mismatch_error(what, offset, "UTF-8 text"))?,
+                )?;
             }
             EmbeddedFormat::Json => {
                 let json: Result<&RawValue, _> = serde_json::from_slice(bytes);
@@ -259,8 +273,9 @@ impl ArrayWriter<'_> {
     ) -> ApiError {
         let header = batch.header();
         let (first, next) = (header.base_offset, header.next_offset());
-        let message =
-            format!("the batch at offset {first} cannot be read: {error}; continue at offset {next}");
+        let message = format!(
+            "the batch at offset {first} cannot be read: {error}; continue at offset {next}"
+        );
         let mut api_error = ApiError::new(42203, message);
         api_error.body.kafka_error = Some(kafka_error);
         api_error.with_details(serde_json::json!({ "offset": first, "next_offset": next }))

@@ -19,12 +19,12 @@ use trimaran_types::{Backoff, KafkaError, Offset, TopicIdPartition, TopicName};
 
 use super::record_json::{EncodeParams, write_records};
 use super::time_query::parse_timestamp_query;
-use crate::http::response_body::{budgeted_body, reserve_response};
 use crate::http::app::{App, ClientService};
 use crate::http::content_type::EmbeddedFormat;
 use crate::http::partition_errors::work_failed;
 use crate::http::path_params::{PathParams, partition_index, topic_name};
 use crate::http::query::{QueryArgs, bad_request};
+use crate::http::response_body::{budgeted_body, reserve_response};
 use crate::http::topic_lookup::{self, UNKNOWN_TOPIC};
 use crate::http::{HttpResult, Service};
 
@@ -49,7 +49,8 @@ pub(in crate::http) async fn records(
     let bytes_max = usize::try_from(bytes_max)
         .unwrap_or(READ_BYTES_MAX)
         .clamp(1, READ_BYTES_MAX);
-    let (reader, mut offset) = PartitionReader::open(&app, &service, &path, &query, &headers).await?;
+    let (reader, mut offset) =
+        PartitionReader::open(&app, &service, &path, &query, &headers).await?;
     let wait = Duration::from_millis(timeout_ms.min(LONG_POLL_MS_MAX));
     let mut deadline = Instant::now() + wait;
     let mut read_bytes_max = bytes_max;
@@ -85,7 +86,8 @@ pub(in crate::http) async fn records(
             // otherwise the client would get an empty response and request the same offset forever.
             Some(end) => (offset, read_bytes_max) = (end, bytes_max.max(READ_AFTER_SKIP_BYTES_MIN)),
             None => {
-                let mut response = reader.build_response(page.json, reader.format.content_type())?;
+                let mut response =
+                    reader.build_response(page.json, reader.format.content_type())?;
                 let next = HeaderValue::from(page.next.0);
                 response.headers_mut().insert(NEXT_OFFSET, next);
                 return Ok(response);
@@ -183,7 +185,11 @@ impl<'a> PartitionReader<'a> {
     }
 
     /// Performs a single read starting at `offset`.
-    pub(super) async fn read_page(&self, offset: Offset, limits: &ReadLimits) -> Result<RecordPage, ApiError> {
+    pub(super) async fn read_page(
+        &self,
+        offset: Offset,
+        limits: &ReadLimits,
+    ) -> Result<RecordPage, ApiError> {
         let read = ReadQuery {
             offset,
             bytes_max: limits.read_bytes_max,
@@ -231,7 +237,11 @@ impl<'a> PartitionReader<'a> {
     }
 
     /// Wraps a JSON array in a response that counts against the response budget.
-    pub(super) fn build_response(&self, json: Vec<u8>, content_type: &'static str) -> Result<Response, ApiError> {
+    pub(super) fn build_response(
+        &self,
+        json: Vec<u8>,
+        content_type: &'static str,
+    ) -> Result<Response, ApiError> {
         let share = reserve_response(&self.app.response_budget, json.len())?;
         let body = budgeted_body(json.into(), share);
         Ok(([(CONTENT_TYPE, content_type)], body).into_response())
@@ -333,7 +343,9 @@ impl ReadStart {
         };
         let leader_offsets = service.router().offsets(partition, time).await?;
         let end = leader_offsets.end_for(isolation);
-        Ok(leader_offsets.found.map_or(end, |found| found.offset.min(end)))
+        Ok(leader_offsets
+            .found
+            .map_or(end, |found| found.offset.min(end)))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Access control lists. Trimaran has none, so the list is always empty.
 
-use super::response::list;
 use super::cluster_request::ClusterPath;
+use super::response::list;
 use crate::http::HttpResult;
 
 /// Returns the empty list of ACLs.

@@ -4,8 +4,8 @@ use axum::http::StatusCode;
 use trimaran_api::controller::AddPartitionsRequest;
 use trimaran_api::rest::PartitionsCountBody;
 
-use super::response::json;
 use super::cluster_request::ClusterRequest;
+use super::response::json;
 use super::topics::{TopicCounts, to_topic_data};
 use crate::http::{HttpResult, topic_changes};
 
@@ -22,5 +22,8 @@ pub(in crate::http) async fn add_partitions(mut request: ClusterRequest) -> Http
     };
     let topic = topic_changes::add_partitions(&service, &name, &request).await?;
     let shape = TopicCounts::from_status(&topic);
-    Ok(json(StatusCode::OK, &to_topic_data(&service, &name, shape))?)
+    Ok(json(
+        StatusCode::OK,
+        &to_topic_data(&service, &name, shape),
+    )?)
 }

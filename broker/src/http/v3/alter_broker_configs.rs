@@ -46,7 +46,9 @@ pub(in crate::http) async fn reset_cluster_config(request: ClusterRequest) -> Ht
 }
 
 /// Changes several cluster-wide settings atomically.
-pub(in crate::http) async fn batch_alter_cluster_configs(mut request: ClusterRequest) -> HttpResult {
+pub(in crate::http) async fn batch_alter_cluster_configs(
+    mut request: ClusterRequest,
+) -> HttpResult {
     let changes = ConfigChanges::read_alter(&mut request).await?;
     apply_changes(&request.service, None, changes).await
 }
@@ -54,17 +56,24 @@ pub(in crate::http) async fn batch_alter_cluster_configs(mut request: ClusterReq
 /// Returns the id of the registered broker that the path names.
 fn target_broker(request: &ClusterRequest) -> Result<Option<BrokerId>, ApiError> {
     let image = request.service.image();
-    Ok(Some(brokers::resolve_broker(&image, &request.path)?.broker_id))
+    Ok(Some(
+        brokers::resolve_broker(&image, &request.path)?.broker_id,
+    ))
 }
 
 /// Applies the changes, and responds once they are committed and in this broker's metadata.
-async fn apply_changes(service: &Service, broker: Option<BrokerId>, changes: ConfigChanges) -> HttpResult {
+async fn apply_changes(
+    service: &Service,
+    broker: Option<BrokerId>,
+    changes: ConfigChanges,
+) -> HttpResult {
     let request = AlterBrokerConfigsRequest {
         broker_id: broker,
         configs: changes.entries.clone(),
         validate_only: changes.validate_only,
     };
-    let exists = |name: &str| broker_setting(name).is_some() || STATIC_BROKER_SETTINGS.contains(&name);
+    let exists =
+        |name: &str| broker_setting(name).is_some() || STATIC_BROKER_SETTINGS.contains(&name);
     let changed = alter_broker_configs(service, &request).await;
     changed.map_err(|error| changes.adjust_error(error, exists))?;
     Ok(StatusCode::NO_CONTENT.into_response())

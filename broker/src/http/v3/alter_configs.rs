@@ -12,9 +12,9 @@ use trimaran_api::rest::{
 use trimaran_metadata::settings::{foreign_setting, topic_setting};
 use trimaran_types::TopicName;
 
-use super::response::json;
 use super::cluster_request::ClusterRequest;
 use super::config_changes::{ConfigChanges, to_config_entries};
+use super::response::json;
 use crate::http::path_params::topic_name;
 use crate::http::{HttpResult, Service, alter_topic_configs};
 
@@ -55,7 +55,9 @@ pub(in crate::http) async fn alter_topics(mut request: ClusterRequest) -> HttpRe
     let outcomes = futures_util::stream::iter(body.data)
         .map(|topic| async move {
             let topic_name = topic.topic_name.clone();
-            let error = apply_topic_entry(service, topic, validate_only).await.err()?;
+            let error = apply_topic_entry(service, topic, validate_only)
+                .await
+                .err()?;
             Some(TopicConfigFailure {
                 topic_name,
                 error_code: error.body.error_code,

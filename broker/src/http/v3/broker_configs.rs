@@ -10,10 +10,10 @@ use trimaran_api::rest::{BrokerConfigData, SettingData};
 use trimaran_metadata::{BrokerRegistration, MetadataImage};
 use trimaran_types::BrokerId;
 
-use super::response::{json, list};
 use super::brokers;
 use super::cluster_request::ClusterPath;
 use super::links::Links;
+use super::response::{json, list};
 use crate::http::{HttpResult, Service, file_settings, setting_values};
 
 /// The resource whose settings are read.
@@ -27,7 +27,11 @@ enum ConfigScope {
 /// Lists the settings of one broker.
 pub(in crate::http) async fn list_for_broker(request: ClusterPath) -> HttpResult {
     let image = request.service.image();
-    let scope = ConfigScope::for_broker(&request.service, brokers::resolve_broker(&image, &request.path)?).await;
+    let scope = ConfigScope::for_broker(
+        &request.service,
+        brokers::resolve_broker(&image, &request.path)?,
+    )
+    .await;
     list_response(
         &request.service,
         &image,
@@ -53,7 +57,11 @@ pub(in crate::http) async fn list_for_all_brokers(request: ClusterPath) -> HttpR
 /// Returns one setting of one broker.
 pub(in crate::http) async fn get_for_broker(request: ClusterPath) -> HttpResult {
     let image = request.service.image();
-    let scope = ConfigScope::for_broker(&request.service, brokers::resolve_broker(&image, &request.path)?).await;
+    let scope = ConfigScope::for_broker(
+        &request.service,
+        brokers::resolve_broker(&image, &request.path)?,
+    )
+    .await;
     single_response(&request.service, &image, &scope, request.path.at(2))
 }
 
@@ -71,10 +79,20 @@ pub(in crate::http) async fn list_for_cluster(request: ClusterPath) -> HttpResul
 /// Returns one cluster-wide setting.
 pub(in crate::http) async fn get_for_cluster(request: ClusterPath) -> HttpResult {
     let service = &request.service;
-    single_response(service, &service.image(), &ConfigScope::Cluster, request.path.at(1))
+    single_response(
+        service,
+        &service.image(),
+        &ConfigScope::Cluster,
+        request.path.at(1),
+    )
 }
 
-fn list_response(service: &Service, image: &MetadataImage, kind_and_path: (&str, &str), scopes: &[ConfigScope]) -> HttpResult {
+fn list_response(
+    service: &Service,
+    image: &MetadataImage,
+    kind_and_path: (&str, &str),
+    scopes: &[ConfigScope],
+) -> HttpResult {
     let data = scopes.iter().flat_map(|scope| {
         let settings = scope.settings(service, image).into_iter();
         settings.map(move |setting| to_config_data(service, scope, setting))
@@ -82,22 +100,37 @@ fn list_response(service: &Service, image: &MetadataImage, kind_and_path: (&str,
     Ok(list(service, kind_and_path, data)?)
 }
 
-fn single_response(service: &Service, image: &MetadataImage, scope: &ConfigScope, name: &str) -> HttpResult {
+fn single_response(
+    service: &Service,
+    image: &MetadataImage,
+    scope: &ConfigScope,
+    name: &str,
+) -> HttpResult {
     let mut settings = scope.settings(service, image).into_iter();
     let Some(setting) = settings.find(|setting| setting.name == name) else {
         let truncated: String = name.chars().take(64).collect();
         let message = match scope {
-            ConfigScope::Broker(id, _) => format!("Config {truncated} cannot be found for BROKER {id}."),
-            ConfigScope::Cluster => format!("Config {truncated} cannot be found for CLUSTER BROKER."),
+            ConfigScope::Broker(id, _) => {
+                format!("Config {truncated} cannot be found for BROKER {id}.")
+            }
+            ConfigScope::Cluster => {
+                format!("Config {truncated} cannot be found for CLUSTER BROKER.")
+            }
         };
         return Err(ApiError::new(404, message).into());
     };
-    Ok(json(StatusCode::OK, &to_config_data(service, scope, setting))?)
+    Ok(json(
+        StatusCode::OK,
+        &to_config_data(service, scope, setting),
+    )?)
 }
 
 impl ConfigScope {
     async fn for_broker(service: &Service, for_broker: &BrokerRegistration) -> Self {
-        Self::Broker(for_broker.broker_id, file_settings(service, for_broker).await)
+        Self::Broker(
+            for_broker.broker_id,
+            file_settings(service, for_broker).await,
+        )
     }
 
     fn settings(&self, service: &Service, image: &MetadataImage) -> Vec<SettingData> {
@@ -125,7 +158,11 @@ impl ConfigScope {
     }
 }
 
-fn to_config_data(service: &Service, scope: &ConfigScope, setting: SettingData) -> BrokerConfigData {
+fn to_config_data(
+    service: &Service,
+    scope: &ConfigScope,
+    setting: SettingData,
+) -> BrokerConfigData {
     let (broker_id, config_type, kind) = match scope {
         ConfigScope::Broker(id, _) => (Some(*id), None, "KafkaBrokerConfig"),
         ConfigScope::Cluster => (None, Some("BROKER".to_owned()), "KafkaClusterConfig"),

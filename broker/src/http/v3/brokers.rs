@@ -6,9 +6,9 @@ use trimaran_api::rest::BrokerData;
 use trimaran_metadata::{BrokerRegistration, MetadataImage};
 use trimaran_types::BrokerId;
 
-use super::response::{json, list};
 use super::cluster_request::ClusterPath;
 use super::links::Links;
+use super::response::{json, list};
 use crate::http::path_params::PathParams;
 use crate::http::{HttpResult, Service};
 
@@ -26,7 +26,10 @@ pub(in crate::http) async fn brokers(request: ClusterPath) -> HttpResult {
 pub(in crate::http) async fn broker(request: ClusterPath) -> HttpResult {
     let image = request.service.image();
     let broker = resolve_broker(&image, &request.path)?;
-    Ok(json(StatusCode::OK, &to_broker_data(&request.service, broker))?)
+    Ok(json(
+        StatusCode::OK,
+        &to_broker_data(&request.service, broker),
+    )?)
 }
 
 /// Returns the registered broker that the path names.

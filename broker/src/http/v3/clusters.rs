@@ -3,9 +3,9 @@
 use axum::http::StatusCode;
 use trimaran_api::rest::{ClusterData, ListMetadata, ResourceList};
 
-use super::response::json;
 use super::cluster_request::ClusterPath;
 use super::links::Links;
+use super::response::json;
 use crate::http::app::ClientService;
 use crate::http::{HttpResult, Service};
 

@@ -50,7 +50,11 @@ impl ConfigChanges {
 
     /// Adjusts the error for these changes: a setting that does not exist gives 404, as it does on
     /// reads and in Confluent's API. `exists` reports whether a setting name is known.
-    pub(super) fn adjust_error(&self, adjust_error: ApiError, exists: impl Fn(&str) -> bool) -> ApiError {
+    pub(super) fn adjust_error(
+        &self,
+        adjust_error: ApiError,
+        exists: impl Fn(&str) -> bool,
+    ) -> ApiError {
         let is_unknown = adjust_error.body.kafka_error == Some(KafkaError::InvalidConfig)
             && self.entries.iter().any(|entry| !exists(&entry.name));
         if is_unknown {
@@ -62,7 +66,9 @@ impl ConfigChanges {
 }
 
 /// Converts the entries of an alter request into the controllers' format.
-pub(super) fn to_config_entries(changes: Vec<AlterConfigEntry>) -> Result<Vec<ConfigEntry>, ApiError> {
+pub(super) fn to_config_entries(
+    changes: Vec<AlterConfigEntry>,
+) -> Result<Vec<ConfigEntry>, ApiError> {
     let entry = |change: AlterConfigEntry| {
         let name = change.name;
         let value = match (change.operation, change.value) {

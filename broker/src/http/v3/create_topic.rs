@@ -9,9 +9,9 @@ use trimaran_api::controller::CreateTopicRequest;
 use trimaran_api::rest::CreateTopicBody;
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicName};
 
-use super::response::json;
 use super::cluster_request::ClusterRequest;
 use super::links::Links;
+use super::response::json;
 use super::topics::{TopicCounts, to_topic_data};
 use crate::http::service::NewTopicCounts;
 use crate::http::{HttpResult, Service, create_topic};
@@ -38,7 +38,10 @@ pub(in crate::http) async fn create(mut request: ClusterRequest) -> HttpResult {
 /// The replicas of each partition, with the preferred leader first.
 type Assignments = BTreeMap<PartitionIndex, Vec<BrokerId>>;
 
-fn to_controller_request(service: &Service, body: CreateTopicBody) -> Result<CreateTopicRequest, ApiError> {
+fn to_controller_request(
+    service: &Service,
+    body: CreateTopicBody,
+) -> Result<CreateTopicRequest, ApiError> {
     TopicName::new(&body.topic_name).map_err(|invalid| {
         let error = ApiError::kafka(KafkaError::InvalidTopicException, invalid.to_string());
         error.with_code(42206)
@@ -59,9 +62,9 @@ fn to_controller_request(service: &Service, body: CreateTopicBody) -> Result<Cre
     let partitions_count = body
         .partitions_count
         .filter(|count| !matches_assignments(count, BTreeMap::len));
-    let replication_factor = body
-        .replication_factor
-        .filter(|count| !matches_assignments(count, |listed| listed.values().next().map_or(0, Vec::len)));
+    let replication_factor = body.replication_factor.filter(|count| {
+        !matches_assignments(count, |listed| listed.values().next().map_or(0, Vec::len))
+    });
     Ok(CreateTopicRequest {
         name: body.topic_name,
         partitions: partitions_count.or(default.partitions),

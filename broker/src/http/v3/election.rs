@@ -7,9 +7,9 @@ use trimaran_api::rest::{ElectionBody, ElectionData};
 use trimaran_metadata::PartitionState;
 use trimaran_types::{BrokerId, KafkaError, TopicIdPartition};
 
-use super::response::json;
 use super::cluster_request::ClusterRequest;
 use super::links::Links;
+use super::response::json;
 use crate::http::path_params::partition_index;
 use crate::http::topic_lookup::{self, UNKNOWN_TOPIC};
 use crate::http::{HttpResult, Service, elect_leaders};
@@ -56,12 +56,16 @@ async fn elect_preferred(
 ) -> Result<BrokerId, ApiError> {
     let replica = |state: &PartitionState| state.replicas.first().copied();
     let state = |service: &Service| service.image().partition(id).cloned();
-    let can_lead = |partition_state: &PartitionState| replica(partition_state).is_some_and(|replica| partition_state.isr.contains(&replica));
+    let can_lead = |partition_state: &PartitionState| {
+        replica(partition_state).is_some_and(|replica| partition_state.isr.contains(&replica))
+    };
     if !body.validate_only {
         elect_leaders(service, &elect_request(id, body)).await?;
     }
-    let current =
-        state(service).filter(|partition_state| can_lead(partition_state) && (body.validate_only || partition_state.leader == replica(partition_state)));
+    let current = state(service).filter(|partition_state| {
+        can_lead(partition_state)
+            && (body.validate_only || partition_state.leader == replica(partition_state))
+    });
     current.as_ref().and_then(replica).ok_or_else(|| {
         let message =
             format!("the preferred replica of {name} is not in sync, or has no free space");
@@ -81,7 +85,8 @@ async fn elect_unclean(
         return Err(ApiError::kafka(KafkaError::ElectionNotNeeded, message));
     };
     let leader = elected.leader.ok_or_else(|| {
-        let message = format!("no broker with a replica of {name} is in service; start one of them");
+        let message =
+            format!("no broker with a replica of {name} is in service; start one of them");
         ApiError::kafka(KafkaError::EligibleLeadersNotAvailable, message)
     })?;
     Ok((leader, elected.possible_loss))

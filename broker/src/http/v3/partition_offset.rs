@@ -4,9 +4,9 @@ use axum::http::StatusCode;
 use trimaran_api::ApiError;
 use trimaran_api::rest::PartitionOffsetsData;
 
-use super::response::json;
 use super::cluster_request::ClusterPath;
 use super::links::Links;
+use super::response::json;
 use super::topics;
 use crate::http::HttpResult;
 use crate::http::path_params::partition_index;
@@ -16,11 +16,15 @@ use crate::http::query::QueryArgs;
 const EARLIEST_AND_LATEST: &str = "earliest_and_latest";
 
 /// Returns the leader's log start offset and high watermark.
-pub(in crate::http) async fn partition_offset(request: ClusterPath, query: QueryArgs) -> HttpResult {
+pub(in crate::http) async fn partition_offset(
+    request: ClusterPath,
+    query: QueryArgs,
+) -> HttpResult {
     let offset_type = query.text("offset_type").unwrap_or(EARLIEST_AND_LATEST);
     if offset_type != EARLIEST_AND_LATEST {
         let truncated: String = offset_type.chars().take(64).collect();
-        let message = format!("offset_type '{truncated}' is not supported, expected '{EARLIEST_AND_LATEST}'");
+        let message =
+            format!("offset_type '{truncated}' is not supported, expected '{EARLIEST_AND_LATEST}'");
         return Err(ApiError::new(400, message).into());
     }
     let index = partition_index(request.path.at(2))?;

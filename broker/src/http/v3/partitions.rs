@@ -6,9 +6,9 @@ use trimaran_api::rest::PartitionData;
 use trimaran_metadata::PartitionState;
 use trimaran_types::{PartitionIndex, TopicName};
 
-use super::response::{json, list};
 use super::cluster_request::ClusterPath;
 use super::links::Links;
+use super::response::{json, list};
 use super::topics;
 use crate::http::path_params::partition_index;
 use crate::http::{HttpResult, Service};
@@ -17,9 +17,14 @@ use crate::http::{HttpResult, Service};
 pub(in crate::http) async fn partitions(request: ClusterPath) -> HttpResult {
     let (name, resolved) = topics::resolve_path_topic(&request).await?;
     let partitions = resolved.topic().partitions();
-    let data = partitions.map(|(index, state)| to_partition_data(&request.service, &name, index, state));
+    let data =
+        partitions.map(|(index, state)| to_partition_data(&request.service, &name, index, state));
     let subpath = format!("/topics/{name}/partitions");
-    Ok(list(&request.service, ("KafkaPartitionList", &subpath), data)?)
+    Ok(list(
+        &request.service,
+        ("KafkaPartitionList", &subpath),
+        data,
+    )?)
 }
 
 /// Returns one partition.

@@ -6,9 +6,9 @@ use trimaran_api::ApiError;
 use trimaran_api::controller::{ReassignRequest, ReassignResponse, Reassignment};
 use trimaran_api::rest::{ReassignBody, ReassignmentData, ReassignmentPlan};
 
-use super::response::{json, list};
 use super::cluster_request::ClusterRequest;
 use super::reassignments::to_reassignment_data;
+use super::response::{json, list};
 use crate::http::path_params::partition_index;
 use crate::http::{HttpResult, Service, reassign};
 
@@ -29,7 +29,8 @@ pub(in crate::http) async fn start(mut request: ClusterRequest) -> HttpResult {
     let started = reassign(&request.service, &reassign_request).await?;
     let mut data = describe_started(&request.service, &started);
     let data = data.pop().ok_or_else(|| {
-        let message = format!("{topic}-{partition} was deleted while its reassignment was starting");
+        let message =
+            format!("{topic}-{partition} was deleted while its reassignment was starting");
         ApiError::new(40403, message)
     })?;
     Ok(json(StatusCode::OK, &data)?)
@@ -73,7 +74,11 @@ pub(in crate::http) async fn start_many(mut request: ClusterRequest) -> HttpResu
         "KafkaReassignmentList",
         "/topics/-/partitions/-/reassignment",
     );
-    Ok(list(&service, kind_and_path, describe_started(&service, &started))?)
+    Ok(list(
+        &service,
+        kind_and_path,
+        describe_started(&service, &started),
+    )?)
 }
 
 /// Describes the started reassignments from this broker's metadata.

@@ -32,12 +32,17 @@ pub(super) async fn add_progress(service: &Service, reassignments: &mut [Reassig
         (!reassignment.adding_replicas.is_empty()).then_some((id, leader))
     });
     let sources: Vec<Option<(TopicIdPartition, BrokerId)>> = sources.collect();
-    let involved = reassignments.iter().zip(&sources).filter_map(|(reassignment, source)| {
-        let (_, leader) = (*source)?;
-        Some(reassignment.adding_replicas.iter().copied().chain([leader]))
-    });
+    let involved = reassignments
+        .iter()
+        .zip(&sources)
+        .filter_map(|(reassignment, source)| {
+            let (_, leader) = (*source)?;
+            Some(reassignment.adding_replicas.iter().copied().chain([leader]))
+        });
     let brokers: BTreeSet<BrokerId> = involved.flatten().collect();
-    let queries = brokers.into_iter().map(|broker_id| query_replica_sizes(service, &image, broker_id));
+    let queries = brokers
+        .into_iter()
+        .map(|broker_id| query_replica_sizes(service, &image, broker_id));
     let sizes: ReplicaSizes = join_all(queries).await.into_iter().flatten().collect();
     for (reassignment, source) in reassignments.iter_mut().zip(sources) {
         if let Some((id, leader)) = source {
@@ -46,7 +51,12 @@ pub(super) async fn add_progress(service: &Service, reassignments: &mut [Reassig
     }
 }
 
-fn fill_progress(data: &mut ReassignmentData, id: TopicIdPartition, leader: BrokerId, sizes: &ReplicaSizes) {
+fn fill_progress(
+    data: &mut ReassignmentData,
+    id: TopicIdPartition,
+    leader: BrokerId,
+    sizes: &ReplicaSizes,
+) {
     let Some(leader_size) = sizes.get(&(id, leader)) else {
         return;
     };
@@ -63,7 +73,9 @@ fn fill_progress(data: &mut ReassignmentData, id: TopicIdPartition, leader: Brok
             _ => missing_bytes.checked_div(rate),
         };
         // The slowest replica determines the remaining time.
-        seconds = seconds.zip(replica_seconds).map(|(slowest, current)| slowest.max(current));
+        seconds = seconds
+            .zip(replica_seconds)
+            .map(|(slowest, current)| slowest.max(current));
     }
     let new_replica_count = u64::try_from(data.adding_replicas.len()).unwrap_or(u64::MAX);
     data.bytes_total = Some(leader_size.bytes.saturating_mul(new_replica_count));
@@ -78,7 +90,11 @@ async fn query_replica_sizes(
 ) -> Vec<((TopicIdPartition, BrokerId), ReplicaSize)> {
     let sizes = if broker == service.broker_id() {
         service.router().local().reassigning_replicas()
-    } else if let Some(registered) = image.brokers.get(broker).filter(|registration| registration.is_active()) {
+    } else if let Some(registered) = image
+        .brokers
+        .get(broker)
+        .filter(|registration| registration.is_active())
+    {
         let response = query_broker(service, registered, paths::MOVING_REPLICAS).await;
         response.unwrap_or_default()
     } else {

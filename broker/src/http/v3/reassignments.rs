@@ -5,11 +5,11 @@ use trimaran_api::rest::ReassignmentData;
 use trimaran_metadata::{PartitionRef, PartitionState};
 use trimaran_types::{PartitionIndex, TopicName};
 
-use super::response::{json, list};
 use super::cluster_request::ClusterPath;
 use super::links::Links;
-use super::reassignment_progress::add_progress;
 use super::partitions::resolve_partition;
+use super::reassignment_progress::add_progress;
+use super::response::{json, list};
 use super::topics;
 use crate::http::{HttpResult, Service};
 
@@ -27,7 +27,8 @@ pub(in crate::http) async fn list_for_topic(request: ClusterPath) -> HttpResult 
     let (name, resolved) = topics::resolve_path_topic(&request).await?;
     let ongoing = resolved.topic().partitions();
     let ongoing = ongoing.filter(|(_, state)| state.is_reassigning());
-    let ongoing = ongoing.map(|(index, state)| to_reassignment_data(&request.service, &name, index, state));
+    let ongoing =
+        ongoing.map(|(index, state)| to_reassignment_data(&request.service, &name, index, state));
     let subpath = format!("/topics/{name}/partitions/-/reassignment");
     list_with_progress(&request.service, &subpath, ongoing.collect()).await
 }
@@ -37,12 +38,18 @@ pub(in crate::http) async fn list_all(request: ClusterPath) -> HttpResult {
     let service = &request.service;
     let image = service.image();
     let ongoing = image.partitions().filter(|it| it.state.is_reassigning());
-    let describe = |it: PartitionRef<'_>| to_reassignment_data(service, &it.topic.name, it.partition, it.state);
+    let describe = |it: PartitionRef<'_>| {
+        to_reassignment_data(service, &it.topic.name, it.partition, it.state)
+    };
     let data = ongoing.map(describe).collect();
     list_with_progress(service, "/topics/-/partitions/-/reassignment", data).await
 }
 
-async fn list_with_progress(service: &Service, subpath: &str, mut data: Vec<ReassignmentData>) -> HttpResult {
+async fn list_with_progress(
+    service: &Service,
+    subpath: &str,
+    mut data: Vec<ReassignmentData>,
+) -> HttpResult {
     add_progress(service, &mut data).await;
     Ok(list(service, ("KafkaReassignmentList", subpath), data)?)
 }

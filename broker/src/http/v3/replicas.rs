@@ -6,11 +6,11 @@ use trimaran_api::rest::ReplicaData;
 use trimaran_metadata::PartitionState;
 use trimaran_types::{BrokerId, PartitionIndex, TopicName};
 
-use super::response::{json, list};
 use super::brokers;
 use super::cluster_request::ClusterPath;
 use super::links::Links;
 use super::partitions::resolve_partition;
+use super::response::{json, list};
 use crate::http::{HttpResult, Service};
 
 /// Lists the replicas of a partition.
@@ -19,7 +19,11 @@ pub(in crate::http) async fn replicas(request: ClusterPath) -> HttpResult {
     let replicas = state.replicas.iter();
     let data = replicas.map(|id| to_replica_data(&request.service, &name, index, &state, *id));
     let subpath = format!("/topics/{name}/partitions/{index}/replicas");
-    Ok(list(&request.service, ("KafkaReplicaList", &subpath), data)?)
+    Ok(list(
+        &request.service,
+        ("KafkaReplicaList", &subpath),
+        data,
+    )?)
 }
 
 /// Returns one replica of a partition.
@@ -41,7 +45,8 @@ pub(in crate::http) async fn list_for_broker(request: ClusterPath) -> HttpResult
     let image = service.image();
     let broker = brokers::resolve_broker(&image, &request.path)?.broker_id;
     let hosted = image.partitions_hosted_on(broker);
-    let data = hosted.map(|it| to_replica_data(service, &it.topic.name, it.partition, it.state, broker));
+    let data =
+        hosted.map(|it| to_replica_data(service, &it.topic.name, it.partition, it.state, broker));
     let subpath = format!("/brokers/{broker}/partition-replicas");
     Ok(list(service, ("KafkaReplicaList", &subpath), data)?)
 }

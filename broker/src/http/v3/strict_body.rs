@@ -49,7 +49,10 @@ pub(super) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
     // Reject arrays, which serde would otherwise accept as the struct's fields in order.
     let first = bytes.iter().find(|byte| !byte.is_ascii_whitespace());
     if first == Some(&b'[') {
-        return Err(ApiError::new(400, "invalid request body: expected an object, not an array"));
+        return Err(ApiError::new(
+            400,
+            "invalid request body: expected an object, not an array",
+        ));
     }
     let message =
         serde_json::from_slice(bytes).map_err(|error| match json_error::unknown_field(&error) {

@@ -7,9 +7,9 @@ use trimaran_api::rest::{SettingData, TopicConfigData};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::TopicName;
 
-use super::response::{json, list};
 use super::cluster_request::ClusterPath;
 use super::links::Links;
+use super::response::{json, list};
 use super::topics;
 use crate::http::{HttpResult, Service, setting_values};
 
@@ -36,7 +36,8 @@ pub(in crate::http) async fn list_for_all_topics(request: ClusterPath) -> HttpRe
 pub(in crate::http) async fn config(request: ClusterPath) -> HttpResult {
     let (name, resolved) = topics::resolve_path_topic(&request).await?;
     let key = request.path.at(2);
-    let mut settings = setting_values::describe_topic(&request.service, resolved.image(), &name).into_iter();
+    let mut settings =
+        setting_values::describe_topic(&request.service, resolved.image(), &name).into_iter();
     let Some(setting) = settings.find(|setting| setting.name == key) else {
         let truncated: String = key.chars().take(64).collect();
         let message = format!("Config {truncated} cannot be found for TOPIC {name}.");

@@ -8,9 +8,9 @@ use trimaran_api::rest::TopicData;
 use trimaran_metadata::TopicImage;
 use trimaran_types::TopicName;
 
-use super::response::{json, list};
 use super::cluster_request::ClusterPath;
 use super::links::Links;
+use super::response::{json, list};
 use crate::http::path_params::topic_name;
 use crate::http::topic_lookup::{self, ResolvedTopic, UNKNOWN_TOPIC};
 use crate::http::{HttpResult, Service, delete_topic};
@@ -20,7 +20,8 @@ pub(in crate::http) async fn topics(request: ClusterPath) -> HttpResult {
     let service = &request.service;
     let image = service.image();
     let topics = image.topics.iter();
-    let data = topics.map(|topic| to_topic_data(service, &topic.name, TopicCounts::from_image(topic)));
+    let data =
+        topics.map(|topic| to_topic_data(service, &topic.name, TopicCounts::from_image(topic)));
     Ok(list(service, ("KafkaTopicList", "/topics"), data)?)
 }
 
@@ -35,7 +36,9 @@ pub(in crate::http) async fn topic(request: ClusterPath) -> HttpResult {
 }
 
 /// Resolves the topic that the path names.
-pub(super) async fn resolve_path_topic(request: &ClusterPath) -> Result<(TopicName, ResolvedTopic), ApiError> {
+pub(super) async fn resolve_path_topic(
+    request: &ClusterPath,
+) -> Result<(TopicName, ResolvedTopic), ApiError> {
     let name = topic_name(request.path.at(1))?;
     let resolved = topic_lookup::resolve_topic(&request.service, &name, UNKNOWN_TOPIC).await?;
     Ok((name, resolved))

@@ -11,12 +11,12 @@ use trimaran_api::ApiError;
 use trimaran_api::rest::{TruncateBody, TruncationData};
 use trimaran_types::{KafkaError, Offset};
 
-use super::response::json;
 use super::cluster_request::ClusterRequest;
 use super::links::Links;
+use super::response::json;
 use crate::http::path_params::partition_index;
 use crate::http::topic_lookup::{self, UNKNOWN_TOPIC};
-use crate::http::{HttpResult, HttpError};
+use crate::http::{HttpError, HttpResult};
 
 /// The `before_offset` value that means the high watermark, as in Kafka's DeleteRecords.
 const HIGH_WATERMARK: i64 = -1;

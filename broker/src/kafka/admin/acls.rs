@@ -3,9 +3,10 @@
 
 use trimaran_types::KafkaError;
 
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, Writer};
+use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, Writer};
 
-const MESSAGE: &str = "this cluster has no access control lists: all clients may perform all operations";
+const MESSAGE: &str =
+    "this cluster has no access control lists: all clients may perform all operations";
 
 fn write_security_disabled(reply: &mut Writer) {
     reply.i16(KafkaError::SecurityDisabled.code());
@@ -23,7 +24,11 @@ fn read_entry(body: &mut Reader) -> Result<(), DecodeError> {
     Ok(())
 }
 
-pub(crate) async fn describe(_: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn describe(
+    _: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     request.read(|body, _| read_entry(body))?;
     reply.i32(0);
     write_security_disabled(reply);

@@ -85,7 +85,10 @@ async fn describe_configs_returns_each_setting_with_its_source() {
         assert_eq!(errors.collect::<Vec<_>>(), expected, "version {version}");
         assert!(response.results[0].configs.len() > 20);
         let [retention] = &response.results[1].configs[..] else {
-            panic!("expected only the requested setting: {:?}", response.results[1]);
+            panic!(
+                "expected only the requested setting: {:?}",
+                response.results[1]
+            );
         };
         let value = retention.value.as_deref();
         assert_eq!((value, retention.config_source), (Some("604800000"), 5));
@@ -95,9 +98,14 @@ async fn describe_configs_returns_each_setting_with_its_source() {
         let documentation = retention.documentation.as_deref().unwrap_or_default();
         assert_eq!(!documentation.is_empty(), version >= 3);
         let broker_configs = &response.results[2].configs;
-        let node = broker_configs.iter().find(|it| &*it.name == "node.id").unwrap();
+        let node = broker_configs
+            .iter()
+            .find(|it| &*it.name == "node.id")
+            .unwrap();
         assert_eq!((node.config_source, node.read_only), (4, true));
-        let partitions = broker_configs.iter().find(|it| &*it.name == "num.partitions");
+        let partitions = broker_configs
+            .iter()
+            .find(|it| &*it.name == "num.partitions");
         let partitions = partitions.unwrap();
         assert_eq!((partitions.config_source, partitions.read_only), (5, false));
     }
@@ -115,7 +123,10 @@ async fn config_changes_are_validated_and_forwarded() {
     let table = [
         (vec![change("retention.ms", 0, Some("5"))], NO_CONTROLLER),
         (vec![change("retention.ms", 1, None)], NO_CONTROLLER),
-        (vec![change("cleanup.policy", 2, Some("compact"))], NO_CONTROLLER),
+        (
+            vec![change("cleanup.policy", 2, Some("compact"))],
+            NO_CONTROLLER,
+        ),
         (vec![change("nobody.has.this", 0, Some("5"))], NO_CONTROLLER),
         (
             vec![change("retention.ms", 2, Some("5"))],
@@ -142,14 +153,21 @@ async fn config_changes_are_validated_and_forwarded() {
                 .with_configs(changes.clone());
             let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
             let response = client.call(version, &request).await;
-            assert_eq!(response.responses[0].error_code, expected.code(), "{changes:?}");
+            assert_eq!(
+                response.responses[0].error_code,
+                expected.code(),
+                "{changes:?}"
+            );
         }
         let resource = AlterConfigsResource::default().with_resource_type(BROKER);
         let disk_throttle = "replica.alter.log.dirs.io.max.bytes.per.second";
         let resource = resource.with_configs(vec![change(disk_throttle, 1, None)]);
         let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
         let response = client.call(version, &request).await;
-        assert_eq!(response.responses[0].error_code, 0, "there is nothing to unset");
+        assert_eq!(
+            response.responses[0].error_code, 0,
+            "there is nothing to unset"
+        );
     }
     for version in versions::<AlterConfigsRequest>() {
         let config = OldConfig::default().with_name(text("retention.ms"));
@@ -177,9 +195,11 @@ async fn create_partitions_is_validated_and_forwarded() {
             Some(vec![assignment.with_broker_ids(vec![id.into()])])
         };
         let rejected = KafkaError::InvalidReplicaAssignment;
-        for (assignments, expected) in
-            [(None, NO_CONTROLLER), (assignment(1), NO_CONTROLLER), (assignment(-1), rejected)]
-        {
+        for (assignments, expected) in [
+            (None, NO_CONTROLLER),
+            (assignment(1), NO_CONTROLLER),
+            (assignment(-1), rejected),
+        ] {
             let topic = CreatePartitionsTopic::default()
                 .with_name(name("t"))
                 .with_count(4)
@@ -288,7 +308,12 @@ async fn reassignments_are_forwarded_and_listed_from_metadata() {
         let response = client.call(version, &request).await;
         let moves = response.responses[0].partitions.iter();
         let unknown = KafkaError::UnknownTopicOrPartition;
-        let expected = [NO_CONTROLLER, NO_CONTROLLER, unknown, KafkaError::InvalidReplicaAssignment];
+        let expected = [
+            NO_CONTROLLER,
+            NO_CONTROLLER,
+            unknown,
+            KafkaError::InvalidReplicaAssignment,
+        ];
         let actual: Vec<i16> = moves.map(|it| it.error_code).collect();
         assert_eq!(actual, expected.map(KafkaError::code));
     }
@@ -426,7 +451,10 @@ async fn offset_for_leader_epoch_returns_the_epoch_end_offset() {
             let response = client.call(version, &request).await;
             let actual = &response.topics[0].partitions[0];
             let actual = (actual.error_code, actual.leader_epoch, actual.end_offset);
-            assert_eq!(actual, expected, "version {version}, {current_epoch}, {epoch}");
+            assert_eq!(
+                actual, expected,
+                "version {version}, {current_epoch}, {epoch}"
+            );
         }
     }
 }
@@ -448,7 +476,9 @@ async fn describe_topic_partitions_is_paginated() {
                 let indexes = topic.partitions.iter().map(|it| it.partition_index);
                 pages.push((name, topic.error_code, indexes.collect::<Vec<_>>()));
             }
-            let Some(next) = response.next_cursor else { break };
+            let Some(next) = response.next_cursor else {
+                break;
+            };
             cursor = Some(
                 Cursor::default()
                     .with_topic_name(next.topic_name)

@@ -8,7 +8,10 @@ use trimaran_types::KafkaError;
 
 use super::partitions::{parse_broker_ids, resolve_partition};
 use crate::http::reassign;
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
+use crate::kafka::{
+    Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
+    error_code_and_message,
+};
 
 /// A partition index and its target replicas. `None` cancels the reassignment.
 type RequestedAssignment = (i32, Option<Vec<i32>>);
@@ -17,7 +20,11 @@ fn read_assignment(body: &mut Reader) -> Result<RequestedAssignment, DecodeError
     Ok((body.i32()?, body.nullable_array(Reader::i32)?))
 }
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let (version, body) = (request.version, &mut request.body);
     let _timeout_ms = body.i32()?;
     let may_change_factor = if version >= 1 { body.bool()? } else { true };
@@ -25,9 +32,13 @@ pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut 
     body.tags()?;
     let validated = topics.iter().flat_map(|(topic, partitions)| {
         let partitions = partitions.iter();
-        partitions.map(move |assignment| validate_reassignment(context, topic, assignment, may_change_factor))
+        partitions.map(move |assignment| {
+            validate_reassignment(context, topic, assignment, may_change_factor)
+        })
     });
-    let mut result = submit_reassignments(context, validated.collect()).await.into_iter();
+    let mut result = submit_reassignments(context, validated.collect())
+        .await
+        .into_iter();
     reply.i32(0);
     if version >= 1 {
         // Kafka echoes the flag only if the request has a topic.
@@ -67,14 +78,20 @@ fn validate_reassignment(
         let registered = to.iter().filter(|id| image.brokers.get(**id).is_some());
         if to.is_empty() || registered.collect::<BTreeSet<_>>().len() != to.len() {
             let message = "the replicas must be one or more distinct, registered brokers";
-            return Err(ResponseError::new(KafkaError::InvalidReplicaAssignment, message));
+            return Err(ResponseError::new(
+                KafkaError::InvalidReplicaAssignment,
+                message,
+            ));
         }
         let message = format!(
             "cannot change the replication factor of {topic}-{partition} from {current_factor} \
              to {}: the request disallows replication factor changes",
             to.len()
         );
-        return Err(ResponseError::new(KafkaError::InvalidReplicationFactor, message));
+        return Err(ResponseError::new(
+            KafkaError::InvalidReplicationFactor,
+            message,
+        ));
     }
     Ok(Reassignment {
         topic: resolved.topic.name.clone(),

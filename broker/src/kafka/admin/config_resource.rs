@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use trimaran_api::controller::{AlterBrokerConfigsRequest, AlterTopicConfigsRequest, ConfigEntry};
-use trimaran_metadata::settings::{STATIC_BROKER_SETTINGS, CONTROLLER_SETTINGS, broker_setting};
+use trimaran_metadata::settings::{CONTROLLER_SETTINGS, STATIC_BROKER_SETTINGS, broker_setting};
 use trimaran_types::{BrokerId, KafkaError, TopicName};
 
 use crate::http::{alter_broker_configs, alter_topic_configs, topic_exists};
@@ -51,7 +51,10 @@ impl ConfigResource {
 
     /// Resolves the resource of a request that changes settings. Unlike [`ConfigResource::resolve`], this
     /// rejects the empty topic name as an invalid request, as Kafka does.
-    pub(super) async fn owner_to_alter(&self, context: &Context) -> Result<ResolvedResource, ResponseError> {
+    pub(super) async fn owner_to_alter(
+        &self,
+        context: &Context,
+    ) -> Result<ResolvedResource, ResponseError> {
         if self.kind == TOPIC && self.name.is_empty() {
             let message = "the topic name is empty; defaults for all topics are broker settings";
             return Err(ResponseError::new(KafkaError::InvalidRequest, message));
@@ -59,7 +62,10 @@ impl ConfigResource {
         self.resolve(context).await
     }
 
-    pub(super) async fn resolve(&self, context: &Context) -> Result<ResolvedResource, ResponseError> {
+    pub(super) async fn resolve(
+        &self,
+        context: &Context,
+    ) -> Result<ResolvedResource, ResponseError> {
         let name = &self.name;
         match self.kind {
             TOPIC => {
@@ -70,7 +76,10 @@ impl ConfigResource {
                     return Ok(ResolvedResource::Topic(topic));
                 }
                 let message = format!("there is no topic '{name}'");
-                Err(ResponseError::new(KafkaError::UnknownTopicOrPartition, message))
+                Err(ResponseError::new(
+                    KafkaError::UnknownTopicOrPartition,
+                    message,
+                ))
             }
             BROKER if name.is_empty() => Ok(ResolvedResource::AllBrokers),
             BROKER => {
@@ -78,7 +87,8 @@ impl ConfigResource {
                 let id = name.parse().map(BrokerId).ok();
                 let registered = id.filter(|id| image.brokers.get(*id).is_some());
                 let message = format!("there is no broker '{name}'");
-                let registered = registered.ok_or_else(|| ResponseError::new(KafkaError::InvalidRequest, message));
+                let registered = registered
+                    .ok_or_else(|| ResponseError::new(KafkaError::InvalidRequest, message));
                 registered.map(ResolvedResource::Broker)
             }
             kind => {
@@ -117,14 +127,16 @@ impl ResolvedResource {
             validate_only,
         };
         let altered = alter_broker_configs(&context.service, &request).await;
-        altered.map_err(ResponseError::from).map_err(|mut rejection| {
-            if rejection.error == KafkaError::InvalidConfig
-                && request.configs.iter().any(is_invalid_request)
-            {
-                rejection.error = KafkaError::InvalidRequest;
-            }
-            rejection
-        })
+        altered
+            .map_err(ResponseError::from)
+            .map_err(|mut rejection| {
+                if rejection.error == KafkaError::InvalidConfig
+                    && request.configs.iter().any(is_invalid_request)
+                {
+                    rejection.error = KafkaError::InvalidRequest;
+                }
+                rejection
+            })
     }
 }
 
@@ -189,7 +201,9 @@ pub(super) fn check_unique_resource(
 }
 
 /// Rejects a list that contains the same setting more than once.
-pub(super) fn check_unique_names<'a>(names: impl Iterator<Item = &'a str>) -> Result<(), ResponseError> {
+pub(super) fn check_unique_names<'a>(
+    names: impl Iterator<Item = &'a str>,
+) -> Result<(), ResponseError> {
     let mut seen = BTreeSet::new();
     for name in names {
         if !seen.insert(name) {

@@ -10,7 +10,10 @@ use trimaran_types::{KafkaError, TopicName};
 use super::partitions::parse_broker_ids;
 use crate::http::add_partitions;
 use crate::kafka::metadata::find_by_name;
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
+use crate::kafka::{
+    Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
+    error_code_and_message,
+};
 
 /// The most partitions that one request may add, over all of its topics. Kafka has the same limit.
 const NEW_PARTITIONS_MAX: usize = 10_000;
@@ -32,7 +35,10 @@ impl TopicExpansion {
     }
 }
 
-fn read_topic(body: &mut Reader, _version: i16) -> Result<(Vec<TopicExpansion>, bool), DecodeError> {
+fn read_topic(
+    body: &mut Reader,
+    _version: i16,
+) -> Result<(Vec<TopicExpansion>, bool), DecodeError> {
     let topics = body.structs(|body| {
         Ok(TopicExpansion {
             topic: body.string()?,
@@ -44,7 +50,11 @@ fn read_topic(body: &mut Reader, _version: i16) -> Result<(Vec<TopicExpansion>, 
     Ok((topics, body.bool()?))
 }
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let (topics, validate_only) = request.read(read_topic)?;
     let mut occurrences: HashMap<&str, usize> = HashMap::new();
     let mut distinct = Vec::new();
@@ -97,7 +107,9 @@ async fn expand(
         ResponseError::new(KafkaError::UnknownTopicOrPartition, message)
     })?;
     let assignments = expansion.assignments.as_ref().map(|assignments| {
-        let replicas = assignments.iter().map(|replicas| parse_broker_ids(replicas));
+        let replicas = assignments
+            .iter()
+            .map(|replicas| parse_broker_ids(replicas));
         replicas.collect::<Result<_, _>>()
     });
     let assignments = match assignments.transpose() {

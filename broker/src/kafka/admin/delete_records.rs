@@ -10,7 +10,9 @@ use trimaran_types::{KafkaError, Offset};
 
 use super::partitions::resolve_partition;
 use crate::coordination::internal_topic_kind;
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, Writer, error_code, to_kafka_error};
+use crate::kafka::{
+    Context, DecodeError, HandlerResult, Reader, Request, Writer, error_code, to_kafka_error,
+};
 
 /// The offset that stands for the high watermark.
 const HIGH_WATERMARK: i64 = -1;
@@ -29,7 +31,11 @@ fn read(body: &mut Reader, _version: i16) -> Result<(Deletions, Duration), Decod
     Ok((deletions, timeout))
 }
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let (deletions, timeout) = request.read(read)?;
     let timeout = timeout.min(context.service.request_timeout());
     let mut pending = Vec::new();
@@ -64,7 +70,9 @@ async fn delete_before(
     timeout: Duration,
 ) -> Result<Offset, KafkaError> {
     let image = context.service.image();
-    let id = resolve_partition(&image, topic, partition).map_err(|it| it.error)?.id();
+    let id = resolve_partition(&image, topic, partition)
+        .map_err(|it| it.error)?
+        .id();
     if internal_topic_kind(topic).is_some() {
         return Err(KafkaError::InvalidTopicException);
     }

@@ -2,7 +2,10 @@
 
 use trimaran_types::KafkaError;
 
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
+use crate::kafka::{
+    Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
+    error_code_and_message,
+};
 
 /// The match type that requires a name. Types 1 (the default entity) and 2 (any named entity) forbid one.
 const MATCH_EXACT: i8 = 0;

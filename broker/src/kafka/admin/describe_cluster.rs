@@ -2,8 +2,13 @@
 
 use trimaran_types::KafkaError;
 
-use crate::kafka::metadata::{CLUSTER_OPERATIONS, registered_address, wire_broker_id, operations_if};
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
+use crate::kafka::metadata::{
+    CLUSTER_OPERATIONS, operations_if, registered_address, wire_broker_id,
+};
+use crate::kafka::{
+    Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
+    error_code_and_message,
+};
 
 /// Kafka's `EndpointType` codes.
 const BROKERS: i8 = 1;
@@ -23,7 +28,11 @@ fn read_request(body: &mut Reader, version: i16) -> Result<DescribeClusterReques
     })
 }
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let version = request.version;
     let request = request.read(read_request)?;
     let result = check_endpoint_type(request.endpoint_type);
@@ -47,7 +56,11 @@ pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut 
     // Every broker forwards requests to the controllers, so this one names itself if it is listed.
     let own_id = context.service.broker_id();
     let is_listed = brokers.iter().any(|(it, _)| it.broker_id == own_id);
-    reply.i32(if is_listed { wire_broker_id(own_id) } else { -1 });
+    reply.i32(if is_listed {
+        wire_broker_id(own_id)
+    } else {
+        -1
+    });
     reply.structs(brokers, |reply, (broker, (host, port))| {
         reply.i32(wire_broker_id(broker.broker_id));
         reply.string(host);

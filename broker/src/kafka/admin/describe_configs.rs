@@ -10,7 +10,10 @@ use trimaran_metadata::settings::{ValueType, about, broker_setting, value_type};
 use super::config_resource::{ConfigResource, ResolvedResource};
 use crate::http::setting_values::{TopicInheritance, UNLIMITED};
 use crate::http::{Service, file_settings, setting_values};
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
+use crate::kafka::{
+    Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
+    error_code_and_message,
+};
 
 /// The settings that a group inherits from the broker, where they have the prefix `group.`.
 const GROUP_SETTINGS: [&str; 2] = [
@@ -44,7 +47,11 @@ fn read_request(body: &mut Reader, version: i16) -> Result<DescribeConfigsReques
     Ok(DescribeConfigsRequest { resources, include })
 }
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let version = request.version;
     let DescribeConfigsRequest { resources, include } = request.read(read_request)?;
     let results = resources.iter().map(|(resource, names)| async {

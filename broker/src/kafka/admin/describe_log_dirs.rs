@@ -9,12 +9,16 @@ use trimaran_types::KafkaError;
 
 use super::partitions::PerTopic;
 use crate::kafka::topics::wire_partition_index;
-use crate::kafka::{HandlerResult, Context, Reader, Request, Writer};
+use crate::kafka::{Context, HandlerResult, Reader, Request, Writer};
 
 /// A set of partitions, identified by topic name and partition index.
 type PartitionSet<'a> = HashSet<(&'a str, i32)>;
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let (version, body) = (request.version, &mut request.body);
     let requested = body.nullable_structs(|body| Ok((body.string()?, body.array(Reader::i32)?)))?;
     body.tags()?;
@@ -26,7 +30,12 @@ pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut 
         reply.i16(0);
     }
     reply.structs(&dirs, |reply, dir| {
-        write_log_dir(reply, version, dir, &replicas_by_topic(&image, dir, requested.as_ref()));
+        write_log_dir(
+            reply,
+            version,
+            dir,
+            &replicas_by_topic(&image, dir, requested.as_ref()),
+        );
     });
     reply.tags();
     Ok(())

@@ -9,7 +9,9 @@ use uuid::Uuid;
 use super::partitions::PerTopic;
 use crate::http::{broker_statuses, quorum_status};
 use crate::kafka::metadata::wire_broker_id;
-use crate::kafka::{HandlerResult, Context, Reader, ResponseError, Request, Writer, error_code_and_message};
+use crate::kafka::{
+    Context, HandlerResult, Reader, Request, ResponseError, Writer, error_code_and_message,
+};
 use crate::wall_clock;
 
 /// Kafka's topic name for the metadata log, which has one partition.
@@ -31,7 +33,11 @@ struct Quorum {
     observers: Vec<ReplicaState>,
 }
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let (version, body) = (request.version, &mut request.body);
     let topics = body.structs(|body| Ok((body.string()?, body.structs(Reader::i32)?)))?;
     body.tags()?;
@@ -95,11 +101,15 @@ fn observer(broker: &BrokerStatus, local_position: ImagePosition, now: i64) -> R
     let lag = broker
         .metadata_end
         .map(|end| local_position.next_offset.0.saturating_sub(end.0));
-    let last_contact = broker.last_contact_ms.map_or(-1, |ago| timestamp_before(ago, now));
+    let last_contact = broker
+        .last_contact_ms
+        .map_or(-1, |ago| timestamp_before(ago, now));
     ReplicaState {
         id: wire_broker_id(broker.broker_id),
         directory_id: Uuid::nil(),
-        log_end: lag.map_or(-1, |lag| index((local_position.index + 1).saturating_sub(lag))),
+        log_end: lag.map_or(-1, |lag| {
+            index((local_position.index + 1).saturating_sub(lag))
+        }),
         last_contact,
         last_caught_up: if lag == Some(0) { last_contact } else { -1 },
     }
@@ -133,8 +143,12 @@ fn write_topics(reply: &mut Writer, version: i16, topics: &PerTopic<i32>, quorum
             reply.i64(status.map_or(0, |status| index(status.high_watermark)));
             let voters = quorum.map_or(&[][..], |quorum| &quorum.voters);
             let observers = quorum.map_or(&[][..], |quorum| &quorum.observers);
-            reply.structs(voters, |reply, replica| write_replica_state(reply, version, replica));
-            reply.structs(observers, |reply, replica| write_replica_state(reply, version, replica));
+            reply.structs(voters, |reply, replica| {
+                write_replica_state(reply, version, replica)
+            });
+            reply.structs(observers, |reply, replica| {
+                write_replica_state(reply, version, replica)
+            });
         });
     });
 }

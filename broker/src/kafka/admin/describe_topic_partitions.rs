@@ -10,10 +10,10 @@ use uuid::Uuid;
 use super::partitions::write_brokers;
 use crate::coordination::internal_topic_kind;
 use crate::kafka::metadata::{
-    TOPIC_OPERATIONS, find_by_name, is_reachable, wire_broker_id, offline_replicas, operations_if,
+    TOPIC_OPERATIONS, find_by_name, is_reachable, offline_replicas, operations_if, wire_broker_id,
 };
 use crate::kafka::topics::wire_partition_index;
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, Writer, error_code};
+use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, Writer, error_code};
 
 /// The maximum number of partitions in one response (`max.request.partition.size.limit`).
 const PARTITIONS_MAX: usize = 2_000;
@@ -69,7 +69,11 @@ struct TopicPage<'a> {
     partitions: Vec<(PartitionIndex, &'a PartitionState)>,
 }
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let request = request.read(read_request)?;
     let image = context.service.image();
     let (page, next) = if request.has_valid_cursor() {

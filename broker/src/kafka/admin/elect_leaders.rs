@@ -7,10 +7,13 @@ use trimaran_api::controller::{ElectLeadersRequest, ElectionType};
 use trimaran_metadata::{MetadataImage, PartitionState};
 use trimaran_types::{KafkaError, TopicIdPartition};
 
-use super::partitions::{ResolvedPartition, PerTopic, resolve_partition};
+use super::partitions::{PerTopic, ResolvedPartition, resolve_partition};
 use crate::http::elect_leaders;
 use crate::kafka::topics::wire_partition_index;
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
+use crate::kafka::{
+    Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
+    error_code_and_message,
+};
 
 struct ElectionRequest {
     /// `None` if the election type is unknown.
@@ -36,7 +39,11 @@ fn read_request(body: &mut Reader, version: i16) -> Result<ElectionRequest, Deco
 /// The outcome for each partition, in the order of the request.
 type Results = PerTopic<(i32, Result<(), ResponseError>)>;
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let version = request.version;
     let request = request.read(read_request)?;
     let (error, results) = match elect(context, &request).await {
@@ -76,8 +83,10 @@ async fn elect(context: &Context, request: &ElectionRequest) -> Result<Results, 
     let before = context.service.image();
     let requested = request.partitions.clone();
     let requested = requested.unwrap_or_else(|| partitions_needing_election(&before, election));
-    let candidate = |topic: &str, index| check_needed(election, &resolve_partition(&before, topic, index)?);
-    let candidates = flatten_partitions(&requested).filter_map(|(topic, index)| candidate(topic, index).ok());
+    let candidate =
+        |topic: &str, index| check_needed(election, &resolve_partition(&before, topic, index)?);
+    let candidates =
+        flatten_partitions(&requested).filter_map(|(topic, index)| candidate(topic, index).ok());
     let candidates: BTreeSet<TopicIdPartition> = candidates.collect();
     if !candidates.is_empty() {
         let request = ElectLeadersRequest {
@@ -106,7 +115,10 @@ fn map_partitions(
 }
 
 /// Checks that the election produced the requested kind of leader.
-fn check_outcome(election: ElectionType, resolved: &ResolvedPartition<'_>) -> Result<(), ResponseError> {
+fn check_outcome(
+    election: ElectionType,
+    resolved: &ResolvedPartition<'_>,
+) -> Result<(), ResponseError> {
     let (name, leader) = (resolved.name(), resolved.state.leader);
     let (succeeded, error, message) = match election {
         ElectionType::Preferred => (
@@ -128,7 +140,10 @@ fn check_outcome(election: ElectionType, resolved: &ResolvedPartition<'_>) -> Re
 }
 
 /// Returns the partition's id, or `ELECTION_NOT_NEEDED` if an election would change nothing.
-fn check_needed(election: ElectionType, resolved: &ResolvedPartition<'_>) -> Result<TopicIdPartition, ResponseError> {
+fn check_needed(
+    election: ElectionType,
+    resolved: &ResolvedPartition<'_>,
+) -> Result<TopicIdPartition, ResponseError> {
     if is_needed(election, resolved.state) {
         return Ok(resolved.id());
     }
@@ -155,7 +170,10 @@ fn flatten_partitions(topics: &[(String, Vec<i32>)]) -> impl Iterator<Item = (&s
 }
 
 /// Returns the partitions whose leader the election could change.
-fn partitions_needing_election(image: &MetadataImage, election: ElectionType) -> Vec<(String, Vec<i32>)> {
+fn partitions_needing_election(
+    image: &MetadataImage,
+    election: ElectionType,
+) -> Vec<(String, Vec<i32>)> {
     let topics = image.topics.iter().map(|topic| {
         let candidates = topic.partitions();
         let candidates = candidates.filter(|(_, state)| is_needed(election, state));

@@ -5,15 +5,16 @@ use futures_util::future::join_all;
 use trimaran_api::controller::ConfigEntry;
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::settings::{
-    SettingScope, ValueType, broker_setting, foreign_setting, topic_setting, topic_setting_by_cluster_name,
-    value_type,
+    SettingScope, ValueType, broker_setting, foreign_setting, topic_setting,
+    topic_setting_by_cluster_name, value_type,
 };
 use trimaran_types::KafkaError;
 
 use super::config_resource::{
-    ConfigResource, ResolvedResource, check_unique_names, check_no_null, check_unique_resource, find_duplicates, write_alter_response,
+    ConfigResource, ResolvedResource, check_no_null, check_unique_names, check_unique_resource,
+    find_duplicates, write_alter_response,
 };
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer};
+use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer};
 
 /// Kafka's operation ids (`AlterConfigOp.OpType`).
 const SET: i8 = 0;
@@ -39,7 +40,11 @@ fn read_resource(body: &mut Reader) -> Result<(ConfigResource, Vec<Change>), Dec
     Ok((resource, changes))
 }
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let body = &mut request.body;
     let (resources, changes): (Vec<_>, Vec<_>) = body.structs(read_resource)?.into_iter().unzip();
     let validate_only = body.bool()?;
@@ -75,15 +80,23 @@ pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut 
 fn is_no_op(owner: &ResolvedResource, change: &Change) -> bool {
     let name = change.name.as_str();
     let can_be_set = match owner {
-        ResolvedResource::Topic(_) => topic_setting(name).is_some() || foreign_setting(name).is_some(),
-        ResolvedResource::Broker(_) => broker_setting(name).is_some_and(|it| it.reach == SettingScope::OneBroker),
+        ResolvedResource::Topic(_) => {
+            topic_setting(name).is_some() || foreign_setting(name).is_some()
+        }
+        ResolvedResource::Broker(_) => {
+            broker_setting(name).is_some_and(|it| it.reach == SettingScope::OneBroker)
+        }
         ResolvedResource::AllBrokers => broker_setting(name).is_some(),
     };
     change.operation == DELETE && !can_be_set
 }
 
 /// The value of the setting after the change.
-fn to_config_entry(image: &MetadataImage, owner: &ResolvedResource, change: &Change) -> Result<ConfigEntry, ResponseError> {
+fn to_config_entry(
+    image: &MetadataImage,
+    owner: &ResolvedResource,
+    change: &Change,
+) -> Result<ConfigEntry, ResponseError> {
     let name = change.name.clone();
     let value = match change.operation {
         DELETE => None,

@@ -5,13 +5,17 @@ use trimaran_metadata::MetadataImage;
 use trimaran_types::KafkaError;
 
 use super::config_resource::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
-use crate::kafka::{HandlerResult, Context, Reader, Request, Writer};
+use crate::kafka::{Context, HandlerResult, Reader, Request, Writer};
 
 /// The first version that lists more than client metrics.
 const ALL_TYPES_FROM: i16 = 1;
 const KNOWN_TYPES: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let (version, body) = (request.version, &mut request.body);
     let (mut resources, mut error_code) = (Vec::new(), 0);
     if version >= ALL_TYPES_FROM {

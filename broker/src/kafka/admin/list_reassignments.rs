@@ -5,11 +5,15 @@ use trimaran_types::PartitionIndex;
 
 use super::partitions::{PerTopic, resolve_partition, write_brokers};
 use crate::kafka::topics::wire_partition_index;
-use crate::kafka::{HandlerResult, Context, Reader, Request, Writer};
+use crate::kafka::{Context, HandlerResult, Reader, Request, Writer};
 
 type Reassignments<'a> = Vec<(&'a str, Vec<(PartitionIndex, &'a PartitionState)>)>;
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let body = &mut request.body;
     let _timeout_ms = body.i32()?;
     let requested = body.nullable_structs(|body| Ok((body.string()?, body.array(Reader::i32)?)))?;
@@ -36,7 +40,10 @@ pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut 
 }
 
 /// Returns the reassignments in progress. If `requested` is set, includes only those partitions.
-fn active_reassignments<'a>(image: &'a MetadataImage, requested: Option<&PerTopic<i32>>) -> Reassignments<'a> {
+fn active_reassignments<'a>(
+    image: &'a MetadataImage,
+    requested: Option<&PerTopic<i32>>,
+) -> Reassignments<'a> {
     let mut reassignments: Reassignments<'_> = match requested {
         None => {
             let topics = image.topics.iter();
@@ -47,7 +54,8 @@ fn active_reassignments<'a>(image: &'a MetadataImage, requested: Option<&PerTopi
         Some(requested) => {
             let resolved = requested.iter().filter_map(|(topic, partitions)| {
                 let partitions = partitions.iter();
-                let resolved = partitions.filter_map(|it| resolve_partition(image, topic, *it).ok());
+                let resolved =
+                    partitions.filter_map(|it| resolve_partition(image, topic, *it).ok());
                 let resolved: Vec<_> = resolved.collect();
                 let name = resolved.first()?.topic.name.as_str();
                 let resolved = resolved.into_iter().map(|it| (it.index, it.state));

@@ -25,6 +25,6 @@ pub(super) mod unregister_broker;
 pub(super) mod update_features;
 
 #[cfg(test)]
-mod unsupported_features_test;
-#[cfg(test)]
 mod admin_test;
+#[cfg(test)]
+mod unsupported_features_test;

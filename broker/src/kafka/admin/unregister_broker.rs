@@ -4,9 +4,15 @@ use trimaran_api::controller::RemoveBrokerRequest;
 use trimaran_types::{BrokerId, KafkaError};
 
 use crate::http::remove_broker;
-use crate::kafka::{HandlerResult, Context, ResponseError, Request, Writer, error_code_and_message};
+use crate::kafka::{
+    Context, HandlerResult, Request, ResponseError, Writer, error_code_and_message,
+};
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let broker = request.body.i32()?;
     request.body.tags()?;
     let removed = remove(context, broker).await;

@@ -24,7 +24,10 @@ async fn acl_requests_return_security_disabled() {
             .with_operation(1)
             .with_permission_type(1);
         let response = client.call(version, &all).await;
-        assert_eq!((response.error_code, response.resources.len()), (disabled, 0));
+        assert_eq!(
+            (response.error_code, response.resources.len()),
+            (disabled, 0)
+        );
         let creation = AclCreation::default()
             .with_resource_type(2)
             .with_resource_pattern_type(3)
@@ -53,7 +56,10 @@ async fn describe_client_quotas_returns_no_entries() {
         let user_component = ComponentData::default().with_entity_type(users);
         let request = DescribeClientQuotasRequest::default().with_components(vec![user_component]);
         let response = client.call(version, &request).await;
-        assert_eq!((response.error_code, response.entries), (0, Some(Vec::new())));
+        assert_eq!(
+            (response.error_code, response.entries),
+            (0, Some(Vec::new()))
+        );
     }
 }
 
@@ -65,7 +71,10 @@ async fn sasl_handshake_returns_illegal_sasl_state() {
         let request = SaslHandshakeRequest::default().with_mechanism(mechanism);
         let response = client.call(version, &request).await;
         let illegal_state = KafkaError::IllegalSaslState.code();
-        assert_eq!((response.error_code, response.mechanisms.len()), (illegal_state, 0));
+        assert_eq!(
+            (response.error_code, response.mechanisms.len()),
+            (illegal_state, 0)
+        );
     }
 }
 

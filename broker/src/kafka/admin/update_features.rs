@@ -6,7 +6,10 @@ use trimaran_types::KafkaError;
 
 use crate::http::change_features;
 use crate::kafka::features::{Feature, features};
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
+use crate::kafka::{
+    Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
+    error_code_and_message,
+};
 
 /// Kafka's `FeatureUpdate.UpgradeType` codes.
 const UPGRADE: i8 = 1;
@@ -44,7 +47,11 @@ fn read_request(body: &mut Reader, version: i16) -> Result<FeatureUpdates, Decod
     })
 }
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let version = request.version;
     let requested = request.read(read_request)?;
     let updated = apply_updates(context, &requested).await;
@@ -84,7 +91,9 @@ async fn apply_updates(context: &Context, requested: &FeatureUpdates) -> Result<
     match result.map_err(ResponseError::from) {
         Ok(_) => Ok(()),
         // The HTTP API uses a different error for a level that the cluster cannot take.
-        Err(error) if error.error == KafkaError::FeatureUpdateFailed => Err(update_failed(error.message)),
+        Err(error) if error.error == KafkaError::FeatureUpdateFailed => {
+            Err(update_failed(error.message))
+        }
         Err(error) => Err(error),
     }
 }
@@ -98,7 +107,10 @@ fn validate_update(candidate: &[Feature], update: &Update) -> Result<(), Respons
             update.upgrade_type
         )));
     }
-    let Some(feature) = candidate.iter().find(|candidate| candidate.name == update.feature) else {
+    let Some(feature) = candidate
+        .iter()
+        .find(|candidate| candidate.name == update.feature)
+    else {
         let names: Vec<&str> = candidate.iter().map(|candidate| candidate.name).collect();
         let shown: String = update.feature.chars().take(64).collect();
         return Err(update_failed(format!(

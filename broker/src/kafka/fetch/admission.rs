@@ -6,8 +6,8 @@
 use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
 use super::PartitionFetch;
-use super::request::{CONSUMER_ID, Fetch, FetchPosition};
 use super::partition_data::FetchedPartition;
+use super::request::{CONSUMER_ID, Fetch, FetchPosition};
 use crate::kafka::leader_epoch::{NO_EPOCH, replica_in_epoch};
 use crate::kafka::{Context, to_kafka_error};
 
@@ -15,7 +15,11 @@ use crate::kafka::{Context, to_kafka_error};
 pub(super) type DivergingEpoch = (LeaderEpoch, Offset);
 
 /// Marks the partitions that must not be read, with an error or with a diverging epoch.
-pub(super) async fn admit_all(context: &Context, places: &mut [&mut PartitionFetch], fetch: &Fetch) {
+pub(super) async fn admit_all(
+    context: &Context,
+    places: &mut [&mut PartitionFetch],
+    fetch: &Fetch,
+) {
     let needs_leader = fetch.needs_leader();
     for place in places {
         // A current consumer needs no check here: the result of its read carries the epoch.
@@ -27,7 +31,8 @@ pub(super) async fn admit_all(context: &Context, places: &mut [&mut PartitionFet
         match outcome {
             Ok(None) => {}
             Ok(Some(diverging)) => {
-                place.result = FetchedPartition::offsets_only(context, id).map_err(|it| to_kafka_error(&it));
+                place.result =
+                    FetchedPartition::offsets_only(context, id).map_err(|it| to_kafka_error(&it));
                 place.diverging = Some(diverging);
             }
             Err(error) => (place.id, place.result) = (Err(error), Err(error)),
@@ -61,9 +66,7 @@ async fn admit(
         return Ok(None);
     }
     let local = context.service.router().local();
-    let epochs = local
-        .leader_epochs(id)
-        .map_err(|it| to_kafka_error(&it))?;
+    let epochs = local.leader_epochs(id).map_err(|it| to_kafka_error(&it))?;
     let (last_fetched, offset) = (LeaderEpoch(from.last_fetched_epoch), Offset(from.offset));
     let end = epochs.end_offset_for(last_fetched, replica.offsets.log_end);
     let end = end.filter(|_| offset >= replica.offsets.log_start);

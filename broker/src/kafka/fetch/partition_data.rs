@@ -80,7 +80,10 @@ impl FetchedPartition {
     /// Returns this broker's local view of the partition's offsets, as a read would, but no
     /// records. It does not contact the controllers, because a response may cover hundreds of
     /// partitions and the controllers may be unavailable.
-    pub(super) fn offsets_only(context: &Context, id: TopicIdPartition) -> Result<Self, PartitionError> {
+    pub(super) fn offsets_only(
+        context: &Context,
+        id: TopicIdPartition,
+    ) -> Result<Self, PartitionError> {
         let offsets = context.service.router().local().replica_state(id)?.offsets;
         Ok(Self::without_records(Records {
             high_watermark: offsets.high_watermark,
@@ -122,7 +125,8 @@ impl FetchedPartition {
 
     /// Returns whether more records are visible after the fetched ones.
     pub(super) fn has_more_records(&self, isolation: Isolation) -> bool {
-        self.end().is_some_and(|end| self.is_visible(end, isolation))
+        self.end()
+            .is_some_and(|end| self.is_visible(end, isolation))
     }
 
     /// Returns whether `offset` is below the end that is visible at this isolation level.

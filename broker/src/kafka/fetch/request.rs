@@ -127,7 +127,9 @@ pub(super) fn read(mut request: Request) -> Result<Fetch, DecodeError> {
 }
 
 /// Keeps one entry for each partition, at its first position and with its last values, and drops empty topics.
-fn without_duplicates(mut topics: Vec<(TopicRef, Vec<FetchPosition>)>) -> Vec<(TopicRef, Vec<FetchPosition>)> {
+fn without_duplicates(
+    mut topics: Vec<(TopicRef, Vec<FetchPosition>)>,
+) -> Vec<(TopicRef, Vec<FetchPosition>)> {
     let mut positions: BTreeMap<&TopicRef, BTreeMap<i32, (usize, usize)>> = BTreeMap::new();
     let mut distinct: Vec<Vec<FetchPosition>> = vec![Vec::new(); topics.len()];
     for (entry, (topic, partitions)) in topics.iter().enumerate() {

@@ -6,11 +6,11 @@ use bytes::Bytes;
 use trimaran_api::replica::Isolation;
 use trimaran_types::KafkaError;
 
-use super::request::Fetch;
 use super::partition_data::FetchedPartition;
+use super::request::Fetch;
 use super::{NO_SESSION, PartitionFetch};
-use crate::kafka::leader_hint::{current_leader, node_endpoints, tagged_field};
 use crate::kafka::error::downgrade_storage_error;
+use crate::kafka::leader_hint::{current_leader, node_endpoints, tagged_field};
 use crate::kafka::topics::TopicRef;
 use crate::kafka::{Context, Writer};
 
@@ -101,11 +101,9 @@ fn write_partition(
     let version = fetch.version;
     let bounds = found.ok().map(|found| &found.bounds);
     reply.i32(index);
-    reply.i16(
-        found
-            .err()
-            .map_or(0, |error| downgrade_storage_error(error, version >= 6).code()),
-    );
+    reply.i16(found.err().map_or(0, |error| {
+        downgrade_storage_error(error, version >= 6).code()
+    }));
     reply.i64(bounds.map_or(-1, |bounds| bounds.high_watermark.0));
     reply.i64(bounds.map_or(-1, |bounds| bounds.last_stable.0));
     if version >= 5 {

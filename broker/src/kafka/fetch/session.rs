@@ -11,8 +11,8 @@ use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};
 use trimaran_types::{KafkaError, Offset};
 
 use super::PartitionFetch;
-use super::request::{Fetch, SessionAction, FetchPosition};
 use super::partition_data::FetchedPartition;
+use super::request::{Fetch, FetchPosition, SessionAction};
 use crate::kafka::topics::TopicRef;
 
 /// The estimated memory per partition, including the map's spare capacity.
@@ -110,9 +110,17 @@ impl Session {
         for (topic, partitions) in &fetch.topics {
             let cached_partitions = self.topics.entry(topic.clone()).or_default();
             for from in partitions {
-                let reported_offsets = cached_partitions.get(&from.partition).and_then(|it| it.reported_offsets);
+                let reported_offsets = cached_partitions
+                    .get(&from.partition)
+                    .and_then(|it| it.reported_offsets);
                 let from = from.clone();
-                cached_partitions.insert(from.partition, CachedPartition { from, reported_offsets });
+                cached_partitions.insert(
+                    from.partition,
+                    CachedPartition {
+                        from,
+                        reported_offsets,
+                    },
+                );
             }
         }
         for (topic, partitions) in &fetch.forgotten {
@@ -122,7 +130,8 @@ impl Session {
                 }
             }
         }
-        self.topics.retain(|_, cached_partitions| !cached_partitions.is_empty());
+        self.topics
+            .retain(|_, cached_partitions| !cached_partitions.is_empty());
         let bytes = self.topics.iter().map(|(topic, cached_partitions)| {
             let name = match topic {
                 TopicRef::Name(name) => name.len(),
@@ -135,14 +144,20 @@ impl Session {
 
     /// Returns all partitions, starting after the one that was served last.
     fn round_robin_order(&self) -> Vec<(TopicRef, Vec<FetchPosition>)> {
-        let last_served = self.last_served.as_ref().map(|(topic, number)| (topic, *number));
+        let last_served = self
+            .last_served
+            .as_ref()
+            .map(|(topic, number)| (topic, *number));
         let part = |is_after: bool| {
-            self.topics.iter().filter_map(move |(topic, cached_partitions)| {
-                let all = cached_partitions.values().map(|cached| &cached.from);
-                let part = all.filter(|from| (Some((topic, from.partition)) > last_served) == is_after);
-                let part: Vec<_> = part.cloned().collect();
-                (!part.is_empty()).then(|| (topic.clone(), part))
-            })
+            self.topics
+                .iter()
+                .filter_map(move |(topic, cached_partitions)| {
+                    let all = cached_partitions.values().map(|cached| &cached.from);
+                    let part = all
+                        .filter(|from| (Some((topic, from.partition)) > last_served) == is_after);
+                    let part: Vec<_> = part.cloned().collect();
+                    (!part.is_empty()).then(|| (topic.clone(), part))
+                })
         };
         part(true).chain(part(false)).collect()
     }
@@ -157,8 +172,13 @@ impl Session {
                 let fetched = entry.result.as_ref().ok();
                 let current_offsets = fetched.map(FetchedPartition::offsets);
                 let cached = cached_partitions.get_mut(&entry.params.partition);
-                let reported_offsets = cached.and_then(|cached| std::mem::replace(&mut cached.reported_offsets, current_offsets));
-                reported_offsets.is_none() || reported_offsets != current_offsets || entry.has_records() || entry.diverging.is_some()
+                let reported_offsets = cached.and_then(|cached| {
+                    std::mem::replace(&mut cached.reported_offsets, current_offsets)
+                });
+                reported_offsets.is_none()
+                    || reported_offsets != current_offsets
+                    || entry.has_records()
+                    || entry.diverging.is_some()
             });
             if let Some(last) = entries.iter().rfind(|entry| entry.has_records()) {
                 self.last_served = Some((topic.clone(), last.params.partition));

@@ -34,17 +34,22 @@ pub(super) fn write_with_names(
     image: &MetadataImage,
     partitions: &[TopicIdPartition],
 ) {
-    let with_topics = by_topic(partitions).into_iter().filter_map(|topic_partitions| {
-        let topic = image.topics.get(topic_partitions[0].topic_id)?;
-        Some((topic, topic_partitions))
-    });
-    reply.structs(with_topics.collect::<Vec<_>>(), |reply, (topic, topic_partitions)| {
-        reply.uuid(topic.topic_id.as_uuid());
-        reply.string(topic.name.as_str());
-        reply.array(topic_partitions, |reply, partition| {
-            reply.i32(wire_partition_index(partition.partition))
+    let with_topics = by_topic(partitions)
+        .into_iter()
+        .filter_map(|topic_partitions| {
+            let topic = image.topics.get(topic_partitions[0].topic_id)?;
+            Some((topic, topic_partitions))
         });
-    });
+    reply.structs(
+        with_topics.collect::<Vec<_>>(),
+        |reply, (topic, topic_partitions)| {
+            reply.uuid(topic.topic_id.as_uuid());
+            reply.string(topic.name.as_str());
+            reply.array(topic_partitions, |reply, partition| {
+                reply.i32(wire_partition_index(partition.partition))
+            });
+        },
+    );
     reply.tags();
 }
 
@@ -92,12 +97,15 @@ pub(super) fn encode_classic_member(
             Some((topic, topic_partitions))
         });
     assignment.i16(0);
-    assignment.array(with_topics.collect::<Vec<_>>(), |writer, (topic, topic_partitions)| {
-        writer.string(topic.name.as_str());
-        writer.array(topic_partitions, |writer, partition| {
-            writer.i32(wire_partition_index(partition.partition))
-        });
-    });
+    assignment.array(
+        with_topics.collect::<Vec<_>>(),
+        |writer, (topic, topic_partitions)| {
+            writer.string(topic.name.as_str());
+            writer.array(topic_partitions, |writer, partition| {
+                writer.i32(wire_partition_index(partition.partition))
+            });
+        },
+    );
     assignment.i32(-1);
     (subscription.into_bytes(), assignment.into_bytes())
 }

@@ -159,14 +159,26 @@ async fn fetch_committed(client: &mut Client, version: i16, name: &str) -> (i64,
         let offsets = response.groups[0].topics[0].partitions.iter();
         let offsets = offsets.map(|it| (it.committed_offset, &it.metadata, it.error_code));
         offsets
-            .map(|(offset, commit_metadata, error)| (offset, commit_metadata.as_deref().unwrap().to_owned(), error))
+            .map(|(offset, commit_metadata, error)| {
+                (
+                    offset,
+                    commit_metadata.as_deref().unwrap().to_owned(),
+                    error,
+                )
+            })
             .collect()
     } else {
         assert_eq!(response.error_code, 0);
         let offsets = response.topics[0].partitions.iter();
         let offsets = offsets.map(|it| (it.committed_offset, &it.metadata, it.error_code));
         offsets
-            .map(|(offset, commit_metadata, error)| (offset, commit_metadata.as_deref().unwrap().to_owned(), error))
+            .map(|(offset, commit_metadata, error)| {
+                (
+                    offset,
+                    commit_metadata.as_deref().unwrap().to_owned(),
+                    error,
+                )
+            })
             .collect()
     };
     assert_eq!(offsets[1], (-1, String::new(), 0));
@@ -224,7 +236,10 @@ async fn member_joins_commits_and_leaves_in_every_version() {
         assert_eq!(left.error_code, 0);
         assert!(left.members.iter().all(|it| it.error_code == 0));
         let heartbeat_response = client.call(at_most(4), &member.heartbeat()).await;
-        assert_eq!(heartbeat_response.error_code, KafkaError::UnknownMemberId.code());
+        assert_eq!(
+            heartbeat_response.error_code,
+            KafkaError::UnknownMemberId.code()
+        );
     }
 }
 
@@ -275,7 +290,10 @@ async fn second_member_triggers_rebalance_and_old_generation_is_rejected() {
         client.call(4, &stranger.heartbeat()).await.error_code,
         unknown
     );
-    assert_eq!(client.call(5, &stranger.sync(&[])).await.error_code, unknown);
+    assert_eq!(
+        client.call(5, &stranger.sync(&[])).await.error_code,
+        unknown
+    );
     let response = client.call(9, &join("g", &stranger.id)).await;
     assert_eq!(response.error_code, unknown);
     assert_eq!(fetch_committed(&mut client, 9, "g").await.0, 5);
@@ -297,11 +315,17 @@ async fn member_is_removed_after_session_timeout() {
     assert_eq!(synced.error_code, 0);
     wait_until(async || describe_group(&mut client, 5, "g").await.members.is_empty()).await;
     let heartbeat_response = client.call(4, &member.heartbeat()).await;
-    assert_eq!(heartbeat_response.error_code, KafkaError::UnknownMemberId.code());
+    assert_eq!(
+        heartbeat_response.error_code,
+        KafkaError::UnknownMemberId.code()
+    );
     let response = client
         .call(9, &join("g", &text("")).with_session_timeout_ms(1))
         .await;
-    assert_eq!(response.error_code, KafkaError::InvalidSessionTimeout.code());
+    assert_eq!(
+        response.error_code,
+        KafkaError::InvalidSessionTimeout.code()
+    );
 }
 
 #[tokio::test]
@@ -327,13 +351,20 @@ async fn find_coordinator_resolves_groups_and_transactional_ids() {
         };
         let coordinator = lookup(0, "g").await;
         assert_eq!(
-            (coordinator.node_id, coordinator.port, coordinator.error_code),
+            (
+                coordinator.node_id,
+                coordinator.port,
+                coordinator.error_code
+            ),
             (BrokerId(1), 201, 0)
         );
         assert_eq!(lookup(0, "").await.error_code, 0);
         if version >= 1 {
             let coordinator = lookup(1, "tx").await;
-            assert_eq!((coordinator.node_id, coordinator.error_code), (BrokerId(1), 0));
+            assert_eq!(
+                (coordinator.node_id, coordinator.error_code),
+                (BrokerId(1), 0)
+            );
             let invalid = KafkaError::InvalidRequest.code();
             assert_eq!(lookup(1, "").await.error_code, 0);
             assert_eq!(lookup(2, "share").await.error_code, invalid);
@@ -382,7 +413,10 @@ async fn groups_can_be_described_listed_and_deleted() {
     let response = client.call(0, &delete).await;
     let subscribed = KafkaError::GroupSubscribedToTopic.code();
     assert_eq!(
-        (response.error_code, response.topics[0].partitions[0].error_code),
+        (
+            response.error_code,
+            response.topics[0].partitions[0].error_code
+        ),
         (0, subscribed)
     );
 
@@ -441,7 +475,8 @@ async fn failed_log_append_exposes_no_uncommitted_state() {
     let member = Member::join_group(&mut client, 3, "g").await;
     let synced = client.call(3, &member.sync(&[(&member.id, b"all")])).await;
     assert_eq!(synced.error_code, 0);
-    let joining = tokio::spawn(async move { other.call(3, &join("g", &text(""))).await.error_code });
+    let joining =
+        tokio::spawn(async move { other.call(3, &join("g", &text(""))).await.error_code });
     let rebalancing = KafkaError::RebalanceInProgress.code();
     wait_until(async || client.call(4, &member.heartbeat()).await.error_code == rebalancing).await;
 

@@ -8,13 +8,19 @@ use trimaran_types::{KafkaError, TopicName};
 
 use super::assignment::write_with_names;
 use super::{authorized_operations, client_host, local_coordinator};
-use crate::kafka::{HandlerResult, Context, Reader, ResponseError, Request, Writer, error_code_and_message};
+use crate::kafka::{
+    Context, HandlerResult, Reader, Request, ResponseError, Writer, error_code_and_message,
+};
 
 /// Kafka's ids for a member's protocol (`MemberType`).
 const CLASSIC: i8 = 0;
 const CONSUMER: i8 = 1;
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let (version, body) = (request.version, &mut request.body);
     let names = body.array(Reader::string)?;
     let include_operations = body.bool()?;

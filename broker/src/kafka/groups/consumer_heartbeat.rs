@@ -10,7 +10,10 @@ use super::assignment::write_ids;
 use super::sender::parse_instance_id;
 use super::{client_identity, local_coordinator};
 use crate::groups::{CoordinationError, SubscriptionChange};
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
+use crate::kafka::{
+    Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
+    error_code_and_message,
+};
 
 struct HeartbeatRequest {
     group: String,
@@ -62,7 +65,11 @@ fn read_owned(body: &mut Reader) -> Result<Vec<TopicIdPartition>, DecodeError> {
     Ok(partitions.collect())
 }
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let mut parsed = request.read(read_request)?;
     if parsed.member.is_empty() && request.version == 0 && parsed.epoch == MemberEpoch::JOIN {
         parsed.member = uuid::Uuid::new_v4().to_string();
@@ -141,7 +148,9 @@ fn validate(parsed: &HeartbeatRequest) -> Result<Option<AssignorName>, ResponseE
 /// For this request, a classic group that cannot be converted is a group that does not exist.
 fn heartbeat_error(error: &CoordinationError) -> ResponseError {
     let code = match error {
-        CoordinationError::Group(GroupError::ProtocolMismatch { .. }) => KafkaError::GroupIdNotFound,
+        CoordinationError::Group(GroupError::ProtocolMismatch { .. }) => {
+            KafkaError::GroupIdNotFound
+        }
         error => error.to_admin_error(),
     };
     ResponseError::new(code, error.to_string())
@@ -154,7 +163,8 @@ impl From<CoordinationError> for ResponseError {
 }
 
 fn parse_member_id(id: &str) -> Result<MemberId, ResponseError> {
-    MemberId::new(id).map_err(|error| ResponseError::new(KafkaError::InvalidRequest, error.to_string()))
+    MemberId::new(id)
+        .map_err(|error| ResponseError::new(KafkaError::InvalidRequest, error.to_string()))
 }
 
 fn with_message(error: KafkaError) -> ResponseError {
@@ -167,7 +177,8 @@ fn with_message(error: KafkaError) -> ResponseError {
 }
 
 async fn leave(context: &Context, parsed: &HeartbeatRequest) -> Result<(), ResponseError> {
-    let (group, coordinator_handle) = local_coordinator(context, &parsed.group).map_err(with_message)?;
+    let (group, coordinator_handle) =
+        local_coordinator(context, &parsed.group).map_err(with_message)?;
     let leave = Leave {
         group,
         member: parse_member_id(&parsed.member)?,
@@ -184,7 +195,8 @@ async fn parsed(
     parsed: HeartbeatRequest,
     assignor: Option<AssignorName>,
 ) -> Result<HeartbeatReply, ResponseError> {
-    let (group, coordinator_handle) = local_coordinator(context, &parsed.group).map_err(with_message)?;
+    let (group, coordinator_handle) =
+        local_coordinator(context, &parsed.group).map_err(with_message)?;
     let change = subscription_change(&parsed)?;
     let timeout_ms = Some(parsed.rebalance_timeout_ms).filter(|ms| *ms != -1);
     let heartbeat = Heartbeat {
@@ -200,7 +212,8 @@ async fn parsed(
         session_timeout_ms: None,
         assignor,
     };
-    let response = coordinator_handle.call(move |shard| shard.consumer_heartbeat(heartbeat, change));
+    let response =
+        coordinator_handle.call(move |shard| shard.consumer_heartbeat(heartbeat, change));
     response.await.map_err(|error| heartbeat_error(&error))
 }
 
@@ -214,8 +227,8 @@ fn subscription_change(parsed: &HeartbeatRequest) -> Result<SubscriptionChange, 
         "" => Ok(None),
         text => TopicPattern::from_heartbeat(text).map(Some),
     });
-    let pattern = pattern
-        .transpose()
-        .map_err(|error| ResponseError::new(KafkaError::InvalidRegularExpression, error.to_string()))?;
+    let pattern = pattern.transpose().map_err(|error| {
+        ResponseError::new(KafkaError::InvalidRegularExpression, error.to_string())
+    })?;
     Ok(SubscriptionChange { names, pattern })
 }

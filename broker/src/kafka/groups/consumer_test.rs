@@ -70,10 +70,15 @@ async fn partitions_are_revoked_before_they_are_reassigned() {
         let retained = assigned_partitions(&response).unwrap();
         assert!(retained.len() < 3);
         let response = client
-            .call(version, &with_owned(heartbeat("a", response.member_epoch), &retained))
+            .call(
+                version,
+                &with_owned(heartbeat("a", response.member_epoch), &retained),
+            )
             .await;
         assert_eq!(response.error_code, 0);
-        let mut all = assigned_partitions(&client.call(version, &heartbeat("b", b.member_epoch)).await).unwrap();
+        let mut all =
+            assigned_partitions(&client.call(version, &heartbeat("b", b.member_epoch)).await)
+                .unwrap();
         assert!(!all.is_empty());
         all.extend(&retained);
         all.sort_unstable();
@@ -127,7 +132,10 @@ async fn both_describe_apis_list_the_members() {
         assert_eq!((group.error_code, &*group.group_state), (0, "Stable"));
         assert_eq!(group.group_epoch, group.assignment_epoch);
         let assigned = &group.members[0].assignment.topic_partitions[0];
-        assert_eq!((&**assigned.topic_name, assigned.partitions.len()), ("t", 3));
+        assert_eq!(
+            (&**assigned.topic_name, assigned.partitions.len()),
+            ("t", 3)
+        );
         let not_found = KafkaError::GroupIdNotFound.code();
         assert_eq!(response.groups[1].error_code, not_found);
     }

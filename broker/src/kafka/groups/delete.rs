@@ -6,9 +6,13 @@ use futures_util::future::join_all;
 use trimaran_types::KafkaError;
 
 use super::coordinator_allowing_empty_id;
-use crate::kafka::{HandlerResult, Context, Reader, Request, Writer, error_code};
+use crate::kafka::{Context, HandlerResult, Reader, Request, Writer, error_code};
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let mut names = request.read(|body, _| body.array(Reader::string))?;
     let mut seen = BTreeSet::new();
     names.retain(|name| seen.insert(name.clone()));

@@ -11,9 +11,13 @@ use trimaran_types::KafkaError;
 use super::assignment::encode_classic_member;
 use super::{authorized_operations, client_host, coordinator_allowing_empty_id};
 use crate::groups::CoordinationError;
-use crate::kafka::{HandlerResult, Context, Reader, Request, Writer, error_code};
+use crate::kafka::{Context, HandlerResult, Reader, Request, Writer, error_code};
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let (version, body) = (request.version, &mut request.body);
     let names = body.array(Reader::string)?;
     let include_operations = version >= 3 && body.bool()?;
@@ -44,7 +48,10 @@ pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut 
 /// Returns `None` for an unknown group, which this API does not treat as an error.
 async fn describe(context: &Context, name: &str) -> Result<Option<GroupDescription>, KafkaError> {
     let (group, coordinator_handle) = coordinator_allowing_empty_id(context, name)?;
-    match coordinator_handle.call(move |shard| shard.group(&group)).await {
+    match coordinator_handle
+        .call(move |shard| shard.group(&group))
+        .await
+    {
         Ok(group) => Ok(Some(group.description)),
         Err(CoordinationError::Group(GroupError::UnknownGroup { .. })) => Ok(None),
         Err(error) => Err(error.to_member_error()),

@@ -7,7 +7,10 @@ use trimaran_types::{BrokerId, KafkaError};
 use crate::coordination::CoordinatorLocation;
 use crate::http::Service;
 use crate::kafka::metadata::{kafka_address, wire_broker_id};
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, ResponseError, Request, Writer, error_code_and_message};
+use crate::kafka::{
+    Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
+    error_code_and_message,
+};
 
 /// The first version that can look up several keys in one request.
 const FIRST_BATCHED_VERSION: i16 = 4;
@@ -19,7 +22,11 @@ const TRANSACTION: i8 = 1;
 /// A broker's id, host and port.
 type Endpoint = (i32, String, u16);
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let (version, (kind, keys)) = (request.version, request.read(read_request)?);
     let results = join_all(keys.iter().map(|key| find_coordinator(context, kind, key))).await;
     if version >= 1 {
@@ -67,7 +74,11 @@ fn write_endpoint(reply: &mut Writer, result: &Result<Endpoint, ResponseError>) 
     reply.i32(port);
 }
 
-async fn find_coordinator(context: &Context, kind: i8, key: &str) -> Result<Endpoint, ResponseError> {
+async fn find_coordinator(
+    context: &Context,
+    kind: i8,
+    key: &str,
+) -> Result<Endpoint, ResponseError> {
     let service = &context.service;
     let broker = match kind {
         GROUP => coordinator_broker_id(service, service.groups().find(key).await?),

@@ -5,9 +5,13 @@ use trimaran_types::KafkaError;
 
 use super::local_coordinator;
 use super::sender::Sender;
-use crate::kafka::{HandlerResult, Context, Request, Writer, error_code};
+use crate::kafka::{Context, HandlerResult, Request, Writer, error_code};
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let sender = Sender::read(&mut request.body, request.version >= 3)?;
     request.body.tags()?;
     let result = process_heartbeat(context, &sender).await;

@@ -7,7 +7,9 @@ use trimaran_types::KafkaError;
 use super::sender::parse_instance_id;
 use super::{CLIENT_ID_BYTES_MAX, client_identity, local_coordinator};
 use crate::groups::CoordinationError;
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, NoResponse, Writer, error_code};
+use crate::kafka::{
+    Context, DecodeError, HandlerResult, NoResponse, Reader, Request, Writer, error_code,
+};
 
 /// The first version in which a new member must obtain a member id and then rejoin with it
 /// (KIP-394).
@@ -55,7 +57,11 @@ fn read_request(body: &mut Reader, version: i16) -> Result<JoinGroupRequest, Dec
     Ok(join)
 }
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let parsed = request.read(read_request)?;
     let mut member = parsed.member.clone();
     // Stop waiting if the client disconnects. It either rejoins or its session expires.
@@ -83,7 +89,10 @@ struct JoinError {
 
 impl From<KafkaError> for JoinError {
     fn from(error: KafkaError) -> Self {
-        Self { error, assigned_id: None }
+        Self {
+            error,
+            assigned_id: None,
+        }
     }
 }
 
@@ -99,7 +108,11 @@ impl From<CoordinationError> for JoinError {
     }
 }
 
-async fn join(context: &Context, request: &Request, parsed: JoinGroupRequest) -> Result<Join, JoinError> {
+async fn join(
+    context: &Context,
+    request: &Request,
+    parsed: JoinGroupRequest,
+) -> Result<Join, JoinError> {
     let (group, coordinator_handle) = local_coordinator(context, &parsed.group)?;
     let client = client_identity(context, request);
     let ms = |ms| u32::try_from(ms).unwrap_or_default();
@@ -125,7 +138,12 @@ async fn join(context: &Context, request: &Request, parsed: JoinGroupRequest) ->
     Ok(coordinator_handle.join(join).await?)
 }
 
-fn write_response(reply: &mut Writer, version: i16, member: &str, joined: &Result<Join, KafkaError>) {
+fn write_response(
+    reply: &mut Writer,
+    version: i16,
+    member: &str,
+    joined: &Result<Join, KafkaError>,
+) {
     let success = joined.as_ref().ok();
     if version >= 2 {
         reply.i32(0);

@@ -5,12 +5,15 @@ use trimaran_coordinator::{ClassicLeave, InstanceId, MemberId};
 use trimaran_types::KafkaError;
 
 use super::local_coordinator;
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, Writer, error_code};
+use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, Writer, error_code};
 
 /// The first version that can remove several members in one request.
 const FIRST_BATCHED_VERSION: i16 = 3;
 
-fn read_request(body: &mut Reader, version: i16) -> Result<(String, Vec<ClassicLeave>), DecodeError> {
+fn read_request(
+    body: &mut Reader,
+    version: i16,
+) -> Result<(String, Vec<ClassicLeave>), DecodeError> {
     let group = body.string()?;
     let leavers = if version < FIRST_BATCHED_VERSION {
         vec![ClassicLeave {
@@ -35,7 +38,11 @@ fn read_request(body: &mut Reader, version: i16) -> Result<(String, Vec<ClassicL
     Ok((group, leavers))
 }
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let (group, leavers) = request.read(read_request)?;
     let version = request.version;
     let results = leave(context, &group, &leavers).await;

@@ -5,7 +5,7 @@ use trimaran_coordinator::{GroupDescription, GroupKind};
 use trimaran_types::KafkaError;
 
 use crate::groups::CoordinationError;
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, Writer, error_code};
+use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, Writer, error_code};
 
 /// The group states and types to list. An empty list matches all.
 struct GroupFilter {
@@ -45,7 +45,11 @@ const fn group_type(group: &GroupDescription) -> &'static str {
     }
 }
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let filter = request.read(GroupFilter::read)?;
     let version = request.version;
     let groups = local_groups(context).await;

@@ -13,10 +13,10 @@ pub(super) mod heartbeat;
 pub(super) mod join;
 pub(super) mod leave;
 pub(super) mod list;
-pub(super) mod partition_offsets;
 pub(super) mod offset_commit;
 pub(super) mod offset_delete;
 pub(super) mod offset_fetch;
+pub(super) mod partition_offsets;
 mod sender;
 pub(super) mod sync;
 
@@ -103,7 +103,9 @@ impl CoordinationError {
         match self {
             // Older clients treat timeouts and an unavailable coordinator as fatal.
             // `NOT_COORDINATOR` makes all clients look up the coordinator and retry.
-            Self::NotCoordinator | Self::TimedOut { .. } | Self::Log(_) => KafkaError::NotCoordinator,
+            Self::NotCoordinator | Self::TimedOut { .. } | Self::Log(_) => {
+                KafkaError::NotCoordinator
+            }
             // A deleted group has no members, so the client must rejoin.
             Self::Group(GroupError::UnknownGroup { .. }) => KafkaError::UnknownMemberId,
             error => error.kafka_error(),

@@ -6,7 +6,7 @@ use trimaran_types::TopicPartition;
 use super::coordinator_allowing_empty_id;
 use super::partition_offsets::{self, ByTopic, PartitionErrors, RequestedPartitions};
 use super::sender::Sender;
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, Writer};
+use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, Writer};
 
 /// The versions in which a client can set the retention of its offsets.
 const WITH_RETENTION: std::ops::RangeInclusive<i16> = 2..=4;
@@ -33,7 +33,11 @@ fn read_request(body: &mut Reader, version: i16) -> Result<CommitRequest, Decode
     })
 }
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let commit_request = request.read(read_request)?;
     let image = context.service.image();
     let partitions = RequestedPartitions::new(&commit_request.topics, &image);
@@ -54,7 +58,8 @@ async fn commit(
     if offsets.is_empty() {
         return Ok(Vec::new());
     }
-    let (group, coordinator_handle) = coordinator_allowing_empty_id(context, &request.sender.group)?;
+    let (group, coordinator_handle) =
+        coordinator_allowing_empty_id(context, &request.sender.group)?;
     let (committer, options) = (request.sender.committer(), request.options);
     let commit = OffsetCommit {
         group,

@@ -5,9 +5,13 @@ use trimaran_types::TopicPartition;
 
 use super::local_coordinator;
 use super::partition_offsets::{PartitionErrors, RequestedPartitions};
-use crate::kafka::{HandlerResult, Context, Reader, Request, Writer, error_code};
+use crate::kafka::{Context, HandlerResult, Reader, Request, Writer, error_code};
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let body = &mut request.body;
     let group = body.string()?;
     let topics = body.array(|body| {
@@ -28,9 +32,14 @@ pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-async fn delete(context: &Context, group: &str, partitions: Vec<(TopicPartition, ())>) -> PartitionErrors {
+async fn delete(
+    context: &Context,
+    group: &str,
+    partitions: Vec<(TopicPartition, ())>,
+) -> PartitionErrors {
     let (group, coordinator_handle) = local_coordinator(context, group)?;
     let partitions: Vec<_> = partitions.into_iter().map(|(it, ())| it).collect();
-    let rejected = coordinator_handle.call(move |shard| shard.delete_partition_offsets(&group, &partitions));
+    let rejected =
+        coordinator_handle.call(move |shard| shard.delete_partition_offsets(&group, &partitions));
     rejected.await.map_err(|error| error.to_admin_error())
 }

@@ -8,7 +8,7 @@ use trimaran_types::{KafkaError, TopicPartition};
 
 use super::{coordinator_allowing_empty_id, parse_partition};
 use crate::kafka::topics::wire_partition_index;
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, Writer, error_code};
+use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, Writer, error_code};
 
 /// The first version that can query several groups in one request.
 const FIRST_BATCHED_VERSION: i16 = 8;
@@ -67,11 +67,16 @@ fn read_topics(body: &mut Reader) -> Result<Option<Topics>, DecodeError> {
     body.nullable_structs(|body| Ok((body.string()?, body.array(Reader::i32)?)))
 }
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let version = request.version;
     let (queries, stable_only) = request.read(read_request)?;
     let query_iter = queries.iter();
-    let results = join_all(query_iter.map(|query| fetch_offsets(context, query, stable_only))).await;
+    let results =
+        join_all(query_iter.map(|query| fetch_offsets(context, query, stable_only))).await;
     if version >= 3 {
         reply.i32(0);
     }

@@ -53,14 +53,16 @@ impl<'a, T: Clone> RequestedPartitions<'a, T> {
     }
 
     fn find(&self, topic: &str, index: i32) -> Option<TopicPartition> {
-        parse_partition(topic, index).filter(|partition| self.image.resolve_partition_id(partition).is_some())
+        parse_partition(topic, index)
+            .filter(|partition| self.image.resolve_partition_id(partition).is_some())
     }
 
     /// The partitions that exist, with their values.
     pub(in crate::kafka) fn existing(&self) -> Vec<(TopicPartition, T)> {
         let existing = self.topics.iter().flat_map(|(topic, partitions)| {
             let topic_partitions = partitions.iter();
-            topic_partitions.filter_map(|(index, value)| Some((self.find(topic, *index)?, value.clone())))
+            topic_partitions
+                .filter_map(|(index, value)| Some((self.find(topic, *index)?, value.clone())))
         });
         existing.collect()
     }

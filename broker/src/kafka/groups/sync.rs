@@ -5,7 +5,9 @@ use trimaran_types::KafkaError;
 
 use super::local_coordinator;
 use super::sender::Sender;
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, NoResponse, Writer, error_code};
+use crate::kafka::{
+    Context, DecodeError, HandlerResult, NoResponse, Reader, Request, Writer, error_code,
+};
 
 /// The first version that must state the protocol type and name (KIP-559).
 const PROTOCOL_FROM: i16 = 5;
@@ -37,7 +39,11 @@ fn read_request(body: &mut Reader, version: i16) -> Result<SyncGroupRequest, Dec
     })
 }
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let parsed = request.read(read_request)?;
     let version = request.version;
     let syncing = context.peer.while_open(sync(context, version, parsed));
@@ -57,7 +63,11 @@ pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-async fn sync(context: &Context, version: i16, parsed: SyncGroupRequest) -> Result<Sync, KafkaError> {
+async fn sync(
+    context: &Context,
+    version: i16,
+    parsed: SyncGroupRequest,
+) -> Result<Sync, KafkaError> {
     if version >= PROTOCOL_FROM && (parsed.protocol_type.is_none() || parsed.protocol.is_none()) {
         return Err(KafkaError::InconsistentGroupProtocol);
     }
@@ -69,7 +79,11 @@ async fn sync(context: &Context, version: i16, parsed: SyncGroupRequest) -> Resu
         sender: parsed.sender.to_classic_sender(group),
         protocol_type: parsed.protocol_type,
         protocol: parsed.protocol,
-        assignments: parsed.assignments.into_iter().filter_map(parse_assignment).collect(),
+        assignments: parsed
+            .assignments
+            .into_iter()
+            .filter_map(parse_assignment)
+            .collect(),
         waiter: WaiterId(0),
     };
     let synced = coordinator_handle.sync(sync).await;

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use trimaran_records::{RejectedRecord, ValidationError};
 use trimaran_types::{KafkaError, Offset, Timestamp, TopicIdPartition};
 
-use crate::kafka::leader_hint::{current_leader, node_endpoints};
 use crate::kafka::error::downgrade_storage_error;
+use crate::kafka::leader_hint::{current_leader, node_endpoints};
 use crate::kafka::topics::TopicRef;
 use crate::kafka::{Context, ResponseError, Writer};
 
@@ -97,7 +97,8 @@ pub(super) fn write(
 
 fn write_result(context: &Context, reply: &mut Writer, version: i16, result: &PartitionResult) {
     let (appended, failure) = (result.outcome.as_ref().ok(), result.outcome.as_ref().err());
-    let error = failure.map(|it| downgrade_storage_error(it.cause.error, version >= STORAGE_ERROR_FROM));
+    let error =
+        failure.map(|it| downgrade_storage_error(it.cause.error, version >= STORAGE_ERROR_FROM));
     reply.i16(error.map_or(0, KafkaError::code));
     reply.i64(
         appended

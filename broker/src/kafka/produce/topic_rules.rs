@@ -47,7 +47,11 @@ impl TopicRules {
     ///
     /// A transactional batch above `max.message.bytes` passes. The partition rejects it and records its sequence
     /// number, so that the producer's next batch cannot overtake it.
-    pub(super) fn check_size(&self, bytes: usize, is_transactional: bool) -> Result<(), ResponseError> {
+    pub(super) fn check_size(
+        &self,
+        bytes: usize,
+        is_transactional: bool,
+    ) -> Result<(), ResponseError> {
         let reject = |error, limit: &str, bytes_max: usize| {
             let message = format!("the batch has {bytes} bytes, but {limit} is {bytes_max}");
             Err(ResponseError::new(error, message))

@@ -9,9 +9,13 @@ use trimaran_types::{KafkaError, TopicName, TopicPartition};
 use super::add_partitions::add_to_transaction;
 use super::{downgrade_fenced_error, read_identity};
 use crate::groups::OFFSETS_TOPIC;
-use crate::kafka::{HandlerResult, Context, Request, Writer, error_code};
+use crate::kafka::{Context, HandlerResult, Request, Writer, error_code};
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let body = &mut request.body;
     let (id, sender, group) = (body.string()?, read_identity(body)?, body.string()?);
     body.tags()?;
@@ -33,7 +37,8 @@ async fn add_group(
     // The lookup creates the offsets topic if it does not exist yet.
     let lookup = groups.find(group).await;
     lookup.map_err(|_| KafkaError::CoordinatorNotAvailable)?;
-    let group_partition = offsets_partition(context, group).ok_or(KafkaError::CoordinatorNotAvailable)?;
+    let group_partition =
+        offsets_partition(context, group).ok_or(KafkaError::CoordinatorNotAvailable)?;
     add_to_transaction(context, id, sender, BTreeSet::from([group_partition])).await
 }
 

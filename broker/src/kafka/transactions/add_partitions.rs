@@ -6,22 +6,29 @@ use std::collections::BTreeSet;
 use trimaran_coordinator::ProducerIdentity;
 use trimaran_types::{KafkaError, TopicPartition};
 
-use super::{downgrade_fenced_error, connection_id, local_coordinator, read_identity};
+use super::{connection_id, downgrade_fenced_error, local_coordinator, read_identity};
 use crate::coordination::internal_topic_kind;
 use crate::kafka::groups::parse_partition;
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, Writer, error_code};
+use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, Writer, error_code};
 use crate::transactions::retry_concurrent_transactions;
 
 /// Topic names with their partition indexes.
 type Topics = Vec<(String, Vec<i32>)>;
 
-fn read_request(body: &mut Reader, _: i16) -> Result<(String, ProducerIdentity, Topics), DecodeError> {
+fn read_request(
+    body: &mut Reader,
+    _: i16,
+) -> Result<(String, ProducerIdentity, Topics), DecodeError> {
     let (id, sender) = (body.string()?, read_identity(body)?);
     let topics = body.structs(|body| Ok((body.string()?, body.array(Reader::i32)?)))?;
     Ok((id, sender, topics))
 }
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let (id, sender, topics) = request.read(read_request)?;
     let image = context.service.image();
     let resolve = |topic: &str, index: i32| match internal_topic_kind(topic) {
@@ -64,7 +71,8 @@ pub(super) async fn add_to_transaction(
     let connection = connection_id(context);
     let added = retry_concurrent_transactions(|| {
         let (id, partitions) = (id.clone(), partitions.clone());
-        coordinator_handle.call(move |shard| shard.add_partitions_from(connection, &id, sender, partitions))
+        coordinator_handle
+            .call(move |shard| shard.add_partitions_from(connection, &id, sender, partitions))
     });
     added.await.map_err(|error| error.to_producer_error())
 }

@@ -8,9 +8,11 @@ use trimaran_types::{KafkaError, TopicPartition};
 use super::add_offsets::offsets_partition;
 use super::{downgrade_fenced_error, read_identity};
 use crate::groups::TransactionalCommit;
-use crate::kafka::groups::partition_offsets::{self, ByTopic, PartitionErrors, RequestedPartitions};
+use crate::kafka::groups::partition_offsets::{
+    self, ByTopic, PartitionErrors, RequestedPartitions,
+};
 use crate::kafka::groups::{Sender, local_coordinator};
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, Writer};
+use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, Writer};
 use crate::transactions::verify_partition;
 
 /// The first version that identifies the group member that consumed the records (KIP-447).
@@ -50,7 +52,11 @@ fn read_request(body: &mut Reader, version: i16) -> Result<TxnOffsetCommitReques
     })
 }
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let version = request.version;
     let parsed = request.read(read_request)?;
     let image = context.service.image();
@@ -85,8 +91,8 @@ async fn commit(
     let (producer, mut checked) = (parsed.producer, None);
     loop {
         let request = request.clone();
-        let written =
-            coordinator_handle.call(move |shard| shard.commit_in_transaction(producer, &request, checked));
+        let written = coordinator_handle
+            .call(move |shard| shard.commit_in_transaction(producer, &request, checked));
         let written = written.await;
         match written.map_err(|error| to_abortable_error(error.for_old_commits()))? {
             TransactionalCommit::Written(rejected) => return Ok(rejected),
@@ -108,7 +114,11 @@ const fn to_abortable_error(error: KafkaError) -> KafkaError {
 
 /// Verifies with the transaction coordinator that the group's offsets partition is part of the
 /// transaction.
-async fn verify_transaction(context: &Context, version: i16, parsed: &TxnOffsetCommitRequest) -> Result<(), KafkaError> {
+async fn verify_transaction(
+    context: &Context,
+    version: i16,
+    parsed: &TxnOffsetCommitRequest,
+) -> Result<(), KafkaError> {
     let partition = offsets_partition(context, &parsed.sender.group);
     let verification = TransactionPartition {
         transactional_id: parsed.id.clone(),

@@ -6,9 +6,13 @@ use trimaran_types::{KafkaError, TopicPartition};
 
 use super::local_coordinator;
 use crate::kafka::topics::wire_partition_index;
-use crate::kafka::{HandlerResult, Context, Reader, Request, Writer, error_code};
+use crate::kafka::{Context, HandlerResult, Reader, Request, Writer, error_code};
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let ids = request.read(|body, _| body.array(Reader::string))?;
     let results = join_all(ids.iter().map(|id| describe_transaction(context, id))).await;
     reply.i32(0);
@@ -20,11 +24,15 @@ pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut 
         let timeout = transaction.map_or(0, |transaction| transaction.timeout_ms);
         reply.i32(i32::try_from(timeout).unwrap_or(i32::MAX));
         // With an error, the fields have the defaults of Kafka's schema.
-        reply.i64(transaction.map_or(0, |transaction| transaction.started_at.map_or(-1, |at| at.0)));
+        reply.i64(transaction.map_or(0, |transaction| {
+            transaction.started_at.map_or(-1, |at| at.0)
+        }));
         reply.i64(transaction.map_or(0, |transaction| transaction.producer.0));
         reply.i16(transaction.map_or(0, |transaction| transaction.epoch.0));
-        let partitions: Vec<&TopicPartition> =
-            transaction.into_iter().flat_map(|it| &it.partitions).collect();
+        let partitions: Vec<&TopicPartition> = transaction
+            .into_iter()
+            .flat_map(|it| &it.partitions)
+            .collect();
         let topics: Vec<_> = partitions
             .chunk_by(|previous, next| previous.topic == next.topic)
             .collect();
@@ -41,7 +49,9 @@ pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut 
 
 async fn describe_transaction(context: &Context, id: &str) -> Result<Transaction, KafkaError> {
     let (id, coordinator_handle) = local_coordinator(context, id)?;
-    let result = coordinator_handle.call(move |shard| Ok(shard.get(&id))).await;
+    let result = coordinator_handle
+        .call(move |shard| Ok(shard.get(&id)))
+        .await;
     let result = result.map_err(|error| error.to_producer_error())?;
     result.ok_or(KafkaError::TransactionalIdNotFound)
 }

@@ -6,9 +6,15 @@ use trimaran_commit_log::SnapshotProducer;
 use trimaran_types::{KafkaError, TopicName};
 
 use crate::kafka::groups::parse_partition;
-use crate::kafka::{HandlerResult, Context, Reader, ResponseError, Request, Writer, error_code_and_message};
+use crate::kafka::{
+    Context, HandlerResult, Reader, Request, ResponseError, Writer, error_code_and_message,
+};
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let topics = request
         .body
         .structs(|body| Ok((body.string()?, body.array(Reader::i32)?)))?;
@@ -49,10 +55,12 @@ async fn partition_producers(
     topic: &str,
     number: i32,
 ) -> Result<Vec<SnapshotProducer>, ResponseError> {
-    TopicName::new(topic)
-        .map_err(|error| ResponseError::new(KafkaError::InvalidTopicException, error.to_string()))?;
+    TopicName::new(topic).map_err(|error| {
+        ResponseError::new(KafkaError::InvalidTopicException, error.to_string())
+    })?;
     let image = context.service.image();
-    let id = parse_partition(topic, number).and_then(|topic_partition| image.resolve_partition_id(&topic_partition));
+    let id = parse_partition(topic, number)
+        .and_then(|topic_partition| image.resolve_partition_id(&topic_partition));
     let id = id.ok_or_else(|| {
         let message = format!("there is no partition {topic}-{number}");
         ResponseError::new(KafkaError::UnknownTopicOrPartition, message)

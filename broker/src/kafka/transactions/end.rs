@@ -5,13 +5,19 @@ use trimaran_coordinator::{EndTransaction, ProducerIdentity, TransactionVersion}
 use trimaran_records::TransactionEnd;
 use trimaran_types::KafkaError;
 
-use super::{downgrade_fenced_error, connection_id, local_coordinator, read_identity, with_producer_id};
-use crate::kafka::{HandlerResult, Context, Request, Writer, error_code};
+use super::{
+    connection_id, downgrade_fenced_error, local_coordinator, read_identity, with_producer_id,
+};
+use crate::kafka::{Context, HandlerResult, Request, Writer, error_code};
 
 /// The first version in which every transaction bumps the producer epoch (KIP-890).
 const EPOCH_BUMP_FROM: i16 = 5;
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let (version, body) = (request.version, &mut request.body);
     let (id, sender, commits) = (body.string()?, read_identity(body)?, body.bool()?);
     body.tags()?;

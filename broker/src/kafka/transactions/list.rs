@@ -8,7 +8,7 @@ use trimaran_coordinator::{Pattern, Transaction, TransactionState, Transactional
 use trimaran_types::{KafkaError, ProducerId};
 
 use crate::coordination::CoordinationError;
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, Writer, error_code};
+use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, Writer, error_code};
 use crate::wall_clock;
 
 /// Selects the transactions to list. An empty list matches all.
@@ -61,7 +61,11 @@ impl TransactionFilter {
 
 type TransactionListing = (TransactionalId, ProducerId, TransactionState);
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let filter = request.read(TransactionFilter::read)?;
     let listings = match &filter {
         Ok(filter) => local_transactions(context, filter).await,
@@ -83,7 +87,10 @@ pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut 
     Ok(())
 }
 
-async fn local_transactions(context: &Context, filter: &TransactionFilter) -> Result<Vec<TransactionListing>, KafkaError> {
+async fn local_transactions(
+    context: &Context,
+    filter: &TransactionFilter,
+) -> Result<Vec<TransactionListing>, KafkaError> {
     let handles = context.service.transactions().all_local();
     let calls = handles.iter().map(|coordinator_handle| {
         let filter = filter.clone();

@@ -84,7 +84,9 @@ impl CoordinationError {
         match self {
             // The producer looks up the coordinator and retries, which is safe because every
             // request is idempotent.
-            Self::NotCoordinator | Self::TimedOut { .. } | Self::Log(_) => KafkaError::NotCoordinator,
+            Self::NotCoordinator | Self::TimedOut { .. } | Self::Log(_) => {
+                KafkaError::NotCoordinator
+            }
             error => error.kafka_error(),
         }
     }

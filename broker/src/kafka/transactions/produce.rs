@@ -65,7 +65,10 @@ impl Transaction<'_> {
                     "the first batch of a transaction has sequence {}, expected 0",
                     producer.base_sequence
                 );
-                return Err(ResponseError::new(KafkaError::OutOfOrderSequenceNumber, message));
+                return Err(ResponseError::new(
+                    KafkaError::OutOfOrderSequenceNumber,
+                    message,
+                ));
             }
             author = AppendOrigin::VerifiedClient(mark);
         }

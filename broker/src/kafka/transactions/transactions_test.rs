@@ -49,10 +49,19 @@ async fn initialize(client: &mut Client, version: i16, id: &str) -> (i16, Identi
         .with_transactional_id(Some(tx(id)))
         .with_transaction_timeout_ms(60_000);
     let response = client.call(version, &request).await;
-    (response.error_code, (response.producer_id.0, response.producer_epoch))
+    (
+        response.error_code,
+        (response.producer_id.0, response.producer_epoch),
+    )
 }
 
-async fn add_partition(client: &mut Client, version: i16, id: &str, identity: Identity, number: i32) -> i16 {
+async fn add_partition(
+    client: &mut Client,
+    version: i16,
+    id: &str,
+    identity: Identity,
+    number: i32,
+) -> i16 {
     let topic = AddPartitionsToTxnTopic::default()
         .with_name(topic_name())
         .with_partitions(vec![number]);
@@ -78,7 +87,10 @@ async fn end_transaction(
         .with_producer_epoch(identity.1)
         .with_committed(commits);
     let response = client.call(version, &request).await;
-    (response.error_code, (response.producer_id.0, response.producer_epoch))
+    (
+        response.error_code,
+        (response.producer_id.0, response.producer_epoch),
+    )
 }
 
 /// Returns a partition's transaction markers in log order.
@@ -107,24 +119,44 @@ async fn a_transaction_begins_and_ends_in_every_version() {
         let (error, identity) = initialize(&mut client, version, &id).await;
         assert_eq!((error, identity.1), (0, 0));
         let api_version = version.min(3);
-        assert_eq!(add_partition(&mut client, api_version, &id, identity, 0).await, 0);
+        assert_eq!(
+            add_partition(&mut client, api_version, &id, identity, 0).await,
+            0
+        );
         let unknown = KafkaError::UnknownTopicOrPartition.code();
-        assert_eq!(add_partition(&mut client, api_version, &id, identity, 9).await, unknown);
+        assert_eq!(
+            add_partition(&mut client, api_version, &id, identity, 9).await,
+            unknown
+        );
         let (error, next) = end_transaction(&mut client, version, &id, identity, true).await;
         assert_eq!(error, 0);
         ended += 1;
         wait_for_markers(&client, ended).await;
         let bumps_epoch = version >= 5;
-        let expected = if bumps_epoch { (identity.0, 1) } else { identity };
+        let expected = if bumps_epoch {
+            (identity.0, 1)
+        } else {
+            identity
+        };
         if bumps_epoch {
             assert_eq!(next, expected);
         }
         let written = markers(&client, 1, 0);
         assert_eq!(written.last(), Some(&(expected, TransactionEnd::Commit)));
         // Retrying the commit succeeds, but switching to an abort fails.
-        assert_eq!(end_transaction(&mut client, version, &id, identity, true).await.0, 0);
+        assert_eq!(
+            end_transaction(&mut client, version, &id, identity, true)
+                .await
+                .0,
+            0
+        );
         let invalid = KafkaError::InvalidTxnState.code();
-        assert_eq!(end_transaction(&mut client, version, &id, identity, false).await.0, invalid);
+        assert_eq!(
+            end_transaction(&mut client, version, &id, identity, false)
+                .await
+                .0,
+            invalid
+        );
     }
 }
 
@@ -142,10 +174,19 @@ async fn fenced_producer_gets_the_error_for_its_api_version() {
     let epoch = KafkaError::InvalidProducerEpoch.code();
     assert_eq!(add_partition(&mut client, 3, "tx", zombie, 0).await, fenced);
     assert_eq!(add_partition(&mut client, 1, "tx", zombie, 0).await, epoch);
-    assert_eq!(end_transaction(&mut client, 4, "tx", zombie, true).await.0, fenced);
-    assert_eq!(end_transaction(&mut client, 1, "tx", zombie, true).await.0, epoch);
+    assert_eq!(
+        end_transaction(&mut client, 4, "tx", zombie, true).await.0,
+        fenced
+    );
+    assert_eq!(
+        end_transaction(&mut client, 1, "tx", zombie, true).await.0,
+        epoch
+    );
     let invalid_mapping = KafkaError::InvalidProducerIdMapping.code();
-    assert_eq!(end_transaction(&mut client, 4, "tx", (77, 0), true).await.0, invalid_mapping);
+    assert_eq!(
+        end_transaction(&mut client, 4, "tx", (77, 0), true).await.0,
+        invalid_mapping
+    );
     let request = InitProducerIdRequest::default()
         .with_transactional_id(Some(tx("tx")))
         .with_transaction_timeout_ms(-1);
@@ -160,20 +201,39 @@ async fn end_txn_on_an_older_connection_must_be_repeated_from_the_second_transac
     let mut new = old.connect_again().await;
     let (_, producer) = initialize(&mut old, 4, "tx").await;
     assert_eq!(add_partition(&mut new, 3, "tx", producer, 0).await, 0);
-    assert_eq!(end_transaction(&mut old, 3, "tx", producer, true).await.0, 0);
+    assert_eq!(
+        end_transaction(&mut old, 3, "tx", producer, true).await.0,
+        0
+    );
     let retriable = KafkaError::ConcurrentTransactions.code();
     for commits in [true, false] {
         assert_eq!(add_partition(&mut new, 3, "tx", producer, 0).await, 0);
-        assert_eq!(end_transaction(&mut old, 3, "tx", producer, commits).await.0, retriable);
-        assert_eq!(end_transaction(&mut old, 3, "tx", producer, commits).await.0, 0);
+        assert_eq!(
+            end_transaction(&mut old, 3, "tx", producer, commits)
+                .await
+                .0,
+            retriable
+        );
+        assert_eq!(
+            end_transaction(&mut old, 3, "tx", producer, commits)
+                .await
+                .0,
+            0
+        );
     }
     // A connection that the transaction has used needs no retry.
     assert_eq!(add_partition(&mut new, 3, "tx", producer, 0).await, 0);
     assert_eq!(add_partition(&mut old, 3, "tx", producer, 1).await, 0);
-    assert_eq!(end_transaction(&mut old, 3, "tx", producer, true).await.0, 0);
+    assert_eq!(
+        end_transaction(&mut old, 3, "tx", producer, true).await.0,
+        0
+    );
     // Neither does a request whose epoch identifies its transaction.
     assert_eq!(add_partition(&mut new, 3, "tx", producer, 0).await, 0);
-    assert_eq!(end_transaction(&mut old, 5, "tx", producer, true).await.0, 0);
+    assert_eq!(
+        end_transaction(&mut old, 5, "tx", producer, true).await.0,
+        0
+    );
 }
 
 #[tokio::test]
@@ -188,8 +248,18 @@ async fn end_txn_on_a_connection_from_before_the_coordinator_loaded_must_be_repe
     client.broker.images.send_replace(image);
 
     let retriable = KafkaError::ConcurrentTransactions.code();
-    assert_eq!(end_transaction(&mut client, 3, "tx", producer, true).await.0, retriable);
-    assert_eq!(end_transaction(&mut client, 3, "tx", producer, true).await.0, 0);
+    assert_eq!(
+        end_transaction(&mut client, 3, "tx", producer, true)
+            .await
+            .0,
+        retriable
+    );
+    assert_eq!(
+        end_transaction(&mut client, 3, "tx", producer, true)
+            .await
+            .0,
+        0
+    );
 }
 
 async fn committed(client: &mut Client, stable_only: bool) -> (i64, i16) {
@@ -294,7 +364,10 @@ async fn stale_member_epoch_is_reported_to_producers_as_illegal_generation() {
             .with_topics(vec![topic]);
         let response = client.call(5, &request).await;
         let illegal = KafkaError::IllegalGeneration.code();
-        assert_eq!(response.topics[0].partitions[0].error_code, illegal, "{member}");
+        assert_eq!(
+            response.topics[0].partitions[0].error_code, illegal,
+            "{member}"
+        );
     }
 }
 
@@ -305,7 +378,12 @@ async fn the_metrics_page_counts_transactions() {
         let (_, identity) = initialize(&mut client, 4, id).await;
         assert_eq!(add_partition(&mut client, 3, id, identity, 0).await, 0);
         if let Some(commits) = commits {
-            assert_eq!(end_transaction(&mut client, 4, id, identity, commits).await.0, 0);
+            assert_eq!(
+                end_transaction(&mut client, 4, id, identity, commits)
+                    .await
+                    .0,
+                0
+            );
         }
     }
     let request = InitProducerIdRequest::default()
@@ -386,7 +464,11 @@ async fn transactions_can_be_described_listed_and_forcibly_aborted() {
                 .with_state_filters(states.iter().map(|state| text(state)).collect())
                 .with_producer_id_filters(producers.into_iter().collect());
             let response = client.call(version, &request).await;
-            assert_eq!(response.transaction_states.len(), expected_count, "{states:?}");
+            assert_eq!(
+                response.transaction_states.len(),
+                expected_count,
+                "{states:?}"
+            );
             assert_eq!(
                 response.unknown_state_filters.len(),
                 usize::from(states.len() > 1)
@@ -443,7 +525,8 @@ async fn transactional_records_require_a_transactional_id_and_can_be_fetched() {
     let request = produce(9, 0, records(identity), -1);
     let response = client.call(9, &request).await;
     let partition_response = &response.responses[0].partition_responses[0];
-    assert_eq!(partition_response.error_code, KafkaError::InvalidTxnState.code());
+    let expected = KafkaError::TransactionalIdAuthorizationFailed;
+    assert_eq!(partition_response.error_code, expected.code());
     let request = request.with_transactional_id(Some(tx("tx")));
     let response = client.call(9, &request).await;
     assert_eq!(response.responses[0].partition_responses[0].error_code, 0);

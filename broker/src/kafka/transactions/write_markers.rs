@@ -13,7 +13,9 @@ use trimaran_types::KafkaError;
 
 use super::read_identity;
 use crate::kafka::groups::parse_partition;
-use crate::kafka::{HandlerResult, Context, DecodeError, Reader, Request, Writer, error_code, to_kafka_error};
+use crate::kafka::{
+    Context, DecodeError, HandlerResult, Reader, Request, Writer, error_code, to_kafka_error,
+};
 use crate::wall_clock;
 
 struct Marker {
@@ -40,7 +42,11 @@ fn read_marker(body: &mut Reader) -> Result<Marker, DecodeError> {
     })
 }
 
-pub(crate) async fn handle(context: &Context, mut request: Request, reply: &mut Writer) -> HandlerResult {
+pub(crate) async fn handle(
+    context: &Context,
+    mut request: Request,
+    reply: &mut Writer,
+) -> HandlerResult {
     let markers = request.read(|body, _| body.structs(read_marker))?;
     let appends = markers.iter().flat_map(|marker| {
         marker.topics.iter().flat_map(|(topic, numbers)| {
@@ -83,7 +89,8 @@ async fn append_marker(
     marker: &RecordBatch,
 ) -> Result<(), KafkaError> {
     let image = context.service.image();
-    let id = parse_partition(topic, number).and_then(|topic_partition| image.resolve_partition_id(&topic_partition));
+    let id = parse_partition(topic, number)
+        .and_then(|topic_partition| image.resolve_partition_id(&topic_partition));
     let id = id.ok_or(KafkaError::UnknownTopicOrPartition)?;
     let broker = context.service.broker_id();
     let is_replica = (image.partition(id)).is_some_and(|state| state.replicas.contains(&broker));

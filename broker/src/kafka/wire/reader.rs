@@ -66,19 +66,27 @@ impl Reader {
     }
 
     pub(crate) fn i8(&mut self) -> Result<i8, DecodeError> {
-        self.remaining.try_get_i8().map_err(|_| DecodeError::Truncated)
+        self.remaining
+            .try_get_i8()
+            .map_err(|_| DecodeError::Truncated)
     }
 
     pub(crate) fn i16(&mut self) -> Result<i16, DecodeError> {
-        self.remaining.try_get_i16().map_err(|_| DecodeError::Truncated)
+        self.remaining
+            .try_get_i16()
+            .map_err(|_| DecodeError::Truncated)
     }
 
     pub(crate) fn i32(&mut self) -> Result<i32, DecodeError> {
-        self.remaining.try_get_i32().map_err(|_| DecodeError::Truncated)
+        self.remaining
+            .try_get_i32()
+            .map_err(|_| DecodeError::Truncated)
     }
 
     pub(crate) fn i64(&mut self) -> Result<i64, DecodeError> {
-        self.remaining.try_get_i64().map_err(|_| DecodeError::Truncated)
+        self.remaining
+            .try_get_i64()
+            .map_err(|_| DecodeError::Truncated)
     }
 
     pub(crate) fn uuid(&mut self) -> Result<Uuid, DecodeError> {
@@ -166,7 +174,8 @@ impl Reader {
         &mut self,
         element: impl FnMut(&mut Self) -> Result<T, DecodeError>,
     ) -> Result<Vec<T>, DecodeError> {
-        self.nullable_array(element)?.ok_or(DecodeError::UnexpectedNull)
+        self.nullable_array(element)?
+            .ok_or(DecodeError::UnexpectedNull)
     }
 
     /// Reads a nullable array of structs, each of which ends with tagged fields.
@@ -185,7 +194,8 @@ impl Reader {
         &mut self,
         element: impl FnMut(&mut Self) -> Result<T, DecodeError>,
     ) -> Result<Vec<T>, DecodeError> {
-        self.nullable_structs(element)?.ok_or(DecodeError::UnexpectedNull)
+        self.nullable_structs(element)?
+            .ok_or(DecodeError::UnexpectedNull)
     }
 
     /// Skips the tagged fields that end a structure in flexible versions.
@@ -256,7 +266,10 @@ mod tests {
             reader(b"\xff\xff\xff\xff\xff\xff", true).string(),
             Err(DecodeError::Truncated)
         );
-        assert_eq!(reader(b"\x00", true).string(), Err(DecodeError::UnexpectedNull));
+        assert_eq!(
+            reader(b"\x00", true).string(),
+            Err(DecodeError::UnexpectedNull)
+        );
     }
 
     #[test]

@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use trimaran_api::ApiError;
 use trimaran_api::client::CallError;
-use trimaran_api::replica::append_stream::{AppendResponseFrame, AppendFrame, PROTOCOL};
+use trimaran_api::replica::append_stream::{AppendFrame, AppendResponseFrame, PROTOCOL};
 use trimaran_api::replica::{AppendResponse, RequiredAcks};
 use trimaran_types::{BrokerId, ClusterId, KafkaError, LeaderEpoch, Offset};
 
@@ -89,7 +89,12 @@ impl Leader {
 
     async fn result(&mut self, id: u64, respond: Result<AppendResponse, ApiError>) {
         let mut output = BytesMut::new();
-        AppendResponseFrame { id, result: respond }.encode(&mut output).unwrap();
+        AppendResponseFrame {
+            id,
+            result: respond,
+        }
+        .encode(&mut output)
+        .unwrap();
         self.stream.write_all(&output).await.unwrap();
     }
 }

@@ -48,7 +48,8 @@ struct LastActivity {
 impl LastActivity {
     fn record_read(&self) {
         let elapsed_us = u64::try_from(self.created_at.elapsed().as_micros()).unwrap_or(u64::MAX);
-        self.last_read_us.store(elapsed_us.max(1), Ordering::Relaxed);
+        self.last_read_us
+            .store(elapsed_us.max(1), Ordering::Relaxed);
     }
 
     fn is_idle_since(&self, since: Instant) -> bool {

@@ -6,7 +6,7 @@ use bytes::BytesMut;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use trimaran_api::client::CallError;
-use trimaran_api::replica::append_stream::{AppendResponseFrame, AppendFrame, FrameError};
+use trimaran_api::replica::append_stream::{AppendFrame, AppendResponseFrame, FrameError};
 
 use super::{AppendResult, Outgoing};
 
@@ -24,7 +24,12 @@ impl Pending {
     }
 
     /// Encodes an append at the end of `output`. Skips it if the caller is no longer waiting.
-    pub(super) fn encode_append(&mut self, outgoing: Outgoing, address: &str, output: &mut BytesMut) {
+    pub(super) fn encode_append(
+        &mut self,
+        outgoing: Outgoing,
+        address: &str,
+        output: &mut BytesMut,
+    ) {
         if outgoing.reply.is_closed() {
             return;
         }

@@ -77,7 +77,8 @@ pub(crate) fn with_topic(
         topic_id,
     };
     let mut records: Vec<MetadataRecord> = vec![topic.into()];
-    records.extend((0..partitions).map(|number| partition_record(topic_id, number, Some(1)).into()));
+    records
+        .extend((0..partitions).map(|number| partition_record(topic_id, number, Some(1)).into()));
     image.replay_pending(&records).expect("a new topic")
 }
 

@@ -109,7 +109,9 @@ fn remote_and_local_errors(error: KafkaError, outcome: Outcome) -> [RoutingError
 
 #[test]
 fn not_leader_error_is_retried_only_if_nothing_was_written() {
-    let may_retry = |error, outcome| remote_and_local_errors(error, outcome).map(|it| failed_append(it).may_retry);
+    let may_retry = |error, outcome| {
+        remote_and_local_errors(error, outcome).map(|it| failed_append(it).may_retry)
+    };
     let deposed = KafkaError::NotLeaderOrFollower;
     assert_eq!(may_retry(deposed, Outcome::NothingWritten), [true; 2]);
     assert_eq!(may_retry(deposed, Outcome::Unknown), [false; 2]);
@@ -136,8 +138,10 @@ fn full_disk_is_not_retried() {
 #[test]
 fn reads_are_retried_after_timeouts_and_leadership_errors() {
     assert!(failed_idempotent_request(CallError::TimedOut { address: address() }).may_retry);
-    let may_retry =
-        |error| remote_and_local_errors(error, Outcome::NothingWritten).map(|it| failed_idempotent_request(it).may_retry);
+    let may_retry = |error| {
+        remote_and_local_errors(error, Outcome::NothingWritten)
+            .map(|it| failed_idempotent_request(it).may_retry)
+    };
     assert_eq!(may_retry(KafkaError::NotLeaderOrFollower), [true; 2]);
     assert_eq!(may_retry(KafkaError::OffsetOutOfRange), [false; 2]);
 }

@@ -94,11 +94,9 @@ impl<R: Read> DecodedText<R> {
     fn decode(&mut self) {
         let raw = self.raw.bytes.get(self.raw.start..self.raw.end);
         let raw = raw.unwrap_or_default();
-        let (result, read, written) = self.decoder.decode_to_utf8_without_replacement(
-            raw,
-            &mut self.text.bytes,
-            self.at_eof,
-        );
+        let (result, read, written) =
+            self.decoder
+                .decode_to_utf8_without_replacement(raw, &mut self.text.bytes, self.at_eof);
         if let DecoderResult::Malformed(bad, consumed_after) = result {
             let at = read.saturating_sub(usize::from(bad) + usize::from(consumed_after));
             self.failed = Some(DecodeError::Byte {

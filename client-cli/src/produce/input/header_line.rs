@@ -51,7 +51,8 @@ impl HeaderLine {
                 continue;
             }
             if declared.is_none()
-                && let [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', delimiter] = strip_line_ending(&text)
+                && let [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', delimiter] =
+                    strip_line_ending(&text)
             {
                 // Excel declares the delimiter in a `sep=` line.
                 declared = Some(*delimiter);

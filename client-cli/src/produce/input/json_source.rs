@@ -136,13 +136,21 @@ impl<B: BufRead> Read for Source<'_, B> {
                 Err(bad) => return Err(self.fail(bad)),
             }
             self.position.line.set(self.lines.number());
-            let remaining_bytes = self.position.remaining_bytes.get().checked_sub(self.text.len());
+            let remaining_bytes = self
+                .position
+                .remaining_bytes
+                .get()
+                .checked_sub(self.text.len());
             let line = self.position.first_line;
             self.position
                 .remaining_bytes
                 .set(remaining_bytes.ok_or_else(|| self.fail(BadLine::TooLong { line }))?);
         }
-        let read = self.text.get(self.cursor..).unwrap_or_default().read(buffer)?;
+        let read = self
+            .text
+            .get(self.cursor..)
+            .unwrap_or_default()
+            .read(buffer)?;
         self.cursor += read;
         Ok(read)
     }
@@ -163,7 +171,9 @@ impl<'de> Visitor<'de> for ElementVisitor<'_, '_> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<(), A::Error> {
         while let Some(element) = elements.next_element::<Box<RawValue>>()? {
-            self.position.remaining_bytes.set(self.position.value_bytes_max);
+            self.position
+                .remaining_bytes
+                .set(self.position.value_bytes_max);
             let breaks = element.get().bytes().filter(|byte| *byte == b'\n').count();
             let line = self.position.line.get().saturating_sub(breaks as u64);
             if let Err(stop) = (self.on_element)(line, one_line(&element).into_owned()) {

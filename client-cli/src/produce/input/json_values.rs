@@ -7,7 +7,7 @@ use serde_json::value::RawValue;
 
 use super::json_source::{Rest, elements, value};
 use super::text_lines::TextLines;
-use super::{BadLine, InputFormat, KeySource, InputOptions, StopReason, RecordCallback};
+use super::{BadLine, InputFormat, InputOptions, KeySource, RecordCallback, StopReason};
 use crate::produce::bad_line::shown;
 use crate::produce::{Datum, ProduceRecord};
 use crate::record_json::{self, CopiedRecord};
@@ -103,9 +103,9 @@ impl RecordEmitter<'_, '_> {
     }
 
     fn emit(&mut self, line: u64, value: Box<RawValue>) -> Result<(), StopReason> {
-        let is_export = *self
-            .is_export
-            .get_or_insert_with(|| self.plan.format.is_none() && record_json::is_exported_record(value.get()));
+        let is_export = *self.is_export.get_or_insert_with(|| {
+            self.plan.format.is_none() && record_json::is_exported_record(value.get())
+        });
         if is_export {
             let record = self.parse_exported_record(line, value.get())?;
             return (self.on_record)((line, record));
@@ -123,7 +123,8 @@ impl RecordEmitter<'_, '_> {
             value,
             headers,
             timestamp,
-        } = record_json::parse_record(text).map_err(|cause| BadLine::InvalidConsumedRecord { line, cause })?;
+        } = record_json::parse_record(text)
+            .map_err(|cause| BadLine::InvalidConsumedRecord { line, cause })?;
         let record = match &self.plan.keys {
             KeySource::None => ProduceRecord::new(key, value).with_source_partition(partition),
             KeySource::Constant(key) => match value.map(Datum::into_json) {
@@ -221,7 +222,10 @@ mod tests {
             values(&plan, "[1]\n\n[2]\n"),
             expected(&[(1, "[1]"), (3, "[2]")])
         );
-        assert_eq!(values(&InputOptions::with_format(Some(InputFormat::Json)), text), whole);
+        assert_eq!(
+            values(&InputOptions::with_format(Some(InputFormat::Json)), text),
+            whole
+        );
         let array = InputOptions::with_format(Some(InputFormat::JsonArray));
         assert_eq!(values(&array, text), split);
         assert!(

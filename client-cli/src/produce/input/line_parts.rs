@@ -3,7 +3,7 @@
 use std::io::BufRead;
 
 use super::text_lines::TextLines;
-use super::{BadLine, KeySource, InputOptions, StopReason, RecordCallback};
+use super::{BadLine, InputOptions, KeySource, RecordCallback, StopReason};
 use crate::produce::bad_line::shown;
 use crate::produce::property::Property;
 use crate::produce::{Datum, Header, ProduceRecord};
@@ -84,7 +84,11 @@ impl LineParts {
     }
 
     /// Overrides the key separator and null marker with the arguments that are `Some`.
-    pub(crate) fn apply_overrides(&mut self, key_separator: Option<String>, null_marker: Option<String>) {
+    pub(crate) fn apply_overrides(
+        &mut self,
+        key_separator: Option<String>,
+        null_marker: Option<String>,
+    ) {
         self.key_separator = key_separator.or(self.key_separator.take());
         self.null_marker = null_marker.or(self.null_marker.take());
     }
@@ -124,7 +128,12 @@ pub(super) fn read<B: BufRead>(
     Ok(())
 }
 
-fn record(text: &str, line: u64, plan: &InputOptions, is_json: bool) -> Result<ProduceRecord, BadLine> {
+fn record(
+    text: &str,
+    line: u64,
+    plan: &InputOptions,
+    is_json: bool,
+) -> Result<ProduceRecord, BadLine> {
     let parts = &plan.parts;
     let (mut headers, mut rest) = (Vec::new(), text);
     if let Some(form) = &parts.headers {

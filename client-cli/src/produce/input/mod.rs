@@ -123,7 +123,11 @@ impl InputFormat {
 
 impl InputOptions {
     /// Reads `input` until it ends or a line is invalid.
-    pub(super) fn read(&self, input: impl Read, on_record: &mut RecordCallback<'_>) -> Result<(), StopReason> {
+    pub(super) fn read(
+        &self,
+        input: impl Read,
+        on_record: &mut RecordCallback<'_>,
+    ) -> Result<(), StopReason> {
         let text = DecodedText::new(input, self.encoding);
         let format = self.format.unwrap_or(InputFormat::Json);
         match format {

@@ -12,7 +12,7 @@ use serde_json::value::{RawValue, to_raw_value};
 
 use super::decoded::unreadable;
 use super::header_line::{HeaderLine, LineEnd};
-use super::{BadLine, KeySource, InputOptions, StopReason, RecordCallback};
+use super::{BadLine, InputOptions, KeySource, RecordCallback, StopReason};
 use crate::produce::bad_line::shown;
 
 /// Sentinel appended to the input. If a quote is never closed, the sentinel ends up in the last
@@ -43,7 +43,8 @@ pub(super) fn read<B: BufRead>(
         delimiter,
         skip_lines,
     } = plan.table;
-    let Some(header) = HeaderLine::read(&mut input, skip_lines, delimiter, format_delimiter)? else {
+    let Some(header) = HeaderLine::read(&mut input, skip_lines, delimiter, format_delimiter)?
+    else {
         return Ok(());
     };
     let remaining_bytes = Rc::new(Cell::new(plan.limit.line_bytes()));
@@ -243,7 +244,8 @@ impl<R: Read> Read for BoundedReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let read = self.input.read(buffer)?;
         let remaining_bytes = self.remaining_bytes.get().checked_sub(read);
-        self.remaining_bytes.set(remaining_bytes.ok_or(ErrorKind::FileTooLarge)?);
+        self.remaining_bytes
+            .set(remaining_bytes.ok_or(ErrorKind::FileTooLarge)?);
         Ok(read)
     }
 }
@@ -296,7 +298,10 @@ mod tests {
     #[test]
     fn sep_line_sets_the_delimiter() {
         let records = rows("sep=;\r\na;b,c\r\n1;2\r\n");
-        assert_eq!(records, [(3, r#"{"value":{"a":"1","b,c":"2"}}"#.to_owned())]);
+        assert_eq!(
+            records,
+            [(3, r#"{"value":{"a":"1","b,c":"2"}}"#.to_owned())]
+        );
     }
 
     #[test]

@@ -16,7 +16,7 @@ mod subsets;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub use subsets::{Limits, Subsets, Coverage};
+pub use subsets::{Coverage, Limits, Subsets};
 
 use crate::seeded::Seeded;
 use crate::sim_disk::{Names, Node, Op, Tree};

@@ -15,7 +15,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use super::PowerCut;
-use super::contents::{Content, next_combination, fingerprint, product};
+use super::contents::{Content, fingerprint, next_combination, product};
 use super::pending::Pair;
 use crate::seeded::Seeded;
 use crate::sim_disk::{Names, Node, Tree};
@@ -326,7 +326,11 @@ impl Subsets {
         };
         for (a, b) in pairs {
             let (a, b) = (pending[a], pending[b]);
-            for pair in [Pair::Lost(a, b), Pair::Preserved(a, b), Pair::OnlyPages(a, b)] {
+            for pair in [
+                Pair::Lost(a, b),
+                Pair::Preserved(a, b),
+                Pair::OnlyPages(a, b),
+            ] {
                 let tree = cut.tree_keeping(&|pending| pair.keeps(pending));
                 self.offer(guarantees_id, &pair, tree, on_tree);
             }

@@ -15,7 +15,7 @@ use trimaran_commit_log::{Disk, DiskDir, DiskEntry, DiskFile, OpenMode};
 use trimaran_types::Timestamp;
 
 use crate::errno;
-use crate::power_cut::{PowerCut, CrashOutcome};
+use crate::power_cut::{CrashOutcome, PowerCut};
 use fault::Gate;
 pub use fault::{Fault, GateGuard, HeldCall};
 pub use op::{Names, Node, Op, Tree};
@@ -263,7 +263,8 @@ impl SimDisk {
     pub fn segment_writes(&self) -> usize {
         let inner = self.0.lock().unwrap();
         let segments = inner.segments();
-        let is_segment_write = |op: &&Op| matches!(op, Op::Write { file, .. } if segments.contains(file));
+        let is_segment_write =
+            |op: &&Op| matches!(op, Op::Write { file, .. } if segments.contains(file));
         inner.ops.iter().filter(is_segment_write).count()
     }
 

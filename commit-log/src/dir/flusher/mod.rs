@@ -9,9 +9,9 @@
 //! not fit in the journal fall back to syncing their segment files. The files that must be synced
 //! before journal space can be reused are synced one at a time in the background.
 
+mod monitor;
 mod queue;
 mod request;
-mod monitor;
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -22,12 +22,12 @@ use std::thread::JoinHandle;
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
-use crate::dir::journal::{PendingEntry, Journal, file_id};
+use crate::dir::journal::{Journal, PendingEntry, file_id};
 use crate::disk::{DirFailed, DirHealth, DiskDir, DiskFile};
-use queue::{JobOutput, Job, JobKey, Queue};
-pub use request::{FlushRequest, FlushToken};
 pub use monitor::SyncEvent;
-use monitor::{SyncTimer, SyncMonitor};
+use monitor::{SyncMonitor, SyncTimer};
+use queue::{Job, JobKey, JobOutput, Queue};
+pub use request::{FlushRequest, FlushToken};
 
 /// The default number of concurrent syncs. A thread that waits for the device uses no CPU.
 pub const FLUSH_THREADS_DEFAULT: usize = 16;
@@ -91,7 +91,9 @@ impl Flusher {
         for number in 0..threads.max(1) {
             let inner = Arc::clone(&flusher.inner);
             let thread = std::thread::Builder::new().name(format!("flush-{number}"));
-            flusher.threads.push(thread.spawn(move || inner.run_worker())?);
+            flusher
+                .threads
+                .push(thread.spawn(move || inner.run_worker())?);
         }
         Ok(flusher)
     }
@@ -308,6 +310,7 @@ fn targets(request: FlushRequest) -> Vec<SyncTarget> {
         log_dir: log_dir.clone(),
         journal: journal.clone(),
     });
-    let dir_handle = dir_handle.map(|dir_handle| SyncTarget::Directory(dir_handle, log_dir.clone()));
+    let dir_handle =
+        dir_handle.map(|dir_handle| SyncTarget::Directory(dir_handle, log_dir.clone()));
     files.chain(dir_handle).collect()
 }

@@ -67,7 +67,11 @@ impl SyncMonitor {
 
     /// Reports a finished sync, and logs a warning if it was slow.
     pub(super) fn record(&self, timer: &SyncTimer) {
-        let (what, waited, took) = (timer.kind, timer.waiting_requests, timer.started_at.elapsed());
+        let (what, waited, took) = (
+            timer.kind,
+            timer.waiting_requests,
+            timer.started_at.elapsed(),
+        );
         if took >= SLOW_SYNC_THRESHOLD {
             let log = timer.log_dir.as_deref().and_then(Path::file_name);
             tracing::warn!(
@@ -79,7 +83,11 @@ impl SyncMonitor {
             );
         }
         if let Some(observer) = self.0.get() {
-            observer(SyncEvent { kind: what, duration: took, waiting_partitions: waited });
+            observer(SyncEvent {
+                kind: what,
+                duration: took,
+                waiting_partitions: waited,
+            });
         }
     }
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::{OnFlushed, Outcome, SyncTarget};
-use crate::dir::journal::{PendingEntry, Journal};
+use crate::dir::journal::{Journal, PendingEntry};
 use crate::disk::DirFailed;
 
 /// Identifies what a job syncs. At most one job per key runs at a time.
@@ -109,7 +109,8 @@ impl Queue {
         if jobs_left == 0 {
             return Err(on_done);
         }
-        self.requests.insert(id, PendingRequest { jobs_left, on_done });
+        self.requests
+            .insert(id, PendingRequest { jobs_left, on_done });
         Ok(wakeups)
     }
 

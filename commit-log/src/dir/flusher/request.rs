@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use trimaran_types::Offset;
 
-use crate::dir::journal::{PendingEntry, Journal};
+use crate::dir::journal::{Journal, PendingEntry};
 use crate::disk::{DiskDir, DiskFile};
 
 /// What must be synced to make a log durable up to an offset.

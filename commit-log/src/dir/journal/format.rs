@@ -158,7 +158,11 @@ impl GroupBuilder {
         group.clear();
         group.reserve(blocks * BLOCK_BYTES);
         for (number, chunk) in self.stream.chunks(PAYLOAD_BYTES).enumerate() {
-            group.extend_from_slice(if number == 0 { &FIRST_BLOCK_MARKER } else { &CONTINUATION_MARKER });
+            group.extend_from_slice(if number == 0 {
+                &FIRST_BLOCK_MARKER
+            } else {
+                &CONTINUATION_MARKER
+            });
             group.extend_from_slice(chunk);
         }
         self.stream
@@ -187,7 +191,11 @@ pub(super) fn decode(group: &[u8]) -> Option<Group> {
     }
     let mut stream = Vec::with_capacity(blocks * PAYLOAD_BYTES);
     for (number, block) in group.chunks(BLOCK_BYTES).enumerate() {
-        let marker = if number == 0 { &FIRST_BLOCK_MARKER } else { &CONTINUATION_MARKER };
+        let marker = if number == 0 {
+            &FIRST_BLOCK_MARKER
+        } else {
+            &CONTINUATION_MARKER
+        };
         stream.extend_from_slice(block.strip_prefix(marker)?);
     }
     let (crc, mut rest) = stream.split_first_chunk::<CRC_BYTES>()?;
@@ -330,7 +338,9 @@ mod tests {
             let mut builder = GroupBuilder::new();
             builder.push_bytes("t-0", Offset(0), 0, &[payload.into()]);
             let group = builder.finish(1, 1);
-            let group_starts = group.chunks(BLOCK_BYTES).filter(|b| declared_blocks(b).is_some());
+            let group_starts = group
+                .chunks(BLOCK_BYTES)
+                .filter(|b| declared_blocks(b).is_some());
             assert_eq!(group_starts.count(), 1);
         }
     }

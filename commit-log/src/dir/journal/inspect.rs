@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use trimaran_types::Offset;
 
-use super::format::{BLOCK, Group, DecodedEntry};
-use super::scan::{HALVES, GroupLocation, JournalScan};
+use super::format::{BLOCK, DecodedEntry, Group};
+use super::scan::{GroupLocation, HALVES, JournalScan};
 use crate::dir::is_marked_clean;
 use crate::disk::Disk;
 
@@ -49,11 +49,7 @@ impl JournalFiles {
     }
 
     fn paths(&self) -> [PathBuf; 2] {
-        let suffix = if self.is_retired {
-            DAMAGED_SUFFIX
-        } else {
-            ""
-        };
+        let suffix = if self.is_retired { DAMAGED_SUFFIX } else { "" };
         HALVES.map(|name| self.logs_dir.join(format!("{name}{suffix}")))
     }
 }
@@ -188,7 +184,8 @@ impl GroupConverter<'_> {
                 position,
                 bytes,
             } => JournalEntry::Bytes {
-                is_invalidated: is_live && !self.scanned.is_entry_live(log, (group.sequence, number)),
+                is_invalidated: is_live
+                    && !self.scanned.is_entry_live(log, (group.sequence, number)),
                 log: log.to_owned(),
                 base,
                 position,

@@ -190,7 +190,8 @@ impl Journal {
     pub(crate) fn write(&self, entries: Vec<PendingEntry>) -> Result<Vec<PendingEntry>, DirFailed> {
         self.health.check()?;
         let mut writer = self.writer.lock();
-        let (valid, mut rejected): (_, Vec<PendingEntry>) = entries.into_iter().partition(PendingEntry::is_valid);
+        let (valid, mut rejected): (_, Vec<PendingEntry>) =
+            entries.into_iter().partition(PendingEntry::is_valid);
         for entries in self.split_into_groups(valid) {
             let mut group = writer.new_group();
             for entry in &entries {
@@ -234,9 +235,12 @@ impl Journal {
         let contended_flushes = if logs >= self.limits.logs_min {
             CONTENDED_FLUSHES
         } else {
-            self.contended_flushes.load(Ordering::Relaxed).saturating_sub(1)
+            self.contended_flushes
+                .load(Ordering::Relaxed)
+                .saturating_sub(1)
         };
-        self.contended_flushes.store(contended_flushes, Ordering::Relaxed);
+        self.contended_flushes
+            .store(contended_flushes, Ordering::Relaxed);
     }
 
     /// Returns whether enough logs are flushing concurrently for the journal to pay off.

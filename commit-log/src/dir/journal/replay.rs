@@ -205,7 +205,11 @@ fn needs_restore(file: &dyn DiskFile, position: u64, bytes: &[u8]) -> io::Result
     let block_offset = position % BLOCK;
     let skipped = usize::try_from(block_offset).unwrap_or(usize::MAX);
     let mut existing = Vec::with_capacity(skipped + bytes.len());
-    file.read_at(position - block_offset, skipped + bytes.len(), &mut existing)?;
+    file.read_at(
+        position - block_offset,
+        skipped + bytes.len(),
+        &mut existing,
+    )?;
     Ok(existing.get(skipped..) != Some(bytes))
 }
 

@@ -14,7 +14,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::format::{BLOCK, BLOCK_BYTES, Group, DecodedEntry, declared_blocks, decode};
+use super::format::{BLOCK, BLOCK_BYTES, DecodedEntry, Group, declared_blocks, decode};
 use super::limits::JOURNAL_BYTES_MAX;
 use crate::disk::change_error::{ChangeError, sync_data};
 use crate::disk::{Disk, DiskFile, OpenMode, ignore_not_found, is_unreadable};
@@ -210,7 +210,11 @@ impl JournalScan {
     }
 
     /// Re-reads a group. Returns `None` if a running broker has overwritten it.
-    pub(super) fn group(&self, sequence: u64, location: GroupLocation) -> io::Result<Option<Group>> {
+    pub(super) fn group(
+        &self,
+        sequence: u64,
+        location: GroupLocation,
+    ) -> io::Result<Option<Group>> {
         let Some(file) = &self.files[location.half] else {
             return Ok(None);
         };

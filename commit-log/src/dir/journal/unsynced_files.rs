@@ -69,7 +69,10 @@ impl UnsyncedFiles {
     /// `write_seq`.
     pub(super) fn record_sync(&mut self, file: usize, write_seq: u64) {
         for dirty in &mut self.dirty {
-            if dirty.get(&file).is_some_and(|dirty| dirty.last_write_seq <= write_seq) {
+            if dirty
+                .get(&file)
+                .is_some_and(|dirty| dirty.last_write_seq <= write_seq)
+            {
                 dirty.remove(&file);
             }
         }

@@ -94,7 +94,11 @@ impl Writer {
         }
         before_write(self.current);
         let is_written = self.write(group)?;
-        self.backoff_groups = if is_written { 0 } else { DISK_FULL_BACKOFF_GROUPS };
+        self.backoff_groups = if is_written {
+            0
+        } else {
+            DISK_FULL_BACKOFF_GROUPS
+        };
         Ok(is_written)
     }
 

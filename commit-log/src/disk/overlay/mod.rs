@@ -73,7 +73,10 @@ impl OverlayDisk {
 }
 
 fn unsupported() -> io::Error {
-    io::Error::new(io::ErrorKind::Unsupported, "the overlay disk supports only file operations")
+    io::Error::new(
+        io::ErrorKind::Unsupported,
+        "the overlay disk supports only file operations",
+    )
 }
 
 impl Disk for OverlayDisk {

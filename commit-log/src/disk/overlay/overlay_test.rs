@@ -110,7 +110,9 @@ proptest! {
 fn overlay_is_bounded_and_truncation_frees_pages() {
     let dir = tempfile::tempdir().unwrap();
     let overlay = OverlayDisk::new(Arc::new(RealDisk), 2 * 4096);
-    let file = overlay.open(&path(dir.path(), 0), OpenMode::OrCreate).unwrap();
+    let file = overlay
+        .open(&path(dir.path(), 0), OpenMode::OrCreate)
+        .unwrap();
     file.write_all_at(0, &[1; 8192]).unwrap();
     let full = file.write_all_at(8192, &[1]).unwrap_err();
     assert_eq!(full.kind(), io::ErrorKind::StorageFull);

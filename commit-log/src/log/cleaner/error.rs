@@ -120,7 +120,11 @@ impl CleanError {
 
     /// Converts a failed write or sync. Exhausted disk space or descriptors only end the pass; any
     /// other error fails the directory.
-    pub(super) fn from_write_error(health: &DirHealth, path: &Path, error: impl Into<ChangeError>) -> Self {
+    pub(super) fn from_write_error(
+        health: &DirHealth,
+        path: &Path,
+        error: impl Into<ChangeError>,
+    ) -> Self {
         let error = error.into();
         match health.record_error("write", path, &error) {
             Ok(()) => Self::NoSpace {

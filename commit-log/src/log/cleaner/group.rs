@@ -85,7 +85,11 @@ mod tests {
         let parts = members(&[(0, 1, 40), (1, 2, 19), (2, 3, 1)]);
         assert_eq!(groups(&parts, few), [0..2, 2..3]);
         let offset_span = i64::from(i32::MAX);
-        let wide = members(&[(7, 8, 1), (8, 7 + offset_span, 1), (7 + offset_span, 8 + offset_span, 1)]);
+        let wide = members(&[
+            (7, 8, 1),
+            (8, 7 + offset_span, 1),
+            (7 + offset_span, 8 + offset_span, 1),
+        ]);
         assert_eq!(groups(&wide, BOUNDS), [0..2, 2..3]);
     }
 }

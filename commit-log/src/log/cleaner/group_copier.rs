@@ -8,7 +8,7 @@ use super::segment_batches::SegmentBatches;
 use super::segment_copy::{SegmentCopy, remove_copy};
 use super::{CleanControl, CleanError, CleanedSegment};
 use crate::log::shared::SegmentView;
-use crate::segment::aborted::{TxnIndexChecksum, AbortedTransaction};
+use crate::segment::aborted::{AbortedTransaction, TxnIndexChecksum};
 use trimaran_types::Offset;
 
 /// Compacts one group of segments.
@@ -91,13 +91,14 @@ impl<'a> GroupCopier<'a> {
                 let Some(batch) = batches.next()? else { break };
                 self.task.throttle(batches.take_read_bytes(), control)?;
                 let is_last = is_last_source && batches.position() >= source.bytes;
-                let decision = filter
-                    .filter(&batch, is_last)
-                    .map_err(|cause| CleanError::Records {
-                        path: batches.path().clone(),
-                        offset: batch.header().base_offset,
-                        cause,
-                    })?;
+                let decision =
+                    filter
+                        .filter(&batch, is_last)
+                        .map_err(|cause| CleanError::Records {
+                            path: batches.path().clone(),
+                            offset: batch.header().base_offset,
+                            cause,
+                        })?;
                 if decision != FilterDecision::RetainAll && copy.is_none() {
                     copy = Some(self.create_with_prefix(source, position, control)?);
                 }
@@ -123,7 +124,12 @@ impl<'a> GroupCopier<'a> {
                 && entry.last < self.end
                 && !filter.removed_markers.contains(&entry.last)
         };
-        self.task.aborted.iter().filter(is_retained).copied().collect()
+        self.task
+            .aborted
+            .iter()
+            .filter(is_retained)
+            .copied()
+            .collect()
     }
 
     fn create(&self) -> Result<SegmentCopy<'a>, CleanError> {

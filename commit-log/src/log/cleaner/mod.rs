@@ -21,16 +21,16 @@
 
 mod cleaned_segment;
 mod control;
-mod group_copier;
 mod error;
-mod planning;
+mod filter;
 mod gate;
 mod group;
+mod group_copier;
 mod inputs;
-mod filter;
 mod offset_map;
 mod pass;
 mod plan;
+mod planning;
 mod producers_at_end;
 mod recode;
 mod segment_batches;

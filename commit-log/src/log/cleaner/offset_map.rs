@@ -50,7 +50,8 @@ impl OffsetMap {
     /// Empties the map and makes space for `keys` keys, or as many as it may hold.
     pub(super) fn clear_for(&mut self, keys: u64) {
         let keys = usize::try_from(keys).unwrap_or(usize::MAX);
-        let target_slots = keys / LOAD_FACTOR_TENTHS * 10 + 2 * SLOTS_MIN.max(keys % LOAD_FACTOR_TENTHS);
+        let target_slots =
+            keys / LOAD_FACTOR_TENTHS * 10 + 2 * SLOTS_MIN.max(keys % LOAD_FACTOR_TENTHS);
         self.size = prime_at_most(target_slots.clamp(SLOTS_MIN, self.slots_max));
         self.keys = 0;
         if self.slots.len() < self.size {

@@ -5,11 +5,11 @@ use std::collections::HashSet;
 use trimaran_records::RecordBatch;
 use trimaran_types::{Offset, Timestamp};
 
-use super::group_copier::GroupCopier;
-use super::planning::sealed;
+use super::filter::{BatchFilter, RecordCounts};
 use super::group::{GroupBounds, Member, groups};
-use super::filter::{RecordCounts, BatchFilter};
+use super::group_copier::GroupCopier;
 use super::offset_map::OffsetMap;
+use super::planning::sealed;
 use super::producers_at_end::producers_at_end;
 use super::recode;
 use super::segment_batches::SegmentBatches;
@@ -321,7 +321,10 @@ impl PassContext<'_> {
         let is_source =
             |source: &&SegmentView| self.shared.path(SegmentFile::Log, source.base) == *path;
         let is_in_log = sources.iter().find(is_source).is_some_and(|source| {
-            let current = state.segments.iter().find(|current| current.id == source.id);
+            let current = state
+                .segments
+                .iter()
+                .find(|current| current.id == source.id);
             current.is_some_and(|current| current.bytes == source.bytes)
         });
         if is_in_log && state.truncations == self.plan.truncations {
@@ -345,6 +348,8 @@ impl PassContext<'_> {
         drop(state);
         let log_context = &self.shared.context;
         let written = log_context.cleaner_offsets.write();
-        written.map_err(|error| CleanError::from_write_error(&log_context.health, &self.shared.dir, error))
+        written.map_err(|error| {
+            CleanError::from_write_error(&log_context.health, &self.shared.dir, error)
+        })
     }
 }

@@ -156,7 +156,10 @@ mod tests {
             lag_ms_min: 500,
             ..CompactionSettings::default()
         };
-        assert_eq!(planned(0, 30, young).map(|p| p.end_offset), Some(Offset(20)));
+        assert_eq!(
+            planned(0, 30, young).map(|p| p.end_offset),
+            Some(Offset(20))
+        );
         let unknown = [SegmentInfo {
             largest_timestamp: None,
             ..segment(10, 100, 900)

@@ -25,7 +25,8 @@ pub(super) fn producers_at_end(
     control: &mut dyn CleanControl,
 ) -> Result<Vec<ProducerPosition>, CleanError> {
     let end = context.plan.end_offset;
-    let is_within = |producer: &ProducerPosition| producer.last_offset.is_some_and(|last| last < end);
+    let is_within =
+        |producer: &ProducerPosition| producer.last_offset.is_some_and(|last| last < end);
     if live.iter().all(is_within) {
         return Ok(Vec::new());
     }
@@ -57,8 +58,10 @@ pub(super) fn producers_at_end(
 
 fn snapshot(context: &PassContext<'_>, end: Offset) -> Result<Option<ProducerStates>, CleanError> {
     let dir = &context.shared.dir;
-    load_snapshot(context.shared.context.disk.as_ref(), dir, end).map_err(|source| CleanError::Read {
-        path: dir.clone(),
-        source,
+    load_snapshot(context.shared.context.disk.as_ref(), dir, end).map_err(|source| {
+        CleanError::Read {
+            path: dir.clone(),
+            source,
+        }
     })
 }

@@ -21,7 +21,8 @@ pub(super) fn rebuild(
 ) -> Result<RecordBatch, RecordsError> {
     let attributes = source.header().attributes;
     let codec = attributes.compression();
-    let block = Codec::from_compression(codec).map(|level| level.compress_bytes(filtered.records()));
+    let block =
+        Codec::from_compression(codec).map(|level| level.compress_bytes(filtered.records()));
     // Compression can enlarge its input. Validation guarantees that the uncompressed records fit a batch.
     let block = block.transpose()?;
     let built = match block.filter(|block| block.len() <= DECOMPRESSED_BYTES_MAX) {

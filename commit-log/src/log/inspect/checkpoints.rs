@@ -8,8 +8,8 @@ use trimaran_types::{Offset, TopicPartition};
 
 use super::Checkpointed;
 use crate::dir::{
-    CLEAN_SHUTDOWN, CleanShutdown, LOG_STARTS, StoredFlushedEnds, RECOVERY_POINTS, parse_checkpoint,
-    parse_clean_shutdown,
+    CLEAN_SHUTDOWN, CleanShutdown, LOG_STARTS, RECOVERY_POINTS, StoredFlushedEnds,
+    parse_checkpoint, parse_clean_shutdown,
 };
 use crate::disk::{Disk, atomic_file};
 use crate::segment::partition_metadata;
@@ -36,11 +36,15 @@ impl CheckpointFile {
     /// Returns the registered logs and their recovery points, if this is the recovery point
     /// checkpoint.
     pub(super) fn recovery_points(&self) -> Option<&BTreeMap<TopicPartition, Offset>> {
-        self.offsets.as_ref().filter(|_| self.has_name(RECOVERY_POINTS))
+        self.offsets
+            .as_ref()
+            .filter(|_| self.has_name(RECOVERY_POINTS))
     }
 
     fn has_name(&self, name: &str) -> bool {
-        self.path.file_name().is_some_and(|file_name| file_name == name)
+        self.path
+            .file_name()
+            .is_some_and(|file_name| file_name == name)
     }
 }
 

@@ -39,12 +39,18 @@ pub(super) fn before_damage(
         .read_at(position, BASE_OFFSET_BYTES, &mut prefix)?;
     let contiguous = Successor::from_bytes(&prefix).check_contiguous(end, segment.gaps_allowed);
     let next_offset = BatchHeader::peek_base_offset(&prefix);
-    Ok(contiguous.err().map(|_| finding(segment, last, end, next_offset)))
+    Ok(contiguous
+        .err()
+        .map(|_| finding(segment, last, end, next_offset)))
 }
 
 /// Reports the last batch of a segment if it does not end where the next segment starts, unless the
 /// next start removes that segment.
-pub(super) fn at_end(segment: &InspectedSegment<'_>, last: LastBatch, end: Offset) -> Option<Finding> {
+pub(super) fn at_end(
+    segment: &InspectedSegment<'_>,
+    last: LastBatch,
+    end: Offset,
+) -> Option<Finding> {
     let next_offset = segment.next.filter(|next| *next != end)?;
     let last = last.filter(|_| !segment.is_removed(next_offset, end))?;
     Some(finding(segment, last, end, Some(next_offset)))
@@ -59,6 +65,9 @@ fn finding(
     segment.finding(
         (position, base),
         Severity::Damage,
-        Problem::NotContiguous { end, found: next_offset },
+        Problem::NotContiguous {
+            end,
+            found: next_offset,
+        },
     )
 }

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::{
-    CheckpointFile, Checkpointed, CleanShutdownFile, stored_flushed_end, inspect_checkpoints,
-    inspect_clean_shutdown, inspect_flushed_ends,
+    CheckpointFile, Checkpointed, CleanShutdownFile, inspect_checkpoints, inspect_clean_shutdown,
+    inspect_flushed_ends, stored_flushed_end,
 };
 use crate::dir::journal::ReadThroughJournal;
 use crate::dir::{StoredFlushedEnds, parse_partition_dir};

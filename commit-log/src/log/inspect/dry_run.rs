@@ -116,7 +116,11 @@ impl Corruption {
 impl DryRun {
     /// Resolves interrupted swaps and opens the log in `dir`, as a start with these checkpoints
     /// would.
-    pub(super) fn run(disk: &Arc<dyn Disk>, dir: &Path, checkpointed: &Checkpointed) -> io::Result<Self> {
+    pub(super) fn run(
+        disk: &Arc<dyn Disk>,
+        dir: &Path,
+        checkpointed: &Checkpointed,
+    ) -> io::Result<Self> {
         let files = new_overlay(disk);
         let entries = files.list(dir)?;
         let entries = match end_swaps(&context(&files, dir), dir, entries) {
@@ -165,7 +169,9 @@ fn open_log(
             epochs: log.epochs().entries().to_vec(),
         })),
         Err(OpenError::Io { source, .. }) if is_exhausted(&source) => Ok(RecoveryOutcome::Unknown),
-        Err(error) => Ok(RecoveryOutcome::Corrupt(Corruption::from_open_error(error)?)),
+        Err(error) => Ok(RecoveryOutcome::Corrupt(Corruption::from_open_error(
+            error,
+        )?)),
     }
 }
 

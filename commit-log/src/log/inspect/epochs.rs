@@ -5,9 +5,9 @@ use std::path::Path;
 use trimaran_types::Offset;
 
 use super::dry_run::RecoveryOutcome;
-use super::segment::ScanProgress;
 use super::reporter::{InspectStop, Reporter};
-use super::{Checkpointed, Finding, Problem, InspectEvent, Severity};
+use super::segment::ScanProgress;
+use super::{Checkpointed, Finding, InspectEvent, Problem, Severity};
 use crate::disk::{Disk, atomic_file};
 use crate::segment::epoch_file;
 use crate::segment::epochs::EpochStart;
@@ -37,13 +37,19 @@ pub(super) fn inspect(
     // If all records are deleted, none of their epochs need to be listed.
     let is_empty = checkpointed.log_start.is_some() && scanned.end <= checkpointed.log_start;
     let live_epochs = &scanned.epochs[started.saturating_sub(usize::from(!is_empty))..];
-    let Some(start_offset) = first_mismatch(live_epochs, cache.entries(), checkpointed.log_start) else {
+    let Some(start_offset) = first_mismatch(live_epochs, cache.entries(), checkpointed.log_start)
+    else {
         return Ok(());
     };
     let is_damage = match start {
         RecoveryOutcome::Opened(opened) => {
             let retained = live_epochs.partition_point(|epoch| epoch.start < opened.log_end);
-            first_mismatch(&live_epochs[..retained], &opened.epochs, checkpointed.log_start).is_some()
+            first_mismatch(
+                &live_epochs[..retained],
+                &opened.epochs,
+                checkpointed.log_start,
+            )
+            .is_some()
         }
         // Recovery trusts the file below the recovery point.
         _ => Some(start_offset) < checkpointed.recovery_point,

@@ -125,8 +125,10 @@ pub enum Problem {
         number: u64,
     },
     /// An offset index entry points to no batch that ends with its offset.
-    #[error("entry {number} points to a batch at {position} with last offset {last}, but there is no \
-         such batch")]
+    #[error(
+        "entry {number} points to a batch at {position} with last offset {last}, but there is no \
+         such batch"
+    )]
     NoSuchBatch {
         /// Counted from 0.
         number: u64,

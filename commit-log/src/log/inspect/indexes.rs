@@ -7,7 +7,7 @@ use std::path::Path;
 use trimaran_types::{Offset, Timestamp};
 
 use super::reporter::{InspectStop, Reporter};
-use super::{Finding, Problem, InspectEvent, Severity};
+use super::{Finding, InspectEvent, Problem, Severity};
 use crate::disk::{Disk, OpenMode, ignore_not_found};
 use crate::segment::index::{IndexEntry, OffsetEntry, TimeEntry};
 use crate::segment::names::SegmentFile;
@@ -28,7 +28,10 @@ impl ScannedBatches {
         let Ok(relative) = u32::try_from(last.distance_from(base)) else {
             return;
         };
-        let largest = self.batches.last().map_or(max, |previous| previous.2.max(max));
+        let largest = self
+            .batches
+            .last()
+            .map_or(max, |previous| previous.2.max(max));
         self.batches.push((relative, position, largest));
     }
 
@@ -71,7 +74,9 @@ pub(super) fn inspect(
     let file = SegmentFile::OffsetIndex.path(dir, base);
     inspect_index(disk, &file, offset_problem, offset_event, reporter)?;
     let time_problem = |number: u64, entry: TimeEntry| {
-        let largest = scanned.ending_with(entry.relative_offset).map(|batch| batch.2);
+        let largest = scanned
+            .ending_with(entry.relative_offset)
+            .map(|batch| batch.2);
         let differs = largest != Some(entry.timestamp);
         (differs && is_checkable(entry.relative_offset)).then_some(Problem::WrongTimestamp {
             number,

@@ -7,23 +7,23 @@
 
 mod checkpoints;
 mod contiguity;
+mod dir_state;
 mod dry_run;
 mod epochs;
 mod finding;
 mod indexes;
-mod dir_state;
 mod partition;
-mod targets;
 mod producers;
-mod segment;
 mod reporter;
+mod segment;
+mod targets;
 
 pub use checkpoints::{
-    CheckpointFile, CleanShutdownFile, stored_flushed_end, inspect_checkpoints, inspect_clean_shutdown,
-    inspect_flushed_ends,
+    CheckpointFile, CleanShutdownFile, inspect_checkpoints, inspect_clean_shutdown,
+    inspect_flushed_ends, stored_flushed_end,
 };
-pub use finding::{Finding, Problem, Severity};
 pub use dir_state::DirState;
+pub use finding::{Finding, Problem, Severity};
 pub use partition::{Checkpointed, PartitionSummary, inspect_partition, lost_partitions};
 pub use targets::{InspectTargets, find_inspect_targets};
 

@@ -11,9 +11,9 @@ use super::dry_run::{DryRun, RecoveryOutcome};
 use super::epochs;
 use super::indexes::{self, ScannedBatches};
 use super::producers;
-use super::segment::{InspectedSegment, ScanProgress, scan_segment};
 use super::reporter::{InspectStop, Reporter};
-use super::{CheckpointFile, Finding, OnInspectEvent, Problem, InspectEvent, Severity};
+use super::segment::{InspectedSegment, ScanProgress, scan_segment};
+use super::{CheckpointFile, Finding, InspectEvent, OnInspectEvent, Problem, Severity};
 use crate::disk::{Disk, DiskEntry, OpenMode, atomic_file};
 use crate::segment::names::{GAPS_ALLOWED, PARTITION_METADATA, SegmentFile};
 use crate::segment::partition_metadata;
@@ -120,7 +120,10 @@ pub fn inspect_partition(
     checkpointed: &Checkpointed,
     on_event: &mut OnInspectEvent<'_>,
 ) -> io::Result<PartitionSummary> {
-    let DryRun { files, outcome: start } = DryRun::run(disk, dir, checkpointed)?;
+    let DryRun {
+        files,
+        outcome: start,
+    } = DryRun::run(disk, dir, checkpointed)?;
     let entries = files.list(dir)?;
     let gaps_allowed = entries.iter().any(|entry| entry.name == GAPS_ALLOWED);
     let segments = segments(entries);
@@ -244,7 +247,12 @@ impl PartitionInspector<'_> {
             })?;
         }
         producers::snapshots(disk, dir, reporter)?;
-        epochs::inspect(disk, dir, (progress, self.checkpointed, self.start), reporter)?;
+        epochs::inspect(
+            disk,
+            dir,
+            (progress, self.checkpointed, self.start),
+            reporter,
+        )?;
         self.report_recovery_failure(reporter)
     }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use trimaran_types::Offset;
 
 use super::reporter::{InspectStop, Reporter};
-use super::{Finding, Problem, InspectEvent, Severity};
+use super::{Finding, InspectEvent, Problem, Severity};
 use crate::disk::{Disk, OpenMode, ignore_not_found};
 use crate::segment::aborted::AbortedTransaction;
 use crate::segment::index::{self, IndexEntry as _};

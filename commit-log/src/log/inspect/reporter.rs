@@ -3,7 +3,7 @@
 use std::io;
 use std::ops::ControlFlow;
 
-use super::{Checkpointed, Finding, OnInspectEvent, InspectEvent, Severity};
+use super::{Checkpointed, Finding, InspectEvent, OnInspectEvent, Severity};
 
 /// Why an inspection ends early.
 pub(super) enum InspectStop {

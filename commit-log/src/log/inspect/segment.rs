@@ -10,7 +10,7 @@ use super::contiguity;
 use super::dry_run::RecoveryOutcome;
 use super::indexes::ScannedBatches;
 use super::reporter::{InspectStop, Reporter};
-use super::{Checkpointed, Finding, Problem, InspectEvent, Severity};
+use super::{Checkpointed, Finding, InspectEvent, Problem, Severity};
 use crate::disk::{DiskFile, zeros};
 use crate::segment::damage::Damage;
 use crate::segment::epochs::EpochStart;
@@ -70,7 +70,10 @@ impl InspectedSegment<'_> {
     pub(super) fn is_truncated_at(&self, position: u64, end: Offset) -> bool {
         match self.start {
             RecoveryOutcome::Opened(opened) => opened.has_truncated(self.base, position),
-            _ => self.checkpointed.synced_end().is_none_or(|synced| end >= synced),
+            _ => self
+                .checkpointed
+                .synced_end()
+                .is_none_or(|synced| end >= synced),
         }
     }
 
@@ -79,7 +82,10 @@ impl InspectedSegment<'_> {
     pub(super) fn is_removed(&self, next: Offset, end: Offset) -> bool {
         match self.start {
             RecoveryOutcome::Opened(opened) => opened.has_removed(next),
-            _ => self.checkpointed.synced_end().is_some_and(|synced| end >= synced),
+            _ => self
+                .checkpointed
+                .synced_end()
+                .is_some_and(|synced| end >= synced),
         }
     }
 
@@ -144,7 +150,8 @@ pub(super) fn scan_segment(
             Ok(good) => good,
             Err(cause) => {
                 let mut findings =
-                    findings_at_stop(segment, progress, last, (position, expected), cause)?.into_iter();
+                    findings_at_stop(segment, progress, last, (position, expected), cause)?
+                        .into_iter();
                 findings.try_for_each(|finding| reporter.report(finding))?;
                 return Ok(false);
             }
@@ -242,7 +249,9 @@ fn preallocated(
                 && !opened.has_removed(segment.base)
                 && !opened.is_torn_at(segment.path, position)
         }
-        RecoveryOutcome::Corrupt(corruption) => corruption.offset != expected && !segment.checkpointed.clean_shutdown,
+        RecoveryOutcome::Corrupt(corruption) => {
+            corruption.offset != expected && !segment.checkpointed.clean_shutdown
+        }
         RecoveryOutcome::Unknown => !segment.checkpointed.clean_shutdown,
     };
     if !has_all_records

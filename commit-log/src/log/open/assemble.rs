@@ -81,7 +81,12 @@ pub(super) fn assemble(
         active: ActiveSegment::new(last, recovered.indexer, context),
         log_start,
         log_end,
-        flush: FlushState::new(log_end, params.recovery_point, flushed_end_slot, &context.unsynced),
+        flush: FlushState::new(
+            log_end,
+            params.recovery_point,
+            flushed_end_slot,
+            &context.unsynced,
+        ),
         flush_sizes: FlushSizes::default(),
         unsynced: journal.map(|handle| UnsyncedAppends::new(handle, log_end)),
         oldest_age: None,

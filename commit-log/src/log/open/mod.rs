@@ -37,7 +37,7 @@ use crate::segment::names::{GAPS_ALLOWED, LEADER_EPOCH_CHECKPOINT};
 use assemble::{LogParts, assemble};
 use create::{check_topic, create_dir, start_empty};
 use listing::list_and_clean_up;
-use synced_end::{stored_flushed_end, claim_flushed_end_slot};
+use synced_end::{claim_flushed_end_slot, stored_flushed_end};
 
 impl Log {
     /// Opens the log in `dir`, creating it if it is missing and was never synced. Everything in the
@@ -122,7 +122,8 @@ impl Log {
         };
         let (log, report) = assemble(context, dir, config, &params, parts);
         log.load_purged_end().map_err(io_error_at(dir))?;
-        log.clamp_checkpoints().map_err(write_error_at(context, dir))?;
+        log.clamp_checkpoints()
+            .map_err(write_error_at(context, dir))?;
         Ok((log, report))
     }
 

@@ -8,11 +8,11 @@ use trimaran_types::Offset;
 use crate::disk::{Disk, DiskFile, OpenMode};
 use crate::log::reader::ReadError;
 use crate::segment::aborted::AbortedTransaction;
-use crate::segment::successor::Successor;
 use crate::segment::damage::Damage;
 use crate::segment::header_iter::{HeaderIter, HeaderIterError, PositionedHeader};
 use crate::segment::names::SegmentFile;
 use crate::segment::producers::{ProducerBatch, ProducerStates};
+use crate::segment::successor::Successor;
 
 /// The segments to replay.
 pub(crate) struct ProducerReplay<'a> {
@@ -73,7 +73,10 @@ impl ProducerReplay<'_> {
                 let result = successor.check_contiguous(end, self.gaps_allowed);
                 result.map_err(|cause| corrupt(position, cause))
             };
-            let file = self.disk.open(&path, OpenMode::Existing).map_err(io_error)?;
+            let file = self
+                .disk
+                .open(&path, OpenMode::Existing)
+                .map_err(io_error)?;
             for step in HeaderIter::new(file.as_ref(), position, bytes) {
                 let positioned = step.map_err(|error| match error {
                     HeaderIterError::Io(source) => io_error(source),

@@ -15,9 +15,9 @@ use crate::log::open::replay::ProducerReplay;
 use crate::log::open::{Listing, OpenError, io_error_at, sync_dir, write_error_at};
 use crate::log::recover::RecoveredState;
 use crate::segment::aborted::{
-    TxnIndexChecksum, TxnIndexChecksums, TxnIndexTail, AbortedTransaction, parse_sums,
+    AbortedTransaction, TxnIndexChecksum, TxnIndexChecksums, TxnIndexTail, parse_sums,
 };
-use crate::segment::names::{TXN_INDEX_CHECKSUMS, SegmentFile};
+use crate::segment::names::{SegmentFile, TXN_INDEX_CHECKSUMS};
 use crate::segment::producers::{ProducerStates, SnapshotFiles};
 
 pub(crate) struct RestoredProducers {
@@ -120,7 +120,8 @@ impl ProducerRestorer<'_> {
     fn load_sums(&mut self) -> Result<(), OpenError> {
         let path = self.dir.join(TXN_INDEX_CHECKSUMS);
         let has_none = self.aborted.values().all(|bytes| *bytes == 0);
-        let text = atomic_file::read_text(self.context.disk.as_ref(), &path).map_err(io_error_at(&path))?;
+        let text = atomic_file::read_text(self.context.disk.as_ref(), &path)
+            .map_err(io_error_at(&path))?;
         self.sums = match text {
             Some(text) => parse_sums(&text),
             None => has_none.then(TxnIndexChecksums::new),
@@ -186,7 +187,8 @@ impl ProducerRestorer<'_> {
             return Ok(Some(Vec::new()));
         }
         let path = SegmentFile::TxnIndex.path(self.dir, base);
-        let file = ignore_not_found(self.context.disk.open(&path, OpenMode::Existing)).map_err(io_error_at(&path))?;
+        let file = ignore_not_found(self.context.disk.open(&path, OpenMode::Existing))
+            .map_err(io_error_at(&path))?;
         file.map_or(Ok(None), |file| sum.read_from(file.as_ref()))
             .map_err(io_error_at(&path))
     }
@@ -204,7 +206,10 @@ impl ProducerRestorer<'_> {
             // Remove these snapshots durably, or one could reappear and be trusted once the log
             // grows past it. Open the directory first, because a retry would not see the removed
             // files and would skip the sync.
-            let dir_handle = self.context.open_dir(self.dir).map_err(io_error_at(self.dir))?;
+            let dir_handle = self
+                .context
+                .open_dir(self.dir)
+                .map_err(io_error_at(self.dir))?;
             let removed = snapshots.remove_beyond(disk, self.dir, up_to);
             removed.map_err(write_error_at(self.context, self.dir))?;
             sync_entries(dir_handle.as_ref()).map_err(write_error_at(self.context, self.dir))?;
@@ -285,7 +290,9 @@ impl ProducerRestorer<'_> {
         let mut others = TxnIndexChecksums::new();
         for &base in self.bases.range(self.first_live_segment()..) {
             let entries = match self.rebuild_from {
-                Some(rebuild_offset) if first_rebuilt.is_none_or(|first_rebuilt| base >= first_rebuilt) => {
+                Some(rebuild_offset)
+                    if first_rebuilt.is_none_or(|first_rebuilt| base >= first_rebuilt) =>
+                {
                     let replayed = replayed.remove(&base).unwrap_or_default();
                     self.rebuild_index(base, rebuild_offset, replayed, base != last)?
                 }

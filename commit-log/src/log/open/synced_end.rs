@@ -28,7 +28,11 @@ impl SyncedEnd {
     }
 }
 
-pub(super) fn stored_flushed_end(context: &LogContext, dir: &Path, params: &LogOpenParams) -> Option<Offset> {
+pub(super) fn stored_flushed_end(
+    context: &LogContext,
+    dir: &Path,
+    params: &LogOpenParams,
+) -> Option<Offset> {
     let points = &context.recovery_points;
     points.flushed_end(params.topic_id, &partition_of(dir)?)
 }

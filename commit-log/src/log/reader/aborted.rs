@@ -16,7 +16,7 @@ use trimaran_types::Offset;
 use super::ReadError;
 use crate::disk::{DiskFile, OpenMode};
 use crate::log::shared::{SegmentView, Shared};
-use crate::segment::aborted::{TxnIndexChecksum, AbortedTransaction};
+use crate::segment::aborted::{AbortedTransaction, TxnIndexChecksum};
 use crate::segment::damage::Damage;
 use crate::segment::index::IndexEntry;
 use crate::segment::names::SegmentFile;
@@ -144,7 +144,11 @@ struct TxnIndexReader<'a> {
 }
 
 impl<'a> TxnIndexReader<'a> {
-    fn open(shared: &'a Shared, segment: &SegmentView, sum: TxnIndexChecksum) -> Result<Self, ReadError> {
+    fn open(
+        shared: &'a Shared,
+        segment: &SegmentView,
+        sum: TxnIndexChecksum,
+    ) -> Result<Self, ReadError> {
         let opened = shared.file(segment, SegmentFile::TxnIndex, OpenMode::Existing);
         let file = opened.map_err(|source| ReadError::Io {
             path: shared.path(SegmentFile::TxnIndex, segment.base),

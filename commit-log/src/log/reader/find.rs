@@ -214,20 +214,25 @@ impl HeaderScanner<'_> {
         let mut expected = entry.is_none().then_some(self.segment.base);
         let mut indexed_last = entry.map(|entry| self.segment.base.plus(i64::from(entry.last)));
         for step in HeaderIter::new(self.file, start, self.segment.bytes) {
-            let positioned = step.map_err(|error| self.to_read_error(error, expected.unwrap_or(from)))?;
+            let positioned =
+                step.map_err(|error| self.to_read_error(error, expected.unwrap_or(from)))?;
             let found = positioned.header.base_offset;
             let next = expected.unwrap_or(found);
             let last = positioned.header.last_offset();
             if found < next
                 || (found > next && !self.compacted)
-                || indexed_last.take().is_some_and(|indexed_last| indexed_last != last)
+                || indexed_last
+                    .take()
+                    .is_some_and(|indexed_last| indexed_last != last)
             {
                 let cause = Damage::OffsetOutOfOrder {
                     expected: next,
                     found,
                 };
                 let location = (positioned.position, next);
-                return Err(self.shared.corruption_error(self.segment.base, location, cause));
+                return Err(self
+                    .shared
+                    .corruption_error(self.segment.base, location, cause));
             }
             if last >= from {
                 return Ok(Some(positioned));
@@ -250,7 +255,9 @@ impl HeaderScanner<'_> {
         let mut end = None;
         for step in HeaderIter::new(self.file, start, position) {
             let expected = end.unwrap_or(self.segment.base);
-            let header = step.map_err(|error| self.to_read_error(error, expected))?.header;
+            let header = step
+                .map_err(|error| self.to_read_error(error, expected))?
+                .header;
             if indexed_last
                 .take()
                 .is_some_and(|last| last != header.last_offset())
@@ -267,7 +274,8 @@ impl HeaderScanner<'_> {
         match error {
             HeaderIterError::Io(source) => self.shared.io_error(base, source),
             HeaderIterError::Batch { position, cause } => {
-                self.shared.corruption_error(base, (position, offset), cause.into())
+                self.shared
+                    .corruption_error(base, (position, offset), cause.into())
             }
         }
     }

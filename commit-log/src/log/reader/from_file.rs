@@ -13,10 +13,10 @@ use super::ReadError;
 use super::find::{LocatedBatch, find_batch};
 use crate::disk::OpenMode;
 use crate::log::shared::Shared;
-use crate::segment::successor::Successor;
 use crate::segment::damage::Damage;
 use crate::segment::names::SegmentFile;
 use crate::segment::scan::check_epoch;
+use crate::segment::successor::Successor;
 
 /// Reads complete batches from the one that contains `from` up to `end`, with a single read once
 /// the first is located.
@@ -31,8 +31,12 @@ pub(super) fn read(
     };
     let (segment, first) = (located.segment, located.positioned);
     let remaining_bytes = usize::try_from(segment.bytes - first.position).unwrap_or(usize::MAX);
-    let requested_bytes = bytes_max.min(remaining_bytes).max(first.header.total_bytes());
-    let with_next = requested_bytes.saturating_add(BASE_OFFSET_BYTES).min(remaining_bytes);
+    let requested_bytes = bytes_max
+        .min(remaining_bytes)
+        .max(first.header.total_bytes());
+    let with_next = requested_bytes
+        .saturating_add(BASE_OFFSET_BYTES)
+        .min(remaining_bytes);
     let mut buffer = shared.context.buffers.take(with_next);
     shared
         .file(&segment, SegmentFile::Log, OpenMode::Existing)

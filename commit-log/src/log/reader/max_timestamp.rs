@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 use trimaran_records::{BatchHeader, RecordBatch, split};
 use trimaran_types::{Offset, Timestamp};
 
-use super::timestamp_bound::{TimestampBound, PendingEntries};
+use super::timestamp_bound::{PendingEntries, TimestampBound};
 use super::{LogReader, ReadError, batches};
 
 /// A record's timestamp and offset.
@@ -83,7 +83,12 @@ impl LogReader {
             let state = self.shared.read();
             let end = before.min(state.log_end);
             let segments = state.segments.clone();
-            (state.log_start, end, segments, PendingEntries::before(&state, end))
+            (
+                state.log_start,
+                end,
+                segments,
+                PendingEntries::before(&state, end),
+            )
         };
         let mut ranges = Vec::new();
         for (at, segment) in segments.iter().enumerate() {
@@ -94,8 +99,12 @@ impl LogReader {
                 continue;
             }
             let bound = match next {
-                Some(next) if next <= end => TimestampBound::for_segment(&self.shared, segment, next),
-                Some(_) => TimestampBound::for_prefix(&self.shared, segment, &PendingEntries::NONE, end),
+                Some(next) if next <= end => {
+                    TimestampBound::for_segment(&self.shared, segment, next)
+                }
+                Some(_) => {
+                    TimestampBound::for_prefix(&self.shared, segment, &PendingEntries::NONE, end)
+                }
                 None => TimestampBound::for_prefix(&self.shared, segment, &pending, end),
             };
             ranges.push(SegmentRange {

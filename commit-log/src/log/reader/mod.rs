@@ -11,9 +11,9 @@ mod batches;
 mod by_timestamp;
 mod find;
 mod from_file;
-mod timestamp_bound;
 mod max_timestamp;
 mod scrub;
+mod timestamp_bound;
 
 use std::io;
 use std::path::PathBuf;
@@ -32,8 +32,8 @@ use crate::segment::epochs::EpochCache;
 
 pub(crate) use aborted::aborted_between;
 pub(crate) use find::{end_before, find_batch};
+pub use scrub::{ScrubCursor, ScrubProgress, SealedSegment};
 pub(crate) use timestamp_bound::largest_timestamp;
-pub use scrub::{SealedSegment, ScrubCursor, ScrubProgress};
 
 /// The maximum number of attempts for a read that races with truncations.
 const ATTEMPTS_MAX: u32 = 100;

@@ -20,12 +20,12 @@ use trimaran_types::{LeaderEpoch, Offset};
 use super::{LogReader, ReadError, find_batch};
 use crate::disk::{DiskFile, OpenMode};
 use crate::log::shared::{ReadState, SegmentView};
-use crate::segment::successor::Successor;
 use crate::segment::damage::Damage;
 use crate::segment::epochs::EpochCache;
 use crate::segment::names::SegmentFile;
 use crate::segment::open_files::SegmentId;
 use crate::segment::scan::{check_epoch, check_order};
+use crate::segment::successor::Successor;
 
 /// A segment that is no longer appended to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -209,7 +209,8 @@ impl LogReader {
         };
         let corrupt = |at: BatchBoundary, cause| {
             let location = (at.position, at.expected);
-            self.shared.corruption_error(plan.view.base, location, cause)
+            self.shared
+                .corruption_error(plan.view.base, location, cause)
         };
         let mut latest_epoch = plan.cursor.latest_epoch;
         let bytes = self.read_batches_at(plan, file.as_ref(), at, bytes_max)?;
@@ -273,7 +274,10 @@ impl LogReader {
             && let Some(found) = find_batch(&self.shared, plan.log_start)?
             && found.segment.id == plan.view.id
         {
-            (position, expected) = (found.positioned.position, found.positioned.header.base_offset);
+            (position, expected) = (
+                found.positioned.position,
+                found.positioned.header.base_offset,
+            );
         }
         Ok(BatchBoundary { position, expected })
     }

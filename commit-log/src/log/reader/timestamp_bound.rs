@@ -14,7 +14,7 @@ use crate::disk::OpenMode;
 use crate::log::shared::{ReadState, SegmentView, Shared};
 use crate::segment::header_iter::{HeaderIter, HeaderIterError};
 use crate::segment::index::{
-    IndexEntry, OffsetEntry, TimeEntry, floor_and_next_in_file, count_in_file, last_in_file,
+    IndexEntry, OffsetEntry, TimeEntry, count_in_file, floor_and_next_in_file, last_in_file,
 };
 use crate::segment::names::SegmentFile;
 
@@ -54,8 +54,11 @@ impl PendingEntries {
         let offset = floor(&state.offsets.pending, |entry| {
             i64::from(entry.last) < relative_end
         });
-        let time = offset
-            .and_then(|offset| floor(&state.times.pending, |entry| entry.relative_offset <= offset.last));
+        let time = offset.and_then(|offset| {
+            floor(&state.times.pending, |entry| {
+                entry.relative_offset <= offset.last
+            })
+        });
         Self {
             offset,
             time,

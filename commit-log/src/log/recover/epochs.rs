@@ -127,15 +127,20 @@ impl Recovery<'_> {
             return Ok(false);
         }
         let entries = self.epochs.entries().iter();
-        for entry in entries.filter(|entry| entry.start > first_offset && entry.start < scan_start) {
+        for entry in entries.filter(|entry| entry.start > first_offset && entry.start < scan_start)
+        {
             let adjacent = checker.adjacent(entry.start)?;
             let Some(at) = adjacent.at else {
                 return Ok(false);
             };
             let base = at.header().base_offset;
             // Compaction may have removed the first batch of an epoch, or even the last one.
-            let has_expected_offset = base == entry.start || (base > entry.start && self.config.compacted);
-            if !has_expected_offset || !checker.check_range_start(&at)? || !checker.check_range_end(adjacent.before)? {
+            let has_expected_offset =
+                base == entry.start || (base > entry.start && self.config.compacted);
+            if !has_expected_offset
+                || !checker.check_range_start(&at)?
+                || !checker.check_range_end(adjacent.before)?
+            {
                 return Ok(false);
             }
         }
@@ -206,7 +211,11 @@ impl<'r, 'a> EpochChecker<'r, 'a> {
 
     /// Handles a batch that contradicts the checkpoint. Returns `false` (the checkpoint is wrong)
     /// if its neighbour contradicts it too, and a corruption error otherwise.
-    fn classify_mismatch(&self, batch: &Neighbour, next: Option<Neighbour>) -> Result<bool, OpenError> {
+    fn classify_mismatch(
+        &self,
+        batch: &Neighbour,
+        next: Option<Neighbour>,
+    ) -> Result<bool, OpenError> {
         let recovery = self.recovery;
         match check_epoch(batch.header(), &recovery.epochs) {
             Err(cause) if next.is_none_or(|next| recovery.matches_epoch(&next)) => {
@@ -237,7 +246,11 @@ impl<'r, 'a> EpochChecker<'r, 'a> {
     }
 
     /// Finds the batches adjacent to `offset` within one segment.
-    fn find_adjacent_in_segment(&mut self, segment: usize, offset: Offset) -> Result<AdjacentBatches, OpenError> {
+    fn find_adjacent_in_segment(
+        &mut self,
+        segment: usize,
+        offset: Offset,
+    ) -> Result<AdjacentBatches, OpenError> {
         let (base, bytes) = self.recovery.segments[segment];
         let entry = self.entry_below(segment, offset)?;
         let path = SegmentFile::Log.path(self.recovery.dir, base);
@@ -315,10 +328,16 @@ fn scan_adjacent(
             Err(HeaderIterError::Batch { .. }) => break,
         };
         let last = positioned.header.last_offset();
-        if indexed_last.take().is_some_and(|indexed_last| indexed_last != last) {
+        if indexed_last
+            .take()
+            .is_some_and(|indexed_last| indexed_last != last)
+        {
             return Ok(None);
         }
-        let result = Some(Neighbour { segment, positioned });
+        let result = Some(Neighbour {
+            segment,
+            positioned,
+        });
         if last >= offset {
             adjacent.at = result;
             break;

@@ -33,7 +33,9 @@ use std::sync::Arc;
 
 use trimaran_types::Offset;
 
-use super::open::{Listing, OpenError, SyncedEnd, io_error_at as at_path, sync_dir, write_error_at};
+use super::open::{
+    Listing, OpenError, SyncedEnd, io_error_at as at_path, sync_dir, write_error_at,
+};
 use crate::dir::LogOpenParams;
 use crate::dir::context::LogContext;
 use crate::disk::{DiskFile, OpenMode};
@@ -43,7 +45,7 @@ use crate::segment::damage::Damage;
 use crate::segment::epochs::EpochCache;
 use crate::segment::index::{IndexTail, Indexer, OffsetEntry, TimeEntry};
 use crate::segment::names::SegmentFile;
-use crate::segment::scan::{ScanRules, ScanResult, scan};
+use crate::segment::scan::{ScanResult, ScanRules, scan};
 
 /// What recovery did.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -191,7 +193,8 @@ impl<'a> Recovery<'a> {
             if check_epochs && !self.epochs_match_below(prefix.expected, (at, &file))? {
                 return self.rerun_with_full_scan();
             }
-            let (prefix, mut scanned) = self.scan_segment(file.as_ref(), &path, base, bytes, prefix)?;
+            let (prefix, mut scanned) =
+                self.scan_segment(file.as_ref(), &path, base, bytes, prefix)?;
             if check_epochs && self.first_batch_contradicts_epochs(&prefix, &scanned) {
                 return self.rerun_with_full_scan();
             }

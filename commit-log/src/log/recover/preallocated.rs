@@ -102,7 +102,9 @@ fn end_of_headers(
         match positioned {
             Ok(positioned) => end = Some(positioned.header.next_offset()),
             Err(HeaderIterError::Io(error)) => return Err(error),
-            Err(HeaderIterError::Batch { position, .. }) => return Ok(end.map(|end| (position, end))),
+            Err(HeaderIterError::Batch { position, .. }) => {
+                return Ok(end.map(|end| (position, end)));
+            }
         }
     }
     Ok(None)

@@ -63,7 +63,8 @@ impl Recovery<'_> {
             cause,
             Damage::OffsetOutOfOrder { .. } | Damage::EpochOutOfOrder { .. }
         );
-        let good_batches_follow = misplaced || self.has_later_valid_batch(at_segment, file, scanned)?;
+        let good_batches_follow =
+            misplaced || self.has_later_valid_batch(at_segment, file, scanned)?;
         if good_batches_follow && !self.synced.is_recent {
             return Err(corrupt());
         }

@@ -140,7 +140,10 @@ impl Log {
                 source: io::Error::new(error.kind(), error.to_string()),
             }
         } else {
-            self.context().health.fail(operation, self.dir(), error).into()
+            self.context()
+                .health
+                .fail(operation, self.dir(), error)
+                .into()
         }
     }
 }

@@ -40,7 +40,9 @@ impl SegmentInfo {
     /// A plausible timestamp takes precedence over the modification time, because the broker's
     /// clock may have been slow during the write.
     fn age_ms(&self, now: Timestamp) -> Option<u64> {
-        let record_time = self.largest_timestamp.filter(|record_time| record_time.0 >= 0);
+        let record_time = self
+            .largest_timestamp
+            .filter(|record_time| record_time.0 >= 0);
         let youngest = match (record_time, self.modified_at) {
             (Some(record_time), Some(written)) if record_time > now => written,
             (record_time, written) => record_time.or(written)?,

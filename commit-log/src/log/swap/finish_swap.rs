@@ -258,7 +258,11 @@ impl SwapRecovery<'_> {
         if let Some(positioned) = last {
             let read = positioned.read(file.as_ref()).map_err(io_error_at(&path))?;
             read.map_err(|cause| {
-                corrupt(positioned.position, positioned.header.base_offset, cause.into())
+                corrupt(
+                    positioned.position,
+                    positioned.header.base_offset,
+                    cause.into(),
+                )
             })?;
         }
         if last.is_none() || !self.logs.contains(&end) {

@@ -20,7 +20,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::disk::atomic_file::suffixed;
-use crate::disk::{DirFailed, DiskDir, DiskFile, OpenMode, Remover, ignore_not_found, is_exhausted};
+use crate::disk::{
+    DirFailed, DiskDir, DiskFile, OpenMode, Remover, ignore_not_found, is_exhausted,
+};
 use crate::log::Log;
 use crate::log::cleaner::CleanedSegment;
 use crate::log::shared::{ReadState, SegmentView};
@@ -91,7 +93,10 @@ impl Log {
     ///
     /// # Errors
     /// See [`ReplaceError`]. Unless the directory has failed, nothing was changed.
-    pub fn replace_segments(&mut self, cleaned: &CleanedSegment) -> Result<ReplacedFiles, ReplaceError> {
+    pub fn replace_segments(
+        &mut self,
+        cleaned: &CleanedSegment,
+    ) -> Result<ReplacedFiles, ReplaceError> {
         self.context().health.check()?;
         let first = self.check_replaceable(cleaned)?;
         let base = cleaned.base();
@@ -107,9 +112,9 @@ impl Log {
         // The new segment reuses an old segment's name, so old journal entries must not be replayed
         // into it.
         self.purge_from_journal()?;
-        let unlinked_file = self
-            .shared
-            .file(&cleaned.sources()[0], SegmentFile::Log, OpenMode::Existing);
+        let unlinked_file =
+            self.shared
+                .file(&cleaned.sources()[0], SegmentFile::Log, OpenMode::Existing);
         let swapped = self
             .commit(cleaned, dir_handle.as_ref())
             .and_then(|()| self.install(cleaned, first, dir_handle.as_ref()))
@@ -176,7 +181,9 @@ impl Log {
         let same = state.segments[first..first + sources.len()]
             .iter()
             .zip(sources)
-            .all(|(current, original)| current.id == original.id && current.bytes == original.bytes);
+            .all(|(current, original)| {
+                current.id == original.id && current.bytes == original.bytes
+            });
         let is_durable = next.base <= self.flush.flushed_end;
         if same && is_durable && state.truncations == cleaned.truncations() && self.config.compacted
         {
@@ -236,7 +243,11 @@ impl Log {
         Ok(obsolete_files)
     }
 
-    fn rename_all(&self, cleaned: &CleanedSegment, obsolete_files: &mut Vec<PathBuf>) -> io::Result<()> {
+    fn rename_all(
+        &self,
+        cleaned: &CleanedSegment,
+        obsolete_files: &mut Vec<PathBuf>,
+    ) -> io::Result<()> {
         let mut mark_deleted = |kind: SegmentFile, base| -> io::Result<()> {
             let path = self.shared.path(kind, base);
             let deleted_path = suffixed(&path, DELETED_SUFFIX);
@@ -248,7 +259,9 @@ impl Log {
         for source in &cleaned.sources()[1..] {
             SegmentFile::ALL
                 .into_iter()
-                .filter(|kind| *kind != SegmentFile::Snapshot || self.should_remove_snapshot(source.base))
+                .filter(|kind| {
+                    *kind != SegmentFile::Snapshot || self.should_remove_snapshot(source.base)
+                })
                 .try_for_each(|kind| mark_deleted(kind, source.base))?;
         }
         let mut to_install = vec![SegmentFile::OffsetIndex, SegmentFile::Log];
@@ -299,7 +312,9 @@ fn publish_segment(
         state.sealed_txn_checksums.remove(&source.base);
     }
     if cleaned.aborted().entries > 0 {
-        state.sealed_txn_checksums.insert(cleaned.base(), cleaned.aborted());
+        state
+            .sealed_txn_checksums
+            .insert(cleaned.base(), cleaned.aborted());
     }
     let sources = first..first + cleaned.sources().len();
     state.segments.splice(sources, [view]);

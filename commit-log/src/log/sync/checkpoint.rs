@@ -66,8 +66,10 @@ impl Log {
         self.flush_sizes.reset();
         self.truncate_preallocated()
             .map_err(|source| self.close_error(source))?;
-        Ok((self.flush.has_unsynced_truncation() || self.flush.needs_dir_sync())
-            .then(|| self.flush_request(false)))
+        Ok(
+            (self.flush.has_unsynced_truncation() || self.flush.needs_dir_sync())
+                .then(|| self.flush_request(false)),
+        )
     }
 
     /// Syncs and closes the log. Returns the log end offset, which is its new recovery point.

@@ -19,7 +19,7 @@ use trimaran_types::Offset;
 
 use crate::dir::FlushedEndSlot;
 use crate::dir::flusher::{FlushRequest, FlushToken};
-use crate::dir::unsynced_budget::{UnsyncedTracker, UnsyncedBudget};
+use crate::dir::unsynced_budget::{UnsyncedBudget, UnsyncedTracker};
 use crate::disk::change_error::ChangeError;
 use crate::disk::{DiskDir, DiskFile};
 use crate::log::Log;
@@ -127,7 +127,9 @@ impl FlushState {
 
     /// Returns whether a flush must sync more than the appended bytes.
     pub(crate) const fn needs_more_than_bytes(&self) -> bool {
-        self.dir_changes != self.dir_changes_synced || !self.sealed.is_empty() || self.has_unsynced_truncation()
+        self.dir_changes != self.dir_changes_synced
+            || !self.sealed.is_empty()
+            || self.has_unsynced_truncation()
     }
 
     /// Whether no file has anything to sync.
@@ -176,7 +178,10 @@ impl Log {
     pub fn is_flush_due(&self) -> bool {
         let unflushed = self.unflushed_records();
         let reached_flush_messages = || unflushed >= self.config.flush_messages;
-        unflushed > 0 && (reached_flush_messages() || !self.flush.sealed.is_empty() || self.flush.unsynced.needs_sync())
+        unflushed > 0
+            && (reached_flush_messages()
+                || !self.flush.sealed.is_empty()
+                || self.flush.unsynced.needs_sync())
     }
 
     /// Returns whether appends must wait for a flush, because the broker has too much unsynced data
@@ -191,7 +196,8 @@ impl Log {
     #[must_use]
     pub fn begin_flush(&mut self) -> Option<FlushRequest> {
         let state = &self.flush;
-        let has_all = state.flushed_end >= self.log_end && state.dir_changes == state.dir_changes_synced;
+        let has_all =
+            state.flushed_end >= self.log_end && state.dir_changes == state.dir_changes_synced;
         if has_all && !state.has_unsynced_truncation() {
             return None;
         }
@@ -219,7 +225,10 @@ impl Log {
         }
         FlushRequest {
             files,
-            dir_handle: state.open_dir_handle.clone().filter(|_| state.needs_dir_sync()),
+            dir_handle: state
+                .open_dir_handle
+                .clone()
+                .filter(|_| state.needs_dir_sync()),
             up_to_end: self.log_end,
             log_dir: self.dir().to_owned(),
             entry: None,
@@ -269,7 +278,10 @@ impl Log {
         // The checkpoint does not fully cover a segment that was sealed since it started; the next
         // one will.
         let mut unsynced_segments = state.sealed.iter();
-        if is_current && advances_checkpoint && unsynced_segments.all(|sealed| sealed.end > token.up_to_end) {
+        if is_current
+            && advances_checkpoint
+            && unsynced_segments.all(|sealed| sealed.end > token.up_to_end)
+        {
             state.checkpointed_end = token.up_to_end;
             self.record_recovery_point();
         }
@@ -277,11 +289,8 @@ impl Log {
             // The records are durable regardless. A full disk is not fatal, and the next slot write
             // may succeed.
             let health = &self.context().health;
-            let _ = health.record_error(
-                "note a flushed end in",
-                self.dir(),
-                &ChangeError::Io(error),
-            );
+            let _ =
+                health.record_error("note a flushed end in", self.dir(), &ChangeError::Io(error));
         }
     }
 }

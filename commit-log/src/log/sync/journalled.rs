@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use trimaran_types::Offset;
 
-use crate::dir::journal::{PendingEntry, Journal, file_id};
+use crate::dir::journal::{Journal, PendingEntry, file_id};
 use crate::disk::change_error::{ChangeError, sync_data};
 use crate::disk::{DirFailed, DiskFile};
 use crate::log::Log;
@@ -61,7 +61,9 @@ impl UnsyncedAppends {
     /// sets `must_copy`, because its bytes are a slice of a large fetch response.
     pub(crate) fn appended(&mut self, position: u64, end: Offset, bytes: &Bytes, must_copy: bool) {
         let after = self.bytes.saturating_add(bytes.len());
-        if after >= self.journal.flush_bytes_limit() || !self.journal.try_reserve_buffer(bytes.len()) {
+        if after >= self.journal.flush_bytes_limit()
+            || !self.journal.try_reserve_buffer(bytes.len())
+        {
             return self.discard(end);
         }
         self.bytes = after;

@@ -81,7 +81,8 @@ impl IndexPrefix {
             }
             _ => return Ok(Self::empty(base)),
         };
-        let later = times.split_off(times.partition_point(|time| time.relative_offset <= entry.last));
+        let later =
+            times.split_off(times.partition_point(|time| time.relative_offset <= entry.last));
         // An offset entry implies a time entry, but a power failure may have lost only the time
         // index.
         let is_valid = match times.last().copied() {
@@ -151,7 +152,8 @@ fn is_largest_timestamp(
     let Some(end) = offsets.last() else {
         return Ok(true);
     };
-    let at_time = |time: &TimeEntry| offsets.partition_point(|entry| entry.last <= time.relative_offset);
+    let at_time =
+        |time: &TimeEntry| offsets.partition_point(|entry| entry.last <= time.relative_offset);
     let near = time.map_or(0, at_time).checked_sub(1);
     let near = near.and_then(|at| offsets.get(at));
     let from = near.map_or(0, |entry| u64::from(entry.position));
@@ -159,7 +161,9 @@ fn is_largest_timestamp(
     for positioned in HeaderIter::new(file, from, bytes) {
         match positioned {
             Ok(positioned) if positioned.header.last_offset() > last => return Ok(true),
-            Ok(positioned) if time.is_none_or(|it| positioned.header.max_timestamp > it.timestamp) => {
+            Ok(positioned)
+                if time.is_none_or(|it| positioned.header.max_timestamp > it.timestamp) =>
+            {
                 return Ok(false);
             }
             Ok(_) => {}

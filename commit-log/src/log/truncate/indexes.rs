@@ -80,7 +80,12 @@ impl Log {
             compacted: self.config.compacted,
             index_interval_bytes: self.config.index_interval_bytes,
         };
-        let scanned = scan(file, segment.bytes, prefix.scan_start(segment.base, None), rules)?;
+        let scanned = scan(
+            file,
+            segment.bytes,
+            prefix.scan_start(segment.base, None),
+            rules,
+        )?;
         Ok(TruncatedIndexes {
             offsets: IndexTail {
                 written: prefix.offsets.len(),

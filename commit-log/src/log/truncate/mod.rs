@@ -11,8 +11,8 @@
 //! 5. The truncation is synced before any append, so that old bytes cannot reappear after new ones.
 
 pub(crate) mod files;
-pub(crate) mod indexes;
 pub(crate) mod index_prefix;
+pub(crate) mod indexes;
 
 use std::io;
 use std::path::PathBuf;
@@ -252,7 +252,10 @@ impl Log {
         self.truncate_txn_index(&segment, end, was_active, aborted.as_ref())?;
         file.truncate(position)?;
         file.sync_data()?;
-        let start_time = self.active.start_time.filter(|_| was_active && position > 0);
+        let start_time = self
+            .active
+            .start_time
+            .filter(|_| was_active && position > 0);
         let segment = SegmentView {
             bytes: position,
             ..segment
@@ -271,7 +274,11 @@ impl Log {
 
     /// Replaces all segments with the new empty one. That is synced first, because a directory
     /// without segments counts as a lost log.
-    fn reset_segments(&mut self, removed: &[SegmentView], dir_handle: &dyn DiskDir) -> io::Result<()> {
+    fn reset_segments(
+        &mut self,
+        removed: &[SegmentView],
+        dir_handle: &dyn DiskDir,
+    ) -> io::Result<()> {
         self.remove_snapshots_beyond(Offset(-1), dir_handle)?;
         let base = self.active.base;
         let file = self.active_file()?;

@@ -43,7 +43,9 @@ impl SegmentStartTime {
     /// Returns the segment's age at the append of `next`.
     pub(crate) fn age_ms(self, next: &BatchHeader, now: Timestamp) -> u64 {
         let by_clock = now.0.saturating_sub(self.written.0);
-        let by_records = effective_timestamp(next, now).0.saturating_sub(self.stamped.0);
+        let by_records = effective_timestamp(next, now)
+            .0
+            .saturating_sub(self.stamped.0);
         u64::try_from(by_clock.max(by_records)).unwrap_or(0)
     }
 }

@@ -15,7 +15,9 @@ use crate::log::TruncateError;
 use crate::log::open::replay::read_producer_batch;
 use crate::log::write::run::{Run, RunPlanner};
 use crate::segment::damage::{Damage, epoch_text};
-use crate::segment::producers::{AppendValidator, AppendOrigin, ProducerBatch, ProducerStateError, AppendDecision};
+use crate::segment::producers::{
+    AppendDecision, AppendOrigin, AppendValidator, ProducerBatch, ProducerStateError,
+};
 use crate::segment::scan::check_order;
 
 /// The result of an append.

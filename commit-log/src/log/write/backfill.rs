@@ -14,11 +14,11 @@ use crate::log::Log;
 use crate::log::open::replay::read_producer_batch;
 use crate::log::reader::{ReadError, find_batch};
 use crate::log::shared::SegmentView;
-use crate::segment::successor::Successor;
 use crate::segment::damage::Damage;
 use crate::segment::header_iter::{HeaderIter, HeaderIterError, PositionedHeader};
 use crate::segment::names::SegmentFile;
 use crate::segment::producers::{BATCHES_RETAINED, ProducerBatch};
+use crate::segment::successor::Successor;
 
 /// The distances, in offsets, of the successive backward searches. Only the last can exceed the
 /// batch limit.
@@ -77,7 +77,10 @@ impl Log {
                 break;
             }
         }
-        recent.iter().map(|batch| self.read_verified(batch)).collect()
+        recent
+            .iter()
+            .map(|batch| self.read_verified(batch))
+            .collect()
     }
 
     /// Returns a producer's last batches between two offsets, or `None` if the range exceeds the
@@ -113,7 +116,10 @@ impl Log {
                 let header = positioned.header;
                 Successor::Batch(Some(header.base_offset))
                     .check_contiguous(next, gaps_allowed)
-                    .map_err(|cause| self.shared.corruption_error(segment.base, (position, next), cause))?;
+                    .map_err(|cause| {
+                        self.shared
+                            .corruption_error(segment.base, (position, next), cause)
+                    })?;
                 (position, next) = (positioned.position, header.next_offset());
                 scanned_batches += 1;
                 if header.base_offset >= before {
@@ -134,7 +140,10 @@ impl Log {
             }
             Successor::End(batch.segment_end)
                 .check_contiguous(next, gaps_allowed)
-                .map_err(|cause| self.shared.corruption_error(segment.base, (position, next), cause))?;
+                .map_err(|cause| {
+                    self.shared
+                        .corruption_error(segment.base, (position, next), cause)
+                })?;
         }
         Ok(Some(recent))
     }
@@ -152,7 +161,8 @@ impl Log {
         let batch = positioned
             .read(file.as_ref())
             .map_err(|source| self.shared.io_error(segment.base, source))?;
-        let batch = batch.map_err(|cause| self.shared.corruption_error(segment.base, at, cause.into()))?;
+        let batch =
+            batch.map_err(|cause| self.shared.corruption_error(segment.base, at, cause.into()))?;
         let producer_batch = ProducerBatch::from_header(batch.header(), || None::<EndMarker>);
         // The header had a producer id when it was scanned, so the batch must have changed.
         let changed = || Damage::OffsetOutOfOrder {

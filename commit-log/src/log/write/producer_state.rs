@@ -12,7 +12,8 @@ use crate::log::Log;
 use crate::log::open::replay::{ProducerReplay, read_producer_batch};
 use crate::log::reader::{ReadError, find_batch};
 use crate::segment::producers::{
-    AppendValidator, AppendOrigin, ProducerPosition, ProducerStateError, ProducerStates, SnapshotProducer,
+    AppendOrigin, AppendValidator, ProducerPosition, ProducerStateError, ProducerStates,
+    SnapshotProducer,
 };
 
 impl Log {

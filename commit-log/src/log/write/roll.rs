@@ -158,7 +158,12 @@ impl Log {
     }
 
     pub(crate) fn index_file(&self, kind: SegmentFile) -> io::Result<Arc<dyn DiskFile>> {
-        match self.active.indexes.iter().find(|(pinned, _)| *pinned == kind) {
+        match self
+            .active
+            .indexes
+            .iter()
+            .find(|(pinned, _)| *pinned == kind)
+        {
             Some((_, file)) => Ok(Arc::clone(file)),
             None => self
                 .shared
@@ -237,7 +242,10 @@ impl Log {
                 return Ok(None);
             }
             let file = self.index_file(SegmentFile::TxnIndex)?;
-            self.shared.write().sealed_txn_checksums.insert(segment.base, written);
+            self.shared
+                .write()
+                .sealed_txn_checksums
+                .insert(segment.base, written);
             Ok(Some(file))
         });
         match result {

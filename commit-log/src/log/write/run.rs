@@ -88,15 +88,18 @@ impl RunPlanner {
         }
         self.bytes += total;
         self.entries_left = self.entries_left.saturating_sub(1);
-        self.start_time = self.start_time.or(Some(SegmentStartTime::new(header, self.now)));
+        self.start_time = self
+            .start_time
+            .or(Some(SegmentStartTime::new(header, self.now)));
         let starts = self.rolls || !self.started;
         self.started = true;
         starts
     }
 
     fn is_too_old_for(&self, next: &BatchHeader) -> bool {
-        self.start_time
-            .is_some_and(|start_time| start_time.age_ms(next, self.now) > self.age_limit.limit_ms(self.base))
+        self.start_time.is_some_and(|start_time| {
+            start_time.age_ms(next, self.now) > self.age_limit.limit_ms(self.base)
+        })
     }
 
     /// Returns whether the most recent batch starts a new segment.
@@ -162,7 +165,9 @@ impl Log {
         let is_preallocation_exhausted =
             !created.is_empty() || end >= self.active.bytes + self.active.preallocated.bytes();
         let preallocated = match written.last() {
-            Some(last) if is_preallocation_exhausted => self.new_preallocated(last.file.as_ref(), end),
+            Some(last) if is_preallocation_exhausted => {
+                self.new_preallocated(last.file.as_ref(), end)
+            }
             _ => Ok(None),
         };
         match preallocated {
@@ -269,7 +274,10 @@ impl Log {
             .iter()
             .filter_map(|batch| self.producers.apply(batch, Some(now)))
             .collect();
-        let start_time = run.headers.first().map(|first| SegmentStartTime::new(first, now));
+        let start_time = run
+            .headers
+            .first()
+            .map(|first| SegmentStartTime::new(first, now));
         self.active.start_time = self.active.start_time.or(start_time);
         self.active.last_append = Some(now);
         self.shared.touch();

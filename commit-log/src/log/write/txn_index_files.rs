@@ -13,7 +13,7 @@ use crate::log::sync::checkpoint::CloseError;
 use crate::log::truncate::TruncateError;
 use crate::segment::aborted::{TxnIndexChecksum, TxnIndexChecksums, TxnIndexTail, format_sums};
 use crate::segment::damage::Damage;
-use crate::segment::names::{TXN_INDEX_CHECKSUMS, SegmentFile};
+use crate::segment::names::{SegmentFile, TXN_INDEX_CHECKSUMS};
 
 /// A transaction index file to truncate, with the checksum of its retained entries.
 #[derive(Debug)]
@@ -56,7 +56,9 @@ impl Log {
             .file(segment, SegmentFile::TxnIndex, OpenMode::Existing);
         let file = match opened {
             Ok(file) => file,
-            Err(error) if !segment_remains && error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) if !segment_remains && error.kind() == io::ErrorKind::NotFound => {
+                return Ok(None);
+            }
             Err(error) if is_unreadable(&error) => return Err(read_error(error).into()),
             Err(error) => return Err(self.close_error(error).into()),
         };

@@ -146,7 +146,10 @@ mod tests {
     #[test]
     fn golden() {
         let sums = TxnIndexChecksums::from([
-            (Offset(0), TxnIndexChecksum::from_entries(&[entry(3), entry(9)])),
+            (
+                Offset(0),
+                TxnIndexChecksum::from_entries(&[entry(3), entry(9)]),
+            ),
             (Offset(120), TxnIndexChecksum::from_entries(&[entry(130)])),
         ]);
         let text = format(&sums);
@@ -180,8 +183,14 @@ mod tests {
     #[test]
     fn checksum_is_incremental_and_order_sensitive() {
         let (a, b) = (entry(3), entry(9));
-        assert_eq!(TxnIndexChecksum::from_entries(&[a]).extended_by(&[b]), TxnIndexChecksum::from_entries(&[a, b]));
-        assert_ne!(TxnIndexChecksum::from_entries(&[b, a]), TxnIndexChecksum::from_entries(&[a, b]));
+        assert_eq!(
+            TxnIndexChecksum::from_entries(&[a]).extended_by(&[b]),
+            TxnIndexChecksum::from_entries(&[a, b])
+        );
+        assert_ne!(
+            TxnIndexChecksum::from_entries(&[b, a]),
+            TxnIndexChecksum::from_entries(&[a, b])
+        );
         let mut tail = TxnIndexTail {
             written: TxnIndexChecksum::from_entries(&[a]),
             pending: vec![b],

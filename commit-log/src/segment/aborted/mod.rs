@@ -4,9 +4,9 @@
 //! It uses Kafka's format: 34 bytes per entry, in marker order. Its entry count and checksum are
 //! stored in a separate file.
 
-mod entry;
 mod checksums;
+mod entry;
 
-pub use entry::AbortedTransaction;
 pub(crate) use checksums::{TxnIndexChecksum, TxnIndexChecksums, TxnIndexTail};
 pub(crate) use checksums::{format as format_sums, parse as parse_sums};
+pub use entry::AbortedTransaction;

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use trimaran_types::ProducerId;
 
 use super::batch::ProducerBatch;
-use super::check::{AppendOrigin, ProducerStateError, AppendDecision, check};
+use super::check::{AppendDecision, AppendOrigin, ProducerStateError, check};
 use super::entry::ProducerEntry;
 use super::states::ProducerStates;
 
@@ -32,7 +32,10 @@ impl<'a> AppendValidator<'a> {
     }
 
     /// Validates the next batch, which carries the offsets that it would be assigned.
-    pub(crate) fn check(&mut self, batch: &ProducerBatch) -> Result<AppendDecision, ProducerStateError> {
+    pub(crate) fn check(
+        &mut self,
+        batch: &ProducerBatch,
+    ) -> Result<AppendDecision, ProducerStateError> {
         let existing = match self.changed.get(&batch.producer) {
             Some(entry) => Some(entry),
             None => self.states.get(batch.producer),

@@ -5,7 +5,7 @@ use trimaran_records::EndMarker;
 use trimaran_types::{KafkaError, ProducerEpoch, ProducerId};
 
 use super::batch::{BatchKind, ProducerBatch};
-use super::entry::{ProducerEntry, BatchMetadata};
+use super::entry::{BatchMetadata, ProducerEntry};
 use super::{PRODUCERS_MAX, Sequence};
 
 /// The source of an append.

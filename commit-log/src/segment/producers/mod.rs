@@ -5,9 +5,9 @@
 //! same state on the leader, on a follower and after a restart, which loads a snapshot and replays
 //! the rest of the log. [`snapshot_files`] does the file I/O.
 
+mod append_validator;
 mod batch;
 mod check;
-mod append_validator;
 mod entry;
 mod sequence;
 mod snapshot;
@@ -21,10 +21,10 @@ mod golden_test;
 #[cfg(test)]
 mod states_test;
 
+pub(crate) use append_validator::AppendValidator;
 pub(crate) use batch::ProducerBatch;
 pub use check::ProducerStateError;
-pub(crate) use check::{AppendOrigin, AppendDecision};
-pub(crate) use append_validator::AppendValidator;
+pub(crate) use check::{AppendDecision, AppendOrigin};
 pub use entry::ProducerPosition;
 pub use sequence::Sequence;
 pub(crate) use snapshot_files::{SnapshotFiles, load_snapshot, read_snapshot};

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp};
 
-use super::entry::{ProducerEntry, BatchMetadata};
+use super::entry::{BatchMetadata, ProducerEntry};
 use super::states::ProducerStates;
 use super::{PRODUCERS_MAX, Sequence};
 

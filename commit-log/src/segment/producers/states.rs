@@ -6,7 +6,7 @@ use trimaran_records::TransactionEnd;
 use trimaran_types::{Offset, ProducerId, Timestamp};
 
 use super::batch::{BatchKind, ProducerBatch};
-use super::entry::{ProducerPosition, ProducerEntry, BatchMetadata};
+use super::entry::{BatchMetadata, ProducerEntry, ProducerPosition};
 use super::transactions::Transactions;
 use super::{BATCHES_RETAINED, PRODUCERS_MAX, SnapshotProducer};
 use crate::segment::aborted::AbortedTransaction;

@@ -4,9 +4,9 @@ use trimaran_records::{EndMarker, TransactionEnd};
 use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp};
 
 use super::Sequence;
-use super::batch::{BatchKind, ProducerBatch};
-use super::check::{AppendOrigin, ProducerStateError, AppendDecision};
 use super::append_validator::AppendValidator;
+use super::batch::{BatchKind, ProducerBatch};
+use super::check::{AppendDecision, AppendOrigin, ProducerStateError};
 use super::snapshot::{format, parse};
 use super::states::ProducerStates;
 use crate::segment::aborted::AbortedTransaction;
@@ -59,13 +59,18 @@ fn states_after(batches: &[ProducerBatch]) -> ProducerStates {
     states
 }
 
-fn validate(states: &ProducerStates, batch: ProducerBatch) -> Result<AppendDecision, ProducerStateError> {
+fn validate(
+    states: &ProducerStates,
+    batch: ProducerBatch,
+) -> Result<AppendDecision, ProducerStateError> {
     AppendValidator::new(states, AppendOrigin::Client).check(&batch)
 }
 
 fn duplicate_at(decision: Result<AppendDecision, ProducerStateError>) -> Option<(i64, i64)> {
     match decision {
-        Ok(AppendDecision::Duplicate(duplicate)) => Some((duplicate.first_offset().0, duplicate.last_offset.0)),
+        Ok(AppendDecision::Duplicate(duplicate)) => {
+            Some((duplicate.first_offset().0, duplicate.last_offset.0))
+        }
         _ => None,
     }
 }
@@ -83,7 +88,10 @@ fn out_of_order(epoch: i16, actual: i32, last: i32) -> Result<AppendDecision, Pr
 fn unknown_producer_may_start_at_any_sequence() {
     let empty = ProducerStates::default();
     for first in [0, 1, 17, i32::MAX] {
-        assert_eq!(validate(&empty, data(3, first, 5, 0)), Ok(AppendDecision::New));
+        assert_eq!(
+            validate(&empty, data(3, first, 5, 0)),
+            Ok(AppendDecision::New)
+        );
     }
     for (epoch, first) in [(3, -1), (-1, 0)] {
         let rejection = validate(&empty, data(epoch, first, 1, 0));
@@ -94,22 +102,40 @@ fn unknown_producer_may_start_at_any_sequence() {
 #[test]
 fn only_the_next_sequence_is_accepted() {
     let states = states_after(&[data(0, 0, 10, 0), data(0, 10, 5, 20)]);
-    assert_eq!(validate(&states, data(0, 15, 3, 30)), Ok(AppendDecision::New));
-    assert_eq!(validate(&states, data(0, 16, 3, 30)), out_of_order(0, 16, 14));
-    assert_eq!(validate(&states, data(0, 14, 3, 30)), out_of_order(0, 14, 14));
+    assert_eq!(
+        validate(&states, data(0, 15, 3, 30)),
+        Ok(AppendDecision::New)
+    );
+    assert_eq!(
+        validate(&states, data(0, 16, 3, 30)),
+        out_of_order(0, 16, 14)
+    );
+    assert_eq!(
+        validate(&states, data(0, 14, 3, 30)),
+        out_of_order(0, 14, 14)
+    );
     // A batch with the same first sequence but a different length is not a duplicate.
-    assert_eq!(validate(&states, data(0, 10, 4, 30)), out_of_order(0, 10, 14));
+    assert_eq!(
+        validate(&states, data(0, 10, 4, 30)),
+        out_of_order(0, 10, 14)
+    );
 }
 
 #[test]
 fn sequences_wrap_to_zero() {
     let states = states_after(&[data(0, i32::MAX - 1, 4, 0)]);
     assert_eq!(states.last_sequence(ID), Some(Sequence(1)));
-    assert_eq!(validate(&states, data(0, 2, 1, 30)), Ok(AppendDecision::New));
+    assert_eq!(
+        validate(&states, data(0, 2, 1, 30)),
+        Ok(AppendDecision::New)
+    );
     let retry = validate(&states, data(0, i32::MAX - 1, 4, 30));
     assert_eq!(duplicate_at(retry), Some((0, 3)));
     let states = states_after(&[data(0, i32::MAX, 1, 0)]);
-    assert_eq!(validate(&states, data(0, 0, 1, 30)), Ok(AppendDecision::New));
+    assert_eq!(
+        validate(&states, data(0, 0, 1, 30)),
+        Ok(AppendDecision::New)
+    );
 }
 
 #[test]
@@ -153,7 +179,8 @@ fn only_the_latest_coordinator_may_write_markers() {
     ]);
     let client = validate(&states, end(7, 1, TransactionEnd::Commit, 12));
     assert_eq!(client, Err(ProducerStateError::InvalidClientBatch));
-    let by_coordinator = |batch| AppendValidator::new(&states, AppendOrigin::Coordinator).check(&batch);
+    let by_coordinator =
+        |batch| AppendValidator::new(&states, AppendOrigin::Coordinator).check(&batch);
     let marker = end(7, 1, TransactionEnd::Abort, 12);
     assert_eq!(by_coordinator(marker), Ok(AppendDecision::New));
     assert!(matches!(
@@ -178,7 +205,10 @@ fn only_the_latest_coordinator_may_write_markers() {
     assert_eq!(by_coordinator(older), Err(fenced));
     // The marker started a new epoch, so the next sequence is 0.
     assert_eq!(validate(&states, data(1, 1, 1, 12)), out_of_order(1, 1, -1));
-    assert_eq!(validate(&states, data(1, 0, 1, 12)), Ok(AppendDecision::New));
+    assert_eq!(
+        validate(&states, data(1, 0, 1, 12)),
+        Ok(AppendDecision::New)
+    );
 }
 
 #[test]
@@ -204,7 +234,11 @@ fn producer_limit_rejects_new_producers_until_some_expire() {
     // Batches already in the log are applied even at the limit, which evicts the oldest producer.
     states.apply(&batch_from(3, 2), Some(Timestamp(DAY_MS)));
     states.apply(&batch_from(4, 3), Some(Timestamp(DAY_MS)));
-    let remaining: Vec<_> = states.positions().iter().map(|end| end.producer.0).collect();
+    let remaining: Vec<_> = states
+        .positions()
+        .iter()
+        .map(|end| end.producer.0)
+        .collect();
     assert_eq!(remaining, [3, 4]);
 }
 
@@ -222,10 +256,19 @@ fn idempotency_keys_are_evicted_for_new_keys_and_producers() {
     }
     let is_tracked = |states: &ProducerStates, number| states.get(key(number)).is_some();
     states.evict_keys_for([ID, key(7)].into_iter());
-    assert!(is_tracked(&states, 1), "existing producers cause no eviction");
+    assert!(
+        is_tracked(&states, 1),
+        "existing producers cause no eviction"
+    );
     states.evict_keys_for([key(20), ProducerId(8)].into_iter());
-    assert_eq!([1, 2, 3].map(|it| is_tracked(&states, it)), [false, false, true]);
-    assert!(states.get(ID).is_some(), "a regular producer is not evicted");
+    assert_eq!(
+        [1, 2, 3].map(|it| is_tracked(&states, it)),
+        [false, false, true]
+    );
+    assert!(
+        states.get(ID).is_some(),
+        "a regular producer is not evicted"
+    );
     // A follower applies everything that its leader accepted.
     for number in 20..60 {
         states.apply(&batch_from(key(number), number.cast_signed()), None);
@@ -239,7 +282,11 @@ fn idempotency_keys_are_evicted_for_new_keys_and_producers() {
 fn open_transactions_never_expire() {
     let mut states = states_after(&[transactional(1, 0, 10), data(0, 0, 1, 11)]);
     states.expire(Timestamp(i64::MAX), 1);
-    let remaining: Vec<_> = states.positions().iter().map(|end| end.producer.0).collect();
+    let remaining: Vec<_> = states
+        .positions()
+        .iter()
+        .map(|end| end.producer.0)
+        .collect();
     assert_eq!(remaining, [1]);
 }
 
@@ -256,7 +303,10 @@ fn snapshot_stores_the_last_batch_and_older_ones_are_backfilled() {
     assert_eq!(format(&read), bytes);
     assert_eq!(read.positions(), before.positions());
     assert_eq!(read.first_unstable(), Some(Offset(4)));
-    assert_eq!(duplicate_at(validate(&read, data(0, 2, 2, 9))), Some((2, 3)));
+    assert_eq!(
+        duplicate_at(validate(&read, data(0, 2, 2, 9))),
+        Some((2, 3))
+    );
     let older = data(0, 0, 2, 9);
     assert_eq!(read.backfill_before(&older), Some(Offset(2)));
     assert_eq!(read.backfill_before(&data(0, 4, 2, 9)), None);

@@ -6,10 +6,10 @@ use trimaran_commit_log::LogConfig;
 use trimaran_records::{
     BatchProducer, Codec, DecompressLimits, EndMarker, RecordBatch, TransactionEnd, compress,
 };
-use trimaran_sim_disk::{Op, PowerCut, CrashOutcome};
+use trimaran_sim_disk::{CrashOutcome, Op, PowerCut};
 use trimaran_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
-use super::fixture::{FixtureBuilder, DirFixture, Stop, batch, config, plain_builder, time, value};
+use super::fixture::{DirFixture, FixtureBuilder, Stop, batch, config, plain_builder, time, value};
 use crate::maintenance::run_cleaner_pass;
 
 const LOG_START: i64 = 3;

@@ -177,7 +177,13 @@ impl ObservedLog {
     ///
     /// # Panics
     /// Panics if `observed` contains wrong data.
-    pub(super) fn compare(&self, observed: &Self, fixture: &DirFixture, undetectable: UndetectableFields, name: &str) -> Outcome {
+    pub(super) fn compare(
+        &self,
+        observed: &Self,
+        fixture: &DirFixture,
+        undetectable: UndetectableFields,
+        name: &str,
+    ) -> Outcome {
         assert!(
             undetectable.offsets || observed.end == self.end,
             "{name}: {:?}",
@@ -203,7 +209,10 @@ impl ObservedLog {
         self.compare_state(observed, name);
         for offset in (self.start.0..self.end.0).map(Offset) {
             let (expected, observed) = (self.epoch_of(offset), observed.epoch_of(offset));
-            assert!(undetectable.epochs || observed == expected, "{name}: {observed:?} at {offset}");
+            assert!(
+                undetectable.epochs || observed == expected,
+                "{name}: {observed:?} at {offset}"
+            );
         }
         let mut outcome = Outcome::Exact;
         let missing = self
@@ -212,21 +221,29 @@ impl ObservedLog {
             .filter(|(_, batch)| batch.header().next_offset() > self.start)
             .filter(|(base, _)| !observed.batches.contains_key(base));
         if missing.count() > 0 || observed.corrupt_reads > 0 {
-            assert!(observed.corrupt_reads > 0, "{name}: batches are missing without an error");
+            assert!(
+                observed.corrupt_reads > 0,
+                "{name}: batches are missing without an error"
+            );
             outcome = Outcome::Reported;
         }
         for (expected, observed) in self.aborted.iter().zip(&observed.aborted) {
             match (expected.as_ref().unwrap(), observed) {
                 (_, None) => outcome = Outcome::Reported,
                 (expected, Some(observed)) if fixture.has_gaps => {
-                    assert_eq!(self.hidden_offsets(observed), self.hidden_offsets(expected), "{name}: aborted");
+                    assert_eq!(
+                        self.hidden_offsets(observed),
+                        self.hidden_offsets(expected),
+                        "{name}: aborted"
+                    );
                 }
                 (expected, Some(observed)) => assert_eq!(observed, expected, "{name}: aborted"),
             }
         }
         if is_start {
             let lookups = self.by_time.iter().chain(&self.latest);
-            for (expected, observed) in lookups.zip(observed.by_time.iter().chain(&observed.latest)) {
+            for (expected, observed) in lookups.zip(observed.by_time.iter().chain(&observed.latest))
+            {
                 match observed {
                     None => outcome = Outcome::Reported,
                     Some(_) => assert_eq!(observed, expected, "{name}: by time"),
@@ -243,7 +260,10 @@ impl ObservedLog {
             (self.high_watermark, observed.high_watermark),
             (self.cleaned_end, observed.cleaned_end),
         ] {
-            assert!(observed.is_none() || observed == expected, "{name}: {observed:?}");
+            assert!(
+                observed.is_none() || observed == expected,
+                "{name}: {observed:?}"
+            );
         }
     }
 }

@@ -11,7 +11,7 @@ use trimaran_sim_disk::{Seeded, SimDisk, logs};
 use trimaran_types::Offset;
 
 use crate::expectations::{open_dir_with, partition, topic_id};
-use crate::maintenance::{EPOCH, NOW, Expectation, KeyedRecord, batch, config, run_cleaner_pass};
+use crate::maintenance::{EPOCH, Expectation, KeyedRecord, NOW, batch, config, run_cleaner_pass};
 
 /// An operation that a log's owner performs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,7 +86,10 @@ pub(super) struct MaintenanceDriver {
 fn rejected(error: &dyn std::error::Error, is_unchanged: bool) -> ActionError {
     let cause = error.source().map(ToString::to_string).unwrap_or_default();
     let error = format!("{error}: {cause}");
-    ActionError::Rejected { error, is_unchanged }
+    ActionError::Rejected {
+        error,
+        is_unchanged,
+    }
 }
 
 fn from_close_error(error: &CloseError) -> ActionError {
@@ -172,7 +175,10 @@ impl MaintenanceDriver {
                 None => Ok(()),
             },
             Action::Checkpoint => self.checkpoint(&mut log),
-            Action::SyncFlushedEnds => self.dir().sync_flushed_ends().map_err(|e| from_dir_error(&e)),
+            Action::SyncFlushedEnds => self
+                .dir()
+                .sync_flushed_ends()
+                .map_err(|e| from_dir_error(&e)),
             Action::Trim => self.trim(&mut log),
             Action::Retain => self.retain(&mut log),
             Action::Delete => self.delete(&mut log),
@@ -251,7 +257,9 @@ impl MaintenanceDriver {
     }
 
     fn checkpoint(&mut self, log: &mut Log) -> Result<(), ActionError> {
-        let checkpoint_request = log.begin_checkpoint().map_err(|error| from_close_error(&error))?;
+        let checkpoint_request = log
+            .begin_checkpoint()
+            .map_err(|error| from_close_error(&error))?;
         if let Some(request) = checkpoint_request {
             self.sync(log, request)?;
         }
@@ -292,7 +300,10 @@ impl MaintenanceDriver {
 
     fn delete(&mut self, log: &mut Log) -> Result<(), ActionError> {
         let start = Offset(self.expected.start.0);
-        while let Some(deleted) = log.delete_segments(start).map_err(|e| from_delete_error(&e))? {
+        while let Some(deleted) = log
+            .delete_segments(start)
+            .map_err(|e| from_delete_error(&e))?
+        {
             deleted.sync().map_err(|_| ActionError::Offline)?;
             let is_all = deleted.is_last_round();
             self.deleted.push(deleted);

@@ -39,7 +39,10 @@ fn fill_up_after(flushes: usize, pages: usize) -> bool {
     owner.append_and_flush(0);
     let used_journal = owner.syncs().1 > syncs.1;
     let lengthened = HALVES.map(|path| bytes(&owner.disk, path));
-    assert!(lengthened == lengths || used_journal, "the journal was partially extended");
+    assert!(
+        lengthened == lengths || used_journal,
+        "the journal was partially extended"
+    );
     owner.append_and_flush(1);
     assert_eq!(owner.ends(), [before[0].next(), before[1].next()]);
     let cut = owner.logs[0].truncate_to(before[0]).unwrap();
@@ -47,7 +50,11 @@ fn fill_up_after(flushes: usize, pages: usize) -> bool {
     assert!(owner.dir.context().health.failure().is_none());
     let after = [before[0], before[1].next()];
     cut_at_every_change(&owner.disk, from, &before, &after);
-    assert_ends(&SimDisk::from_tree(owner.state_after_cut()), &after, "after a power cut");
+    assert_ends(
+        &SimDisk::from_tree(owner.state_after_cut()),
+        &after,
+        "after a power cut",
+    );
     used_journal
 }
 
@@ -79,7 +86,10 @@ fn journal_that_could_not_grow_is_retried_later() {
     while owner.syncs().1 == before.1 {
         owner.append_and_flush(0);
         flushes += 1;
-        assert!(flushes < 2 * BYPASSED_GROUPS, "the journal was never used again");
+        assert!(
+            flushes < 2 * BYPASSED_GROUPS,
+            "the journal was never used again"
+        );
     }
     assert!(flushes > BYPASSED_GROUPS, "tried again after {flushes}");
     let ends = owner.ends();

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 
-use trimaran_commit_log::{RetireReason, Disk as _, FlushToken, Flusher, Log, LogDir, OpenMode};
+use trimaran_commit_log::{Disk as _, FlushToken, Flusher, Log, LogDir, OpenMode, RetireReason};
 use trimaran_sim_disk::{SimDisk, Tree};
 use trimaran_types::Offset;
 
@@ -27,7 +27,10 @@ fn recreated_log_gets_no_records_of_the_deleted_one() {
     let mut owner = Owner::new(SimDisk::empty(), 1);
     (0..3).for_each(|_| owner.append_and_flush(0));
     owner.logs.clear();
-    owner.dir.retire_logs(&[partition(0)], RetireReason::Delete).unwrap();
+    owner
+        .dir
+        .retire_logs(&[partition(0)], RetireReason::Delete)
+        .unwrap();
     let (log, _) = open_log(&owner.dir, 0, 1).unwrap();
     drop(log);
     let disk = SimDisk::from_tree(owner.cut());

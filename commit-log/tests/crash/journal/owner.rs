@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use trimaran_commit_log::{FlushRequest, Flusher, Log, LogDir};
-use trimaran_sim_disk::{Op, PowerCut, Seeded, SimDisk, CrashOutcome, Tree, logs};
+use trimaran_sim_disk::{CrashOutcome, Op, PowerCut, Seeded, SimDisk, Tree, logs};
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use crate::expectations::{open_dir, open_journalled, open_log, read_all};
@@ -150,7 +150,8 @@ pub(super) fn cut_at_every_change(
             let after_cut = SimDisk::from_tree(cut.tree_after(surviving));
             let dir = open_dir(&after_cut).unwrap();
             for (number, end) in ends.iter().enumerate() {
-                let name = format!("log {number}, {count} changes, {surviving:?}, after {op:.200?}");
+                let name =
+                    format!("log {number}, {count} changes, {surviving:?}, after {op:.200?}");
                 let (log, _) =
                     open_log(&dir, number, 0).unwrap_or_else(|error| panic!("{name}: {error:?}"));
                 assert!(log.log_end() >= *end, "{name}: {}", log.log_end());

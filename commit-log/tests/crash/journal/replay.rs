@@ -10,7 +10,9 @@ use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use super::owner::{assert_ends, synced_state};
 use super::{BLOCK, HALVES, Owner, six_groups};
-use crate::expectations::{Record, open_dir, open_journalled, open_log, partition, read_all, topic_id};
+use crate::expectations::{
+    Record, open_dir, open_journalled, open_log, partition, read_all, topic_id,
+};
 use crate::workload::batch;
 
 const SEGMENT: &str = "/data/logs/t-0/00000000000000000000.log";
@@ -52,7 +54,11 @@ fn assert_no_replay(disk: &SimDisk, records: &[Record], context: &str) {
 fn replayed_entries_are_not_replayed_again() {
     let disk = SimDisk::from_tree(six_groups().0);
     let records = rewrite_without_a_journal(&disk);
-    assert_no_replay(&SimDisk::from_tree(synced_state(&disk)), &records, "after a start");
+    assert_no_replay(
+        &SimDisk::from_tree(synced_state(&disk)),
+        &records,
+        "after a start",
+    );
 }
 
 /// Both halves are full and contain entries for the log.
@@ -67,7 +73,11 @@ fn truncation_invalidates_entries_in_a_full_journal() {
         direct += owner.syncs().0 - before.0;
     }
     let records = rewrite(&mut owner.logs[0]);
-    assert_no_replay(&SimDisk::from_tree(owner.cut()), &records, "after a rewrite");
+    assert_no_replay(
+        &SimDisk::from_tree(owner.cut()),
+        &records,
+        "after a rewrite",
+    );
 }
 
 /// The process is killed at each call of a start in turn, and the power fails much later.

@@ -105,7 +105,9 @@ impl ProducerOracle {
             })
             .collect();
         if ends != expected {
-            return Err(format!("the producers are {ends:?}, but the records imply {expected:?}"));
+            return Err(format!(
+                "the producers are {ends:?}, but the records imply {expected:?}"
+            ));
         }
         let end = log.log_end();
         // Commit the whole log, so that completed transactions no longer hold back the last stable

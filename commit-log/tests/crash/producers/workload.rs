@@ -58,7 +58,10 @@ fn config(preallocate: bool) -> LogConfig {
     }
 }
 
-pub(super) fn open(dir: &LogDir, expected: &Expectation) -> Result<Log, trimaran_commit_log::OpenError> {
+pub(super) fn open(
+    dir: &LogDir,
+    expected: &Expectation,
+) -> Result<Log, trimaran_commit_log::OpenError> {
     let opened = logs::open_log(dir, "t-0", topic_id(0), config(expected.preallocate));
     opened.map(|opened| opened.0)
 }
@@ -121,7 +124,8 @@ impl ProducerWorkload {
     }
 
     fn record_expectation(&mut self) {
-        self.expectations.push((self.disk.ops_count(), self.expected.clone()));
+        self.expectations
+            .push((self.disk.ops_count(), self.expected.clone()));
     }
 
     pub(super) fn has_failed(&self) -> bool {
@@ -167,7 +171,9 @@ impl ProducerWorkload {
     fn restart(&mut self) {
         let Some(log) = self.log.take() else { return };
         let closed = log.close();
-        let Some(end) = self.record_error(closed) else { return };
+        let Some(end) = self.record_error(closed) else {
+            return;
+        };
         self.expected.flushed_end = end.0;
         self.expected.allowed = vec![Arc::clone(&self.history)];
         self.record_expectation();
@@ -275,7 +281,10 @@ impl ProducerWorkload {
         };
         let appended_batches = appended?.batches;
         assert_eq!(appended_batches[0].base, end);
-        assert!(appended_batches.iter().all(|batch| !batch.is_duplicate), "{appended_batches:?}");
+        assert!(
+            appended_batches.iter().all(|batch| !batch.is_duplicate),
+            "{appended_batches:?}"
+        );
         Ok(())
     }
 
@@ -366,7 +375,9 @@ impl ProducerWorkload {
             return;
         }
         if let Some(log) = &mut self.log {
-            ProducerOracle::from_batches(self.history.iter()).check(log).unwrap();
+            ProducerOracle::from_batches(self.history.iter())
+                .check(log)
+                .unwrap();
         }
     }
 

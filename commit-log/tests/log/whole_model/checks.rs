@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use proptest::sample::Index;
 use trimaran_commit_log::{
-    Checkpointed, Disk, Problem, ReadError, InspectEvent, Severity, inspect_partition,
+    Checkpointed, Disk, InspectEvent, Problem, ReadError, Severity, inspect_partition,
 };
 use trimaran_records::RecordBatch;
 use trimaran_sim_disk::SimDisk;

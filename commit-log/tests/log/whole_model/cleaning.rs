@@ -42,14 +42,20 @@ impl CleanerOracle {
     /// Checks the `remaining` batches against the `original` ones.
     pub(super) fn check(&self, original: &[Batch], remaining: &[Batch]) {
         let processed = records(original).filter(|record| record.offset < self.before);
-        let last: LastOffsets<'_> = processed.map(|record| (&record.key, record.offset)).collect();
+        let last: LastOffsets<'_> = processed
+            .map(|record| (&record.key, record.offset))
+            .collect();
         let mut by_base: BTreeMap<i64, &Batch> = remaining.iter().map(|it| (it.base, it)).collect();
         for batch in original {
             self.check_batch(batch, by_base.remove(&batch.base), &last);
         }
         let new: Vec<&i64> = by_base.keys().collect();
         assert!(new.is_empty(), "batches that were never written: {new:?}");
-        assert_eq!(values(original), values(remaining), "the last value of each key");
+        assert_eq!(
+            values(original),
+            values(remaining),
+            "the last value of each key"
+        );
         self.check_required_batches(original, remaining);
         if let Some(end) = self.clean_end {
             self.check_finished(remaining, end);
@@ -77,11 +83,19 @@ impl CleanerOracle {
             .partition(|record| retained_offsets.contains(&record.offset));
         for record in removed {
             let is_removable = self.is_removable(record, original, last);
-            assert!(is_removable, "record {} was removed without being superseded or expired", record.offset);
+            assert!(
+                is_removable,
+                "record {} was removed without being superseded or expired",
+                record.offset
+            );
         }
         let Some(remaining) = remaining else { return };
         let actual: Vec<&Record> = remaining.records.iter().collect();
-        assert_eq!(actual, retained, "records of the batch at {}", original.base);
+        assert_eq!(
+            actual, retained,
+            "records of the batch at {}",
+            original.base
+        );
         assert_eq!(
             (remaining.last, remaining.epoch, remaining.producer),
             (original.last, original.epoch, original.producer),
@@ -98,7 +112,11 @@ impl CleanerOracle {
             assert_eq!(remaining.horizon, horizon);
             assert!(original.last < self.before);
         } else if remaining.records == original.records {
-            assert_eq!(remaining.bytes, original.bytes, "the batch at {}", original.base);
+            assert_eq!(
+                remaining.bytes, original.bytes,
+                "the batch at {}",
+                original.base
+            );
         }
     }
 
@@ -107,7 +125,10 @@ impl CleanerOracle {
     fn check_required_batches(&self, original: &[Batch], remaining: &[Batch]) {
         let mut required = BTreeSet::new();
         required.extend(original.last().map(|batch| batch.base));
-        for pair in original.windows(2).filter(|pair| pair[0].epoch != pair[1].epoch) {
+        for pair in original
+            .windows(2)
+            .filter(|pair| pair[0].epoch != pair[1].epoch)
+        {
             required.insert(pair[1].base);
         }
         let mut ends = HashMap::new();
@@ -132,14 +153,26 @@ impl CleanerOracle {
         let cleaned_range = self.log_start..end;
         for record in records(remaining).filter(|record| cleaned_range.contains(&record.offset)) {
             let is_only = keys.insert(&record.key);
-            assert!(is_only, "record {} has the same key as an older record", record.offset);
+            assert!(
+                is_only,
+                "record {} has the same key as an older record",
+                record.offset
+            );
         }
         for batch in remaining.iter().filter(|batch| batch.last < end) {
             let is_stamped = batch.horizon.is_some() || !batch.has_tombstone();
-            assert!(is_stamped, "tombstones at {} have no delete horizon", batch.base);
+            assert!(
+                is_stamped,
+                "tombstones at {} have no delete horizon",
+                batch.base
+            );
             let horizon = batch.horizon.filter(|_| batch.has_tombstone());
             let is_due = horizon.is_some_and(|horizon| horizon <= self.now);
-            assert!(!is_due, "tombstones at {} are past their delete horizon", batch.base);
+            assert!(
+                !is_due,
+                "tombstones at {} are past their delete horizon",
+                batch.base
+            );
         }
     }
 }

@@ -156,7 +156,10 @@ impl Model {
     }
 
     pub(super) fn next_sequence(&self, producer: i64) -> i32 {
-        let last = self.produced.iter().rfind(|produced| produced.producer == producer);
+        let last = self
+            .produced
+            .iter()
+            .rfind(|produced| produced.producer == producer);
         last.map_or(0, |produced| produced.sequence + produced.count())
     }
 

@@ -177,13 +177,15 @@ fn follow() -> impl Strategy<Value = Follow> {
         0..12_usize,
         1..3000_usize,
     )
-        .prop_map(|(from_scratch, fork, leader_actions, reads, bytes_max)| Follow {
-            from_scratch,
-            fork,
-            leader_actions,
-            reads,
-            bytes_max,
-        })
+        .prop_map(
+            |(from_scratch, fork, leader_actions, reads, bytes_max)| Follow {
+                from_scratch,
+                fork,
+                leader_actions,
+                reads,
+                bytes_max,
+            },
+        )
 }
 
 fn loss() -> impl Strategy<Value = PowerLoss> {

@@ -11,7 +11,7 @@ use trimaran_sim_disk::{SimDisk, logs};
 use trimaran_types::{LeaderEpoch, Offset, Timestamp, TopicPartition};
 
 use super::model::{Model, Record, build_batch};
-use super::operation::{BatchSpec, LogSetup, JOURNAL, PowerLoss, Operation, SEGMENT_MS};
+use super::operation::{BatchSpec, JOURNAL, LogSetup, Operation, PowerLoss, SEGMENT_MS};
 use crate::rig::{NOW, topic_id};
 
 pub(super) fn partition() -> TopicPartition {
@@ -126,7 +126,10 @@ impl Replica {
             .map(|batch| self.model.produce(batch, epoch, now))
             .collect();
         let appended = self.log.append_as_leader(to_append, epoch, now).unwrap();
-        assert_eq!((appended.base_offset.0, appended.end.0), (base, self.model.log_end));
+        assert_eq!(
+            (appended.base_offset.0, appended.end.0),
+            (base, self.model.log_end)
+        );
         let actual: Vec<(i64, i64, bool)> = appended
             .batches
             .iter()
@@ -162,7 +165,10 @@ impl Replica {
             Ok(appended) => {
                 let actual = appended.batches[0];
                 assert!(actual.is_duplicate, "{produced:?} is written twice");
-                assert_eq!((actual.base.0, actual.last.0), (produced.base, produced.last));
+                assert_eq!(
+                    (actual.base.0, actual.last.0),
+                    (produced.base, produced.last)
+                );
             }
             Err(AppendError::Producer { .. }) if back > 0 => {}
             Err(error) => panic!("{produced:?}: {error}"),
@@ -241,7 +247,10 @@ impl Replica {
         let flushed_end = self.log.flushed_end().0;
         assert!(self.model.committed <= flushed_end);
         let recovered = Self::restarted(self.setup, after_crash, self.model, flushed_end);
-        assert!(loss != PowerLoss::NOTHING || recovered.1, "records are missing after a crash that lost no writes");
+        assert!(
+            loss != PowerLoss::NOTHING || recovered.1,
+            "records are missing after a crash that lost no writes"
+        );
         recovered.0
     }
 
@@ -249,13 +258,19 @@ impl Replica {
     pub(super) fn copied(&self) -> Self {
         let after_crash = PowerLoss::NOTHING.apply_to(&self.disk);
         let flushed_end = self.log.flushed_end().0;
-        let (copy, is_complete) = Self::restarted(self.setup, after_crash, self.model.clone(), flushed_end);
+        let (copy, is_complete) =
+            Self::restarted(self.setup, after_crash, self.model.clone(), flushed_end);
         assert!(is_complete);
         copy
     }
 
     /// Recovers the log from `disk`. Returns the replica and whether all records survived.
-    fn restarted(setup: LogSetup, disk: SimDisk, mut model: Model, flushed_end: i64) -> (Self, bool) {
+    fn restarted(
+        setup: LogSetup,
+        disk: SimDisk,
+        mut model: Model,
+        flushed_end: i64,
+    ) -> (Self, bool) {
         let log_end = model.log_end;
         model.on_process_exit();
         let (mut replica, report) = Self::open(setup, disk, model);

@@ -51,10 +51,14 @@ impl ControlState {
             Self::Fenced => Self::Fenced,
             Self::Unfenced if inputs.want_fence && inputs.want_shutdown => Self::ShutdownNow,
             Self::Unfenced if inputs.want_fence => Self::Fenced,
-            Self::Unfenced if inputs.want_shutdown && inputs.has_leaderships => Self::ControlledShutdown,
+            Self::Unfenced if inputs.want_shutdown && inputs.has_leaderships => {
+                Self::ControlledShutdown
+            }
             Self::Unfenced if inputs.want_shutdown => Self::ShutdownNow,
             Self::Unfenced => Self::Unfenced,
-            Self::ControlledShutdown if !inputs.has_leaderships && inputs.shutdown_is_propagated => {
+            Self::ControlledShutdown
+                if !inputs.has_leaderships && inputs.shutdown_is_propagated =>
+            {
                 Self::ShutdownNow
             }
             Self::ControlledShutdown => Self::ControlledShutdown,

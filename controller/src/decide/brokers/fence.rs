@@ -6,9 +6,9 @@ use trimaran_metadata::{ChangeReason, FenceReason, MetadataImage};
 use trimaran_types::{BrokerEpoch, BrokerId, TopicIdPartition};
 
 use super::registration_with_epoch;
-use super::transition::{leave_urgent_partitions, leave_service, empty_registration_change};
+use super::transition::{empty_registration_change, leave_service, leave_urgent_partitions};
 use crate::decide::budget::RecordBudget;
-use crate::decide::{Decision, FollowUp, DecisionError};
+use crate::decide::{Decision, DecisionError, FollowUp};
 
 /// Removes `broker` from every ISR and leadership, and fences it.
 ///

@@ -12,12 +12,14 @@ use trimaran_types::{DirectoryId, MetadataOffset, TopicIdPartition};
 
 use super::control_state::{ControlState, TransitionInputs};
 use super::registration_with_epoch;
-use super::transition::{enter_service, leave_urgent_partitions, leave_service, empty_registration_change};
+use super::transition::{
+    empty_registration_change, enter_service, leave_service, leave_urgent_partitions,
+};
 use crate::decide::budget::RecordBudget;
 use crate::decide::partitions::{
     Connectivity, FullReplicas, changes_for_isolation, full_disk_changes, replica_report_changes,
 };
-use crate::decide::{Decision, FollowUp, DecisionError};
+use crate::decide::{Decision, DecisionError, FollowUp};
 
 /// The session state that a heartbeat decision needs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -95,7 +97,10 @@ pub(super) fn heartbeat_with_budget(
     }
     let space_changes = handovers(view, request, &context, &mut remaining_budget);
     if !space_changes.is_empty() {
-        let records = space_changes.into_iter().map(MetadataRecord::from).collect();
+        let records = space_changes
+            .into_iter()
+            .map(MetadataRecord::from)
+            .collect();
         return Ok(decision(current, (records, FollowUp::DecideAgain)));
     }
     let next = current.next_state(transition_inputs(view, registration, request, &context));
@@ -141,7 +146,10 @@ fn transfer_written_partitions(
 ) -> Result<Vec<MetadataRecord>, DecisionError> {
     // Where the broker is a follower, it continues to replicate until it stops.
     let leader = Some(registration.broker_id);
-    written_partitions.retain(|id| view.partition(*id).is_some_and(|state| state.leader == leader));
+    written_partitions.retain(|id| {
+        view.partition(*id)
+            .is_some_and(|state| state.leader == leader)
+    });
     let mut change = empty_registration_change(registration, FenceReason::ControlledShutdown);
     change.in_controlled_shutdown = Some(true);
     let reason = ChangeReason::ControlledShutdown;
@@ -175,7 +183,8 @@ fn transition(
             leave_service(view, change, ChangeReason::ControlledShutdown, budget)
         }
         ControlState::ControlledShutdown => {
-            let mut change = empty_registration_change(registration, FenceReason::ControlledShutdown);
+            let mut change =
+                empty_registration_change(registration, FenceReason::ControlledShutdown);
             change.in_controlled_shutdown = Some(true);
             leave_service(view, change, ChangeReason::ControlledShutdown, budget)
         }

@@ -36,7 +36,10 @@ pub(super) fn registration_with_epoch(
     Ok(registration)
 }
 
-fn find_registration(view: &MetadataImage, broker: BrokerId) -> Result<&BrokerRegistration, DecisionError> {
+fn find_registration(
+    view: &MetadataImage,
+    broker: BrokerId,
+) -> Result<&BrokerRegistration, DecisionError> {
     view.brokers.get(broker).ok_or_else(|| {
         let message = format!("broker {broker} is not registered");
         DecisionError::new(KafkaError::BrokerIdNotRegistered, message)

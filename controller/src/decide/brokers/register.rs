@@ -15,7 +15,7 @@ use trimaran_types::{BrokerEpoch, ClusterId, DirectoryId, KafkaError};
 use super::transition::view_after;
 use crate::decide::budget::RecordBudget;
 use crate::decide::partitions::{RestartLoss, departure_changes};
-use crate::decide::{Decision, FollowUp, DecisionError};
+use crate::decide::{Decision, DecisionError, FollowUp};
 
 /// Ids below are reserved by KIP-858 for "unassigned", "lost" and "migrating".
 const RESERVED_DIRECTORY_IDS: u128 = 100;
@@ -70,15 +70,21 @@ pub(super) fn register_with_budget(
     check_no_live_duplicate(request, existing, context.session_is_valid)?;
     check_directories(view, request)?;
     check_addresses_and_rack(request)?;
-    let same_incarnation = existing.filter(|previous| previous.incarnation_id == request.incarnation_id);
+    let same_incarnation =
+        existing.filter(|previous| previous.incarnation_id == request.incarnation_id);
     let mut record = registration_record(view, request, same_incarnation);
     if same_incarnation.is_some_and(|previous| is_unchanged(previous, &record)) {
-        return Ok(registered_decision(Vec::new(), record.broker_epoch, context));
+        return Ok(registered_decision(
+            Vec::new(),
+            record.broker_epoch,
+            context,
+        ));
     }
     budget.try_reserve(&record.clone().into());
     let after = view_after(view, &record.clone().into())?;
     let (loss, reason) = possible_loss(request, existing);
-    let (changes, is_complete) = departure_changes(&after, request.broker_id, loss, reason, &mut budget);
+    let (changes, is_complete) =
+        departure_changes(&after, request.broker_id, loss, reason, &mut budget);
     let mut records: Vec<MetadataRecord> = changes.into_iter().map(Into::into).collect();
     if !is_complete {
         let response = RegisterOutcome {
@@ -129,7 +135,8 @@ fn registration_record(
     RegisterBroker {
         broker_id: request.broker_id,
         incarnation_id: request.incarnation_id,
-        broker_epoch: same_incarnation.map_or_else(|| epoch_at(view, 0), |previous| previous.broker_epoch),
+        broker_epoch: same_incarnation
+            .map_or_else(|| epoch_at(view, 0), |previous| previous.broker_epoch),
         client_address: request.client_address.clone(),
         inter_node_address: request.inter_node_address.clone(),
         kafka_address: if view.metadata_version() >= MetadataVersion::V2 {
@@ -140,7 +147,8 @@ fn registration_record(
         rack: request.rack.clone(),
         directories: request.directories.clone(),
         fenced: same_incarnation.is_none_or(|previous| previous.fenced),
-        in_controlled_shutdown: same_incarnation.is_some_and(|previous| previous.in_controlled_shutdown),
+        in_controlled_shutdown: same_incarnation
+            .is_some_and(|previous| previous.in_controlled_shutdown),
         reason: match same_incarnation {
             Some(_) => FenceReason::RegistrationAmended,
             None => FenceReason::Registered,
@@ -187,7 +195,10 @@ fn check_cluster(request: &RegisterBrokerRequest, ours: ClusterId) -> Result<(),
 
 /// Rejects a broker that does not support the cluster's metadata version, because it cannot read
 /// the log.
-fn check_metadata_version(view: &MetadataImage, request: &RegisterBrokerRequest) -> Result<(), DecisionError> {
+fn check_metadata_version(
+    view: &MetadataImage,
+    request: &RegisterBrokerRequest,
+) -> Result<(), DecisionError> {
     let (supported_max, level) = (request.metadata_version_max, view.metadata_version());
     if supported_max >= level {
         return Ok(());
@@ -221,9 +232,13 @@ fn check_no_live_duplicate(
     ))
 }
 
-fn check_directories(view: &MetadataImage, request: &RegisterBrokerRequest) -> Result<(), DecisionError> {
+fn check_directories(
+    view: &MetadataImage,
+    request: &RegisterBrokerRequest,
+) -> Result<(), DecisionError> {
     let directories = &request.directories;
-    let invalid = |message: String| Err(DecisionError::new(KafkaError::InvalidRegistration, message));
+    let invalid =
+        |message: String| Err(DecisionError::new(KafkaError::InvalidRegistration, message));
     if directories.is_empty() || directories.len() > DIRECTORIES_MAX {
         let count = directories.len();
         return invalid(format!(
@@ -259,12 +274,15 @@ const fn is_reserved(directory: DirectoryId) -> bool {
 }
 
 fn check_addresses_and_rack(request: &RegisterBrokerRequest) -> Result<(), DecisionError> {
-    let invalid = |message: String| Err(DecisionError::new(KafkaError::InvalidRegistration, message));
+    let invalid =
+        |message: String| Err(DecisionError::new(KafkaError::InvalidRegistration, message));
     let addresses = [&request.client_address, &request.inter_node_address];
     for address in addresses.into_iter().chain(&request.kafka_address) {
         if !is_address(address) {
             let truncated: String = address.chars().take(64).collect();
-            return invalid(format!("'{truncated}' is not an address of the form host:port"));
+            return invalid(format!(
+                "'{truncated}' is not an address of the form host:port"
+            ));
         }
     }
     match &request.rack {

@@ -7,8 +7,10 @@ use trimaran_metadata::{
 use trimaran_types::{KafkaError, TopicIdPartition};
 
 use crate::decide::budget::RecordBudget;
-use crate::decide::partitions::{RestartLoss, departure_changes, unfence_changes, urgent_departure_changes};
-use crate::decide::{FollowUp, DecisionError};
+use crate::decide::partitions::{
+    RestartLoss, departure_changes, unfence_changes, urgent_departure_changes,
+};
+use crate::decide::{DecisionError, FollowUp};
 
 /// A broker with fewer in-sync replicas than this is removed in a single entry, because two entries
 /// would be no faster for clients.
@@ -45,7 +47,8 @@ pub(super) fn leave_service(
     let change = MetadataRecord::from(change);
     budget.try_reserve(&change);
     let after = view_after(view, &change)?;
-    let (changes, is_complete) = departure_changes(&after, broker, RestartLoss::Nothing, reason, &mut budget);
+    let (changes, is_complete) =
+        departure_changes(&after, broker, RestartLoss::Nothing, reason, &mut budget);
     let mut records: Vec<MetadataRecord> = changes.into_iter().map(Into::into).collect();
     if !is_complete {
         return Ok((records, FollowUp::DecideAgain));

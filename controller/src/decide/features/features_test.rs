@@ -1,7 +1,7 @@
 //! Tests that upgrades need support from every node and that downgrades lose no metadata.
 
 use super::*;
-use crate::decide::test_cluster::{TestCluster, id, ids, expect_error};
+use crate::decide::test_cluster::{TestCluster, expect_error, id, ids};
 
 const V1: MetadataVersion = MetadataVersion::V1;
 const V2: MetadataVersion = MetadataVersion::V2;
@@ -34,7 +34,11 @@ const fn downgrade_to(level: MetadataVersion) -> UpdateFeaturesRequest {
     }
 }
 
-fn error_message(cluster: &TestCluster, request: &UpdateFeaturesRequest, supported: &SupportedLevels) -> String {
+fn error_message(
+    cluster: &TestCluster,
+    request: &UpdateFeaturesRequest,
+    supported: &SupportedLevels,
+) -> String {
     let error = expect_error(update_features(&cluster.image, request, supported));
     assert_eq!(error.error, KafkaError::FeatureUpdateFailed);
     error.message
@@ -51,7 +55,9 @@ fn upgrade_requires_support_from_every_node() {
     let unchanged = update_features(&cluster.image, &newest, &supported).unwrap();
     assert_eq!(unchanged.records, []);
     supported.controllers.insert(ControllerId(2), None);
-    assert!(error_message(&cluster, &newest, &supported).starts_with("controller 2 has not reported"));
+    assert!(
+        error_message(&cluster, &newest, &supported).starts_with("controller 2 has not reported")
+    );
     supported.controllers.insert(ControllerId(2), Some(V2));
 
     let broker = (BrokerId(3), cluster.epoch(3));
@@ -59,12 +65,18 @@ fn upgrade_requires_support_from_every_node() {
     assert!(error_message(&cluster, &upgrade_to(V2), &supported).starts_with("broker 3 supports"));
     // A new incarnation has registered since the broker was queried.
     supported.brokers.remove(&broker);
-    assert!(error_message(&cluster, &upgrade_to(V2), &supported).starts_with("broker 3 has not reported"));
+    assert!(
+        error_message(&cluster, &upgrade_to(V2), &supported)
+            .starts_with("broker 3 has not reported")
+    );
     // A fenced broker counts only if it hosts replicas.
     cluster.fence(3);
     update_features(&cluster.image, &upgrade_to(V2), &supported).unwrap();
     cluster.create_topic("t", &[&[1, 2, 3]], &[]);
-    assert!(error_message(&cluster, &upgrade_to(V2), &supported).starts_with("broker 3 has not reported"));
+    assert!(
+        error_message(&cluster, &upgrade_to(V2), &supported)
+            .starts_with("broker 3 has not reported")
+    );
 
     let supported = all_support_latest(&cluster);
     let decision = update_features(&cluster.image, &newest, &supported).unwrap();
@@ -72,7 +84,10 @@ fn upgrade_requires_support_from_every_node() {
     cluster.commit(decision);
     assert_eq!(cluster.image.metadata_version(), V3);
     let unsupported = MetadataVersion(MetadataVersion::LATEST.0 + 1);
-    assert!(error_message(&cluster, &upgrade_to(unsupported), &supported).contains("there is no metadata.version"));
+    assert!(
+        error_message(&cluster, &upgrade_to(unsupported), &supported)
+            .contains("there is no metadata.version")
+    );
 }
 
 #[test]
@@ -96,7 +111,10 @@ fn kafka_address_is_stored_only_from_version_2() {
     cluster.commit(update_features(&cluster.image, &downgrade_to(V1), &supported).unwrap());
     assert_eq!(kafka(&cluster), (None, reason));
     assert_eq!(cluster.image.metadata_version(), V1);
-    assert!(error_message(&cluster, &downgrade_to(MetadataVersion(0)), &supported).contains("there is no"));
+    assert!(
+        error_message(&cluster, &downgrade_to(MetadataVersion(0)), &supported)
+            .contains("there is no")
+    );
 }
 
 #[test]
@@ -121,9 +139,12 @@ fn downgrade_fails_during_reassignment_and_validate_only_writes_nothing() {
         validate_only: false,
     };
     let reassignment =
-        crate::decide::partitions::reassign(&cluster.image, &cluster.full_replicas, &moves).unwrap();
+        crate::decide::partitions::reassign(&cluster.image, &cluster.full_replicas, &moves)
+            .unwrap();
     cluster.commit(reassignment);
-    assert!(error_message(&cluster, &downgrade_to(V1), &supported).starts_with("t-0 is being moved"));
+    assert!(
+        error_message(&cluster, &downgrade_to(V1), &supported).starts_with("t-0 is being moved")
+    );
     let old = TestCluster::at_level(V1, 3);
     let error = expect_error(crate::decide::partitions::reassign(
         &old.image,
@@ -155,7 +176,12 @@ fn broker_below_the_cluster_version_cannot_register() {
 fn downgrade_to_level_2_keeps_kafka_addresses() {
     let mut cluster = TestCluster::at_level(V3, 1);
     cluster.create_topic("t", &[&[1]], &[("max.message.bytes", "9437184")]);
-    let decision = update_features(&cluster.image, &downgrade_to(V2), &all_support_latest(&cluster)).unwrap();
+    let decision = update_features(
+        &cluster.image,
+        &downgrade_to(V2),
+        &all_support_latest(&cluster),
+    )
+    .unwrap();
     assert_eq!(decision.records, [V2.record().into()]);
 }
 
@@ -165,11 +191,20 @@ fn downgrade_from_level_3_is_rejected_while_a_topic_accepts_large_batches() {
     let mut cluster = TestCluster::at_level(V3, 1);
     cluster.create_topic("large", &[&[1]], &large);
     for level in [V1, V2] {
-        let error_message = error_message(&cluster, &downgrade_to(level), &all_support_latest(&cluster));
+        let error_message = error_message(
+            &cluster,
+            &downgrade_to(level),
+            &all_support_latest(&cluster),
+        );
         assert!(error_message.starts_with("topic large has max.message.bytes=9437185"));
     }
     // At level 2 the setting has never let a larger batch in.
     let mut cluster = TestCluster::at_level(V2, 1);
     cluster.create_topic("large", &[&[1]], &large);
-    update_features(&cluster.image, &downgrade_to(V1), &all_support_latest(&cluster)).unwrap();
+    update_features(
+        &cluster.image,
+        &downgrade_to(V1),
+        &all_support_latest(&cluster),
+    )
+    .unwrap();
 }

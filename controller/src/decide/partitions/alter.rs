@@ -62,7 +62,11 @@ fn alter_with_budget(
             }
         };
         if !budget.try_reserve(&record) {
-            partitions.push(alteration_result(&view, alteration, Some(KafkaError::RequestTimedOut)));
+            partitions.push(alteration_result(
+                &view,
+                alteration,
+                Some(KafkaError::RequestTimedOut),
+            ));
             continue;
         }
         let Ok(updated_view) = view.replay_pending(std::slice::from_ref(&record)) else {
@@ -167,7 +171,8 @@ fn check_members(
     };
     let all_replicas = members.len() <= state.replicas.len()
         && members.iter().enumerate().all(|(index, member)| {
-            state.replicas.contains(&member.broker_id) && is_first_occurrence(index, member.broker_id)
+            state.replicas.contains(&member.broker_id)
+                && is_first_occurrence(index, member.broker_id)
         });
     let has_leader = members.iter().any(|member| member.broker_id == sender);
     if all_replicas && has_leader {

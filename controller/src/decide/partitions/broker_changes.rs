@@ -33,7 +33,10 @@ pub(in crate::decide) fn departure_changes(
 ) -> (Vec<PartitionChange>, bool) {
     let departing = (broker, loss, reason);
     let hosted = view.partitions_hosted_on(broker);
-    collect_within_budget(hosted.filter_map(|partition| departure_change(view, partition, departing)), budget)
+    collect_within_budget(
+        hosted.filter_map(|partition| departure_change(view, partition, departing)),
+        budget,
+    )
 }
 
 /// Returns the departure changes for the partitions that `broker` leads or, if `only` is given, for
@@ -44,7 +47,8 @@ pub(in crate::decide) fn urgent_departure_changes(
     (reason, only): (ChangeReason, Option<&[TopicIdPartition]>),
     budget: &mut RecordBudget,
 ) -> Vec<PartitionChange> {
-    let change = |partition| departure_change(view, partition, (broker, RestartLoss::Nothing, reason));
+    let change =
+        |partition| departure_change(view, partition, (broker, RestartLoss::Nothing, reason));
     let (changes, _) = match only {
         None => collect_within_budget(view.partitions_led_by(broker).filter_map(change), budget),
         Some(ids) => {
@@ -72,7 +76,9 @@ fn departure_change(
             RestartLoss::Unsynced => !acks_survive_crash(view, &partition.topic.name),
         };
     let reason = match reason {
-        ChangeReason::BrokerFenced | ChangeReason::ReplicaUncleanRestart if directory_is_missing => {
+        ChangeReason::BrokerFenced | ChangeReason::ReplicaUncleanRestart
+            if directory_is_missing =>
+        {
             ChangeReason::DiskReplaced
         }
         other => other,
@@ -97,9 +103,12 @@ pub(in crate::decide) fn unfence_changes(
     let leaderless = |partition: &PartitionRef<'_>| {
         partition.state.leader.is_none() && partition.state.replicas.contains(&broker)
     };
-    let changes = view.partitions().filter(leaderless).filter_map(|partition| {
-        ChangeBuilder::new(view, partition, ChangeReason::BrokerUnfenced, Some(broker)).build()
-    });
+    let changes = view
+        .partitions()
+        .filter(leaderless)
+        .filter_map(|partition| {
+            ChangeBuilder::new(view, partition, ChangeReason::BrokerUnfenced, Some(broker)).build()
+        });
     collect_within_budget(changes, budget)
 }
 

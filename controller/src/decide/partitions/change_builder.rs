@@ -30,7 +30,7 @@ use trimaran_metadata::{
 };
 use trimaran_types::{BrokerId, DirectoryId};
 
-use super::election::{ElectionResult, Election, has_assigned_directory};
+use super::election::{Election, ElectionResult, has_assigned_directory};
 
 /// Builds the change of one partition.
 pub(super) struct ChangeBuilder<'a> {
@@ -130,7 +130,10 @@ impl<'a> ChangeBuilder<'a> {
     pub(super) fn build(self) -> Option<PartitionChange> {
         let state = self.partition.state;
         let isr = self.valid_isr();
-        let is_complete = state.is_reassigning() && state.target_replicas().all(|replica| isr.contains(&replica));
+        let is_complete = state.is_reassigning()
+            && state
+                .target_replicas()
+                .all(|replica| isr.contains(&replica));
         let is_removing = |member| state.removing_replicas.contains(member);
         if is_complete && (self.is_leader_request || !isr.iter().any(is_removing)) {
             return Some(self.build_without(&state.removing_replicas));
@@ -230,7 +233,11 @@ impl<'a> ChangeBuilder<'a> {
     /// Returns the eligible leader replicas for `isr`, in replica order.
     fn eligible_for(&self, isr: &[BrokerId]) -> Vec<BrokerId> {
         let state = self.partition.state;
-        if isr.len() >= self.view.min_insync_replicas(&self.partition.topic.name, state) {
+        if isr.len()
+            >= self
+                .view
+                .min_insync_replicas(&self.partition.topic.name, state)
+        {
             return Vec::new();
         }
         let was_safe = |replica: &BrokerId| {
@@ -302,9 +309,10 @@ pub(super) fn rebase_change(
     intermediate: PartitionState,
     change: PartitionChange,
 ) -> PartitionChange {
-    let rebase_list = |new: Option<Vec<BrokerId>>, intermediate: Vec<BrokerId>, original: &[BrokerId]| {
-        new.or_else(|| if_changed(intermediate, original))
-    };
+    let rebase_list =
+        |new: Option<Vec<BrokerId>>, intermediate: Vec<BrokerId>, original: &[BrokerId]| {
+            new.or_else(|| if_changed(intermediate, original))
+        };
     let leader = (intermediate.leader != old.leader).then_some(intermediate.leader);
     PartitionChange {
         isr: rebase_list(change.isr, intermediate.isr, &old.isr),
@@ -321,8 +329,12 @@ pub(super) fn rebase_change(
         ),
         directories: change.directories.or(Some(intermediate.directories)),
         replicas: change.replicas.or(Some(intermediate.replicas)),
-        adding_replicas: change.adding_replicas.or(Some(intermediate.adding_replicas)),
-        removing_replicas: change.removing_replicas.or(Some(intermediate.removing_replicas)),
+        adding_replicas: change
+            .adding_replicas
+            .or(Some(intermediate.adding_replicas)),
+        removing_replicas: change
+            .removing_replicas
+            .or(Some(intermediate.removing_replicas)),
         ..change
     }
 }
@@ -353,7 +365,9 @@ const fn election_reason(elected: ElectionResult) -> Option<ChangeReason> {
     match elected {
         ElectionResult::LastKnown(_) => Some(ChangeReason::ElectedLastKnown),
         ElectionResult::Unclean(_) => Some(ChangeReason::ElectedUncleanly),
-        ElectionResult::FromIsr(_) | ElectionResult::FromEligible(_) | ElectionResult::NoLeader => None,
+        ElectionResult::FromIsr(_) | ElectionResult::FromEligible(_) | ElectionResult::NoLeader => {
+            None
+        }
     }
 }
 

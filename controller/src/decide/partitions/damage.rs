@@ -57,7 +57,11 @@ pub(in crate::decide) fn replica_report_changes(
     collect_within_budget(lost_changes.chain(restored_changes), budget).0
 }
 
-fn find_hosted_partition(view: &MetadataImage, id: TopicIdPartition, broker: BrokerId) -> Option<PartitionRef<'_>> {
+fn find_hosted_partition(
+    view: &MetadataImage,
+    id: TopicIdPartition,
+    broker: BrokerId,
+) -> Option<PartitionRef<'_>> {
     let topic = view.topics.get(id.topic_id)?;
     let partition = id.partition;
     let state = topic.partition(partition)?;
@@ -83,8 +87,13 @@ fn mark_replica_lost(
     if is_already_applied {
         return None;
     }
-    let builder = ChangeBuilder::new(view, partition_ref, ChangeReason::ReplicaDamaged, Some(broker))
-        .with_damaged(broker);
+    let builder = ChangeBuilder::new(
+        view,
+        partition_ref,
+        ChangeReason::ReplicaDamaged,
+        Some(broker),
+    )
+    .with_damaged(broker);
     if leader_has_stale_position {
         builder.with_new_epoch().build()
     } else {
@@ -106,7 +115,11 @@ fn restore_replica(
     }
     let directory = view.brokers.get(broker)?.directories.first().copied()?;
     let mut restored_state = state.clone();
-    for (replica, recorded) in restored_state.replicas.iter().zip(&mut restored_state.directories) {
+    for (replica, recorded) in restored_state
+        .replicas
+        .iter()
+        .zip(&mut restored_state.directories)
+    {
         if *replica == broker && *recorded == DirectoryId::LOST {
             *recorded = directory;
         }
@@ -119,7 +132,11 @@ fn restore_replica(
     let change = ChangeBuilder::new(view, changed, reason, Some(broker)).build();
     let mut change = change.unwrap_or_else(|| PartitionChange {
         reason_broker: Some(broker),
-        ..PartitionChange::new(partition_ref.topic.topic_id, partition_ref.partition, reason)
+        ..PartitionChange::new(
+            partition_ref.topic.topic_id,
+            partition_ref.partition,
+            reason,
+        )
     });
     change.directories = Some(restored_state.directories);
     Some(change)

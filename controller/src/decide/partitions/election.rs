@@ -52,7 +52,9 @@ impl Election<'_> {
     /// Elects the first electable candidate among the requested leader, the current leader and the
     /// replicas in assignment order, then tries the fallbacks.
     pub(super) fn run(&self) -> ElectionResult {
-        let requested_leader = self.requested_leader.filter(|requested_leader| self.isr.contains(requested_leader));
+        let requested_leader = self
+            .requested_leader
+            .filter(|requested_leader| self.isr.contains(requested_leader));
         let candidates = requested_leader
             .into_iter()
             .chain(self.state.leader)
@@ -91,7 +93,9 @@ impl Election<'_> {
         let is_adding = |replica: &BrokerId| self.state.adding_replicas.contains(replica);
         self.most_up_to_date
             .filter(|replica| self.is_acceptable(*replica))
-            .or_else(|| replicas().find(|replica| !is_adding(replica) && self.is_acceptable(*replica)))
+            .or_else(|| {
+                replicas().find(|replica| !is_adding(replica) && self.is_acceptable(*replica))
+            })
             .or_else(|| replicas().find(|replica| self.is_acceptable(*replica)))
             .or_else(|| {
                 let may_start_empty = |replica: &BrokerId| {

@@ -44,20 +44,24 @@ impl FullReplicas {
 
     /// Returns whether every log directory of the broker has a replica that is out of space.
     pub(in crate::decide) fn is_full(&self, view: &MetadataImage, broker: BrokerId) -> bool {
-        let (Some(reported), Some(registered)) = (self.0.get(&broker), view.brokers.get(broker)) else {
+        let (Some(reported), Some(registered)) = (self.0.get(&broker), view.brokers.get(broker))
+        else {
             return false;
         };
         let directory_of = |id: &TopicIdPartition| view.partition(*id)?.directory_of(broker);
         let full: BTreeSet<DirectoryId> = reported.iter().filter_map(directory_of).collect();
-        registered.directories.iter().all(|directory| full.contains(directory))
+        registered
+            .directories
+            .iter()
+            .all(|directory| full.contains(directory))
     }
 
     /// Returns whether the replica is out of space. A report of maximum length may be truncated, so
     /// it covers all the broker's replicas.
     pub(super) fn contains(&self, broker: BrokerId, partition: TopicIdPartition) -> bool {
-        self.0
-            .get(&broker)
-            .is_some_and(|reported| reported.len() >= REPLICAS_REPORTED_MAX || reported.contains(&partition))
+        self.0.get(&broker).is_some_and(|reported| {
+            reported.len() >= REPLICAS_REPORTED_MAX || reported.contains(&partition)
+        })
     }
 }
 

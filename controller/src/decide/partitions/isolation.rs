@@ -168,9 +168,14 @@ fn remove_follower(
         return None;
     }
     let isr = state.isr.iter().copied().filter(|it| *it != follower);
-    ChangeBuilder::new(view, partition, ChangeReason::IsrShrunkByLag, Some(follower))
-        .with_isr(isr.collect())
-        .build()
+    ChangeBuilder::new(
+        view,
+        partition,
+        ChangeReason::IsrShrunkByLag,
+        Some(follower),
+    )
+    .with_isr(isr.collect())
+    .build()
 }
 
 #[cfg(test)]

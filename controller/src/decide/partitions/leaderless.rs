@@ -16,9 +16,9 @@ pub fn elect_leaderless(view: &MetadataImage) -> Decision<FollowUp> {
 }
 
 fn elect_with_budget(view: &MetadataImage, mut budget: RecordBudget) -> Decision<FollowUp> {
-    let changes = view
-        .leaderless_partitions()
-        .filter_map(|partition| ChangeBuilder::new(view, partition, ChangeReason::Elected, None).build());
+    let changes = view.leaderless_partitions().filter_map(|partition| {
+        ChangeBuilder::new(view, partition, ChangeReason::Elected, None).build()
+    });
     let (changes, is_complete) = collect_within_budget(changes, &mut budget);
     let records = changes.into_iter().map(MetadataRecord::from).collect();
     let response = if is_complete {

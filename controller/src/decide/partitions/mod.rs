@@ -22,7 +22,9 @@ mod reassign;
 mod unclean;
 
 pub use alter::alter_partitions;
-pub(super) use broker_changes::{RestartLoss, departure_changes, unfence_changes, urgent_departure_changes};
+pub(super) use broker_changes::{
+    RestartLoss, departure_changes, unfence_changes, urgent_departure_changes,
+};
 pub(super) use damage::replica_report_changes;
 pub use free_space::FullReplicas;
 pub(super) use free_space::full_disk_changes;

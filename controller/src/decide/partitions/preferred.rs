@@ -29,7 +29,9 @@ pub fn elect_preferred(
     let mut changes = view
         .partitions()
         .filter(|partition| only.is_none_or(|only| only.contains(&partition.id())))
-        .filter_map(|partition| preferred_leader_change(view, partition, full_replicas, connectivity));
+        .filter_map(|partition| {
+            preferred_leader_change(view, partition, full_replicas, connectivity)
+        });
     let records: Vec<MetadataRecord> = changes
         .by_ref()
         .take(ELECTIONS_MAX)
@@ -51,7 +53,10 @@ fn preferred_leader_change(
     let state = partition.state;
     let preferred = *state.replicas.first()?;
     let is_led_by_another = state.leader.is_some_and(|leader| leader != preferred);
-    if !is_led_by_another || !state.isr.contains(&preferred) || full_replicas.contains(preferred, partition.id()) {
+    if !is_led_by_another
+        || !state.isr.contains(&preferred)
+        || full_replicas.contains(preferred, partition.id())
+    {
         return None;
     }
     if connectivity.is_unreachable_for_a_replica(view, state, preferred) {

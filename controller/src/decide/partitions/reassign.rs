@@ -54,17 +54,30 @@ pub fn reassign(
             let message = format!("partition {name} is listed twice");
             return Err(DecisionError::new(KafkaError::InvalidRequest, message));
         }
-        let change = reassignment_change((view, full_replicas), partition_ref, reassignment, (&name, &mut load))?;
+        let change = reassignment_change(
+            (view, full_replicas),
+            partition_ref,
+            reassignment,
+            (&name, &mut load),
+        )?;
         let epoch_increment = i32::from(change.is_some() && !request.validate_only);
         partitions.push(ReassignedPartition {
             partition: partition_ref.id(),
-            partition_epoch: PartitionEpoch(partition_ref.state.partition_epoch.0.saturating_add(epoch_increment)),
+            partition_epoch: PartitionEpoch(
+                partition_ref
+                    .state
+                    .partition_epoch
+                    .0
+                    .saturating_add(epoch_increment),
+            ),
         });
         let Some(change) = change else { continue };
         let record = MetadataRecord::from(change);
         if !budget.try_reserve(&record) {
             let count = request.reassignments.len();
-            let message = format!("{count} partitions are too many for one request; move them in smaller batches");
+            let message = format!(
+                "{count} partitions are too many for one request; move them in smaller batches"
+            );
             return Err(DecisionError::new(KafkaError::PolicyViolation, message));
         }
         records.push(record);
@@ -91,7 +104,10 @@ fn check_metadata_version(view: &MetadataImage) -> Result<(), DecisionError> {
 }
 
 /// Checks that the active brokers are still those over which the plan distributed the partitions.
-fn check_planned_brokers(view: &MetadataImage, planned_for: &[BrokerId]) -> Result<(), DecisionError> {
+fn check_planned_brokers(
+    view: &MetadataImage,
+    planned_for: &[BrokerId],
+) -> Result<(), DecisionError> {
     let active = view.brokers.iter().filter(|broker| broker.is_active());
     let active: BTreeSet<BrokerId> = active.map(|broker| broker.broker_id).collect();
     if active == planned_for.iter().copied().collect() {
@@ -163,13 +179,19 @@ fn reassignment_change(
                 "{name} is being reassigned to brokers {} already; wait until that is done, or cancel it first",
                 format_broker_ids(&target)
             );
-            return Err(DecisionError::new(KafkaError::ReassignmentInProgress, message));
+            return Err(DecisionError::new(
+                KafkaError::ReassignmentInProgress,
+                message,
+            ));
         }
     } else if *to == state.replicas {
         return Ok(None);
     }
     check_target(view, partition_ref, name, to)?;
-    for broker in to.iter().filter(|replica| !state.replicas.contains(replica)) {
+    for broker in to
+        .iter()
+        .filter(|replica| !state.replicas.contains(replica))
+    {
         check_receiver(view, full_replicas, *broker, name)?;
     }
     start_reassignment(view, partition_ref, (name, to), load).map(Some)
@@ -181,7 +203,12 @@ fn check_target(
     name: &str,
     to: &[BrokerId],
 ) -> Result<(), DecisionError> {
-    let reject = |message| Err(DecisionError::new(KafkaError::InvalidReplicaAssignment, message));
+    let reject = |message| {
+        Err(DecisionError::new(
+            KafkaError::InvalidReplicaAssignment,
+            message,
+        ))
+    };
     let state = partition_ref.state;
     if to.is_empty() || to.len() > usize::from(REPLICATION_FACTOR_MAX) {
         let count = to.len();
@@ -234,7 +261,10 @@ fn check_receiver(
         return Ok(());
     };
     let message = format!("{name} cannot move to broker {broker}, which {cause}");
-    Err(DecisionError::new(KafkaError::InvalidReplicaAssignment, message))
+    Err(DecisionError::new(
+        KafkaError::InvalidReplicaAssignment,
+        message,
+    ))
 }
 
 fn start_reassignment(
@@ -244,14 +274,26 @@ fn start_reassignment(
     load: &mut DirectoryLoad<'_>,
 ) -> Result<PartitionChange, DecisionError> {
     let (old, adding) = (partition_ref.state, &partition_ref.state.adding_replicas);
-    let dropped = adding.iter().filter(|replica| !to.contains(replica)).copied();
+    let dropped = adding
+        .iter()
+        .filter(|replica| !to.contains(replica))
+        .copied();
     let dropped: Vec<BrokerId> = dropped.collect();
     check_removable(view, partition_ref, name, &dropped)?;
-    let original = old.replicas.iter().filter(|replica| !adding.contains(replica));
+    let original = old
+        .replicas
+        .iter()
+        .filter(|replica| !adding.contains(replica));
     let original: Vec<BrokerId> = original.copied().collect();
-    let to_remove = original.iter().filter(|replica| !to.contains(replica)).copied();
+    let to_remove = original
+        .iter()
+        .filter(|replica| !to.contains(replica))
+        .copied();
     let removing_replicas: Vec<BrokerId> = to_remove.collect();
-    let to_add = to.iter().filter(|replica| !original.contains(replica)).copied();
+    let to_add = to
+        .iter()
+        .filter(|replica| !original.contains(replica))
+        .copied();
     let adding_replicas: Vec<BrokerId> = to_add.collect();
     let replicas: Vec<BrokerId> = to.iter().chain(&removing_replicas).copied().collect();
     let directory = |broker: &BrokerId| {
@@ -281,8 +323,13 @@ fn start_reassignment(
     }
     // If nothing needs to be replicated, this change also completes the reassignment.
     let change = builder.build();
-    let change = change
-        .unwrap_or_else(|| PartitionChange::new(partition_ref.topic.topic_id, partition_ref.partition, reason));
+    let change = change.unwrap_or_else(|| {
+        PartitionChange::new(
+            partition_ref.topic.topic_id,
+            partition_ref.partition,
+            reason,
+        )
+    });
     Ok(rebase_change(old, reassigning_state, change))
 }
 
@@ -295,7 +342,10 @@ fn cancel_reassignment(
     let state = partition_ref.state;
     if !state.is_reassigning() {
         let message = format!("{name} is not being moved");
-        return Err(DecisionError::new(KafkaError::NoReassignmentInProgress, message));
+        return Err(DecisionError::new(
+            KafkaError::NoReassignmentInProgress,
+            message,
+        ));
     }
     let adding = &state.adding_replicas;
     check_removable(view, partition_ref, name, adding)?;
@@ -311,7 +361,11 @@ fn check_removable(
     leaving: &[BrokerId],
 ) -> Result<(), DecisionError> {
     let state = partition_ref.state;
-    let remaining_isr = state.isr.iter().filter(|replica| !leaving.contains(replica)).count();
+    let remaining_isr = state
+        .isr
+        .iter()
+        .filter(|replica| !leaving.contains(replica))
+        .count();
     let minimum = view.min_insync_replicas(&partition_ref.topic.name, state);
     if remaining_isr < minimum && remaining_isr < state.isr.len() {
         let message = format!(

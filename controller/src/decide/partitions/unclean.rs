@@ -82,10 +82,15 @@ fn elect_with_budget(
 }
 
 /// Returns the usable replica with the latest record. Ties go to the first in replica order.
-fn most_up_to_date_replica(view: &MetadataImage, partition_ref: PartitionRef<'_>, ends: &ReplicaEnds) -> Option<BrokerId> {
+fn most_up_to_date_replica(
+    view: &MetadataImage,
+    partition_ref: PartitionRef<'_>,
+    ends: &ReplicaEnds,
+) -> Option<BrokerId> {
     let replicas = partition_ref.state.replicas.iter().rev().copied();
     let usable = replicas.filter(|replica| is_usable(&view.brokers, partition_ref.state, *replica));
-    let with_ends = usable.filter_map(|replica| Some((replica, ends.get(&(partition_ref.id(), replica))?)));
+    let with_ends =
+        usable.filter_map(|replica| Some((replica, ends.get(&(partition_ref.id(), replica))?)));
     let latest = with_ends.max_by_key(|(_, end)| (end.last_epoch, end.log_end));
     latest.map(|(replica, _)| replica)
 }

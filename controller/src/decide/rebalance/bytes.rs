@@ -31,8 +31,10 @@ impl ReplicaLayout {
     /// Finds a swap between the fullest broker and the emptiest broker with which the gap can be
     /// narrowed.
     fn next_swap(&self) -> Option<Swap> {
-        let mut brokers: Vec<(u64, BrokerId)> =
-            self.brokers().map(|broker| (self.bytes_on(broker), broker)).collect();
+        let mut brokers: Vec<(u64, BrokerId)> = self
+            .brokers()
+            .map(|broker| (self.bytes_on(broker), broker))
+            .collect();
         brokers.sort_unstable();
         let total_bytes: u64 = brokers.iter().map(|(bytes, _)| bytes).sum();
         let (max_bytes, from) = *brokers.last()?;
@@ -63,12 +65,18 @@ impl ReplicaLayout {
             // achieves this.
             let ideal_size = bytes(large).saturating_sub(gap / 2);
             let insertion_point = counterparts.partition_point(|(size, _)| *size < ideal_size);
-            for (size, small) in counterparts.iter().take(insertion_point + 1).skip(insertion_point.saturating_sub(1)) {
+            for (size, small) in counterparts
+                .iter()
+                .take(insertion_point + 1)
+                .skip(insertion_point.saturating_sub(1))
+            {
                 let Some(net_bytes) = bytes(large).checked_sub(*size) else {
                     continue;
                 };
                 let cost = (gap.abs_diff(2 * net_bytes), bytes(large) + size);
-                if cost.0 + gap_min / 2 <= gap && best.as_ref().is_none_or(|(best_cost, _)| cost < *best_cost) {
+                if cost.0 + gap_min / 2 <= gap
+                    && best.as_ref().is_none_or(|(best_cost, _)| cost < *best_cost)
+                {
                     let small = *small;
                     best = Some((
                         cost,

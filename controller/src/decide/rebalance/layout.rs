@@ -138,7 +138,8 @@ impl ReplicaLayout {
 
     /// The partitions that the plan changes.
     pub(super) fn moves(&self) -> impl Iterator<Item = &PlannedPartition> {
-        let changed = |placed: &&PlannedPartition| placed.replicas != placed.before && !placed.is_pinned;
+        let changed =
+            |placed: &&PlannedPartition| placed.replicas != placed.before && !placed.is_pinned;
         self.partitions.iter().filter(changed)
     }
 

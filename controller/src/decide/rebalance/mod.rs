@@ -9,9 +9,9 @@
 //! `reassign` rejects it if they have changed.
 
 mod bytes;
+mod layout;
 mod leaders;
 mod replicas;
-mod layout;
 
 use trimaran_api::controller::{BrokerLoad, RebalancePlan, RebalanceRequest};
 use trimaran_api::rest::{PlannedReassignment, ReassignmentPlan};
@@ -50,7 +50,10 @@ fn plan_with_limit(
         && view.brokers.get(broker).is_none()
     {
         let message = format!("broker {broker} does not exist");
-        return Err(DecisionError::new(KafkaError::BrokerIdNotRegistered, message));
+        return Err(DecisionError::new(
+            KafkaError::BrokerIdNotRegistered,
+            message,
+        ));
     }
     let is_excluded = |broker: BrokerId| {
         Some(broker) == drained || view.is_cordoned(broker) || full_replicas.is_full(view, broker)
@@ -58,7 +61,10 @@ fn plan_with_limit(
     let mut layout = ReplicaLayout::new(view, request, is_excluded, moves_max);
     if layout.brokers().next().is_none() {
         let message = "no other broker is in service and accepts replicas";
-        return Err(DecisionError::new(KafkaError::InvalidReplicaAssignment, message));
+        return Err(DecisionError::new(
+            KafkaError::InvalidReplicaAssignment,
+            message,
+        ));
     }
     let before = layout.clone();
     let stuck = layout.drain(drained);

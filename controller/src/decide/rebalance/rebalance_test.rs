@@ -16,7 +16,13 @@ fn moves(plan: &RebalancePlan) -> Vec<(u32, Vec<u32>, Vec<u32>)> {
     };
     let moves = plan.plan.data.iter();
     moves
-        .map(|planned_move| (planned_move.partition_id.0, numbers(&planned_move.from), numbers(&planned_move.replicas)))
+        .map(|planned_move| {
+            (
+                planned_move.partition_id.0,
+                numbers(&planned_move.from),
+                numbers(&planned_move.replicas),
+            )
+        })
         .collect()
 }
 
@@ -71,7 +77,10 @@ impl TestCluster {
         let decision = reassign(&self.image, &self.full_replicas, &request).unwrap();
         self.commit(decision);
         for planned_move in &plan.plan.data {
-            let (name, partition) = (planned_move.topic_name.as_str(), planned_move.partition_id.0);
+            let (name, partition) = (
+                planned_move.topic_name.as_str(),
+                planned_move.partition_id.0,
+            );
             let all: Vec<u32> = self
                 .state(name, partition)
                 .replicas
@@ -133,7 +142,11 @@ fn bytes_are_balanced_with_few_moves() {
     }
     let plan = plan(&cluster.image, &cluster.full_replicas, &large).unwrap();
     assert_eq!(new_replica_count(&plan), 2, "{:?}", plan.plan.data);
-    let bytes: Vec<u64> = plan.brokers.iter().map(|broker| broker.bytes_after >> 30).collect();
+    let bytes: Vec<u64> = plan
+        .brokers
+        .iter()
+        .map(|broker| broker.bytes_after >> 30)
+        .collect();
     assert_eq!(bytes, [6, 3]);
     assert!(plan.brokers.iter().all(|broker| broker.replicas_after == 3));
     cluster.execute_plan(&plan);
@@ -179,7 +192,10 @@ fn drain_reports_replicas_that_no_broker_can_accept() {
     let two_targets = plan(&cluster.image, &cluster.full_replicas, &drain_request(3)).unwrap();
     assert!(three_targets.stuck.is_empty());
     assert_eq!(two_targets.stuck.len(), 3, "{two_targets:?}");
-    assert!(two_targets.stuck[0].contains("has it already"), "{two_targets:?}");
+    assert!(
+        two_targets.stuck[0].contains("has it already"),
+        "{two_targets:?}"
+    );
     assert!(plan(&cluster.image, &cluster.full_replicas, &drain_request(9)).is_err());
 }
 
@@ -206,12 +222,19 @@ fn partitions_on_a_fenced_broker_move_only_to_drain_it() {
     cluster.start(4);
     cluster.fence(3);
     let plan = plan(&cluster.image, &cluster.full_replicas, &balance_request()).unwrap();
-    let moved: Vec<u32> = moves(&plan).into_iter().map(|(partition, ..)| partition).collect();
+    let moved: Vec<u32> = moves(&plan)
+        .into_iter()
+        .map(|(partition, ..)| partition)
+        .collect();
     assert!(!moved.is_empty() && !moved.contains(&3), "{moved:?}");
     // The fenced broker itself can be drained.
     let drained = super::plan(&cluster.image, &cluster.full_replicas, &drain_request(3)).unwrap();
     assert_eq!(drained.stuck, Vec::<String>::new());
-    assert!(moves(&drained).iter().any(|(partition, ..)| *partition == 3));
+    assert!(
+        moves(&drained)
+            .iter()
+            .any(|(partition, ..)| *partition == 3)
+    );
 }
 
 #[test]
@@ -222,7 +245,13 @@ fn large_rebalance_is_split_into_several_plans() {
     cluster.start(4);
     let mut parts = 0;
     loop {
-        let part = plan_with_limit(&cluster.image, &cluster.full_replicas, &balance_request(), 4).unwrap();
+        let part = plan_with_limit(
+            &cluster.image,
+            &cluster.full_replicas,
+            &balance_request(),
+            4,
+        )
+        .unwrap();
         if part.plan.data.is_empty() {
             break;
         }

@@ -114,7 +114,8 @@ impl ReplicaLayout {
                     .held_by(*from)
                     .filter(|index| self.can_move_replica(*index, *from, *to));
                 let worst = candidates.min_by_key(|index| {
-                    let gap = topic_replica_count(*from, *index).saturating_sub(topic_replica_count(*to, *index));
+                    let gap = topic_replica_count(*from, *index)
+                        .saturating_sub(topic_replica_count(*to, *index));
                     (Reverse(gap), *index)
                 });
                 if let Some(index) = worst {

@@ -8,7 +8,7 @@ use trimaran_types::{BrokerId, KafkaError};
 use super::check::validate_broker_configs;
 use super::{Consequences, check_lags, consequences, touches_lags};
 use crate::decide::budget::RecordBudget;
-use crate::decide::{Decision, FollowUp, DecisionError};
+use crate::decide::{Decision, DecisionError, FollowUp};
 
 /// The result of changing broker settings.
 #[derive(Debug, Clone, PartialEq)]
@@ -32,7 +32,10 @@ pub fn alter_broker_configs(
     let broker = request.broker_id;
     if let Some(id) = broker.filter(|id| view.brokers.get(*id).is_none()) {
         let message = format!("broker {id} is not registered");
-        return Err(DecisionError::new(KafkaError::BrokerIdNotRegistered, message));
+        return Err(DecisionError::new(
+            KafkaError::BrokerIdNotRegistered,
+            message,
+        ));
     }
     let changes = validate_broker_configs(&request.configs, broker)?;
     let is_about_lags = touches_lags(&changes);

@@ -22,11 +22,15 @@ pub(in crate::decide) struct Change {
 }
 
 /// Validates changes to a topic's settings, in order.
-pub(in crate::decide) fn validate_topic_configs(entries: &[ConfigEntry]) -> Result<Vec<Change>, DecisionError> {
+pub(in crate::decide) fn validate_topic_configs(
+    entries: &[ConfigEntry],
+) -> Result<Vec<Change>, DecisionError> {
     check(entries, |name, value| {
         if let Some(setting) = topic_setting(name) {
             let normalized = value.map(|value| setting.values.normalise(value));
-            return normalized.transpose().map_err(|error| invalid_value_error(name, &error));
+            return normalized
+                .transpose()
+                .map_err(|error| invalid_value_error(name, &error));
         }
         let Some(setting) = foreign_setting(name) else {
             return Err(hint::unknown_topic_setting(name));
@@ -65,7 +69,9 @@ pub(super) fn validate_broker_configs(
         })?;
         check_scope(&setting, broker)?;
         let normalized = value.map(|value| setting.values.normalise(value));
-        normalized.transpose().map_err(|error| invalid_value_error(name, &error))
+        normalized
+            .transpose()
+            .map_err(|error| invalid_value_error(name, &error))
     })
 }
 

@@ -5,7 +5,7 @@ use trimaran_types::{KafkaError, TopicName};
 
 use super::check::{Change, invalid};
 use crate::decide::partitions::min_isr_changes;
-use crate::decide::{FollowUp, DecisionError};
+use crate::decide::{DecisionError, FollowUp};
 
 const LAG_MIN: &str = "min.compaction.lag.ms";
 const LAG_MAX: &str = "max.compaction.lag.ms";
@@ -43,7 +43,9 @@ pub(in crate::decide) fn consequences(
     }
     let needs_election = after.topics.iter().any(|candidate| {
         topic.is_none_or(|topic| candidate.name == *topic)
-            && candidate.partitions().any(|(_, state)| state.leader.is_none())
+            && candidate
+                .partitions()
+                .any(|(_, state)| state.leader.is_none())
             && after.unclean_leader_election_enabled(&candidate.name)
     });
     let follow_up = match needs_election {

@@ -33,7 +33,9 @@ pub fn add_partitions(
     let replicas = first.map_or(1, |state| state.target_replicas().count());
     let new = current..requested;
     let assignments = match &request.assignments {
-        Some(assignments) => assignment::validate_added_assignments(view, new, replicas, assignments)?,
+        Some(assignments) => {
+            assignment::validate_added_assignments(view, new, replicas, assignments)?
+        }
         None => assignment::place(view, requested - current, replicas, seed)?,
     };
     let mut load = DirectoryLoad::new(view);
@@ -84,7 +86,7 @@ mod tests {
 
     use super::*;
     use crate::decide::partitions::reassign;
-    use crate::decide::test_cluster::{TestCluster, ids, expect_error};
+    use crate::decide::test_cluster::{TestCluster, expect_error, ids};
 
     fn add_request(partitions: i64) -> AddPartitionsRequest {
         AddPartitionsRequest {
@@ -185,7 +187,12 @@ mod tests {
             ),
         ] {
             let name = TopicName::new(topic).unwrap();
-            let rejection = expect_error(add_partitions(&cluster.image, &name, &add_request(count), 7));
+            let rejection = expect_error(add_partitions(
+                &cluster.image,
+                &name,
+                &add_request(count),
+                7,
+            ));
             assert_eq!(rejection.error, error, "{count}");
             assert!(rejection.message.contains(part), "{rejection}");
         }

@@ -8,9 +8,9 @@ use trimaran_types::{KafkaError, TopicName};
 use super::create::check_size;
 use super::topic_status;
 use crate::decide::settings::{
-    Change, Consequences, check_lags, validate_topic_configs, consequences, touches_lags,
+    Change, Consequences, check_lags, consequences, touches_lags, validate_topic_configs,
 };
-use crate::decide::{Decision, FollowUp, DecisionError};
+use crate::decide::{Decision, DecisionError, FollowUp};
 
 /// The result of changing a topic's settings.
 #[derive(Debug, Clone, PartialEq)]
@@ -33,7 +33,10 @@ pub fn alter_topic_configs(
 ) -> Result<Decision<AlteredConfigs>, DecisionError> {
     if view.topics.by_name(name).is_none() {
         let message = format!("topic '{name}' does not exist");
-        return Err(DecisionError::new(KafkaError::UnknownTopicOrPartition, message));
+        return Err(DecisionError::new(
+            KafkaError::UnknownTopicOrPartition,
+            message,
+        ));
     }
     let changes = validate_topic_configs(&request.configs)?;
     let is_about_lags = touches_lags(&changes);
@@ -84,7 +87,7 @@ mod tests {
     use trimaran_types::BrokerId;
 
     use super::*;
-    use crate::decide::test_cluster::{TestCluster, ids, leader_and_isr, expect_error};
+    use crate::decide::test_cluster::{TestCluster, expect_error, ids, leader_and_isr};
 
     fn request(entries: &[(&str, Option<&str>)]) -> AlterTopicConfigsRequest {
         AlterTopicConfigsRequest {

@@ -9,7 +9,7 @@ use super::assignment;
 use super::directory_load::DirectoryLoad;
 use super::status::topic_status;
 use crate::decide::budget::RecordBudget;
-use crate::decide::settings::{check_lags, validate_topic_configs, touches_lags};
+use crate::decide::settings::{check_lags, touches_lags, validate_topic_configs};
 use crate::decide::{Decision, DecisionError};
 
 /// Creates a topic with the caller's `topic_id`; `seed` determines the placement. With
@@ -67,8 +67,9 @@ pub fn create_topic(
 }
 
 fn check_name(view: &MetadataImage, name: &str) -> Result<TopicName, DecisionError> {
-    let name = TopicName::new(name)
-        .map_err(|invalid| DecisionError::new(KafkaError::InvalidTopicException, invalid.to_string()))?;
+    let name = TopicName::new(name).map_err(|invalid| {
+        DecisionError::new(KafkaError::InvalidTopicException, invalid.to_string())
+    })?;
     match view.topics.colliding_name(&name) {
         None => Ok(name),
         Some(existing) if *existing == name => Err(DecisionError::new(
@@ -115,7 +116,10 @@ pub(super) fn new_partition(
 }
 
 /// A topic is created, or changed, whole or not at all, so it must fit into one entry (Kafka: POLICY_VIOLATION).
-pub(super) fn check_size(name: &TopicName, records: &[MetadataRecord]) -> Result<(), DecisionError> {
+pub(super) fn check_size(
+    name: &TopicName,
+    records: &[MetadataRecord],
+) -> Result<(), DecisionError> {
     let mut budget = RecordBudget::full_entry();
     if records.iter().all(|record| budget.try_reserve(record)) {
         return Ok(());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use trimaran_records::{RecordBatch, TimestampType};
 use trimaran_types::replica::RequiredAcks;
 
-use super::fixture::{LONG, LOCAL, assignment, batch, fixture};
+use super::fixture::{LOCAL, LONG, assignment, batch, fixture};
 use super::*;
 
 #[tokio::test]

@@ -5,7 +5,8 @@ use trimaran_types::replica::RequiredAcks;
 use trimaran_types::{KafkaError, Offset};
 
 use super::fixture::{
-    Fixture, LAG_BYTES_MAX, LONG, LOCAL, PEER, SHORT_TIMEOUT, assignment, batch, fixture, code_and_outcome,
+    Fixture, LAG_BYTES_MAX, LOCAL, LONG, PEER, SHORT_TIMEOUT, assignment, batch, code_and_outcome,
+    fixture,
 };
 use crate::partition::{AssignedRole, PartitionError};
 
@@ -67,7 +68,9 @@ async fn acks_all_appends_are_not_throttled() {
     assert!(held.as_mut().now_or_never().is_none());
     let waits = fixture.append(&["waits"], RequiredAcks::All);
     let follow = async {
-        fixture.wait_for_status(|status| status.log_end == Offset(2)).await;
+        fixture
+            .wait_for_status(|status| status.log_end == Offset(2))
+            .await;
         fixture.peer_fetches(2, 2, 0).await;
     };
     let (waited, ()) = tokio::join!(waits, follow);
@@ -113,6 +116,9 @@ async fn throttled_appends_are_rejected_unwritten_on_leader_change() {
     let (appended, ()) = tokio::join!(held, follow);
     let not_leading = Some(trimaran_types::KafkaError::NotLeaderOrFollower);
     let error = appended.unwrap_err();
-    assert_eq!(code_and_outcome(&error), (not_leading, Some("nothing-written")));
+    assert_eq!(
+        code_and_outcome(&error),
+        (not_leading, Some("nothing-written"))
+    );
     assert_eq!(fixture.handle.status().log_end, Offset(1));
 }

@@ -4,7 +4,7 @@ use futures_util::future::join_all;
 use trimaran_types::KafkaError;
 use trimaran_types::replica::RequiredAcks;
 
-use super::fixture::{LOCAL, fixture, code_and_outcome};
+use super::fixture::{LOCAL, code_and_outcome, fixture};
 use crate::partition::CloseMode;
 
 #[tokio::test]

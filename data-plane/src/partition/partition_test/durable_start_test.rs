@@ -44,7 +44,9 @@ async fn follower_reports_log_start_only_after_persisting_it() {
     disk.close();
     let mut next = send_response(&fixture, bytes::Bytes::new(), 1).await;
     // The local log start offset rises immediately.
-    fixture.wait_for_status(|status| status.log_start == Offset(1)).await;
+    fixture
+        .wait_for_status(|status| status.log_start == Offset(1))
+        .await;
     assert!(next.try_recv().is_err(), "the disk has the old start");
     disk.open();
     let reported = next.await.unwrap().position.unwrap();
@@ -99,7 +101,9 @@ async fn a_leader_that_becomes_a_follower_has_its_start_written_first() {
     let leads = assignment(AssignedRole::Leader, &[super::fixture::LOCAL], 2, 1);
     assert!(fixture.handle.assign(leads).await);
     fixture
-        .wait_for_status(|status| status.role == PartitionRole::Leader && status.high_watermark == Offset(1))
+        .wait_for_status(|status| {
+            status.role == PartitionRole::Leader && status.high_watermark == Offset(1)
+        })
         .await;
     let long = std::time::Duration::from_secs(20);
     assert_eq!(

@@ -4,7 +4,7 @@ use trimaran_replication::leader::FetchDecision;
 use trimaran_types::replica::RequiredAcks;
 use trimaran_types::{KafkaError, Offset};
 
-use super::fixture::{Fixture, LOCAL, PEER, assignment, fixture, code_and_outcome};
+use super::fixture::{Fixture, LOCAL, PEER, assignment, code_and_outcome, fixture};
 use crate::partition::{AssignedRole, CloseMode, PartitionRole};
 
 #[tokio::test]

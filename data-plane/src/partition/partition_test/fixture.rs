@@ -6,7 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 use trimaran_commit_log::{
-    Disk, Flusher, Log, LogConfig, LogContext, LogOpenParams, RealDisk, UnsyncedBudget, UnsyncedLimits,
+    Disk, Flusher, Log, LogConfig, LogContext, LogOpenParams, RealDisk, UnsyncedBudget,
+    UnsyncedLimits,
 };
 use trimaran_records::{BatchBuilder, RecordBatch, TimestampType, split};
 use trimaran_replication::follower::FetchPosition;
@@ -64,7 +65,11 @@ fn fixture_on(disk: Arc<dyn Disk>, budget_bytes: usize) -> Fixture {
     fixture_with_limits(disk, budget_bytes, UnsyncedLimits::default())
 }
 
-fn fixture_with_limits(disk: Arc<dyn Disk>, budget_bytes: usize, unsynced: UnsyncedLimits) -> Fixture {
+fn fixture_with_limits(
+    disk: Arc<dyn Disk>,
+    budget_bytes: usize,
+    unsynced: UnsyncedLimits,
+) -> Fixture {
     let temp_dir = tempfile::tempdir().unwrap();
     let context = LogContext {
         unsynced: Arc::new(UnsyncedBudget::new(unsynced)),
@@ -275,7 +280,9 @@ fn values(bytes: Bytes) -> Vec<String> {
         .collect()
 }
 
-pub(super) fn code_and_outcome(error: &PartitionError) -> (Option<KafkaError>, Option<&'static str>) {
+pub(super) fn code_and_outcome(
+    error: &PartitionError,
+) -> (Option<KafkaError>, Option<&'static str>) {
     let outcome = match error.outcome() {
         Outcome::NothingWritten => "nothing-written",
         Outcome::Unknown => "unknown",

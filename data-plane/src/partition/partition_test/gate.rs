@@ -90,7 +90,10 @@ impl Rule for Gate {
     fn on(&self, call: Call<'_>, _: &Path) -> io::Result<CallAction> {
         match call {
             Call::Write(_) => {
-                assert!(!self.0.panics.load(Ordering::SeqCst), "injected write panic");
+                assert!(
+                    !self.0.panics.load(Ordering::SeqCst),
+                    "injected write panic"
+                );
                 self.check_space()?;
             }
             Call::Sync | Call::SyncDir => self.pass(BlockedOp::Syncs)?,

@@ -4,7 +4,9 @@ use futures_util::FutureExt as _;
 use trimaran_types::replica::RequiredAcks;
 use trimaran_types::{KafkaError, LeaderEpoch, Offset, PartitionEpoch};
 
-use super::fixture::{Fixture, LONG, LOCAL, PEER, SHORT_TIMEOUT, assignment, batch, fixture, code_and_outcome};
+use super::fixture::{
+    Fixture, LOCAL, LONG, PEER, SHORT_TIMEOUT, assignment, batch, code_and_outcome, fixture,
+};
 use crate::partition::AssignedRole;
 
 async fn created() -> Fixture {
@@ -35,7 +37,9 @@ async fn appends_wait_for_the_other_replicas_and_keep_their_order() {
     assert_eq!(fixture.handle.status().log_end, Offset(1));
     let follow = async {
         fixture.peer_fetches(0, 0, 0).await;
-        fixture.wait_for_status(|status| status.log_end == Offset(4)).await;
+        fixture
+            .wait_for_status(|status| status.log_end == Offset(4))
+            .await;
         fixture.peer_fetches(4, 4, 0).await;
     };
     let (offsets, ()) = tokio::join!(appends, follow);
@@ -51,7 +55,9 @@ async fn appends_wait_for_the_other_replicas_and_keep_their_order() {
 async fn append_times_out_unwritten_if_a_replica_is_not_created() {
     let fixture = created().await;
     let batches = vec![batch(&["a"])];
-    let appended = fixture.handle.append(batches, RequiredAcks::All, SHORT_TIMEOUT);
+    let appended = fixture
+        .handle
+        .append(batches, RequiredAcks::All, SHORT_TIMEOUT);
     let error = appended.await.unwrap_err();
     let nothing_written = (Some(KafkaError::NotEnoughReplicas), Some("nothing-written"));
     assert_eq!(code_and_outcome(&error), nothing_written);

@@ -8,7 +8,9 @@ use trimaran_types::replica::RequiredAcks;
 use trimaran_types::{KafkaError, Offset, ProducerEpoch, ProducerId, Timestamp};
 
 use super::super::PartitionError;
-use super::fixture::{Fixture, LOCAL, PEER, SHORT_TIMEOUT, fixture, gated_fixture, code_and_outcome};
+use super::fixture::{
+    Fixture, LOCAL, PEER, SHORT_TIMEOUT, code_and_outcome, fixture, gated_fixture,
+};
 
 const LONG: Duration = Duration::from_secs(20);
 
@@ -46,12 +48,20 @@ async fn duplicate_waits_until_the_original_is_replicated() {
     fixture.peer_fetches(0, 0, 0).await;
     // The producer gives up on the first one, which is in the leader's log alone.
     let error = fixture
-        .send(vec![producer_batch(7, 0, 2)], RequiredAcks::All, SHORT_TIMEOUT)
+        .send(
+            vec![producer_batch(7, 0, 2)],
+            RequiredAcks::All,
+            SHORT_TIMEOUT,
+        )
         .await
         .unwrap_err();
     assert_eq!(code_and_outcome(&error).1, Some("unknown"));
     let error = fixture
-        .send(vec![producer_batch(7, 0, 2)], RequiredAcks::All, SHORT_TIMEOUT)
+        .send(
+            vec![producer_batch(7, 0, 2)],
+            RequiredAcks::All,
+            SHORT_TIMEOUT,
+        )
         .await
         .unwrap_err();
     assert_eq!(
@@ -88,10 +98,18 @@ async fn duplicate_waits_until_the_original_is_synced() {
     fixture.lead(&[LOCAL], 0, 1).await;
     gate.close();
     let first = fixture
-        .send(vec![producer_batch(7, 0, 1)], RequiredAcks::All, SHORT_TIMEOUT)
+        .send(
+            vec![producer_batch(7, 0, 1)],
+            RequiredAcks::All,
+            SHORT_TIMEOUT,
+        )
         .await;
     let again = fixture
-        .send(vec![producer_batch(7, 0, 1)], RequiredAcks::All, SHORT_TIMEOUT)
+        .send(
+            vec![producer_batch(7, 0, 1)],
+            RequiredAcks::All,
+            SHORT_TIMEOUT,
+        )
         .await;
     for error in [first.unwrap_err(), again.unwrap_err()] {
         assert_eq!(
@@ -119,8 +137,16 @@ async fn sequence_error_fails_only_its_own_request() {
     // Sent together, so that they share one write.
     let (a, b, c, d) = tokio::join!(
         fixture.send(vec![producer_batch(1, 0, 1)], all, LONG),
-        fixture.send(vec![producer_batch(2, 0, 1), producer_batch(1, 5, 1)], all, LONG),
-        fixture.send(vec![producer_batch(2, 4, 2), producer_batch(1, 0, 1)], all, LONG),
+        fixture.send(
+            vec![producer_batch(2, 0, 1), producer_batch(1, 5, 1)],
+            all,
+            LONG
+        ),
+        fixture.send(
+            vec![producer_batch(2, 4, 2), producer_batch(1, 0, 1)],
+            all,
+            LONG
+        ),
         fixture.send(vec![producer_batch(1, 1, 1)], all, LONG),
     );
     assert_eq!(a.unwrap(), Some(Offset(0)));

@@ -35,7 +35,10 @@ async fn close_waits_for_the_flush_in_flight() {
         let handle = fixture.handle.clone();
         let closing = handle.close(how);
         tokio::pin!(closing);
-        assert!(timeout(SHORT_TIMEOUT, &mut closing).await.is_err(), "{how:?}");
+        assert!(
+            timeout(SHORT_TIMEOUT, &mut closing).await.is_err(),
+            "{how:?}"
+        );
         gate.open();
         assert_eq!(closing.await, Ok(()), "{how:?}");
         let dir = fixture.temp_dir.path();
@@ -124,7 +127,10 @@ async fn appends_wait_for_a_disk_that_is_far_behind() {
         assert_eq!(first.unwrap(), Some(end));
         let waiting = fixture.append(&["b"], acks);
         tokio::pin!(waiting);
-        assert!(timeout(SHORT_TIMEOUT, &mut waiting).await.is_err(), "{acks:?}");
+        assert!(
+            timeout(SHORT_TIMEOUT, &mut waiting).await.is_err(),
+            "{acks:?}"
+        );
         assert_eq!(fixture.handle.status().log_end, end.next());
         gate.open();
         assert_eq!(waiting.await.unwrap(), Some(end.next()));

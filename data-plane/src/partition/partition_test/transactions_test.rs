@@ -7,8 +7,8 @@ use trimaran_replication::leader::Outcome;
 use trimaran_types::replica::{AbortedRange, Isolation, ReadQuery, RequiredAcks};
 use trimaran_types::{KafkaError, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp};
 
-use super::super::{AppendOrigin, PartitionError, VerificationGuard, Records, AppendOrder};
-use super::fixture::{Fixture, LONG, LOCAL, batch, fixture};
+use super::super::{AppendOrder, AppendOrigin, PartitionError, Records, VerificationGuard};
+use super::fixture::{Fixture, LOCAL, LONG, batch, fixture};
 
 fn transactional_batch(producer: i64, sequence: i32) -> RecordBatch {
     let mut builder = BatchBuilder::new(TimestampType::CreateTime)
@@ -35,7 +35,11 @@ impl Fixture {
         appended.await.map(|appended| appended.base_offset)
     }
 
-    async fn expect_unverified(&self, origin: AppendOrigin, batch: RecordBatch) -> VerificationGuard {
+    async fn expect_unverified(
+        &self,
+        origin: AppendOrigin,
+        batch: RecordBatch,
+    ) -> VerificationGuard {
         match self.write(origin, batch).await {
             Err(PartitionError::UnverifiedTransaction { mark, .. }) => mark,
             other => panic!("{other:?}"),
@@ -69,23 +73,40 @@ impl Fixture {
 async fn first_append_of_a_transaction_requires_verification() {
     let fixture = fixture();
     fixture.lead(&[LOCAL], 0, 1).await;
-    let mark = fixture.expect_unverified(AppendOrigin::Client, transactional_batch(1, 0)).await;
+    let mark = fixture
+        .expect_unverified(AppendOrigin::Client, transactional_batch(1, 0))
+        .await;
     let checked = AppendOrigin::VerifiedClient(mark);
-    let first = fixture.write(checked, transactional_batch(1, 0)).await.unwrap();
+    let first = fixture
+        .write(checked, transactional_batch(1, 0))
+        .await
+        .unwrap();
     assert_eq!(first, Some(Offset(0)));
     // Later appends in the same transaction need no verification.
-    let second = fixture.write(AppendOrigin::Client, transactional_batch(1, 1)).await.unwrap();
+    let second = fixture
+        .write(AppendOrigin::Client, transactional_batch(1, 1))
+        .await
+        .unwrap();
     assert_eq!(second, Some(Offset(1)));
     fixture.end(1, TransactionEnd::Commit, 10).await;
 
     // The transaction ends between verification and the append.
-    let before = fixture.expect_unverified(AppendOrigin::Client, transactional_batch(1, 2)).await;
+    let before = fixture
+        .expect_unverified(AppendOrigin::Client, transactional_batch(1, 2))
+        .await;
     fixture.end(1, TransactionEnd::Abort, 20).await;
     let checked = AppendOrigin::VerifiedClient(before);
-    let now = fixture.expect_unverified(checked, transactional_batch(1, 2)).await;
+    let now = fixture
+        .expect_unverified(checked, transactional_batch(1, 2))
+        .await;
     assert_ne!(now, before);
     let checked = AppendOrigin::VerifiedClient(now);
-    assert!(fixture.write(checked, transactional_batch(1, 2)).await.is_ok());
+    assert!(
+        fixture
+            .write(checked, transactional_batch(1, 2))
+            .await
+            .is_ok()
+    );
     let producers = fixture.handle.producers().await.unwrap();
     assert_eq!(producers.len(), 1);
     assert_eq!(producers[0].transaction_start, Some(Offset(4)));
@@ -96,29 +117,40 @@ async fn the_second_batch_of_a_transaction_cannot_overtake_the_rejected_first_on
     let fixture = fixture();
     fixture.lead(&[LOCAL], 0, 1).await;
     // Producer 1 fails the verification, and the request of producer 2 times out before it.
-    let mark = fixture.expect_unverified(AppendOrigin::Client, transactional_batch(1, 0)).await;
+    let mark = fixture
+        .expect_unverified(AppendOrigin::Client, transactional_batch(1, 0))
+        .await;
     let (batches, timeout) = (vec![transactional_batch(2, 0)], std::time::Duration::ZERO);
     let (order, acks) = (AppendOrder::default(), RequiredAcks::All);
-    let expired = (fixture.handle).append_ordered(order, AppendOrigin::Client, batches, acks, timeout);
+    let expired =
+        (fixture.handle).append_ordered(order, AppendOrigin::Client, batches, acks, timeout);
     assert_eq!(
         expired.await.unwrap_err().kafka_error(),
         KafkaError::RequestTimedOut
     );
     let verified = AppendOrigin::VerifiedClient(mark);
     for producer in [1, 2] {
-        let second = fixture.write(verified, transactional_batch(producer, 1)).await;
+        let second = fixture
+            .write(verified, transactional_batch(producer, 1))
+            .await;
         assert_eq!(
             second.unwrap_err().kafka_error(),
             KafkaError::OutOfOrderSequenceNumber
         );
-        fixture.write(verified, transactional_batch(producer, 0)).await.unwrap();
+        fixture
+            .write(verified, transactional_batch(producer, 0))
+            .await
+            .unwrap();
         fixture
             .write(AppendOrigin::Client, transactional_batch(producer, 1))
             .await
             .unwrap();
     }
     // Retention may have deleted the earlier batches of a producer, so it can start anywhere.
-    fixture.write(verified, transactional_batch(3, 57)).await.unwrap();
+    fixture
+        .write(verified, transactional_batch(3, 57))
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
@@ -142,9 +174,14 @@ async fn read_committed_stops_at_open_transactions_and_lists_aborted() {
     let fixture = fixture();
     fixture.lead(&[LOCAL], 0, 1).await;
     for producer in [1, 2] {
-        let mark = fixture.expect_unverified(AppendOrigin::Client, transactional_batch(producer, 0)).await;
+        let mark = fixture
+            .expect_unverified(AppendOrigin::Client, transactional_batch(producer, 0))
+            .await;
         let checked = AppendOrigin::VerifiedClient(mark);
-        fixture.write(checked, transactional_batch(producer, 0)).await.unwrap();
+        fixture
+            .write(checked, transactional_batch(producer, 0))
+            .await
+            .unwrap();
     }
     fixture.append_one("outside").await;
     let records = fixture.committed().await;

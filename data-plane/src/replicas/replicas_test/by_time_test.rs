@@ -90,7 +90,8 @@ async fn timestamp_search_requires_confirmed_leadership() {
         let replicas = Arc::clone(&pair.broker(broker).replicas);
         async move {
             let result = replicas.offsets_by_time(id, TimestampQuery::Max).await;
-            result.map(|result| result.found.map(|found| found.offset))
+            result
+                .map(|result| result.found.map(|found| found.offset))
                 .map_err(|error| error.kafka_error())
         }
     };

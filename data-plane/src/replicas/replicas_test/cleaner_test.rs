@@ -123,7 +123,10 @@ async fn open_transaction_does_not_block_compaction_of_other_logs() {
     let other = compacted(&pair, "other", &[ONE]).await;
     fill(&pair, other).await;
     let first = cleaner(&pair, ONE, FAST);
-    until("the first pass", || metric(&first, "log_cleaner_passes") > 0).await;
+    until("the first pass", || {
+        metric(&first, "log_cleaner_passes") > 0
+    })
+    .await;
     assert!(finished_records(&handle(&pair, ONE, other)) < 3);
     stop(first).await;
     // Dirty again, but less than one that was never cleaned.
@@ -188,11 +191,7 @@ async fn close_and_stop_interrupt_a_throttled_cleaner() {
         pair.until(ONE, id, |status| status.batch_bytes_max > 100_000)
             .await;
         let value = "x".repeat(60_000);
-        while handle(&pair, ONE, id)
-            .reader()
-            .sealed_segments()
-            .is_empty()
-        {
+        while handle(&pair, ONE, id).reader().sealed_segments().is_empty() {
             append(&pair, id, keyed(None, "k", &value)).await;
         }
         // A minute for each read.

@@ -112,7 +112,9 @@ async fn deleted_records_do_not_come_back_with_a_follower_that_loses_power() {
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     fill(&pair, id, 4).await;
     assert_eq!(pair.delete_records(ONE, id, 7).await.unwrap(), Offset(7));
-    let checkpoint = pair.dir_path(TWO, 0).join("logs/log-start-offset-checkpoint");
+    let checkpoint = pair
+        .dir_path(TWO, 0)
+        .join("logs/log-start-offset-checkpoint");
     let text = std::fs::read_to_string(checkpoint).unwrap_or_default();
     assert!(text.contains("flights 0 7\n"), "{text:?}");
     pair.crash(TWO).await;

@@ -448,7 +448,11 @@ async fn corrupt_log_is_quarantined_once_despite_failed_recreation() {
     disk.fail_opens(LOG, ENOSPC);
     pair.forward_reports(ONE);
     let is_open_failure = |reason: &String| reason.contains("cannot open the log");
-    while !replicas.out_of_service_reasons().iter().any(is_open_failure) {
+    while !replicas
+        .out_of_service_reasons()
+        .iter()
+        .any(is_open_failure)
+    {
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
     let image = pair.image();

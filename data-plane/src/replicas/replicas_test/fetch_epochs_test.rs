@@ -93,9 +93,15 @@ async fn parked_fetch_is_fenced_by_a_new_epoch() {
     let follow = async {
         pair.until(ONE, id, |status| status.flushed_end == Offset(1))
             .await;
-        assert_eq!(expect_error(spawn_fetch((0, 0, 0))).await, KafkaError::FencedLeaderEpoch);
+        assert_eq!(
+            expect_error(spawn_fetch((0, 0, 0))).await,
+            KafkaError::FencedLeaderEpoch
+        );
         // A stale position is not recorded.
-        assert_eq!(expect_error(spawn_fetch((0, 1, 0))).await, KafkaError::FencedLeaderEpoch);
+        assert_eq!(
+            expect_error(spawn_fetch((0, 1, 0))).await,
+            KafkaError::FencedLeaderEpoch
+        );
         assert_eq!(handle.status().high_watermark, Offset(0));
         assert!(!spawn_fetch((1, 0, 0)).await.unwrap()[0].records.is_empty());
         spawn_fetch((1, 1, 0)).await.unwrap();
@@ -117,7 +123,9 @@ async fn fetch_with_a_stale_broker_epoch_is_rejected() {
     let late = spawn_fetch(&pair, id, old, (0, 0, 0));
     assert_eq!(expect_error(late).await, KafkaError::StaleBrokerEpoch);
     // The new registration is served.
-    let response = spawn_fetch(&pair, id, registered(&pair), (0, 0, 0)).await.unwrap();
+    let response = spawn_fetch(&pair, id, registered(&pair), (0, 0, 0))
+        .await
+        .unwrap();
     assert!(
         response.iter().all(|result| result.error.is_none()),
         "{response:?}"
@@ -131,7 +139,9 @@ async fn records_that_were_read_while_the_leadership_ended_are_not_sent() {
     let follow = async {
         pair.until(ONE, id, |status| status.flushed_end == Offset(1))
             .await;
-        spawn_fetch(&pair, id, registered(&pair), (0, 1, 0)).await.unwrap();
+        spawn_fetch(&pair, id, registered(&pair), (0, 1, 0))
+            .await
+            .unwrap();
     };
     let (appended, ()) = tokio::join!(append, follow);
     appended.unwrap();
@@ -147,7 +157,9 @@ async fn records_that_were_read_while_the_leadership_ended_are_not_sent() {
     };
     let sent = async |epoch| {
         let fetch_reply = (handle.clone(), LeaderEpoch(epoch), reply);
-        let (result, _) = checked_result(fetch_reply, Some(1 << 20), true).await.unwrap();
+        let (result, _) = checked_result(fetch_reply, Some(1 << 20), true)
+            .await
+            .unwrap();
         (result.error, result.records.is_empty())
     };
     assert_eq!(sent(0).await, (None, false));

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt as _};
 use parking_lot::Mutex;
-use trimaran_replication::leader::{IsrResponse, IsrProposal};
+use trimaran_replication::leader::{IsrProposal, IsrResponse};
 use trimaran_types::replica::{IncrementalFetchRequest, ReplicaFetchResponse};
 use trimaran_types::{BrokerEpoch, BrokerId, MetadataOffset, TopicIdPartition, TopicPartition};
 

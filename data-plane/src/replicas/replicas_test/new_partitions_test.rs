@@ -45,7 +45,12 @@ async fn new_partitions_do_not_block_existing_fetches() {
         }
         .boxed()
     };
-    assert!(pair.fetches.before_response.set(Box::new(create_one)).is_ok());
+    assert!(
+        pair.fetches
+            .before_response
+            .set(Box::new(create_one))
+            .is_ok()
+    );
     let appended = pair.append(ONE, id, "meanwhile").await.unwrap();
     assert_eq!(appended.base_offset, Some(Offset(1)));
     let created = count.load(Ordering::Relaxed);

@@ -300,7 +300,11 @@ impl Pair {
     }
 
     /// Creates a topic without waiting.
-    pub(super) fn create_without_waiting(&self, name: &str, replicas: &[BrokerId]) -> TopicIdPartition {
+    pub(super) fn create_without_waiting(
+        &self,
+        name: &str,
+        replicas: &[BrokerId],
+    ) -> TopicIdPartition {
         self.create_records(name, replicas, replicas, 0)
     }
 
@@ -389,7 +393,10 @@ impl Pair {
     }
 
     pub(super) fn log_dir(&self, id: BrokerId, name: &str) -> std::path::PathBuf {
-        self.temp_dirs[broker_index(id)].path().join("logs").join(name)
+        self.temp_dirs[broker_index(id)]
+            .path()
+            .join("logs")
+            .join(name)
     }
 
     /// Waits until exactly these replicas of the broker are out of service.

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use trimaran_metadata::record::PartitionChange;
 use trimaran_metadata::{ChangeReason, MetadataImage, MetadataRecord};
-use trimaran_replication::leader::{IsrResponse, IsrProposal};
+use trimaran_replication::leader::{IsrProposal, IsrResponse};
 use trimaran_types::{BrokerId, DirectoryId, KafkaError, LeaderEpoch, TopicIdPartition};
 use uuid::Uuid;
 

@@ -135,7 +135,10 @@ async fn corrupt_last_in_sync_replica_serves_until_another_catches_up() {
     assert_eq!(scrub.stats().damaged_logs(), 1, "reported once");
     // Another one is in sync, as far as the metadata says.
     pair.shrink_isr(id, &[ONE, TWO]);
-    until("it to be taken out of service", || last_in_sync_count() == Some(0)).await;
+    until("it to be taken out of service", || {
+        last_in_sync_count() == Some(0)
+    })
+    .await;
     // It is offline only briefly, before it is quarantined and recreated.
     let replicas = Arc::clone(&pair.broker(ONE).replicas);
     until("it to be recreated", || replicas.recreated_replicas() == 1).await;
@@ -160,7 +163,10 @@ async fn corruption_report_from_a_stale_handle_is_ignored() {
         .await;
     pair.until_isr(id, &[ONE, TWO]).await;
     // The stale handle would now read its successor's files.
-    assert_eq!(replicas.report_suspect(&before), CorruptionOutcome::AlreadyOffline);
+    assert_eq!(
+        replicas.report_suspect(&before),
+        CorruptionOutcome::AlreadyOffline
+    );
     let now = replicas.get(id).unwrap();
     assert!(!before.is_same(&now));
     pair.append(ONE, id, "more").await.unwrap();
@@ -169,7 +175,10 @@ async fn corruption_report_from_a_stale_handle_is_ignored() {
     assert_eq!(read_all(&now).len(), texts.len() + 1);
     assert_eq!(replicas.recreated_replicas(), 1);
     // One that is in service is taken out of service.
-    assert_eq!(replicas.report_suspect(&now), CorruptionOutcome::TakenOffline);
+    assert_eq!(
+        replicas.report_suspect(&now),
+        CorruptionOutcome::TakenOffline
+    );
     until("it to be taken out of service", || {
         replicas.get(id).is_none_or(|handle| !handle.is_same(&now))
     })

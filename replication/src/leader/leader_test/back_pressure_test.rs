@@ -47,7 +47,10 @@ fn only_committed_isr_members_throttle_appends() {
     let mut leader = leader_with_caught_up_followers();
     append(&mut leader, 2, 0..20);
     apply(&mut leader, 3, Event::Fetch(2, 20, 20));
-    assert!(leader.should_throttle(at(3), 0), "replica 3 has not fetched");
+    assert!(
+        leader.should_throttle(at(3), 0),
+        "replica 3 has not fetched"
+    );
     apply(&mut leader, 4, Event::State(committed(&[1, 2], 8)));
     assert!(!leader.should_throttle(at(4), 0));
     assert_eq!(leader.throttled_until(at(4)), None);
@@ -84,7 +87,10 @@ fn sole_isr_member_never_throttles() {
 #[test]
 fn follower_without_a_fetch_lags_by_the_bytes_of_this_epoch() {
     let mut leader = start_with(&[1, 2], SYNCED, 500);
-    assert!(!leader.should_throttle(at(1), 0), "older records do not count");
+    assert!(
+        !leader.should_throttle(at(1), 0),
+        "older records do not count"
+    );
     append(&mut leader, 1, 500..500 + APPENDS_AT_LIMIT);
     assert!(leader.should_throttle(at(1), 0));
     assert!(!leader.should_throttle(at(LAG_MS + 1), 0));

@@ -33,7 +33,11 @@ fn fetch_in_epoch(epoch: LeaderEpoch, replica: u32, end: i64) -> FollowerFetch {
 }
 
 /// Applies a fetch and returns the decision and the actions.
-fn apply_fetch(leader: &mut Leader, now: u64, fetch: &FollowerFetch) -> (FetchDecision, Vec<Action>) {
+fn apply_fetch(
+    leader: &mut Leader,
+    now: u64,
+    fetch: &FollowerFetch,
+) -> (FetchDecision, Vec<Action>) {
     let mut actions = Vec::new();
     let decision = leader.on_fetch(at(now), fetch, |_| None, &mut actions);
     assert_eq!(leader.validate(), Ok(()));
@@ -61,7 +65,10 @@ fn reelected_leader_counts_only_fetches_of_the_new_epoch() {
     let (mut leader, actions) = reelect(leader, 3, &[1, 2, 3]);
     assert_eq!((actions, leader.waiter_count()), (vec![], 2));
     // Replica 2's fetch from the previous epoch no longer counts.
-    assert_eq!(apply_fetch(&mut leader, 4, &fetch_in_epoch(LATER, 3, 2)).1, vec![]);
+    assert_eq!(
+        apply_fetch(&mut leader, 4, &fetch_in_epoch(LATER, 3, 2)).1,
+        vec![]
+    );
     assert_eq!(
         apply_fetch(&mut leader, 5, &fetch_in_epoch(LATER, 2, 1)).1,
         vec![advance(1), ack(0)]

@@ -182,7 +182,11 @@ fn lag_timer_restarts_when_a_follower_joins_the_isr() {
         );
         assert_eq!(apply(&mut leader, now, Event::Fetch(2, 0, 0)), vec![join]);
         if response_first {
-            apply(&mut leader, now, Event::IsrResult(7, IsrResponse::Committed));
+            apply(
+                &mut leader,
+                now,
+                Event::IsrResult(7, IsrResponse::Committed),
+            );
         }
         apply(&mut leader, now, Event::State(committed(&[1, 2], 8)));
         assert_eq!(leader.isr(), ids(&[1, 2]));
@@ -259,7 +263,10 @@ fn only_an_active_broker_of_the_registered_epoch_joins() {
     ] {
         let mut actions = Vec::new();
         let decision = leader.on_fetch(at(7), &fetch, |_| None, &mut actions);
-        assert_eq!((decision, actions), (FetchDecision::Rejected(error), vec![]));
+        assert_eq!(
+            (decision, actions),
+            (FetchDecision::Rejected(error), vec![])
+        );
     }
 }
 
@@ -328,7 +335,11 @@ fn an_isr_counts_only_under_the_settings_that_it_was_committed_under() {
             (LAG_MS + 2, Event::Tick, vec![shrink]),
             // The minimum ISR was raised before the shrink, so broker 2 remains an eligible leader
             // although it lacks the record.
-            (LAG_MS + 3, Event::IsrResult(7, IsrResponse::Committed), vec![]),
+            (
+                LAG_MS + 3,
+                Event::IsrResult(7, IsrResponse::Committed),
+                vec![],
+            ),
             (LAG_MS + 4, Event::Settings(SYNCED), vec![]),
             (LAG_MS + 4, Event::State(committed(&[1], 8)), vec![]),
         ],

@@ -8,7 +8,10 @@ fn report_log_start(leader: &mut Leader, replica: u32, log_start: i64) -> Option
         ..fetch(replica, 9, 9)
     };
     let decision = leader.on_fetch(at(1), &fetch, |_| None, &mut Vec::new());
-    assert!(matches!(decision, FetchDecision::Read { .. }), "{decision:?}");
+    assert!(
+        matches!(decision, FetchDecision::Read { .. }),
+        "{decision:?}"
+    );
     leader.low_watermark()
 }
 
@@ -33,7 +36,11 @@ fn replica_that_retains_deleted_records_cannot_join_the_isr() {
     let mut leader = start_with(&[1, 2], SYNCED, 9);
     assert_eq!(report_log_start(&mut leader, 2, 0), Some(Offset(0)));
     leader.on_log_start_raised(Offset(5));
-    assert_eq!(report_log_start(&mut leader, 2, 5), Some(Offset(5)), "answered");
+    assert_eq!(
+        report_log_start(&mut leader, 2, 5),
+        Some(Offset(5)),
+        "answered"
+    );
     let mut joins = |log_start| {
         let mut actions = Vec::new();
         let fetch = FollowerFetch {

@@ -57,7 +57,12 @@ async fn measure_cluster(options: &Options, cluster: &Cluster) -> Result<[Figure
 
 /// Creates `count` topics with one partition and three replicas, and returns the topics created per
 /// second.
-async fn topic_creation_rate(cluster: &Cluster, prefix: &str, count: u32, concurrency: u32) -> Result<f64> {
+async fn topic_creation_rate(
+    cluster: &Cluster,
+    prefix: &str,
+    count: u32,
+    concurrency: u32,
+) -> Result<f64> {
     let (_, admin) = cluster.clients()?;
     let cluster_id = admin.cluster_id().await?;
     let numbers = Arc::new(Mutex::new(0..count));

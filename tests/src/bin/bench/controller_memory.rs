@@ -76,7 +76,9 @@ impl ControllerClient {
         let http = cluster.http().clone();
         let response = http.get(format!("http://{address}/v1/cluster")).send();
         let description: Value = serde_json::from_slice(&response.await?.bytes().await?)?;
-        let cluster_id = description["cluster_id"].as_str().context("no cluster id")?;
+        let cluster_id = description["cluster_id"]
+            .as_str()
+            .context("no cluster id")?;
         Ok(Self {
             cluster_id: cluster_id.to_owned(),
             http,

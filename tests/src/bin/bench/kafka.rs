@@ -135,10 +135,7 @@ pub(super) async fn write(
 pub(super) async fn delete(cluster: &Cluster) -> Result<()> {
     let (_, admin) = cluster.clients()?;
     let deleted = admin.try_delete(&admin.cluster_id().await?, TOPIC).await?;
-    ensure!(
-        deleted.status == 204,
-        "deleting {TOPIC} returned {deleted}"
-    );
+    ensure!(deleted.status == 204, "deleting {TOPIC} returned {deleted}");
     Ok(())
 }
 
@@ -216,7 +213,10 @@ async fn load(servers: &str, batch: &Bytes, length: Duration) -> Result<Histogra
             while Instant::now() < end {
                 let sent = Instant::now();
                 let response = leader.call(PRODUCE_VERSION, &request).await?;
-                let mut partitions = response.responses.iter().flat_map(|it| &it.partition_responses);
+                let mut partitions = response
+                    .responses
+                    .iter()
+                    .flat_map(|it| &it.partition_responses);
                 ensure!(partitions.all(|it| it.error_code == 0), "{response:?}");
                 latencies.saturating_record(u64::try_from(sent.elapsed().as_micros())?);
             }

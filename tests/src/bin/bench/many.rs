@@ -41,7 +41,11 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
             exceeded.push(what);
         }
     }
-    anyhow::ensure!(exceeded.is_empty(), "beyond the limit: {}", exceeded.join(", "));
+    anyhow::ensure!(
+        exceeded.is_empty(),
+        "beyond the limit: {}",
+        exceeded.join(", ")
+    );
     Ok(())
 }
 

@@ -207,7 +207,10 @@ mod tests {
         assert!(parts.iter().all(|part| all.is_selected(*part)) && !all.quick);
         assert!(Row::all().into_iter().all(|row| all.is_row_selected(row)));
         let some = parse(&["--only", "controller-failover", "--row", "500/all/64"]).unwrap();
-        let selected: Vec<_> = parts.iter().filter(|part| some.is_selected(**part)).collect();
+        let selected: Vec<_> = parts
+            .iter()
+            .filter(|part| some.is_selected(**part))
+            .collect();
         assert_eq!(selected, [&Part::ControllerFailover]);
         let rows: Vec<_> = Row::all()
             .into_iter()

@@ -140,7 +140,12 @@ async fn kills_under_load(options: &Options, cluster: &mut Cluster) -> Result<Ve
     }
 }
 
-fn print_and_keep(report: &mut Report, name: &str, parse_only: &LoadStats, (stats, cost): (LoadStats, Cost)) {
+fn print_and_keep(
+    report: &mut Report,
+    name: &str,
+    parse_only: &LoadStats,
+    (stats, cost): (LoadStats, Cost),
+) {
     let failed = u32::try_from(stats.failed).map_or(f64::MAX, f64::from);
     let figures = [
         ("requests", stats.per_second(), "/s"),
@@ -188,7 +193,11 @@ fn print_and_keep(report: &mut Report, name: &str, parse_only: &LoadStats, (stat
 }
 
 /// One load on a topic of its own.
-async fn run_load(options: &Options, cluster: &Cluster, flush_messages: &str) -> Result<(LoadStats, Cost)> {
+async fn run_load(
+    options: &Options,
+    cluster: &Cluster,
+    flush_messages: &str,
+) -> Result<(LoadStats, Cost)> {
     let servers = cluster.broker_addresses();
     let admin = Admin::new(Rest::new(cluster.http().clone(), servers.clone(), 1)?);
     let topic = format!("sustained-{}", flush_messages.len());
@@ -212,10 +221,7 @@ async fn run_load(options: &Options, cluster: &Cluster, flush_messages: &str) ->
         leader_changes: epochs.sum(),
     };
     let deleted = admin.try_delete(&admin.cluster_id().await?, &topic).await?;
-    anyhow::ensure!(
-        deleted.status == 204,
-        "deleting {topic} returned {deleted}"
-    );
+    anyhow::ensure!(deleted.status == 204, "deleting {topic} returned {deleted}");
     Ok((stats, cost))
 }
 

@@ -10,9 +10,9 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::replica::RequiredAcks;
-use trimaran_api::replica::append_stream::{AppendResponseFrame, AppendFrame};
+use trimaran_api::replica::append_stream::{AppendFrame, AppendResponseFrame};
 use trimaran_api::rest::WriteOutcome;
-use trimaran_api::{headers, write_outcome, paths};
+use trimaran_api::{headers, paths, write_outcome};
 use trimaran_data_plane::partition::not_serving;
 use trimaran_listener::{Limits, bind};
 use trimaran_records::{BatchBuilder, RecordBatch, TimestampType};
@@ -35,8 +35,12 @@ async fn leader_and_forwarder() -> (TestBroker, PartitionRouter, CancellationTok
     let listener = bind("127.0.0.1:0", false).await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let stop = CancellationToken::new();
-    let serving =
-        trimaran_listener::serve(listener, leader.inter_node_routes(), Limits::default(), stop.clone());
+    let serving = trimaran_listener::serve(
+        listener,
+        leader.inter_node_routes(),
+        Limits::default(),
+        stop.clone(),
+    );
     tokio::spawn(serving);
     let image = with_address(&image("t", &[Some(1), Some(1)]), BrokerId(1), &address);
     let (sender, images) = watch::channel(Arc::new(image));
@@ -76,9 +80,10 @@ async fn concurrent_appends_on_one_stream_get_distinct_offsets() {
 async fn forwarded_error_keeps_the_leaders_code_and_write_outcome() {
     let (leader, router, _stop) = leader_and_forwarder().await;
     let partition_id = partition(1, 0);
-    leader
-        .partitions
-        .fail_appends(partition_id, not_serving("t-0", KafkaError::NotEnoughReplicas));
+    leader.partitions.fail_appends(
+        partition_id,
+        not_serving("t-0", KafkaError::NotEnoughReplicas),
+    );
     let deadline = Instant::now() + Duration::from_secs(60);
     let appended = router.append(partition_id, vec![batch("a")], RequiredAcks::All, deadline);
     let error = appended.await.unwrap_err();
@@ -96,8 +101,9 @@ async fn stream_requires_the_cluster_id_and_an_upgrade_header() {
             .unwrap();
         broker.request_as_node(request)
     };
-    let foreign =
-        open_stream(trimaran_types::ClusterId::from_uuid(crate::routing::fake::uuid(1)).to_string());
+    let foreign = open_stream(
+        trimaran_types::ClusterId::from_uuid(crate::routing::fake::uuid(1)).to_string(),
+    );
     assert_eq!(
         foreign.await.json()["kafka_error"],
         "INCONSISTENT_CLUSTER_ID"

@@ -40,6 +40,7 @@ pub(super) fn operations() -> Vec<Operation> {
         get(paths::METRICS, "Prometheus metrics")
             .response_as::<String>(200, &["text/plain", "application/openmetrics-text"]),
         get("/openapi.json", "This OpenAPI document").response::<Value>(200),
-        get("/docs", "A page for browsing this OpenAPI document").response_as::<String>(200, &["text/html"]),
+        get("/docs", "A page for browsing this OpenAPI document")
+            .response_as::<String>(200, &["text/html"]),
     ]
 }

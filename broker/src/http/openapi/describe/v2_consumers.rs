@@ -76,7 +76,8 @@ fn membership_operations() -> Vec<Operation> {
         )
         .header(REST_COMPAT, compat_schema(), COMPAT_DESCRIPTION)
         .response::<SubscriptionV2>(200),
-        consumer_operation(Method::DELETE, "/subscription", "Unsubscribe a consumer").empty_response(204),
+        consumer_operation(Method::DELETE, "/subscription", "Unsubscribe a consumer")
+            .empty_response(204),
         consumer_operation(
             Method::POST,
             "/assignments",
@@ -108,7 +109,11 @@ fn records() -> Operation {
              only by `POST …/offsets`; uncommitted records are delivered again to the next \
              reader.",
         )
-        .query("timeout", wait, "How long to wait for the first record, in milliseconds.")
+        .query(
+            "timeout",
+            wait,
+            "How long to wait for the first record, in milliseconds.",
+        )
         .query(
             "max_bytes",
             bytes,

@@ -37,7 +37,11 @@ fn produce(path: &str, summary: &'static str) -> Operation {
              base64, or as text. The response has one entry per record, in request order.",
         )
         .header(KAFKA_ACKS, acks_schema(), ACKS_DESCRIPTION)
-        .header(IDEMPOTENCY_KEY, idempotency_key_schema(), IDEMPOTENCY_KEY_DESCRIPTION)
+        .header(
+            IDEMPOTENCY_KEY,
+            idempotency_key_schema(),
+            IDEMPOTENCY_KEY_DESCRIPTION,
+        )
         .header(REST_COMPAT, compat_schema(), COMPAT_DESCRIPTION)
         .body_as::<ProduceBody<Value>>(Json.content_type(), body("LH400", json!({ "delay": 12 })))
         .body_as::<ProduceBody<Base64>>(Binary.content_type(), body("TEg0MDA=", "MTI=".into()))
@@ -66,16 +70,28 @@ fn read() -> Operation {
          or as text. Continue at the last record's offset plus 1, or at the offset in the \
          `Kafka-Next-Offset` header, which follows all records that were scanned.",
     )
-    .query("offset", offset, "The offset to start at. Use either this or `timestamp`.")
+    .query(
+        "offset",
+        offset,
+        "The offset to start at. Use either this or `timestamp`.",
+    )
     .query("timestamp", timestamp_schema(), TIMESTAMP_DESCRIPTION)
-    .query("timeout", wait, "How long to wait for the first record, in milliseconds.")
+    .query(
+        "timeout",
+        wait,
+        "How long to wait for the first record, in milliseconds.",
+    )
     .query(
         "max_bytes",
         bytes,
         "The maximum size of the records in bytes. The first record is returned regardless of \
          its size.",
     )
-    .query("isolation_level", isolation_level_schema(), ISOLATION_DESCRIPTION)
+    .query(
+        "isolation_level",
+        isolation_level_schema(),
+        ISOLATION_DESCRIPTION,
+    )
     .response_as::<Vec<FetchedRecord>>(200, RECORDS)
     .errors(&[422, 429])
 }

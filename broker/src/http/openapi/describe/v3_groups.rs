@@ -24,7 +24,8 @@ pub(super) fn operations() -> Vec<Operation> {
             .errors(&[409]),
         get("/{group}/consumers", "The members of a group")
             .response::<ResourceList<GroupMemberData>>(200),
-        get("/{group}/consumers/{consumer}", "A member of a group").response::<GroupMemberData>(200),
+        get("/{group}/consumers/{consumer}", "A member of a group")
+            .response::<GroupMemberData>(200),
         get(
             "/{group}/consumers/{consumer}/assignments",
             "The partitions assigned to a member",
@@ -37,8 +38,10 @@ pub(super) fn operations() -> Vec<Operation> {
         .response::<MemberAssignmentData>(200),
         get("/{group}/lag-summary", "The lag summary of a group").response::<LagSummaryData>(200),
         get("/{group}/lags", "The lag of a group, by partition")
-            .text("Lag is given in records and in seconds; the latter is the age of the next \
-                 record to read.")
+            .text(
+                "Lag is given in records and in seconds; the latter is the age of the next \
+                 record to read.",
+            )
             .response::<ResourceList<LagData>>(200),
         get(
             "/{group}/lags/{topic}/partitions/{partition}",
@@ -62,7 +65,11 @@ pub(super) fn operations() -> Vec<Operation> {
         )
         .text("Deletes all offsets, or only the offset of one partition.")
         .query("topic_name", json!({ "type": "string" }), "The topic.")
-        .query("partition_id", integer_schema(i32::MAX as u64), "The partition.")
+        .query(
+            "partition_id",
+            integer_schema(i32::MAX as u64),
+            "The partition.",
+        )
         .empty_response(204)
         .errors(&[409]),
     ]

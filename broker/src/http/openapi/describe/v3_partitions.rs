@@ -76,11 +76,8 @@ pub(super) fn reassignments() -> Vec<Operation> {
     };
     let get = |subpath: &str, summary| operation(Method::GET, subpath, summary);
     vec![
-        get(
-            "-/partitions/-/reassignment",
-            "All ongoing reassignments",
-        )
-        .response::<ResourceList<ReassignmentData>>(200),
+        get("-/partitions/-/reassignment", "All ongoing reassignments")
+            .response::<ResourceList<ReassignmentData>>(200),
         get(
             "{topic}/partitions/-/reassignment",
             "The ongoing reassignments of a topic",

@@ -7,7 +7,9 @@ use trimaran_api::ErrorBody;
 use trimaran_api::headers::{IDEMPOTENCY_KEY, KAFKA_ACKS};
 use trimaran_api::rest::{BatchResults, ProducedRecord};
 
-use super::v2_records::{ACKS_DESCRIPTION, IDEMPOTENCY_KEY_DESCRIPTION, acks_schema, idempotency_key_schema};
+use super::v2_records::{
+    ACKS_DESCRIPTION, IDEMPOTENCY_KEY_DESCRIPTION, acks_schema, idempotency_key_schema,
+};
 use super::{Operation, V3};
 use crate::http::openapi::produce_bodies::{Batch, StreamedRecord};
 
@@ -16,7 +18,11 @@ pub(super) fn operations() -> Vec<Operation> {
         let path = format!("/v3/clusters/{{cluster}}/topics/{{topic}}/{subpath}");
         Operation::new(&V3, Method::POST, path, summary)
             .header(KAFKA_ACKS, acks_schema(), ACKS_DESCRIPTION)
-            .header(IDEMPOTENCY_KEY, idempotency_key_schema(), IDEMPOTENCY_KEY_DESCRIPTION)
+            .header(
+                IDEMPOTENCY_KEY,
+                idempotency_key_schema(),
+                IDEMPOTENCY_KEY_DESCRIPTION,
+            )
     };
     vec![
         post("records", "Write a stream of records")
@@ -32,8 +38,10 @@ pub(super) fn operations() -> Vec<Operation> {
             }))
             .response::<Receipt>(200),
         post("records:batch", "Write several records")
-            .text("Each entry is written or rejected independently, and its result is reported \
-                 under its id.")
+            .text(
+                "Each entry is written or rejected independently, and its result is reported \
+                 under its id.",
+            )
             .body::<Batch>(json!({
                 "entries": [{ "id": "1", "value": { "type": "STRING", "data": "late" } }],
             }))

@@ -51,8 +51,10 @@ pub(super) fn operations() -> Vec<Operation> {
             "topics/-/configs:alter",
             "Change settings of several topics, atomically per topic",
         )
-        .text("A 207 response lists the topics that were left unchanged; all other topics were \
-             changed.")
+        .text(
+            "A 207 response lists the topics that were left unchanged; all other topics were \
+             changed.",
+        )
         .body::<AlterTopicsConfigsBody>(json!({ "data": [
             { "topic_name": "t", "configs": [{ "name": "retention.ms", "value": "86400000" }] },
         ] }))
@@ -83,9 +85,7 @@ fn broker_operations() -> Vec<Operation> {
     let alter = |subpath: &str, summary| {
         let changes = json!({ "data": [{ "name": "log.retention.ms", "value": "86400000" }] });
         let alter = operation(Method::POST, subpath, summary);
-        alter
-            .body::<AlterConfigsBody>(changes)
-            .empty_response(204)
+        alter.body::<AlterConfigsBody>(changes).empty_response(204)
     };
     let (broker_configs, broker_config) = (
         "brokers/{broker}/configs",
@@ -93,7 +93,8 @@ fn broker_operations() -> Vec<Operation> {
     );
     let (cluster_configs, cluster_config) = ("broker-configs", "broker-configs/{name}");
     vec![
-        get(broker_configs, "The settings of a broker").response::<ResourceList<BrokerConfigData>>(200),
+        get(broker_configs, "The settings of a broker")
+            .response::<ResourceList<BrokerConfigData>>(200),
         get("brokers/-/configs", "The settings of every broker")
             .response::<ResourceList<BrokerConfigData>>(200),
         get(broker_config, "A setting of a broker").response::<BrokerConfigData>(200),

@@ -14,8 +14,10 @@ pub(super) fn operations() -> Vec<Operation> {
         Operation::new(&V3, Method::GET, TOPICS, "The topics")
             .response::<ResourceList<TopicData>>(200),
         Operation::new(&V3, Method::POST, TOPICS, "Create a topic")
-            .text("Returns 201 once the topic is usable. With `validate_only`, returns 200 and \
-                 creates nothing.")
+            .text(
+                "Returns 201 once the topic is usable. With `validate_only`, returns 200 and \
+                 creates nothing.",
+            )
             .body::<CreateTopicBody>(json!({
                 "topic_name": "flights",
                 "partitions_count": 3,

@@ -25,9 +25,13 @@ static VIEWS: ApiGroup = ApiGroup {
 pub(super) fn operations() -> Vec<Operation> {
     let get = |path, summary| Operation::new(&VIEWS, Method::GET, path, summary);
     vec![
-        get(paths::CLUSTER, "The identity of this node and its cluster").response_as::<ClusterStatus>(200, &[JSON]),
-        get(paths::QUORUM, "The controllers and their replication progress")
-            .response::<QuorumStatus>(200),
+        get(paths::CLUSTER, "The identity of this node and its cluster")
+            .response_as::<ClusterStatus>(200, &[JSON]),
+        get(
+            paths::QUORUM,
+            "The controllers and their replication progress",
+        )
+        .response::<QuorumStatus>(200),
         get(
             paths::BROKERS,
             "The brokers, and why each is or is not in service",
@@ -42,8 +46,10 @@ pub(super) fn operations() -> Vec<Operation> {
             paths::REBALANCE,
             "A plan for balancing partitions across the brokers",
         )
-        .text("Only computes a plan and changes nothing. `plan` can be sent as the body of a bulk \
-             reassignment.")
+        .text(
+            "Only computes a plan and changes nothing. `plan` can be sent as the body of a bulk \
+             reassignment.",
+        )
         .query(
             "without",
             integer_schema(u64::from(u32::MAX)),
@@ -113,8 +119,10 @@ pub(super) fn changes() -> Vec<Operation> {
         .body::<TransferLeadershipRequest>(json!({ "to": 2 }))
         .response_as::<QuorumChange>(200, &[JSON]),
         post(paths::QUORUM_ADD, "Add a controller to the quorum")
-            .text("The controller must be running. It replicates the metadata log before it \
-                 becomes a voter.")
+            .text(
+                "The controller must be running. It replicates the metadata log before it \
+                 becomes a voter.",
+            )
             .body::<AddControllerRequest>(
                 json!({ "controller_id": 4, "address": "controller-4:9093" }),
             )
@@ -122,13 +130,10 @@ pub(super) fn changes() -> Vec<Operation> {
         post(paths::QUORUM_REMOVE, "Remove a controller from the quorum")
             .body::<RemoveControllerRequest>(json!({ "controller_id": 4 }))
             .response_as::<QuorumChange>(200, &[JSON]),
-        post(
-            paths::BROKER_REMOVE,
-            "Unregister a broker permanently",
-        )
-        .text("The broker must be stopped and hold no replicas.")
-        .body::<RemoveBrokerRequest>(json!({ "broker_id": 4 }))
-        .response_as::<RemoveBrokerResponse>(200, &[JSON])
-        .errors(&[409]),
+        post(paths::BROKER_REMOVE, "Unregister a broker permanently")
+            .text("The broker must be stopped and hold no replicas.")
+            .body::<RemoveBrokerRequest>(json!({ "broker_id": 4 }))
+            .response_as::<RemoveBrokerResponse>(200, &[JSON])
+            .errors(&[409]),
     ]
 }

@@ -5,7 +5,7 @@ use trimaran_api::ApiError;
 use trimaran_api::rest::{ConsumerPartitions, TopicPartitionV2};
 use trimaran_types::TopicPartition;
 
-use super::request::{ConsumerPath, OptionalBody, no_content, json, partition_id};
+use super::request::{ConsumerPath, OptionalBody, json, no_content, partition_id};
 use super::start_offsets;
 use crate::http::app::ClientService;
 use crate::http::group_forwarding::GroupHttpError;

@@ -10,11 +10,11 @@ use trimaran_api::ApiError;
 use trimaran_api::replica::Isolation;
 use trimaran_api::rest::{CreateConsumerBody, CreatedConsumer};
 
-use super::request::{self, ConsumerPath, RawBody, no_content, json, parse};
+use super::request::{self, ConsumerPath, RawBody, json, no_content, parse};
 use crate::groups::{ConsumerSettings, OffsetReset, RecordFormat};
 use crate::http::RestCompat;
 use crate::http::app::ClientService;
-use crate::http::group_forwarding::{LocalCoordinator, GroupHttpError};
+use crate::http::group_forwarding::{GroupHttpError, LocalCoordinator};
 use crate::http::path_params::PathParams;
 
 /// Upper limit of `fetch.min.bytes`, as in Confluent's REST Proxy.
@@ -84,9 +84,11 @@ fn parse_with_extra_settings(body: &[u8]) -> Result<CreateConsumerBody, ApiError
 
 /// Returns the path of a consumer. Rejects names whose path no client could request.
 fn instance_path(group: &str, instance: &str) -> Result<String, ApiError> {
-    if [group, instance].iter().any(|segment| matches!(*segment, "." | "..")) {
-        let message =
-            "a consumer or group cannot be named '.' or '..', because clients remove these \
+    if [group, instance]
+        .iter()
+        .any(|segment| matches!(*segment, "." | ".."))
+    {
+        let message = "a consumer or group cannot be named '.' or '..', because clients remove these \
              segments from a path";
         return Err(ApiError::new(422, message));
     }
@@ -146,21 +148,36 @@ fn parse_settings(
         "json" => RecordFormat::Json,
         "text" => RecordFormat::Text,
         schema @ ("avro" | "jsonschema" | "protobuf") => {
-            let message = format!("format '{schema}' needs a schema registry, which is not supported");
+            let message =
+                format!("format '{schema}' needs a schema registry, which is not supported");
             return Err(ApiError::new(422, message));
         }
-        other => return Err(invalid_setting("format", other, "binary, json or text").with_code(422)),
+        other => {
+            return Err(invalid_setting("format", other, "binary, json or text").with_code(422));
+        }
     };
     let reset = match body.offset_reset.as_deref() {
         None => reset,
         Some("earliest" | "smallest") => OffsetReset::Earliest,
         Some("latest" | "largest") => OffsetReset::Latest,
-        Some(other) => return Err(invalid_setting("auto.offset.reset", other, "earliest or latest")),
+        Some(other) => {
+            return Err(invalid_setting(
+                "auto.offset.reset",
+                other,
+                "earliest or latest",
+            ));
+        }
     };
     let auto_commit = match body.auto_commit.as_deref().unwrap_or("true").trim() {
         flag if flag.eq_ignore_ascii_case("true") => true,
         flag if flag.eq_ignore_ascii_case("false") => false,
-        other => return Err(invalid_setting("auto.commit.enable", other, "true or false")),
+        other => {
+            return Err(invalid_setting(
+                "auto.commit.enable",
+                other,
+                "true or false",
+            ));
+        }
     };
     let fetch_min_bytes = match body.fetch_min_bytes {
         None => None,
@@ -176,7 +193,11 @@ fn parse_settings(
     let request_timeout_ms = match body.request_timeout_ms {
         Some(ms) if ms < 0 => {
             let name = "consumer.request.timeout.ms";
-            return Err(invalid_setting(name, &ms.to_string(), "a non-negative number"));
+            return Err(invalid_setting(
+                name,
+                &ms.to_string(),
+                "a non-negative number",
+            ));
         }
         ms => ms.map(i64::unsigned_abs),
     };
@@ -191,7 +212,11 @@ fn parse_settings(
     if !INSTANCE_TIMEOUT_MS.contains(&instance_timeout_ms) {
         let name = "consumer.instance.timeout.ms";
         let expected = "a number from 1000 to 86400000";
-        return Err(invalid_setting(name, &instance_timeout_ms.to_string(), expected));
+        return Err(invalid_setting(
+            name,
+            &instance_timeout_ms.to_string(),
+            expected,
+        ));
     }
     Ok(ConsumerSettings {
         format,

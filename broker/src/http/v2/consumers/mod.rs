@@ -3,13 +3,13 @@
 
 mod assignments;
 mod create;
-mod streaming;
 mod offsets;
 mod positions;
 mod read;
 mod records;
 mod request;
 mod start_offsets;
+mod streaming;
 mod subscription;
 
 pub(in crate::http) use assignments::{assign, assignments};

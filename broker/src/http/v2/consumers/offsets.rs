@@ -9,7 +9,7 @@ use trimaran_api::rest::{CommitBody, CommittedOffsets, ConsumerOffset, ConsumerP
 use trimaran_types::{Offset, TopicPartition};
 
 use super::assignments::to_topic_partition;
-use super::request::{ConsumerPath, OptionalBody, RawBody, no_content, json, parse};
+use super::request::{ConsumerPath, OptionalBody, RawBody, json, no_content, parse};
 use crate::groups::PositionToCommit;
 use crate::http::RestCompat;
 use crate::http::group_forwarding::GroupHttpError;
@@ -40,7 +40,8 @@ pub(in crate::http) async fn commit(
         offsets,
         partitions,
     } = parse(&body)?;
-    let offsets = offsets.filter(|position| !(position.is_empty() && behaviour.empty_commit_means_all));
+    let offsets =
+        offsets.filter(|position| !(position.is_empty() && behaviour.empty_commit_means_all));
     let is_redpanda_form = offsets.is_none() && partitions.is_some();
     if offsets.is_none() && partitions.is_none() {
         // A misspelled field must not turn a commit of specific offsets into a commit of everything.
@@ -66,7 +67,10 @@ pub(in crate::http) async fn commit(
     Ok(json::<[(); 0]>(&[])?)
 }
 
-fn to_commit_positions(offsets: Vec<ConsumerOffset>, offset_delta: i64) -> Result<Vec<PositionToCommit>, ApiError> {
+fn to_commit_positions(
+    offsets: Vec<ConsumerOffset>,
+    offset_delta: i64,
+) -> Result<Vec<PositionToCommit>, ApiError> {
     let position = |entry: ConsumerOffset| {
         // Allow -1, the record before the first, so that clients that commit the last processed
         // offset can rewind to 0.
@@ -94,7 +98,11 @@ pub(in crate::http) async fn committed(
     query: QueryArgs,
     OptionalBody(body): OptionalBody<ConsumerPartitions>,
 ) -> Result<Response, GroupHttpError> {
-    let mut requested: Vec<TopicPartition> = body.partitions.into_iter().map(to_topic_partition).collect();
+    let mut requested: Vec<TopicPartition> = body
+        .partitions
+        .into_iter()
+        .map(to_topic_partition)
+        .collect();
     if let (Some(topic), Some(partition)) = (query.text("topic"), query.text("partition")) {
         requested.push(TopicPartition {
             topic: topic_name(topic)?,
@@ -105,12 +113,14 @@ pub(in crate::http) async fn committed(
     let committed_positions = coordinator
         .call(move |shard| shard.committed_positions(&name, requested))
         .await?;
-    let offsets = committed_positions.into_iter().map(|position| ConsumerOffset {
-        topic: position.partition.topic,
-        partition: position.partition.partition,
-        offset: position.next_offset.unwrap_or(NOTHING_COMMITTED),
-        metadata: position.metadata,
-    });
+    let offsets = committed_positions
+        .into_iter()
+        .map(|position| ConsumerOffset {
+            topic: position.partition.topic,
+            partition: position.partition.partition,
+            offset: position.next_offset.unwrap_or(NOTHING_COMMITTED),
+            metadata: position.metadata,
+        });
     Ok(json(&CommittedOffsets {
         offsets: offsets.collect(),
     })?)

@@ -57,10 +57,7 @@ async fn position_for_timestamp(
 ) -> Result<(TopicPartition, Offset), ApiError> {
     let timestamp = time_text::parse(&entry.timestamp).map_err(|error| {
         let truncated: String = entry.timestamp.chars().take(64).collect();
-        ApiError::new(
-            40002,
-            format!("invalid timestamp '{truncated}': {error}"),
-        )
+        ApiError::new(40002, format!("invalid timestamp '{truncated}': {error}"))
     })?;
     let partition = TopicPartition {
         topic: entry.topic,
@@ -71,7 +68,9 @@ async fn position_for_timestamp(
     let leader_offsets = service.router().offsets(id, query).await?;
     // If no record is that late, seek to the end, as in Kafka.
     let end = leader_offsets.end_for(isolation);
-    let offset = leader_offsets.found.map_or(end, |matched| matched.offset.min(end));
+    let offset = leader_offsets
+        .found
+        .map_or(end, |matched| matched.offset.min(end));
     Ok((partition, offset))
 }
 
@@ -100,7 +99,11 @@ async fn seek_to(
     reset: OffsetReset,
 ) -> Result<Response, GroupHttpError> {
     let image = service.image();
-    let partitions: Vec<TopicPartition> = body.partitions.into_iter().map(to_topic_partition).collect();
+    let partitions: Vec<TopicPartition> = body
+        .partitions
+        .into_iter()
+        .map(to_topic_partition)
+        .collect();
     let ids: Result<Vec<_>, ApiError> = partitions
         .iter()
         .map(|partition| partition_id(&image, partition))

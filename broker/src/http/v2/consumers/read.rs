@@ -18,14 +18,15 @@ use trimaran_types::{KafkaError, Offset, TopicIdPartition};
 
 use super::start_offsets;
 use crate::groups::{
-    ConsumerName, CoordinationError, CoordinatorHandle, PositionAdvance, ReadPlan, ReadPosition, ReaderId,
+    ConsumerName, CoordinationError, CoordinatorHandle, PositionAdvance, ReadPlan, ReadPosition,
+    ReaderId,
 };
 use crate::http::Service;
-use crate::http::response_body::reserve_response;
 use crate::http::app::App;
 use crate::http::content_type::EmbeddedFormat;
 use crate::http::group_forwarding::GroupHttpError;
-use crate::http::v2::records::{ReadLimits, RecordPage, PartitionReader, append_json_array};
+use crate::http::response_body::reserve_response;
+use crate::http::v2::records::{PartitionReader, ReadLimits, RecordPage, append_json_array};
 
 /// Maximum number of concurrent partition reads while collecting the available records.
 const READ_CONCURRENCY: usize = 8;
@@ -98,7 +99,8 @@ impl ConsumerPoll<'_> {
                 .iter()
                 .any(|position| position.next_offset.is_none())
             {
-                start_offsets::initialise_positions(self.service, self.coordinator, &self.name).await?;
+                start_offsets::initialise_positions(self.service, self.coordinator, &self.name)
+                    .await?;
                 plan = self.next_plan().await?;
             }
             let collected = self.collect_records(&mut plan).await;
@@ -110,9 +112,7 @@ impl ConsumerPoll<'_> {
             }
             if is_expired && error.is_none() {
                 let name = self.name.clone();
-                let keep_alive = self
-                    .coordinator
-                    .call(move |shard| shard.keep_alive(&name));
+                let keep_alive = self.coordinator.call(move |shard| shard.keep_alive(&name));
                 keep_alive.await?;
                 return Ok((json, share));
             }
@@ -166,7 +166,11 @@ impl ConsumerPoll<'_> {
     }
 
     /// Takes the records that are already there, until there are enough or the remaining reads stall.
-    async fn read_available(&self, positions: &[(ReadPosition, Offset)], collected: &mut CollectedRecords) {
+    async fn read_available(
+        &self,
+        positions: &[(ReadPosition, Offset)],
+        collected: &mut CollectedRecords,
+    ) {
         let reads = self.partition_reads(positions, Duration::ZERO);
         let mut reads = stream::iter(reads).buffer_unordered(READ_CONCURRENCY);
         loop {
@@ -175,7 +179,8 @@ impl ConsumerPoll<'_> {
             if collected.bytes == 0 && give_up_at >= self.deadline {
                 give_up_at = give_up_at.max(self.deadline + DEADLINE_GRACE);
             }
-            let Ok(Some(partition_read)) = tokio::time::timeout_at(give_up_at, reads.next()).await else {
+            let Ok(Some(partition_read)) = tokio::time::timeout_at(give_up_at, reads.next()).await
+            else {
                 return;
             };
             collected.add_page(partition_read, self.bytes_max);
@@ -187,12 +192,18 @@ impl ConsumerPoll<'_> {
 
     /// Waits for the next record in any partition, and also collects all other reads that have
     /// completed by then.
-    async fn wait_for_records(&self, positions: &[(ReadPosition, Offset)], collected: &mut CollectedRecords) {
+    async fn wait_for_records(
+        &self,
+        positions: &[(ReadPosition, Offset)],
+        collected: &mut CollectedRecords,
+    ) {
         let wait = self.deadline.saturating_duration_since(Instant::now());
-        let mut reads: FuturesUnordered<_> = self.partition_reads(positions, wait).into_iter().collect();
+        let mut reads: FuturesUnordered<_> =
+            self.partition_reads(positions, wait).into_iter().collect();
         let before = collected.advance.clone();
         let give_up_at = self.deadline + DEADLINE_GRACE;
-        while let Ok(Some(partition_read)) = tokio::time::timeout_at(give_up_at, reads.next()).await {
+        while let Ok(Some(partition_read)) = tokio::time::timeout_at(give_up_at, reads.next()).await
+        {
             collected.add_page(partition_read, self.bytes_max);
             if collected.advance != before {
                 break;
@@ -251,7 +262,10 @@ impl ConsumerPoll<'_> {
     /// # Errors
     /// Also fails if the response budget is exhausted. The position then stays unchanged, because
     /// the consumer's next poll marks all records before its position as processed.
-    async fn deliver(&self, collected: CollectedRecords) -> Result<(Vec<u8>, ByteShare), GroupHttpError> {
+    async fn deliver(
+        &self,
+        collected: CollectedRecords,
+    ) -> Result<(Vec<u8>, ByteShare), GroupHttpError> {
         let mut json = b"[]".to_vec();
         let bytes = collected.pages.iter().map(|(_, page)| page.len()).sum();
         let share = reserve_response(&self.app.response_budget, bytes)?;
@@ -350,7 +364,11 @@ impl CollectedRecords {
     }
 
     fn record_advance(&mut self, id: TopicIdPartition, from: Offset, next: Offset) {
-        let advance = self.advance.entry(id).or_insert(PositionAdvance { id, from, next_offset: next });
+        let advance = self.advance.entry(id).or_insert(PositionAdvance {
+            id,
+            from,
+            next_offset: next,
+        });
         advance.next_offset = next;
     }
 }

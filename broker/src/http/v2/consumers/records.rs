@@ -12,18 +12,18 @@ use trimaran_api::ApiError;
 use trimaran_listener::Peer;
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 
-use super::streaming::ConsumerStream;
 use super::read::ConsumerPoll;
 use super::request::ConsumerPath;
+use super::streaming::ConsumerStream;
 use super::subscription::subscribe_to_one;
 use crate::groups::{ReadPlan, RecordFormat};
-use crate::http::response_body::budgeted_body;
 use crate::http::app::{App, ClientService};
 use crate::http::content_type::EmbeddedFormat;
 use crate::http::group_forwarding::GroupHttpError;
 use crate::http::path_params::{PathParams, topic_name};
 use crate::http::query::QueryArgs;
 use crate::http::record_stream::StreamFormat;
+use crate::http::response_body::budgeted_body;
 use crate::http::{RestCompat, Service};
 
 /// Returns the consumer's next records, waiting for the first one if necessary.

@@ -20,7 +20,7 @@ use crate::groups::{ConsumerName, CoordinatorHandle};
 use crate::http::admin::json_bytes;
 use crate::http::app::App;
 use crate::http::content_type::V2;
-use crate::http::group_forwarding::{LocalCoordinator, GroupHttpError};
+use crate::http::group_forwarding::{GroupHttpError, LocalCoordinator};
 use crate::http::path_params::PathParams;
 use crate::http::{HttpError, json_error, request_body};
 
@@ -51,7 +51,8 @@ impl FromRequestParts<Arc<App>> for ConsumerPath {
     type Rejection = GroupHttpError;
 
     async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, GroupHttpError> {
-        let LocalCoordinator(coordinator) = LocalCoordinator::from_request_parts(parts, app).await?;
+        let LocalCoordinator(coordinator) =
+            LocalCoordinator::from_request_parts(parts, app).await?;
         let path = PathParams::from_request_parts(parts, app).await;
         let path = path.map_err(|HttpError(error)| error)?;
         let name = consumer_name(path.at(0), path.at(1))?;

@@ -35,7 +35,8 @@ pub(super) async fn initialise_positions(
             .is_some_and(|state| state.leader.is_some())
     };
     let unpositioned = unpositioned.into_iter().filter(has_leader).collect();
-    let starts = query_reset_offsets(service, settings.reset, settings.isolation, unpositioned).await;
+    let starts =
+        query_reset_offsets(service, settings.reset, settings.isolation, unpositioned).await;
     let starts: Vec<_> = starts
         .into_iter()
         .filter_map(|(id, offset)| Some((id, offset.ok()?)))

@@ -21,11 +21,11 @@ use trimaran_listener::Peer;
 use super::read::ConsumerPoll;
 use crate::groups::{ConsumerName, CoordinatorHandle, ReadPlan, ReaderId};
 use crate::http::Service;
-use crate::http::response_body::reserve_response;
 use crate::http::app::App;
 use crate::http::content_type::EmbeddedFormat;
 use crate::http::group_forwarding::GroupHttpError;
 use crate::http::record_stream::StreamFormat;
+use crate::http::response_body::reserve_response;
 
 /// Maximum time between two items or keep-alives of a stream.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
@@ -87,7 +87,10 @@ impl StreamState {
             Ok(chunk) => chunk,
             Err(error) => {
                 self.is_finished = true;
-                self.consumer.framing.encode_error(error.as_api_error()).into()
+                self.consumer
+                    .framing
+                    .encode_error(error.as_api_error())
+                    .into()
             }
         };
         Some((Ok(chunk), self))
@@ -128,7 +131,8 @@ impl StreamState {
         let chunk = framing.encode_records(&array)?;
         // The positions have advanced, so the piece must be sent: a commit would otherwise cover records that the
         // client never received. If the budget is exhausted, the array's slightly smaller share stands for it.
-        self.share = Some(reserve_response(&app.response_budget, chunk.len()).unwrap_or(array_share));
+        self.share =
+            Some(reserve_response(&app.response_budget, chunk.len()).unwrap_or(array_share));
         Ok(chunk.into())
     }
 }

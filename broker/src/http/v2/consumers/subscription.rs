@@ -11,9 +11,9 @@ use trimaran_api::rest::{SubscriptionBody, SubscriptionV2};
 use trimaran_coordinator::{Subscription, TopicPattern};
 use trimaran_types::{PartitionIndex, TopicName, TopicPartition};
 
-use super::request::{ConsumerPath, OptionalBody, no_content, json};
+use super::request::{ConsumerPath, OptionalBody, json, no_content};
 use super::start_offsets;
-use crate::groups::{ConsumerName, CoordinatorHandle, ConsumerSubscription};
+use crate::groups::{ConsumerName, ConsumerSubscription, CoordinatorHandle};
 use crate::http::app::ClientService;
 use crate::http::group_forwarding::GroupHttpError;
 use crate::http::topic_lookup::{self, UNKNOWN_TOPIC_ON_PRODUCE};
@@ -77,11 +77,12 @@ pub(super) async fn subscribe_to_one(
         pattern: None,
     };
     match interest {
-        ConsumerSubscription::Unsubscribed => join_group(service, coordinator, name, requested).await,
+        ConsumerSubscription::Unsubscribed => {
+            join_group(service, coordinator, name, requested).await
+        }
         ConsumerSubscription::Topics(current) if current == requested => Ok(()),
         ConsumerSubscription::Topics(_) | ConsumerSubscription::Partitions(_) => {
-            let message =
-                "the consumer has already subscribed to other topics: create one consumer per \
+            let message = "the consumer has already subscribed to other topics: create one consumer per \
                  topic";
             Err(ApiError::new(40901, message).into())
         }
@@ -129,7 +130,9 @@ pub(in crate::http) async fn subscription(
             topic_pattern: subscription.pattern.map(|it| it.as_str().to_owned()),
             partitions: None,
         },
-        ConsumerSubscription::Unsubscribed | ConsumerSubscription::Partitions(_) => SubscriptionV2::default(),
+        ConsumerSubscription::Unsubscribed | ConsumerSubscription::Partitions(_) => {
+            SubscriptionV2::default()
+        }
     };
     if behaviour.subscription_has_partitions {
         body.partitions = Some(group_by_topic(assignment));
@@ -138,7 +141,9 @@ pub(in crate::http) async fn subscription(
 }
 
 /// Groups partitions in the format of Strimzi's bridge: one object per topic.
-fn group_by_topic(partitions: Vec<TopicPartition>) -> Vec<BTreeMap<TopicName, Vec<PartitionIndex>>> {
+fn group_by_topic(
+    partitions: Vec<TopicPartition>,
+) -> Vec<BTreeMap<TopicName, Vec<PartitionIndex>>> {
     let mut topics: BTreeMap<TopicName, Vec<PartitionIndex>> = BTreeMap::new();
     for TopicPartition { topic, partition } in partitions {
         topics.entry(topic).or_default().push(partition);

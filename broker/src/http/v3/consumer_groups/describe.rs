@@ -10,9 +10,9 @@ use trimaran_types::{BrokerId, TopicIdPartition, TopicPartition};
 
 use crate::groups::{CoordinatorHandle, GroupSnapshot};
 use crate::http::app::App;
-use crate::http::group_forwarding::{LocalCoordinator, GroupHttpError};
+use crate::http::group_forwarding::{GroupHttpError, LocalCoordinator};
 use crate::http::path_params::PathParams;
-use crate::http::v2::consumers::{group_id, encode_path_segment};
+use crate::http::v2::consumers::{encode_path_segment, group_id};
 use crate::http::v3::cluster_request::ClusterPath;
 use crate::http::v3::links::Links;
 use crate::http::{HttpError, Service};
@@ -33,7 +33,8 @@ impl FromRequestParts<Arc<App>> for GroupPath {
     async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, GroupHttpError> {
         let cluster_path = ClusterPath::from_request_parts(parts, app).await;
         let ClusterPath { service, path } = cluster_path.map_err(|HttpError(error)| error)?;
-        let LocalCoordinator(coordinator) = LocalCoordinator::from_request_parts(parts, app).await?;
+        let LocalCoordinator(coordinator) =
+            LocalCoordinator::from_request_parts(parts, app).await?;
         let group = group_id(path.at(1))?;
         Ok(Self {
             service,
@@ -84,7 +85,11 @@ pub(super) fn overview(description: &GroupDescription) -> GroupOverview {
 }
 
 /// Converts a group overview into its v3 resource. `coordinator` is the broker that reported it.
-pub(super) fn to_group_data(service: &Service, summary: GroupOverview, coordinator: BrokerId) -> GroupData {
+pub(super) fn to_group_data(
+    service: &Service,
+    summary: GroupOverview,
+    coordinator: BrokerId,
+) -> GroupData {
     let links = Links(service);
     let subpath = subpath(&summary.group_id);
     GroupData {

@@ -39,7 +39,10 @@ impl PartitionLag {
 }
 
 /// Returns the age of a record with this timestamp, in seconds.
-#[expect(clippy::cast_precision_loss, reason = "f64 represents thousands of years in milliseconds exactly")]
+#[expect(
+    clippy::cast_precision_loss,
+    reason = "f64 represents thousands of years in milliseconds exactly"
+)]
 pub(in crate::http) fn age_seconds(timestamp: Timestamp) -> f64 {
     let ms = wall_clock::now().0.saturating_sub(timestamp.0);
     ms.max(0) as f64 / 1_000.0
@@ -81,7 +84,10 @@ pub(super) async fn group_lags(service: &Service, group: &GroupSnapshot) -> Vec<
         let consumer = consumers.get(&partition).map(|it| (*it).clone());
         measure_lag(service, partition, committed_offset, consumer)
     });
-    stream::iter(queries).buffered(QUERY_CONCURRENCY).collect().await
+    stream::iter(queries)
+        .buffered(QUERY_CONCURRENCY)
+        .collect()
+        .await
 }
 
 async fn measure_lag(

@@ -11,8 +11,8 @@ use super::lag_calculation::{self, PartitionLag};
 use crate::http::Service;
 use crate::http::group_forwarding::GroupHttpError;
 use crate::http::path_params::{partition_index, topic_name};
-use crate::http::v3::response::{json, list};
 use crate::http::v3::links::Links;
+use crate::http::v3::response::{json, list};
 
 /// Lists the lag in every partition.
 pub(in crate::http) async fn lags(request: GroupPath) -> Result<Response, GroupHttpError> {
@@ -31,7 +31,9 @@ pub(in crate::http) async fn lag(request: GroupPath) -> Result<Response, GroupHt
         partition: partition_index(path.at(3))?,
     };
     let state = request.describe_group().await?;
-    let mut lags = lag_calculation::group_lags(service, &state).await.into_iter();
+    let mut lags = lag_calculation::group_lags(service, &state)
+        .await
+        .into_iter();
     let Some(lag) = lags.find(|lag| lag.partition == requested) else {
         let message = format!(
             "group '{}' has no committed offset or assignment for {requested}",
@@ -39,7 +41,10 @@ pub(in crate::http) async fn lag(request: GroupPath) -> Result<Response, GroupHt
         );
         return Err(ApiError::new(404, message).into());
     };
-    Ok(json(StatusCode::OK, &to_lag_data(service, path.at(1), lag))?)
+    Ok(json(
+        StatusCode::OK,
+        &to_lag_data(service, path.at(1), lag),
+    )?)
 }
 
 /// Returns the maximum and the total lag.

@@ -16,8 +16,8 @@ use crate::groups::offsets_topic;
 use crate::http::admin::msgpack_bytes;
 use crate::http::app::InterNodeService;
 use crate::http::group_forwarding::coordination_api_error;
-use crate::http::v3::response::list;
 use crate::http::v3::cluster_request::ClusterPath;
+use crate::http::v3::response::list;
 use crate::http::{HttpResult, Service};
 
 /// Timeout for querying another broker for its groups.
@@ -33,8 +33,9 @@ pub(in crate::http) async fn groups(request: ClusterPath) -> HttpResult {
         .flat_map(|it| it.partitions())
     {
         let Some(leader) = state.leader else {
-            let message =
-                format!("the groups of __consumer_offsets-{partition} currently have no coordinator");
+            let message = format!(
+                "the groups of __consumer_offsets-{partition} currently have no coordinator"
+            );
             return Err(ApiError::kafka(KafkaError::CoordinatorNotAvailable, message).into());
         };
         let address = image
@@ -105,7 +106,9 @@ async fn local_groups(service: &Service) -> Result<Vec<GroupOverview>, ApiError>
 }
 
 /// Returns the groups that this broker coordinates to another broker.
-pub(in crate::http) async fn list_local_groups(InterNodeService(service): InterNodeService) -> HttpResult {
+pub(in crate::http) async fn list_local_groups(
+    InterNodeService(service): InterNodeService,
+) -> HttpResult {
     let content_type = [(CONTENT_TYPE, headers::MSGPACK)];
     Ok((content_type, msgpack_bytes(&local_groups(&service).await?)?).into_response())
 }

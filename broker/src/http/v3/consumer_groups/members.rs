@@ -9,18 +9,21 @@ use trimaran_api::rest::{GroupMemberData, MemberAssignmentData, MemberProtocolV3
 use trimaran_coordinator::{GroupDescription, MemberDescription};
 use trimaran_types::TopicPartition;
 
-use super::describe::{GroupPath, subpath, assigned_partitions};
+use super::describe::{GroupPath, assigned_partitions, subpath};
 use crate::groups::HTTP_HOST;
 use crate::http::Service;
 use crate::http::group_forwarding::GroupHttpError;
 use crate::http::path_params::{partition_index, topic_name};
 use crate::http::v2::consumers::encode_path_segment;
-use crate::http::v3::response::{json, list};
 use crate::http::v3::links::Links;
+use crate::http::v3::response::{json, list};
 
 /// Lists the members of a group.
 pub(in crate::http) async fn members(request: GroupPath) -> Result<Response, GroupHttpError> {
-    let (service, group) = (&request.service, request.describe_group().await?.description);
+    let (service, group) = (
+        &request.service,
+        request.describe_group().await?.description,
+    );
     let members = group.members.iter();
     let data = members.map(|member| to_member_data(service, &group, member));
     let subpath = format!("{}/consumers", subpath(group.group_id.as_str()));
@@ -32,12 +35,18 @@ pub(in crate::http) async fn member(request: GroupPath) -> Result<Response, Grou
     let (service, path) = (&request.service, &request.path);
     let group = request.describe_group().await?.description;
     let member = find_member(&group, path.at(2))?;
-    Ok(json(StatusCode::OK, &to_member_data(service, &group, member))?)
+    Ok(json(
+        StatusCode::OK,
+        &to_member_data(service, &group, member),
+    )?)
 }
 
 /// Lists the partitions assigned to a member.
 pub(in crate::http) async fn assignments(request: GroupPath) -> Result<Response, GroupHttpError> {
-    let (service, group) = (&request.service, request.describe_group().await?.description);
+    let (service, group) = (
+        &request.service,
+        request.describe_group().await?.description,
+    );
     let member = find_member(&group, request.path.at(2))?;
     let partitions = assigned_partitions(service, &group, member);
     let partitions = partitions.iter();
@@ -69,7 +78,10 @@ pub(in crate::http) async fn assignment(request: GroupPath) -> Result<Response, 
     )?)
 }
 
-fn find_member<'a>(group: &'a GroupDescription, id: &str) -> Result<&'a MemberDescription, ApiError> {
+fn find_member<'a>(
+    group: &'a GroupDescription,
+    id: &str,
+) -> Result<&'a MemberDescription, ApiError> {
     let matching = group
         .members
         .iter()
@@ -96,7 +108,10 @@ fn to_member_data(
 ) -> GroupMemberData {
     let links = Links(service);
     let resource_path = member_subpath(group, member);
-    let name = format!("/consumer-group={}/consumer={}", group.group_id, member.member);
+    let name = format!(
+        "/consumer-group={}/consumer={}",
+        group.group_id, member.member
+    );
     let member_partitions = assigned_partitions(service, group, member);
     let partitions_count = member_partitions.len();
     let mut partitions: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -132,7 +147,10 @@ fn to_assignment_data(
     let links = Links(service);
     let TopicPartition { topic, partition } = partition;
     let partition_path = format!("{topic}/partitions/{partition}");
-    let resource_path = format!("{}/assignments/{partition_path}", member_subpath(group, member));
+    let resource_path = format!(
+        "{}/assignments/{partition_path}",
+        member_subpath(group, member)
+    );
     let name = format!(
         "/consumer-group={}/consumer={}/assignment={topic}/partition={partition}",
         group.group_id, member.member

@@ -40,8 +40,10 @@ pub(super) struct Entries<'a> {
 /// batch is sent.
 pub(super) fn parse(body: &[u8]) -> Result<Entries<'_>, ApiError> {
     let batch: BatchJson<'_> = serde_json::from_slice(body).map_err(|error| {
-        RecordError::from_unknown_field(&error)
-            .map_or_else(|| json_error::invalid_json(&error), |record_error| record_error.to_api_error(None))
+        RecordError::from_unknown_field(&error).map_or_else(
+            || json_error::invalid_json(&error),
+            |record_error| record_error.to_api_error(None),
+        )
     })?;
     let BoundedList { items: kept, count } = batch.entries.unwrap_or_default();
     if count == 0 {
@@ -140,7 +142,10 @@ mod tests {
             let truncated: String = body.chars().take(80).collect();
             let error = parse(body.as_bytes()).expect_err(&truncated);
             assert_eq!(error.body.error_code, code, "{truncated}: {error}");
-            assert!(error.body.message.contains(fragment), "{truncated}: {error}");
+            assert!(
+                error.body.message.contains(fragment),
+                "{truncated}: {error}"
+            );
         }
     }
 }

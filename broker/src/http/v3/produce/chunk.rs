@@ -11,12 +11,12 @@ use trimaran_api::replica::RequiredAcks;
 use trimaran_api::rest::ProducedRecord;
 use trimaran_types::{KafkaError, Timestamp, TopicId, TopicName};
 
-use super::receipt::{RecordSummary, ReceiptBuilder, push, rejected_record_error};
+use super::receipt::{ReceiptBuilder, RecordSummary, push, rejected_record_error};
 use super::record::{self, BadRecord, ParsedRecord};
 use crate::http::Service;
 use crate::produce::{
-    PartitionBatches, Draft, ProduceTarget, RecordError, RequestKey, DeliveryMode, are_all_duplicates, assign,
-    validate_for_topic, send, topic_compression,
+    DeliveryMode, Draft, PartitionBatches, ProduceTarget, RecordError, RequestKey,
+    are_all_duplicates, assign, send, topic_compression, validate_for_topic,
 };
 use crate::wall_clock;
 
@@ -37,7 +37,10 @@ enum Item {
     /// A record that was rejected before it was sent.
     Rejected(RecordError),
     /// A record that is sent. `index` is its position among the sent records.
-    Sent { index: usize, summary: RecordSummary },
+    Sent {
+        index: usize,
+        summary: RecordSummary,
+    },
 }
 
 /// The parameters that all chunks of one stream share.
@@ -54,7 +57,8 @@ pub(super) struct ChunkContext {
 impl Chunk {
     /// Parses `objects` and assigns each record to a partition.
     pub(super) fn prepare(service: &Service, context: &ChunkContext, objects: &[Bytes]) -> Self {
-        let mut items: Vec<Result<ParsedRecord<'_>, RecordError>> = Vec::with_capacity(objects.len());
+        let mut items: Vec<Result<ParsedRecord<'_>, RecordError>> =
+            Vec::with_capacity(objects.len());
         let mut fatal_error = None;
         for object in objects {
             match record::parse(object) {
@@ -137,12 +141,10 @@ impl Chunk {
         let is_replayed = are_all_duplicates(&results);
         let receipts = self.items.into_iter().map(move |item| match item {
             Item::Rejected(error) => Err(rejected_record_error(&error)),
-            Item::Sent { index, summary } => {
-                match results.get_mut(index).and_then(Option::take) {
-                    Some(result) => context.receipts.build(&summary, result),
-                    None => Err(ApiError::new(50002, "the record was not sent")),
-                }
-            }
+            Item::Sent { index, summary } => match results.get_mut(index).and_then(Option::take) {
+                Some(result) => context.receipts.build(&summary, result),
+                None => Err(ApiError::new(50002, "the record was not sent")),
+            },
         });
         (receipts, is_replayed)
     }

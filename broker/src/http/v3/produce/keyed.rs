@@ -13,7 +13,7 @@ use trimaran_types::limits::REQUEST_RECORDS_MAX;
 use super::chunk::{Chunk, ChunkContext};
 use super::receipt::push;
 use super::splitter::Splitter;
-use super::stream::{split_error_to_api_error, empty_body};
+use super::stream::{empty_body, split_error_to_api_error};
 use crate::http::app::App;
 use crate::http::idempotency_key::replayed_header;
 use crate::http::{HttpResult, Service, request_body};

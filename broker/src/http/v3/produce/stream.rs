@@ -200,7 +200,8 @@ impl StreamInput {
                     self.objects.push_back(object);
                 }
                 Ok(None) if self.is_body_finished => {
-                    let trailing_error = || self.splitter.finish().err().map(split_error_to_api_error);
+                    let trailing_error =
+                        || self.splitter.finish().err().map(split_error_to_api_error);
                     let final_error = self.read_error.take().or_else(trailing_error);
                     self.stop(final_error);
                 }

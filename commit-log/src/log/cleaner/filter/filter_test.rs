@@ -20,7 +20,11 @@ fn keyed(records: &[Keyed<'_>]) -> RecordBatch {
 
 /// Filters a batch whose header need not be retained. The map covers offsets below `map_end`, and
 /// `last` gives each key's latest offset.
-fn run_filter(batch: &RecordBatch, map_end: i64, last: &[(&str, i64)]) -> Result<FilterDecision, RecordsError> {
+fn run_filter(
+    batch: &RecordBatch,
+    map_end: i64,
+    last: &[(&str, i64)],
+) -> Result<FilterDecision, RecordsError> {
     let mut map = OffsetMap::new(1 << 10);
     map.clear_for(last.len() as u64);
     for (key, offset) in last {
@@ -133,9 +137,16 @@ fn tombstones_are_retained_if_the_horizon_does_not_fit() {
     while push("filler", Some(&[1; 500])) {}
     let batch = builder.build().unwrap().stamped(Offset(0), LeaderEpoch(0));
     assert!(batch.bytes().len() > BATCH_BYTES_DEFAULT - 1000);
-    let filtered = expect_replacement(run_filter(&batch, i64::MAX, &[("dead", 0), ("old", 1 << 40)]));
+    let filtered = expect_replacement(run_filter(
+        &batch,
+        i64::MAX,
+        &[("dead", 0), ("old", 1 << 40)],
+    ));
     assert!(!filtered.header().attributes.has_delete_horizon());
-    assert_eq!(filtered.header().record_count, batch.header().record_count - 1);
+    assert_eq!(
+        filtered.header().record_count,
+        batch.header().record_count - 1
+    );
     let filtered = run_filter(&batch, i64::MAX, &[("dead", 0)]);
     assert_eq!(filtered, Ok(FilterDecision::RetainAll));
 }

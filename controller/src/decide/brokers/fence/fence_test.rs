@@ -5,7 +5,7 @@ use trimaran_types::KafkaError;
 
 use super::super::transition::SINGLE_ENTRY_REPLICAS_MAX;
 use super::*;
-use crate::decide::test_cluster::{TestCluster, ids, expect_error};
+use crate::decide::test_cluster::{TestCluster, expect_error, ids};
 
 #[test]
 fn fence_writes_partition_changes_then_broker_in_one_entry() {
@@ -66,7 +66,10 @@ fn split_fence_completes_while_the_broker_keeps_replicating() {
     cluster.unresponsive.insert(BrokerId(1));
     let registered = (BrokerId(1), cluster.epoch(1));
     for _ in 0..3 {
-        let (reason, budget) = (FenceReason::SessionTimeout, RecordBudget::with_record_limit(3));
+        let (reason, budget) = (
+            FenceReason::SessionTimeout,
+            RecordBudget::with_record_limit(3),
+        );
         let part = fence_with_budget(&cluster.image, registered, reason, budget);
         cluster.commit(part.unwrap());
         for partition in 0..5 {
@@ -89,7 +92,11 @@ fn leaderships_move_first_for_a_broker_with_many_replicas() {
     let mut cluster = TestCluster::with_brokers(3);
     let leader_count = SINGLE_ENTRY_REPLICAS_MAX - 1;
     cluster.create_topic("led", &vec![&[1, 2][..]; leader_count], &[]);
-    assert_eq!(fence_urgent(&cluster).records, vec![], "a single entry suffices");
+    assert_eq!(
+        fence_urgent(&cluster).records,
+        vec![],
+        "a single entry suffices"
+    );
     cluster.create_topic("followed", &[&[2, 1], &[3, 1]], &[]);
     let urgent = fence_urgent(&cluster);
     assert_eq!(urgent.records.len(), leader_count);
@@ -110,7 +117,8 @@ fn fence_moves_written_partitions_first() {
     let written = [0, 1].map(|partition| cluster.partition_id("written", partition));
     let registered = (BrokerId(1), cluster.epoch(1));
     let reason = FenceReason::ConnectionRefused;
-    let urgent = fence_urgent_partitions(&cluster.image, registered, reason, Some(&written)).unwrap();
+    let urgent =
+        fence_urgent_partitions(&cluster.image, registered, reason, Some(&written)).unwrap();
     assert_eq!(urgent.records.len(), 2);
     cluster.commit(urgent);
     assert_eq!(cluster.state("written", 0).leader, Some(BrokerId(3)));
@@ -126,5 +134,8 @@ fn fence_rejects_stale_epoch_and_unknown_broker() {
     let stale = fence(&cluster.image, BrokerId(1), BrokerEpoch(99), reason);
     assert_eq!(expect_error(stale).error, KafkaError::StaleBrokerEpoch);
     let unknown = fence(&cluster.image, BrokerId(2), BrokerEpoch(0), reason);
-    assert_eq!(expect_error(unknown).error, KafkaError::BrokerIdNotRegistered);
+    assert_eq!(
+        expect_error(unknown).error,
+        KafkaError::BrokerIdNotRegistered
+    );
 }

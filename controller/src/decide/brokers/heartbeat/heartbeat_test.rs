@@ -5,7 +5,7 @@ use trimaran_types::{BrokerId, KafkaError};
 
 use super::super::transition::SINGLE_ENTRY_REPLICAS_MAX;
 use super::*;
-use crate::decide::test_cluster::{TestCluster, id, ids, leader_and_isr, expect_error};
+use crate::decide::test_cluster::{TestCluster, expect_error, id, ids, leader_and_isr};
 
 fn decide(cluster: &TestCluster, request: &HeartbeatRequest) -> Decision<HeartbeatOutcome> {
     let context = HeartbeatContext {
@@ -31,7 +31,10 @@ fn broker_is_unfenced_after_applying_its_own_registration() {
     let epoch = cluster.register(&request);
     let mut heartbeat_request = cluster.heartbeat_request(1);
     heartbeat_request.metadata_end = MetadataOffset(epoch.0);
-    assert_eq!(response_flags(&decide(&cluster, &heartbeat_request)), (false, true, false));
+    assert_eq!(
+        response_flags(&decide(&cluster, &heartbeat_request)),
+        (false, true, false)
+    );
     heartbeat_request.metadata_end = MetadataOffset(epoch.0 + 1);
     heartbeat_request.want_fence = true;
     assert_eq!(
@@ -74,7 +77,13 @@ fn elections_over_budget_request_a_follow_up() {
     cluster.fence(1);
     let context = HeartbeatContext::default();
     let budget = RecordBudget::with_record_limit(3);
-    let decision = heartbeat_with_budget(&cluster.image, &cluster.heartbeat_request(1), context, budget).unwrap();
+    let decision = heartbeat_with_budget(
+        &cluster.image,
+        &cluster.heartbeat_request(1),
+        context,
+        budget,
+    )
+    .unwrap();
     assert_eq!(decision.records.len(), 3);
     assert_eq!(decision.response.follow_up, FollowUp::ElectLeaderless);
     assert!(!decision.response.response.is_fenced);
@@ -98,7 +107,11 @@ fn shutdown_transfers_written_partitions_first() {
         ..HeartbeatContext::default()
     };
     let first = heartbeat(&cluster.image, &shutdown_request, context.clone()).unwrap();
-    assert_eq!(first.records.len(), 1, "the broker is only a follower of the other partition");
+    assert_eq!(
+        first.records.len(),
+        1,
+        "the broker is only a follower of the other partition"
+    );
     assert_eq!(first.response.follow_up, FollowUp::DecideAgain);
     cluster.commit(first);
     assert_eq!(cluster.state("written", 0).leader, Some(BrokerId(3)));
@@ -168,7 +181,10 @@ fn controlled_shutdown_moves_leaders_and_waits_for_propagation() {
         !pending.should_shut_down,
         "another broker has not applied the record at this offset"
     );
-    let done = cluster.heartbeat_with_lowest_end(&shutdown_request, Some(MetadataOffset(shutdown_offset.0 + 1)));
+    let done = cluster.heartbeat_with_lowest_end(
+        &shutdown_request,
+        Some(MetadataOffset(shutdown_offset.0 + 1)),
+    );
     assert_eq!((done.is_fenced, done.should_shut_down), (true, true));
     let registration = cluster.image.brokers.get(BrokerId(1)).unwrap();
     assert!(registration.fenced);
@@ -224,7 +240,8 @@ fn response_reports_old_state_until_all_partitions_are_moved() {
     heartbeat_request.want_fence = true;
     let context = HeartbeatContext::default();
     let budget = RecordBudget::with_record_limit(2);
-    let decision = heartbeat_with_budget(&cluster.image, &heartbeat_request, context, budget).unwrap();
+    let decision =
+        heartbeat_with_budget(&cluster.image, &heartbeat_request, context, budget).unwrap();
     assert_eq!(decision.response.follow_up, FollowUp::DecideAgain);
     assert!(!decision.response.response.is_fenced);
     cluster.commit(decision);

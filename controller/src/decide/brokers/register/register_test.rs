@@ -3,7 +3,7 @@
 use trimaran_types::{BrokerId, IncarnationId};
 
 use super::*;
-use crate::decide::test_cluster::{TestCluster, cluster_id, id, ids, expect_error};
+use crate::decide::test_cluster::{TestCluster, cluster_id, expect_error, id, ids};
 
 const ALIVE: bool = true;
 
@@ -55,7 +55,10 @@ fn invalid_registrations_are_rejected_in_order() {
     let error_code = |request: &RegisterBrokerRequest| {
         expect_error(register(&cluster.image, request, context(ALIVE))).error
     };
-    assert_eq!(error_code(&request), KafkaError::DuplicateBrokerRegistration);
+    assert_eq!(
+        error_code(&request),
+        KafkaError::DuplicateBrokerRegistration
+    );
     request.cluster_id = Some(id(2));
     assert_eq!(error_code(&request), KafkaError::InconsistentClusterId);
     type Change = fn(&mut RegisterBrokerRequest);
@@ -65,11 +68,15 @@ fn invalid_registrations_are_rejected_in_order() {
             request.directories = vec!["AAAAAAAAAAAAAAAAAAAAAQ".parse().unwrap()];
         }),
         ("twice", |request| request.directories = vec![id(9), id(9)]),
-        ("of another broker", |request| request.directories = vec![id(1)]),
+        ("of another broker", |request| {
+            request.directories = vec![id(1)]
+        }),
         ("too many", |request| {
             request.directories = (100..165).map(id).collect();
         }),
-        ("no port", |request| request.client_address = "localhost".into()),
+        ("no port", |request| {
+            request.client_address = "localhost".into()
+        }),
         ("port 0", |request| {
             request.client_address = "localhost:0".into()
         }),
@@ -77,7 +84,9 @@ fn invalid_registrations_are_rejected_in_order() {
         ("port too large", |request| {
             request.client_address = "a:65536".into();
         }),
-        ("rack without a name", |request| request.rack = Some("".into())),
+        ("rack without a name", |request| {
+            request.rack = Some("".into())
+        }),
         ("long rack", |request| request.rack = Some("x".repeat(300))),
     ];
     for (row, change) in rows {

@@ -3,7 +3,7 @@
 use trimaran_types::TopicId;
 
 use super::*;
-use crate::decide::test_cluster::{TestCluster, id, ids, expect_error};
+use crate::decide::test_cluster::{TestCluster, expect_error, id, ids};
 
 fn test_cluster() -> TestCluster {
     let mut cluster = TestCluster::with_brokers(4);
@@ -13,7 +13,11 @@ fn test_cluster() -> TestCluster {
     cluster
 }
 
-fn alteration_error(cluster: &mut TestCluster, sender: u32, alteration: PartitionAlteration) -> KafkaError {
+fn alteration_error(
+    cluster: &mut TestCluster,
+    sender: u32,
+    alteration: PartitionAlteration,
+) -> KafkaError {
     let before = cluster.image.clone();
     let error = cluster
         .alter(sender, alteration)
@@ -39,7 +43,12 @@ fn stale_sender_registration_rejects_the_whole_request() {
             partitions: vec![cluster.alteration("t", 0, &[1, 2])],
         };
         assert_eq!(
-            expect_error(alter_partitions(&cluster.image, &cluster.unresponsive, &request)).error,
+            expect_error(alter_partitions(
+                &cluster.image,
+                &cluster.unresponsive,
+                &request
+            ))
+            .error,
             error
         );
     }
@@ -149,7 +158,11 @@ fn each_invalid_alteration_returns_its_error() {
     for (row, sender, change, error) in rows {
         let mut alteration = cluster.alteration("t", 0, &[1, 2]);
         change(&mut alteration);
-        assert_eq!(alteration_error(&mut cluster, sender, alteration), error, "{row}");
+        assert_eq!(
+            alteration_error(&mut cluster, sender, alteration),
+            error,
+            "{row}"
+        );
     }
 }
 
@@ -280,7 +293,12 @@ fn alterations_are_validated_independently_and_in_order() {
     let duplicate_error = Some(KafkaError::InvalidUpdateVersion);
     assert_eq!(
         errors(&decision),
-        [None, Some(KafkaError::InvalidRequest), None, duplicate_error]
+        [
+            None,
+            Some(KafkaError::InvalidRequest),
+            None,
+            duplicate_error
+        ]
     );
     assert_eq!(decision.records.len(), 2);
     let limited = alter(1);

@@ -59,7 +59,11 @@ fn unclean_restart_ends_eligibility_if_acks_are_not_synced() {
         ChangeReason::ReplicaUncleanRestart
     );
     cluster.unfence(2);
-    assert_eq!(cluster.state("t", 0).leader, None, "1 holds more than 2 may");
+    assert_eq!(
+        cluster.state("t", 0).leader,
+        None,
+        "1 holds more than 2 may"
+    );
     restart(&mut cluster, 1, true);
     cluster.unfence(1);
     let state = cluster.state("t", 0);

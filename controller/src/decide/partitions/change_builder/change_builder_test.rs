@@ -20,7 +20,11 @@ fn partition_ref(image: &MetadataImage) -> PartitionRef<'_> {
 }
 
 fn empty_change(image: &MetadataImage) -> PartitionChange {
-    PartitionChange::new(partition_ref(image).topic.topic_id, PartitionIndex(0), REASON)
+    PartitionChange::new(
+        partition_ref(image).topic.topic_id,
+        PartitionIndex(0),
+        REASON,
+    )
 }
 
 fn test_cluster() -> TestCluster {

@@ -36,7 +36,12 @@ fn restore(cluster: &mut TestCluster, broker: u32) {
 /// bumps.
 type PartitionSummary<'a> = (Option<u32>, &'a [u32], &'a [u32], &'a [u32], &'a [u32], i32);
 
-fn assert_summary(state: &PartitionState, before: LeaderEpoch, expected: PartitionSummary<'_>, name: &str) {
+fn assert_summary(
+    state: &PartitionState,
+    before: LeaderEpoch,
+    expected: PartitionSummary<'_>,
+    name: &str,
+) {
     let numbers = |list: &[BrokerId]| -> Vec<u32> { list.iter().map(|id| id.0).collect() };
     let replicas = state.replicas.iter().copied();
     let lost: Vec<_> = replicas.filter(|id| is_marked_lost(state, *id)).collect();
@@ -257,7 +262,11 @@ fn last_leader_is_reelected_once_its_log_is_restored() {
     cluster.create_topic("t", &[&[1]], &[]);
     damage(&mut cluster, 1);
     restore(&mut cluster, 2);
-    assert_eq!(cluster.state("t", 0).leader, None, "2 has nothing to restore");
+    assert_eq!(
+        cluster.state("t", 0).leader,
+        None,
+        "2 has nothing to restore"
+    );
     restore(&mut cluster, 1);
     let state = cluster.state("t", 0);
     assert_eq!(state.leader, Some(BrokerId(1)));

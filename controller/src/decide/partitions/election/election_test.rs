@@ -59,7 +59,10 @@ fn current_leader_stays_if_electable() {
     };
     assert_eq!(case(&[], &[3, 2, 1]), ElectionResult::FromIsr(BrokerId(1)));
     assert_eq!(case(&[1], &[3, 2]), ElectionResult::FromIsr(BrokerId(2)));
-    assert_eq!(case(&[1, 2], &[3, 2, 1]), ElectionResult::FromIsr(BrokerId(3)));
+    assert_eq!(
+        case(&[1, 2], &[3, 2, 1]),
+        ElectionResult::FromIsr(BrokerId(3))
+    );
 }
 
 #[test]
@@ -101,7 +104,11 @@ fn active_last_known_leader_is_elected_if_no_replica_is_eligible() {
         ElectionResult::NoLeader,
         "3 holds everything and may come back"
     );
-    assert_eq!(case(&[], &[], 9), ElectionResult::NoLeader, "9 hosts no replica");
+    assert_eq!(
+        case(&[], &[], 9),
+        ElectionResult::NoLeader,
+        "9 hosts no replica"
+    );
 }
 
 #[test]

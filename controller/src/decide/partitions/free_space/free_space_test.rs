@@ -163,7 +163,10 @@ fn report_of_maximum_length_covers_all_replicas_of_the_broker() {
         .map(numbered)
         .collect();
     full_replicas.update(BrokerId(1), &many[1..REPLICAS_REPORTED_MAX]);
-    assert!(full_replicas.contains(BrokerId(1), numbered(1)) && !full_replicas.contains(BrokerId(1), numbered(0)));
+    assert!(
+        full_replicas.contains(BrokerId(1), numbered(1))
+            && !full_replicas.contains(BrokerId(1), numbered(0))
+    );
     full_replicas.update(BrokerId(1), &many);
     assert!(full_replicas.contains(BrokerId(1), numbered(77_777)));
     assert!(!full_replicas.contains(BrokerId(2), numbered(1)));
@@ -175,7 +178,9 @@ fn report_of_maximum_length_covers_all_replicas_of_the_broker() {
 fn leadership_moves_over_budget_are_applied_in_batches() {
     let mut cluster = TestCluster::with_brokers(2);
     cluster.create_topic("t", &[&[1, 2][..]; 4], &[]);
-    let all: Vec<_> = (0..4).map(|index| cluster.partition_id("t", index)).collect();
+    let all: Vec<_> = (0..4)
+        .map(|index| cluster.partition_id("t", index))
+        .collect();
     let request = HeartbeatRequest {
         replicas_lacking_space: all.clone(),
         ..cluster.heartbeat_request(1)

@@ -43,7 +43,10 @@ fn an_isolated_leader_is_replaced_and_leaves_the_isr_only_after_it_has_replayed_
     let before_election = cluster.heartbeat_request(1);
     for _ in 0..2 {
         cluster.heartbeat(&before_election);
-        assert_eq!(leader_and_isr(cluster.state("t", 0)), (Some(2), vec![1, 2, 3]));
+        assert_eq!(
+            leader_and_isr(cluster.state("t", 0)),
+            (Some(2), vec![1, 2, 3])
+        );
     }
     heartbeat(&mut cluster, 1);
     assert_eq!(leader_and_isr(cluster.state("t", 0)), (Some(2), vec![2, 3]));
@@ -95,7 +98,10 @@ fn a_replica_that_all_can_reach_takes_over_from_a_leader_below_the_minimum() {
     let mut cluster = test_cluster(3, "3");
     report(&mut cluster, |from, to| from + to == 3);
     (1..=3).for_each(|broker| heartbeat(&mut cluster, broker));
-    assert_eq!(leader_and_isr(cluster.state("t", 0)), (Some(3), vec![1, 2, 3]));
+    assert_eq!(
+        leader_and_isr(cluster.state("t", 0)),
+        (Some(3), vec![1, 2, 3])
+    );
 }
 
 #[test]
@@ -111,7 +117,10 @@ fn reports_of_fenced_brokers_and_about_earlier_registrations_do_not_count() {
     restarted.start(1);
     restarted.create_topic("t", &[&[1, 2, 3]], &[]);
     heartbeat(&mut restarted, 1);
-    assert_eq!(leader_and_isr(restarted.state("t", 0)), (Some(1), vec![1, 2, 3]));
+    assert_eq!(
+        leader_and_isr(restarted.state("t", 0)),
+        (Some(1), vec![1, 2, 3])
+    );
 }
 
 #[test]
@@ -121,7 +130,10 @@ fn a_broker_that_only_accepts_no_connections_follows_and_is_not_elected_as_prefe
     for _ in 0..2 {
         heartbeat(&mut cluster, 1);
     }
-    assert_eq!(leader_and_isr(cluster.state("t", 0)), (Some(2), vec![1, 2, 3]));
+    assert_eq!(
+        leader_and_isr(cluster.state("t", 0)),
+        (Some(2), vec![1, 2, 3])
+    );
     let elections = |cluster: &TestCluster| {
         let (lacking, connectivity) = (&cluster.full_replicas, &cluster.connectivity);
         elect_preferred(&cluster.image, lacking, connectivity, None)

@@ -5,7 +5,7 @@ use trimaran_metadata::PartitionState;
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicName};
 
 use super::*;
-use crate::decide::test_cluster::{TestCluster, ids, expect_error};
+use crate::decide::test_cluster::{TestCluster, expect_error, ids};
 
 fn reassignment(name: &str, partition: u32, to: Option<&[u32]>) -> Reassignment {
     Reassignment {
@@ -67,7 +67,10 @@ fn old_replica_is_removed_once_all_target_replicas_are_in_sync() {
         [vec![4, 2, 3, 1], vec![4], vec![1], vec![1, 2, 3]]
     );
     assert_eq!(started.leader, Some(BrokerId(1)));
-    assert!(!started.is_under_replicated(), "a replica that is being added does not count as missing");
+    assert!(
+        !started.is_under_replicated(),
+        "a replica that is being added does not count as missing"
+    );
 
     // Broker 3 falls out of sync, so the reassignment waits for it too.
     cluster.set_isr("t", 0, &[1, 2]);
@@ -78,7 +81,10 @@ fn old_replica_is_removed_once_all_target_replicas_are_in_sync() {
     let response = cluster.alter(1, last);
     assert_eq!(response.error, Some(KafkaError::NewLeaderElected));
     let completed = cluster.state("t", 0);
-    assert_eq!(replica_lists(completed), [vec![4, 2, 3], vec![], vec![], vec![2, 3, 4]]);
+    assert_eq!(
+        replica_lists(completed),
+        [vec![4, 2, 3], vec![], vec![], vec![2, 3, 4]]
+    );
     assert_eq!(completed.leader, Some(BrokerId(4)));
     assert_eq!(completed.leader_epoch.0, started.leader_epoch.0 + 1);
     assert_eq!(completed.last_change.reason, ChangeReason::Reassigned);
@@ -100,7 +106,10 @@ fn in_sync_replica_is_removed_only_on_the_leaders_request() {
     let response = cluster.alter(1, leader_request);
     assert_eq!(response.error, Some(KafkaError::NewLeaderElected));
     let completed = cluster.state("t", 0);
-    assert_eq!(replica_lists(completed), [vec![2, 3], vec![], vec![], vec![2, 3]]);
+    assert_eq!(
+        replica_lists(completed),
+        [vec![2, 3], vec![], vec![], vec![2, 3]]
+    );
     // A fenced replica is removed without a request from the leader.
     cluster.reassign("t", &[3]);
     cluster.fence(2);
@@ -115,14 +124,20 @@ fn removing_a_replica_bumps_the_leader_epoch() {
     cluster.reassign("t", &[1, 2]);
     cluster.set_isr("t", 0, &[1, 2, 3]);
     let shrunk = cluster.state("t", 0);
-    assert_eq!(replica_lists(shrunk), [vec![1, 2], vec![], vec![], vec![1, 2]]);
+    assert_eq!(
+        replica_lists(shrunk),
+        [vec![1, 2], vec![], vec![], vec![1, 2]]
+    );
     assert_eq!(shrunk.leader, Some(BrokerId(1)));
     assert_eq!(shrunk.leader_epoch.0, before + 1);
 
     cluster.reassign("t", &[1, 2, 4]);
     cluster.cancel_reassignment("t").unwrap();
     let cancelled = cluster.state("t", 0);
-    assert_eq!(replica_lists(cancelled), [vec![1, 2], vec![], vec![], vec![1, 2]]);
+    assert_eq!(
+        replica_lists(cancelled),
+        [vec![1, 2], vec![], vec![], vec![1, 2]]
+    );
     assert_eq!(cancelled.leader_epoch.0, before + 2);
 }
 
@@ -287,7 +302,11 @@ fn new_target_cannot_drop_a_replica_needed_for_min_isr() {
     assert_eq!(cluster.state("t", 0).leader, Some(BrokerId(4)));
     let other = request(vec![reassignment("t", 0, Some(&[1, 2, 6]))]);
     let rejection = expect_error(reassign(&cluster.image, &cluster.full_replicas, &other));
-    assert_eq!(rejection.error, KafkaError::NotEnoughReplicas, "{rejection}");
+    assert_eq!(
+        rejection.error,
+        KafkaError::NotEnoughReplicas,
+        "{rejection}"
+    );
 
     cluster.unfence(1);
     cluster.set_isr("t", 0, &[1, 2, 4]);

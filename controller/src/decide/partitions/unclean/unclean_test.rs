@@ -88,7 +88,11 @@ fn split_election_reports_each_partition_once() {
     let mut cluster = TestCluster::with_brokers(3);
     let (electable, unelectable): (&[u32], &[u32]) = (&[1, 2], &[1, 3]);
     let settings = [("min.insync.replicas", "1")];
-    cluster.create_topic("t", &[electable, unelectable, electable, unelectable, electable], &settings);
+    cluster.create_topic(
+        "t",
+        &[electable, unelectable, electable, unelectable, electable],
+        &settings,
+    );
     for partition in 0..5 {
         cluster.set_isr("t", partition, &[1]);
     }

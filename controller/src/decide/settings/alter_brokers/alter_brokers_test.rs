@@ -3,7 +3,7 @@
 use trimaran_api::controller::ConfigEntry;
 
 use super::*;
-use crate::decide::test_cluster::{TestCluster, ids, expect_error};
+use crate::decide::test_cluster::{TestCluster, expect_error, ids};
 
 fn request(broker: Option<u32>, entries: &[(&str, Option<&str>)]) -> AlterBrokerConfigsRequest {
     AlterBrokerConfigsRequest {
@@ -44,9 +44,10 @@ fn topic_overrides_broker_which_overrides_cluster() {
     );
     let on = |cluster: &TestCluster, broker, topic: &str| {
         let topic = topic.parse().unwrap();
-        let found = cluster
-            .image
-            .effective_config_on_broker(BrokerId(broker), &topic, "retention.ms");
+        let found =
+            cluster
+                .image
+                .effective_config_on_broker(BrokerId(broker), &topic, "retention.ms");
         found.map(str::to_owned)
     };
     let text = |text: &str| Some(text.to_owned());
@@ -58,7 +59,10 @@ fn topic_overrides_broker_which_overrides_cluster() {
     // An unchanged value produces no record, and an unset value falls back to the default.
     let again = alter_broker_configs(&cluster.image, &for_all).unwrap();
     assert_eq!(again.records, vec![]);
-    let altered = change(&mut cluster, &request(Some(2), &[("log.retention.ms", None)]));
+    let altered = change(
+        &mut cluster,
+        &request(Some(2), &[("log.retention.ms", None)]),
+    );
     assert!(altered.configs.configs.is_empty());
     assert_eq!(on(&cluster, 2, "t"), text("3"));
 }

@@ -48,7 +48,10 @@ fn values_valid_in_kafka_are_accepted_and_normalised() {
         ("retention.ms", " 604800000 ", "604800000"),
         ("unclean.leader.election.enable", "FALSE", "false"),
     ] {
-        assert_eq!(normalized_value(of_topic(name, value)).as_deref(), Some(expected));
+        assert_eq!(
+            normalized_value(of_topic(name, value)).as_deref(),
+            Some(expected)
+        );
     }
     for setting in TOPIC_SETTINGS {
         let entries = [entry(setting.name, None)];
@@ -126,14 +129,20 @@ fn static_and_cluster_wide_settings_cannot_be_set_per_broker() {
         "{error_text}"
     );
     let error_text = message(of_cluster("auto.leader.rebalance.enable", "false"));
-    assert!(error_text.contains("a setting of controllers"), "{error_text}");
+    assert!(
+        error_text.contains("a setting of controllers"),
+        "{error_text}"
+    );
     let one = |name, value| validate_broker_configs(&[entry(name, Some(value))], Some(BrokerId(3)));
     let error_text = message(one("min.insync.replicas", "1"));
     assert!(
         error_text.contains("for the whole cluster, not for broker 3"),
         "{error_text}"
     );
-    assert_eq!(normalized_value(one("log.retention.bytes", "5")).as_deref(), Some("5"));
+    assert_eq!(
+        normalized_value(one("log.retention.bytes", "5")).as_deref(),
+        Some("5")
+    );
     assert_eq!(
         normalized_value(of_cluster("num.partitions", "6")).as_deref(),
         Some("6")

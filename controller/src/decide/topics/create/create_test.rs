@@ -3,8 +3,8 @@
 use trimaran_types::{LeaderEpoch, PartitionEpoch, PartitionIndex};
 
 use super::*;
+use crate::decide::test_cluster::{TestCluster, expect_error, id, ids, leader_and_isr, setting};
 use crate::decide::topics::delete_topic;
-use crate::decide::test_cluster::{TestCluster, id, ids, leader_and_isr, expect_error, setting};
 
 fn request(name: &str) -> CreateTopicRequest {
     CreateTopicRequest {
@@ -43,7 +43,11 @@ fn defaults_are_one_partition_and_three_replicas_as_far_as_brokers_go() {
         ..request("t")
     };
     assert_eq!(
-        create(&cluster, &create_request).unwrap().response.topic.partitions[0]
+        create(&cluster, &create_request)
+            .unwrap()
+            .response
+            .topic
+            .partitions[0]
             .replicas
             .len(),
         3
@@ -214,7 +218,11 @@ fn numbers_are_checked() {
             replication_factor: factor,
             ..request("t")
         };
-        assert_eq!(error(&cluster, &create_request), expected, "{partitions:?} {factor:?}");
+        assert_eq!(
+            error(&cluster, &create_request),
+            expected,
+            "{partitions:?} {factor:?}"
+        );
     }
     let rejection = expect_error(create(
         &cluster,
@@ -255,7 +263,10 @@ fn largest_topic_fits_one_entry_and_larger_is_rejected() {
         replication_factor: Some(40),
         ..request("t")
     };
-    assert_eq!(error(&cluster, &create_request), KafkaError::PolicyViolation);
+    assert_eq!(
+        error(&cluster, &create_request),
+        KafkaError::PolicyViolation
+    );
 }
 
 #[test]
@@ -287,7 +298,10 @@ fn assignments_are_checked() {
             "{create_request:?}"
         );
     }
-    assert_eq!(error(&cluster, &assigned(&[])), KafkaError::InvalidPartitions);
+    assert_eq!(
+        error(&cluster, &assigned(&[])),
+        KafkaError::InvalidPartitions
+    );
     let both = CreateTopicRequest {
         partitions: Some(1),
         ..assigned(&[(0, &[1])])
